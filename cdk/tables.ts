@@ -11,7 +11,7 @@ import {
 } from 'aws-cdk-lib/aws-dynamodb'
 import type { IKey } from 'aws-cdk-lib/aws-kms'
 import type { Construct } from 'constructs'
-import { given } from '../src/base/options.ts'
+import { omitUndefined } from '../src/base/options.ts'
 import { INDEX_WITHOUT_ID, OUTBOX_TABLE, type TableDefinition } from '../src/table/definition.ts'
 
 type TableSettings = {
@@ -44,7 +44,7 @@ export function createTable(
     deletionProtection: deletionProtection ?? (protectionOf(() => table) as boolean),
     // CloudFormation takes no snapshot of a table.
     removalPolicy: removalPolicy === RemovalPolicy.SNAPSHOT ? RemovalPolicy.RETAIN : removalPolicy,
-    ...given({ tableName }),
+    ...omitUndefined({ tableName }),
   })
   if (deletionProtection === undefined) table.node.addValidation({ validate: () => warnIfKeptUnprotected(table) })
   // The types differ only in how they declare the optional stream.

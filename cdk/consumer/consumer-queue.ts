@@ -9,7 +9,7 @@ import {
   type QueueProps,
 } from 'aws-cdk-lib/aws-sqs'
 import type { Construct } from 'constructs'
-import { given } from '../../src/base/options.ts'
+import { omitUndefined } from '../../src/base/options.ts'
 import { keepOnceCreated } from '../tables.ts'
 
 type ConsumerQueueProps = {
@@ -44,7 +44,7 @@ export function createQueues(scope: Construct, props: ConsumerQueueProps): { que
     visibilityTimeout,
     retentionPeriod,
     deadLetterQueue: { queue: deadLetterQueue, maxReceiveCount: MAX_RECEIVE_COUNT },
-    ...given({ queueName }),
+    ...omitUndefined({ queueName }),
   })
   return { queue, deadLetterQueue }
 }

@@ -6,7 +6,7 @@ import type { IKey } from 'aws-cdk-lib/aws-kms'
 import { EventSourceMapping, type IFunction, MetricType } from 'aws-cdk-lib/aws-lambda'
 import type { IQueue } from 'aws-cdk-lib/aws-sqs'
 import { Construct } from 'constructs'
-import { given, invalidSetting } from '../../src/base/options.ts'
+import { invalidSetting, omitUndefined } from '../../src/base/options.ts'
 import type { MetricKey } from '../../src/base/telemetry.ts'
 import {
   type ConsumerDeclaration,
@@ -19,7 +19,7 @@ import { declaredDecodeFirst, declaredEmits, declaredHash, declaredTypes } from 
 import { type OwnParts, ownPartsOf } from '../../src/deployment/gaps.ts'
 import { consumerEnvironment, VARIABLES } from '../../src/deployment/settings.ts'
 import { LEDGER_TABLE } from '../../src/table/definition.ts'
-import { isElsewhere, known } from '../destinations/routes.ts'
+import { ifResolved, isElsewhere } from '../destinations/routes.ts'
 import { ACTIONS, allow, grantOnQueue, grantOnTable, grantSend } from '../grants.ts'
 import { checkProps } from '../mistyped-props.ts'
 import { createAlarms } from '../monitoring/alarms.ts'
@@ -195,10 +195,10 @@ export class OutboxConsumer extends Construct {
       ledgerTable: this.ledgerTable.tableName,
       queueUrl: queue.queueUrl,
       deadLetterQueueUrl: deadLetterQueue.queueUrl,
-      ...given({ ledgerKeepDays, outboxTable: outbox?.table.tableName }),
+      ...omitUndefined({ ledgerKeepDays, outboxTable: outbox?.table.tableName }),
     })
     const retention = props.retentionPeriod?.toSeconds().toString()
-    this.environment = { ...variables, ...given({ [VARIABLES.queueRetentionSeconds]: retention }) }
+    this.environment = { ...variables, ...omitUndefined({ [VARIABLES.queueRetentionSeconds]: retention }) }
     setEnvironment(this, handler, this.environment)
     this.mapping = this.connect(props)
     warnIfMappingMoves(this.mapping, props.queue === undefined ? queue : this.ledgerTable)
@@ -210,8 +210,8 @@ export class OutboxConsumer extends Construct {
       ledgerTable: this.ledgerTable.tableName,
       queueUrl: queue.queueUrl,
       deadLetterQueueUrl: deadLetterQueue.queueUrl,
-      ...given({ outboxTable: outbox?.table.tableName, handlers: this.outline && handlerNames(this.outline) }),
-      ...given({
+      ...omitUndefined({ outboxTable: outbox?.table.tableName, handlers: this.outline && handlerNames(this.outline) }),
+      ...omitUndefined({
         timeLimit: props.consumer && longestTimeLimit(props.consumer),
         takes: this.outline && declaredTypes(this.outline),
         takesHash: this.outline && declaredHash(this.outline),
@@ -231,7 +231,7 @@ export class OutboxConsumer extends Construct {
     // Only where the reference to the topic cannot close a cycle of stacks.
     const inherits = outbox !== undefined && (Stack.of(outbox) === Stack.of(this) || usesStackOf(this, outbox))
     const topic = alarms.topic ?? (inherits ? outbox.alarmTopic : undefined)
-    createAlarms(this, consumerAlarms(this, alarms), { ...alarms, ...given({ topic }) })
+    createAlarms(this, consumerAlarms(this, alarms), { ...alarms, ...omitUndefined({ topic }) })
   }
 
   /**
@@ -315,7 +315,7 @@ export class OutboxConsumer extends Construct {
       batchSize,
       reportBatchItemFailures: true,
       metricsConfig: { metrics: [MetricType.EVENT_COUNT] },
-      ...given({ maxConcurrency }),
+      ...omitUndefined({ maxConcurrency }),
     })
     // Lambda checks the role's permissions when the mapping is created.
     grantOnQueue(this.queue, handler, { actions: ACTIONS.receive, key: ACTIONS.receiveKey }).applyBefore(mapping)
@@ -342,7 +342,7 @@ function check(scope: OutboxConsumer, props: OutboxConsumerProps): void {
     {
       tableGiven: props.ledgerTable !== undefined,
       keyGiven: props.encryptionKey !== undefined,
-      region: known(stack.region),
+      region: ifResolved(stack.region),
       fifo: queue?.fifo ?? props.fifo ?? true,
       queueGiven: queue !== undefined,
       queueSettings: QUEUE_SETTINGS.filter((name) => props[name] !== undefined),

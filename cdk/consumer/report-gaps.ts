@@ -37,7 +37,7 @@ export function reportConsumerGaps(consumer: Consumer, all: readonly Consumer[])
   }
   const tables = peers.map(({ ledgerTable }) => namesOf(ledgerTable))
   const consumers = peers.map((peer, n) => ({
-    ...known(peer),
+    ...toKnownConsumer(peer),
     ledger: String(tables.findIndex((names) => names.some((name) => tables[n]?.includes(name)))),
     ...(peer === consumer && own),
   }))
@@ -53,7 +53,7 @@ export function reportRouteGaps<Routed extends Consumer>(
 ): void {
   const consumers = all.map(
     (consumer): KnownConsumer => ({
-      ...known(consumer),
+      ...toKnownConsumer(consumer),
       ownOutbox: consumer.ownParts?.ownOutbox === true,
       isGranted: outboxTableOf(consumer.handler) === tableName,
       routes: routesTo(consumer),
@@ -67,7 +67,7 @@ export function reportRouteGaps<Routed extends Consumer>(
   for (const [n, consumer] of all.entries()) annotate(consumer, gaps, consumers[n])
 }
 
-function known({ consumerName, node, outline }: Consumer): KnownConsumer {
+function toKnownConsumer({ consumerName, node, outline }: Consumer): KnownConsumer {
   return { name: consumerName ?? node.id, outline }
 }
 

@@ -3,7 +3,7 @@ import type { IEventBus } from 'aws-cdk-lib/aws-events'
 import type { IFunction } from 'aws-cdk-lib/aws-lambda'
 import type { IQueue } from 'aws-cdk-lib/aws-sqs'
 import { checkOptionsLeniently } from '../../src/base/lenient-options.ts'
-import { checkOptions, given, invalidSetting } from '../../src/base/options.ts'
+import { checkOptions, invalidSetting, omitUndefined } from '../../src/base/options.ts'
 import type { DestinationSetting, RouteSetting } from '../../src/deployment/settings.ts'
 
 /** Where events are sent: a destination of this package, such as `SqsDestination`, or your own. */
@@ -71,12 +71,12 @@ export function bindRoute(route: OutboxRoute, sender: IFunction): RouteSetting {
   checkOptionsLeniently('route', route, ROUTE)
   const { source, type, to } = route
   const destinations = [to].flat() as readonly OutboxDestination[]
-  return { ...given({ source, type }), to: destinations.map((destination) => destination.bind(sender)) }
+  return { ...omitUndefined({ source, type }), to: destinations.map((destination) => destination.bind(sender)) }
 }
 
 /** Throws `INVALID_SETTING` if a destination is in another Region, because the relay sends only within its own. */
 function checkRegion(resource: IResource, sender: IFunction): void {
-  const [there, here] = [known(resource.env.region), known(sender.env.region)]
+  const [there, here] = [ifResolved(resource.env.region), ifResolved(sender.env.region)]
   if (there === undefined || here === undefined || there === here) return
   throw invalidSetting(
     resource.node.path,
@@ -85,14 +85,14 @@ function checkRegion(resource: IResource, sender: IFunction): void {
 }
 
 /** Undefined if the value is known only at deployment. */
-export function known(text: string): string | undefined {
+export function ifResolved(text: string): string | undefined {
   return Token.isUnresolved(text) ? undefined : text
 }
 
 /** Whether a resource is in another account or Region than a stack. False if that is not known yet. */
 export function isElsewhere({ env }: IResource, stack: Stack): boolean {
   return [
-    [known(env.account), known(stack.account)],
-    [known(env.region), known(stack.region)],
+    [ifResolved(env.account), ifResolved(stack.account)],
+    [ifResolved(env.region), ifResolved(stack.region)],
   ].some(([its, here]) => its !== undefined && here !== undefined && its !== here)
 }

@@ -20,14 +20,14 @@ export class SqsDestination extends ResourceDestination<IQueue> {
   }
 
   protected connect(queue: IQueue, sender: IFunction) {
-    if (goesByName(queue, sender)) return { kind: 'sqs', queueUrl: connectByName(queue, sender) }
+    if (mustReferenceByName(queue, sender)) return { kind: 'sqs', queueUrl: connectByName(queue, sender) }
     grantSend(queue, sender)
     return { kind: 'sqs', queueUrl: queue.queueUrl }
   }
 }
 
 /** Whether the sender must not refer to the queue, because the queue's stack refers to that of the sender. */
-function goesByName(queue: IQueue, sender: IFunction): boolean {
+function mustReferenceByName(queue: IQueue, sender: IFunction): boolean {
   if (!Resource.isOwnedResource(queue) || !usesStackOf(queue, sender)) return false
   // A nested stack and its parent can refer to each other, with parameters and outputs. So they need no name.
   const [there, here] = [Stack.of(queue), Stack.of(sender)]

@@ -14,12 +14,12 @@ export type Watched = {
 }
 
 /** In two of three periods of 5 minutes, so that a short problem raises no alarm. */
-const LASTING = { threshold: 1, datapoints: [2, 3], missing: TreatMissingData.NOT_BREACHING } as const
+const SUSTAINED = { threshold: 1, datapoints: [2, 3], missing: TreatMissingData.NOT_BREACHING } as const
 
 /** AWS does not count throttled invocations as errors, so they are added. */
 export function errorsAlarm(handler: IFunction, { id, name, effect }: Watched): AlarmSpec {
   return {
-    ...LASTING,
+    ...SUSTAINED,
     id: `${id}Errors`,
     metric: sumOf([handler.metricErrors(), handler.metricThrottles()]),
     meaning: `The ${name} crashes, runs out of time, or is throttled. ${effect}`,
@@ -46,7 +46,7 @@ export function mappingAlarm(mapping: IEventSourceMapping, { id, name, effect }:
 
 export function throttledAlarm(tableName: string, indexName: string | undefined, watched: Watched): AlarmSpec {
   return {
-    ...LASTING,
+    ...SUSTAINED,
     id: `${watched.id}Throttled`,
     metric: sumOf(throttlesOf(tableName, indexName)),
     meaning: `DynamoDB throttles the ${watched.name}. One key is too busy, or a limit of the table or account is reached. ${watched.effect}`,

@@ -8,7 +8,7 @@ import { LEDGER_TABLE } from '../../src/table/definition.ts'
 import { checkProps } from '../mistyped-props.ts'
 import { type AlarmOptions, type AlarmSpec, deadLetterAlarms, QUARTER } from './alarms.ts'
 import { errorsAlarm, mappingAlarm, tailLogs, throttledAlarm } from './cause-alarms.ts'
-import { sumOf, uncopiedLettersOf } from './metrics.ts'
+import { failedDlqSendsOf, sumOf } from './metrics.ts'
 
 const IGNORED_LIMIT = 'But a handler that ignores its timeoutSeconds ends the process, and uses up an attempt.'
 
@@ -38,7 +38,7 @@ export function consumerAlarms(watched: WatchedConsumer, options: ConsumerAlarmO
       // The copies that the consumer sends or cannot send. SQS does not count those that it moves itself.
       added: sumOf([
         deadLetterQueue.metricNumberOfMessagesSent({ period: Duration.minutes(5) }),
-        uncopiedLettersOf(watched.ledgerTable.tableName),
+        failedDlqSendsOf(watched.ledgerTable.tableName),
       ]),
       there: deadLetterQueue.metricApproximateNumberOfMessagesVisible({ statistic: 'Maximum', period: QUARTER }),
       meaning: 'Events are dead: a handler has given them up. Fix the cause, then redrive them within 14 days.',
@@ -67,12 +67,12 @@ export function consumerAlarms(watched: WatchedConsumer, options: ConsumerAlarmO
 
 const PERIOD = Duration.minutes(STUCK.periodMinutes)
 /** An alarm with such periods can look back for one day. */
-const MOST_PERIODS = 1440 / STUCK.periodMinutes
+const MAX_PERIODS = 1440 / STUCK.periodMinutes
 
 /** The age of a standard queue leaves out messages that were received three times. So this stands in for it. */
 function stuckAlarm({ handler, queue }: WatchedConsumer, oldest: Duration): AlarmSpec {
   const wanted = oldest.isUnresolved() ? STUCK.periods : Math.ceil(oldest.toSeconds() / PERIOD.toSeconds())
-  const periods = Math.min(Math.max(1, wanted), MOST_PERIODS - 1)
+  const periods = Math.min(Math.max(1, wanted), MAX_PERIODS - 1)
   return {
     id: 'MessagesStuck',
     metric: new MathExpression({

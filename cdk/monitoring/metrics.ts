@@ -1,7 +1,7 @@
 import { Duration } from 'aws-cdk-lib'
 import { type IMetric, MathExpression, Metric, type MetricOptions, Stats } from 'aws-cdk-lib/aws-cloudwatch'
 import type { IEventSourceMapping } from 'aws-cdk-lib/aws-lambda'
-import { given } from '../../src/base/options.ts'
+import { omitUndefined } from '../../src/base/options.ts'
 import { isGauge, METRICS, METRICS_NAMESPACE, type MetricKey, metricDimensions } from '../../src/base/telemetry.ts'
 import { ALARM_OPERATION } from '../../src/table/definition.ts'
 
@@ -45,12 +45,12 @@ export function throttlesOf(tableName: string, indexName?: string): readonly Met
 }
 
 /** Writes that were throttled because one key is too busy. */
-export function busyKeyOf(tableName: string): Metric {
+export function hotKeyThrottlesOf(tableName: string): Metric {
   return tableMetric('WriteKeyRangeThroughputThrottleEvents', { tableName, label: 'writes to a busy key' })
 }
 
 /** Counts the dead letters that a consumer could not copy to its dead-letter queue. */
-export function uncopiedLettersOf(ledgerTable: string): Metric {
+export function failedDlqSendsOf(ledgerTable: string): Metric {
   return new Metric({
     namespace: 'AWS/DynamoDB',
     metricName: 'SuccessfulRequestLatency',
@@ -66,7 +66,7 @@ function tableMetric(metricName: string, { tableName, indexName, label }: TableM
   return new Metric({
     namespace: 'AWS/DynamoDB',
     metricName,
-    dimensionsMap: { TableName: tableName, ...given({ GlobalSecondaryIndexName: indexName }) },
+    dimensionsMap: { TableName: tableName, ...omitUndefined({ GlobalSecondaryIndexName: indexName }) },
     statistic: Stats.SUM,
     period: Duration.minutes(5),
     label,

@@ -7,7 +7,7 @@ import { LEDGER_TABLE, OUTBOX_TABLE } from '../../src/table/definition.ts'
 import type { OutboxConsumer } from '../consumer/outbox-consumer.ts'
 import type { OutboxBase } from '../outbox/outbox-base.ts'
 import { usesStackOf } from '../stacks.ts'
-import { busyKeyOf, mappingMetric, throttlesOf } from './metrics.ts'
+import { hotKeyThrottlesOf, mappingMetric, throttlesOf } from './metrics.ts'
 
 /** An `OutboxConsumer`. The dashboard needs nothing of its declaration. @opaque */
 type ShownConsumer = Omit<OutboxConsumer, 'outline' | 'handledTypes' | 'grantVerify'>
@@ -161,7 +161,7 @@ function pollsOf(mapping: IEventSourceMapping) {
 }
 
 function throttlesWidget(title: string, tableName: string, indexName?: string) {
-  return graph(title, [...throttlesOf(tableName, indexName), busyKeyOf(tableName)])
+  return graph(title, [...throttlesOf(tableName, indexName), hotKeyThrottlesOf(tableName)])
 }
 
 function graph(title: string, left: IMetric[]) {

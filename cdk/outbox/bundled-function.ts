@@ -18,7 +18,7 @@ import { type BundlingOptions, LogLevel, NodejsFunction, OutputFormat } from 'aw
 import { LogGroup, RetentionDays } from 'aws-cdk-lib/aws-logs'
 import { Asset } from 'aws-cdk-lib/aws-s3-assets'
 import type { Construct } from 'constructs'
-import { given, invalidSetting } from '../../src/base/options.ts'
+import { invalidSetting, omitUndefined } from '../../src/base/options.ts'
 import { ACTIONS, acknowledge } from '../grants.ts'
 import { keepOnceCreated } from '../tables.ts'
 
@@ -93,10 +93,10 @@ export function createBundledFunction(scope: Construct, id: string, props: Bundl
     architecture: Architecture.ARM_64,
     memorySize: options.memorySize ?? props.memoryMb,
     timeout,
-    environment: { ...environment, ...given({ POWERTOOLS_LOG_LEVEL: options.logLevel }) },
+    environment: { ...environment, ...omitUndefined({ POWERTOOLS_LOG_LEVEL: options.logLevel }) },
     role,
     logGroup,
-    ...given({ reservedConcurrentExecutions, tracing, vpc, vpcSubnets, securityGroups }),
+    ...omitUndefined({ reservedConcurrentExecutions, tracing, vpc, vpcSubnets, securityGroups }),
   }
   if (entry !== undefined)
     return new NodejsFunction(scope, id, { ...settings, entry, handler: code, bundling: BUNDLING })
@@ -142,7 +142,7 @@ function createLogGroup(scope: Construct, id: string, props: BundledFunctionProp
   return new LogGroup(scope, id, {
     retention: options.logRetention ?? RetentionDays.THREE_MONTHS,
     removalPolicy: keepOnceCreated(removalPolicy),
-    ...given({ encryptionKey }),
+    ...omitUndefined({ encryptionKey }),
   })
 }
 

@@ -3,7 +3,7 @@ import type { IKey } from 'aws-cdk-lib/aws-kms'
 import { EventSourceMapping, type IFunction } from 'aws-cdk-lib/aws-lambda'
 import { Queue } from 'aws-cdk-lib/aws-sqs'
 import type { Construct } from 'constructs'
-import { given } from '../../src/base/options.ts'
+import { omitUndefined } from '../../src/base/options.ts'
 import {
   HINT_QUEUES,
   HINT_VISIBILITY_SECONDS,
@@ -54,7 +54,7 @@ function createHintQueue(scope: Construct, id: string, setting: HintSetting, pro
     target: relay,
     eventSourceArn: queue.queueArn,
     batchSize: hintBatchSize(setting, maxConcurrency),
-    ...given({ maxConcurrency }),
+    ...omitUndefined({ maxConcurrency }),
   })
   warnIfMappingMoves(mapping, queue, relay)
   grantOnQueue(queue, relay, { actions: ACTIONS.hints, key: ACTIONS.sendKey }).applyBefore(mapping)

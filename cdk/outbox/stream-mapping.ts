@@ -8,7 +8,7 @@ import {
   StartingPosition,
 } from 'aws-cdk-lib/aws-lambda'
 import type { Construct } from 'constructs'
-import { given } from '../../src/base/options.ts'
+import { omitUndefined } from '../../src/base/options.ts'
 import { streamFilters } from '../../src/table/stream-filters.ts'
 import { acknowledge, grantStream } from '../grants.ts'
 
@@ -48,7 +48,7 @@ export function createStreamMapping(scope: Construct, id: string, props: StreamM
     maxRecordAge: Duration.hours(23),
     filters: streamFilters({ regions, wakeUps, globalTable }).map((pattern) => FilterCriteria.filter(pattern)),
     metricsConfig: { metrics: [MetricType.EVENT_COUNT] },
-    ...given({ maxBatchingWindow }),
+    ...omitUndefined({ maxBatchingWindow }),
   })
   // Lambda checks the role's permissions when the mapping is created.
   grantStream(table, target, streamArn).applyBefore(mapping)

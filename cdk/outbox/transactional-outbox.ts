@@ -5,7 +5,7 @@ import type { EventSourceMapping, Function as LambdaFunction } from 'aws-cdk-lib
 import type { ITopic } from 'aws-cdk-lib/aws-sns'
 import type { Construct } from 'constructs'
 import { checkOptionsLeniently } from '../../src/base/lenient-options.ts'
-import { given } from '../../src/base/options.ts'
+import { omitUndefined } from '../../src/base/options.ts'
 import { deriveRoutes, emittedTypes } from '../../src/deployment/declaration.ts'
 import { RELAY, SWEEPER } from '../../src/deployment/deployed-settings.ts'
 import { patternsInRoutes } from '../../src/deployment/patterns.ts'
@@ -154,8 +154,8 @@ export class TransactionalOutbox extends OutboxBase {
     const emits = emitsEvents ?? emittedTypes(handlers) !== undefined
     const consumer = new OutboxConsumer(scope, id, {
       handler,
-      ...given({ encryptionKey, removalPolicy, deletionProtection, queueName }),
-      ...given(props),
+      ...omitUndefined({ encryptionKey, removalPolicy, deletionProtection, queueName }),
+      ...omitUndefined(props),
       ...('consumer' in props && { consumer: props.consumer }),
       alarms: this.consumerAlarms(props.alarms),
       ...(emits ? { outbox: this } : {}),
@@ -163,7 +163,7 @@ export class TransactionalOutbox extends OutboxBase {
     if (!emits && emitsEvents !== undefined) noteDenied(consumer)
     warnOfTypos(consumer, { source, type, emitsEvents, ...props }, { source: true, type: true, emitsEvents: true })
     const { outline } = consumer
-    const [selection, to] = [given({ source, type }), new SqsDestination(consumer.queue, { name: id })]
+    const [selection, to] = [omitUndefined({ source, type }), new SqsDestination(consumer.queue, { name: id })]
     if (outline !== undefined) checkTypes(consumer, outline, type)
     for (const route of outline ? deriveRoutes(outline, to, selection) : [{ ...selection, to }]) this.addRoute(route)
     this.dashboard?.addConsumer(consumer)
@@ -200,7 +200,7 @@ export class TransactionalOutbox extends OutboxBase {
     const { alarms = {} } = this.props
     if (own === false || (own === undefined && alarms === false)) return false
     const { topic, causes } = alarms === false ? {} : alarms
-    return { ...given({ topic, causes }), ...own }
+    return { ...omitUndefined({ topic, causes }), ...own }
   }
 
   private createFunction(id: 'Relay' | 'Sweeper', timeoutSeconds: number, memoryMb: number): LambdaFunction {
@@ -241,7 +241,7 @@ export class TransactionalOutbox extends OutboxBase {
     return relayEnvironment({
       tableName: this.table.tableName,
       routes: this.routes,
-      ...given({ takeOverRegions, keepRelayedSeconds }),
+      ...omitUndefined({ takeOverRegions, keepRelayedSeconds }),
     })
   }
 

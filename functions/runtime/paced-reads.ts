@@ -18,7 +18,7 @@ type Pace = { readonly unitsASecond: number; paidAt: number }
 /** For each unit a second, a page of the scan has so many rows. Looking them up then takes about four seconds. */
 const ROWS_FOR_UNIT = 8
 /** At 20 pages a second, these take half of a day's runs. So a small, slow ledger cannot keep a large pass from ending. */
-const MOST_PAGES = 500_000
+const MAX_PAGES = 500_000
 
 /**
  * Returns a client whose reads leave most of a table's read capacity to the app. It does not slow down a table that has no
@@ -38,7 +38,7 @@ export async function pacedReads(dynamo: DynamoDBClient, options: PaceOptions): 
   }
   if (paces.size === 0) return dynamo
   const slowest = Math.min(...[...paces.values()].map(({ unitsASecond }) => unitsASecond))
-  const pageRows = Math.ceil(Math.max(ROWS_FOR_UNIT * slowest, outboxRows / MOST_PAGES))
+  const pageRows = Math.ceil(Math.max(ROWS_FOR_UNIT * slowest, outboxRows / MAX_PAGES))
 
   const send = async (command: Command, ...rest: []): Promise<unknown> => {
     const input = command.input as ReadInput

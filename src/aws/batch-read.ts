@@ -1,8 +1,8 @@
 import { BatchGetItemCommand, type DynamoDBClient, type KeysAndAttributes } from '@aws-sdk/client-dynamodb'
 import { jitter } from '../base/backoff.ts'
+import { chunksOf } from '../base/chunks.ts'
 import type { Clock } from '../base/clock.ts'
 import { OutboxError } from '../base/errors.ts'
-import { pagesOf } from '../base/pages.ts'
 import type { AttributeItem } from './marshal.ts'
 
 /** The most keys in one `BatchGetItem`. */
@@ -28,7 +28,7 @@ export async function batchRead(
 ): Promise<AttributeItem[]> {
   const { client, tableName, clock, signal, maxReads = 6 } = reader
   const items: AttributeItem[] = []
-  for (const page of pagesOf(keys, KEYS_PER_READ)) {
+  for (const page of chunksOf(keys, KEYS_PER_READ)) {
     let Keys = [...page]
     for (let reads = 0; Keys.length > 0; reads += 1) {
       if (reads === maxReads)

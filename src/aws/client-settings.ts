@@ -33,8 +33,8 @@ export function clientSettings(
     ...sdkDefaults(),
     maxAttempts: 2,
     requestHandler: {
-      httpAgent: watched(new PlainAgent(POOL), requestMs),
-      httpsAgent: watched(createHttpsAgent(POOL), requestMs),
+      httpAgent: withSocketTimeouts(new PlainAgent(POOL), requestMs),
+      httpsAgent: withSocketTimeouts(createHttpsAgent(POOL), requestMs),
     },
   }
 }
@@ -43,7 +43,7 @@ export function clientSettings(
 type AddRequest = (request: ClientRequest, ...more: unknown[]) => void
 
 /** Gives the requests of an agent a time limit, and keeps them from connections that have probably been dropped. */
-function watched<Agent extends HttpAgent>(agent: Agent, requestMs: number): Agent {
+function withSocketTimeouts<Agent extends HttpAgent>(agent: Agent, requestMs: number): Agent {
   const limit = createTimeLimit(requestMs)
   const add = Reflect.get(agent, 'addRequest') as AddRequest
   // A timer could not close idle connections, because none runs while Lambda has frozen the process.

@@ -1,7 +1,7 @@
 import { types } from 'node:util'
 import type { AttributeValue } from '@aws-sdk/client-dynamodb'
 import { OutboxError } from '../base/errors.ts'
-import { isObject, mapMembers } from '../base/members.ts'
+import { isObject, mapProperties } from '../base/members.ts'
 
 /** An item, key or set of expression values in DynamoDB's own form. */
 export type AttributeItem = Readonly<Record<string, AttributeValue>>
@@ -37,7 +37,7 @@ const MAX_DEPTH = 40
 
 type Check = (content: unknown, depth: number) => boolean
 const isText: Check = (content) => typeof content === 'string'
-const isTruth: Check = (content) => typeof content === 'boolean'
+const isBoolean: Check = (content) => typeof content === 'boolean'
 const isBytes: Check = (content) => ArrayBuffer.isView(content)
 const isValue: Check = (content, depth) => isAttributeValue(content, depth + 1)
 const listOf =
@@ -49,8 +49,8 @@ const CONTENT: ReadonlyMap<string, Check> = new Map<string, Check>([
   ['S', isText],
   ['N', isText],
   ['B', isBytes],
-  ['BOOL', isTruth],
-  ['NULL', isTruth],
+  ['BOOL', isBoolean],
+  ['NULL', isBoolean],
   ['SS', listOf(isText)],
   ['NS', listOf(isText)],
   ['BS', listOf(isBytes)],
@@ -105,7 +105,9 @@ function marshalMembers(
   dropUndefined = false,
 ): Record<string, AttributeValue> {
   const members = types.isMap(container) ? Object.fromEntries(container) : container
-  return mapMembers(members, (value) => (isKept(value, dropUndefined) ? marshalNativeValue(value, options) : undefined))
+  return mapProperties(members, (value) =>
+    isKept(value, dropUndefined) ? marshalNativeValue(value, options) : undefined,
+  )
 }
 
 function isKept(value: unknown, dropUndefined = false): boolean {

@@ -68,7 +68,7 @@ export function asUpdate<Value>(tableName: string, key: Members<Value>, change: 
     ADD: bindAll(add).map((pair) => pair.join(' ')),
   }).flatMap(([verb, parts]) => (parts.length === 0 ? [] : `${verb} ${parts.join(', ')}`))
   for (const path of condition?.match(/#\w+/g) ?? []) names[path] = path.slice(1)
-  const tests = testsOf(change, alias, (name, value) => bind(name, value, ':old_').join(' = '))
+  const tests = conditionsOf(change, alias, (name, value) => bind(name, value, ':old_').join(' = '))
   if (condition !== undefined) tests.unshift(condition)
   return {
     TableName: tableName,
@@ -97,12 +97,12 @@ export function asStatement(
   }
   const assignments = Object.entries(set).map(([name, value]) => equation(name, value))
   const removals = remove.map((name) => ` REMOVE "${name}"`).join('')
-  const tests = testsOf({ expect: { ...key, ...expect }, mayLack }, (name) => `"${name}"`, equation)
+  const tests = conditionsOf({ expect: { ...key, ...expect }, mayLack }, (name) => `"${name}"`, equation)
   const clauses = `SET ${assignments.join(removals === '' ? ', ' : ' SET ')}${removals}`
   return { Statement: `UPDATE "${tableName}" ${clauses} WHERE ${tests.join(' AND ')}`, Parameters }
 }
 
-function testsOf<Value>(
+function conditionsOf<Value>(
   { expect = {}, mayLack = [] }: Change<Value>,
   path: (name: string) => string,
   equation: (name: string, value: Value) => string,

@@ -99,11 +99,11 @@ export class OutboxError extends Error {
 
 /** Returns whether an error comes from this package, and has this `code` if you give one. */
 export function isOutboxError(error: unknown, code?: ErrorCode): error is OutboxError {
-  return memberOf(error, 'name') === 'OutboxError' && (code === undefined || memberOf(error, 'code') === code)
+  return propertyOf(error, 'name') === 'OutboxError' && (code === undefined || propertyOf(error, 'code') === code)
 }
 
 /** Reads a member of a thrown value. Undefined if it does not have this member, or if reading it throws. */
-export function memberOf(thrown: unknown, member: string): unknown {
+export function propertyOf(thrown: unknown, member: string): unknown {
   if (!isObject(thrown)) return undefined
   try {
     return (thrown as Readonly<Record<string, unknown>>)[member]
@@ -127,7 +127,7 @@ const NAME = /^[\w.:#$/-]{1,128}$/
 
 /** The name of an error, such as `TransactionCanceledException`. `Error` if it has no valid name. Never throws. */
 export function errorName(error: unknown): string {
-  const name = memberOf(error, 'name')
+  const name = propertyOf(error, 'name')
   return typeof name === 'string' && NAME.test(name) ? name : 'Error'
 }
 
@@ -157,7 +157,7 @@ export function failureReason(text: string, maxBytes = MAX_REASON_BYTES): string
 export function thrownReason(error: unknown): string {
   if (isOutboxError(error, 'PERMANENT')) return thrownMessage(error)
   const texts = [error, ...causesOf(error).slice(-1)].map((one) =>
-    memberOf(one, 'message') === undefined ? thrownMessage(one) : `${errorName(one)}: ${thrownMessage(one)}`,
+    propertyOf(one, 'message') === undefined ? thrownMessage(one) : `${errorName(one)}: ${thrownMessage(one)}`,
   )
   return reasonWithCause(texts)
 }
@@ -179,7 +179,7 @@ export function reasonWithCause([error = '', cause]: readonly string[]): string 
 /** The message of a thrown value, or else the value itself, prepared to be stored. Never throws. */
 export function thrownMessage(error: unknown): string {
   try {
-    return failureReason(sketch(memberOf(error, 'message') ?? error, 2))
+    return failureReason(previewValue(propertyOf(error, 'message') ?? error, 2))
   } catch {
     return 'the thrown value cannot be shown as text'
   }
@@ -190,14 +190,14 @@ const SECRET = /auth|cookie|credential|key|passw|secret|token/i
 const MAX_MEMBERS = 12
 
 /** Shows the first members of an object that has no text of its own. */
-function sketch(value: unknown, depth: number): string {
+function previewValue(value: unknown, depth: number): string {
   if (!isObject(value)) return String(value)
   if (value.toString !== undefined && !/\[object \w+\]/.test(String(value))) return String(value)
   if (depth === 0) return '…'
   // The status of a `Response` is not an own member.
   const names = new Set([...('status' in value ? ['status'] : []), ...Object.keys(value).slice(0, MAX_MEMBERS)])
   const members = [...names].map(
-    (name) => `${name}: ${SECRET.test(name) ? '…' : sketch(memberOf(value, name), depth - 1)}`,
+    (name) => `${name}: ${SECRET.test(name) ? '…' : previewValue(propertyOf(value, name), depth - 1)}`,
   )
   return `{ ${members.join(', ')} }`
 }
@@ -209,7 +209,7 @@ export function causesOf(error: unknown): readonly unknown[] {
   const chain = [error]
   while (chain.length <= MAX_CAUSES) {
     const last = chain.at(-1)
-    const cause = memberOf(last, 'cause') ?? memberOf(memberOf(last, 'errors'), '0')
+    const cause = propertyOf(last, 'cause') ?? propertyOf(propertyOf(last, 'errors'), '0')
     if (cause === undefined || chain.includes(cause)) break
     chain.push(cause)
   }

@@ -12,7 +12,7 @@ export function isPlain(value: object): boolean {
  * A new object with the converted values of this one. It leaves out those that become undefined. This runs several times
  * for each event, and `Object.entries` with `Object.fromEntries` takes several times as long.
  */
-export function mapMembers<Value>(
+export function mapProperties<Value>(
   members: object,
   convert: (value: unknown) => Value | undefined,
 ): Record<string, Value> {

@@ -1,6 +1,6 @@
 import { type Backoff, DEFAULT_BACKOFF, DEFAULT_MAX_ATTEMPTS } from './backoff.ts'
 import { OutboxError } from './errors.ts'
-import { isObject, mapMembers } from './members.ts'
+import { isObject, mapProperties } from './members.ts'
 
 /** A range of whole numbers. `min` and `max` are allowed too. */
 export type Range = { readonly min: number; readonly max: number; readonly default: number; readonly unit: string }
@@ -90,7 +90,11 @@ export function checkBackoff(backoff: Partial<Backoff> = {}): Backoff {
     default: DEFAULT_BACKOFF.firstSeconds,
   })
   const cap = { ...DELAY, default: Math.max(firstSeconds, DEFAULT_BACKOFF.capSeconds) }
-  return { firstSeconds, capSeconds: inRange('backoff.capSeconds', backoff.capSeconds, cap), ...given({ jitter }) }
+  return {
+    firstSeconds,
+    capSeconds: inRange('backoff.capSeconds', backoff.capSeconds, cap),
+    ...omitUndefined({ jitter }),
+  }
 }
 
 /** Returns whether this is text and not empty. */
@@ -126,13 +130,13 @@ export function isFifo(queueUrl: string): boolean {
   return queueUrl.endsWith('.fifo')
 }
 
-/** What {@link given} returns. */
-type Given<Properties> = { [Key in keyof Properties]?: Exclude<Properties[Key], undefined> }
+/** What {@link omitUndefined} returns. */
+type WithoutUndefined<Properties> = { [Key in keyof Properties]?: Exclude<Properties[Key], undefined> }
 
 /**
  * Leaves out properties that are undefined. `exactOptionalPropertyTypes` does not allow undefined for an optional
  * property.
  */
-export function given<Properties extends object>(properties: Properties): Given<Properties> {
-  return mapMembers(properties, (value) => value) as Given<Properties>
+export function omitUndefined<Properties extends object>(properties: Properties): WithoutUndefined<Properties> {
+  return mapProperties(properties, (value) => value) as WithoutUndefined<Properties>
 }

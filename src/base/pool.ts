@@ -58,7 +58,7 @@ export function createPool(size: number): Pool {
  * Runs a function for each item, with at most `most` at the same time. They begin in order. Resolves when all have
  * ended, or then rejects with the first error.
  */
-export async function eachAtOnce<Item>(
+export async function forEachConcurrently<Item>(
   items: Iterable<Item>,
   most: number,
   run: (item: Item) => Promise<unknown>,

@@ -1,5 +1,5 @@
-import { memberOf } from './errors.ts'
-import { isObject, mapMembers } from './members.ts'
+import { propertyOf } from './errors.ts'
+import { isObject, mapProperties } from './members.ts'
 import { describeThrown, isError } from './thrown.ts'
 import { readable, writableFields } from './writable.ts'
 
@@ -143,7 +143,7 @@ function line(level: string, message: string, fields: Record<string, unknown>): 
 }
 
 /** Returns a logger and telemetry that never throw. If a log line cannot be written, the batch must still go on. */
-export function unfailing({
+export function safeInstruments({
   logger = consoleLogger,
   telemetry = silentTelemetry,
 }: {
@@ -159,7 +159,7 @@ export function unfailing({
 
 export type Instruments = { readonly logger: Logger; readonly telemetry: Telemetry }
 
-/** Like `unfailing`, but for a logger that is known to take the fields as they are. */
+/** Like `safeInstruments`, but for a logger that is known to take the fields as they are. */
 export function neverThrowing({ logger, telemetry }: Instruments): Instruments {
   return {
     logger: {
@@ -186,9 +186,9 @@ function write(logger: Logger, level: keyof Logger, message: string, fields: Rec
 
 /** pino and bunyan fit the type `Logger`, but drop fields that come second. They and winston print an error as `{}`. */
 function pass(logger: Logger, level: keyof Logger, message: string, fields: Record<string, unknown>): unknown {
-  const isPino = typeof memberOf(memberOf(logger, 'levels'), 'values') === 'object'
-  const isBunyan = Array.isArray(memberOf(logger, 'streams'))
-  const isWinston = Array.isArray(memberOf(logger, 'transports'))
+  const isPino = typeof propertyOf(propertyOf(logger, 'levels'), 'values') === 'object'
+  const isBunyan = Array.isArray(propertyOf(logger, 'streams'))
+  const isWinston = Array.isArray(propertyOf(logger, 'transports'))
   if (isPino || isBunyan) return Reflect.apply(logger[level], logger, [withVisibleErrors(fields), message])
   return logger[level](message, isWinston ? (withVisibleErrors(fields) as typeof fields) : fields)
 }
@@ -198,13 +198,13 @@ function withVisibleErrors(value: unknown, depth = 4): unknown {
   if (!isObject(value) || 'toJSON' in value) return value
   if (isError(value)) {
     const { name, message, stack } = value
-    const members = mapMembers({ name, message, stack, toJSON: () => describeThrown(value) }, (value) => ({ value }))
+    const members = mapProperties({ name, message, stack, toJSON: () => describeThrown(value) }, (value) => ({ value }))
     return Object.create(value, members)
   }
   if (depth === 0) return value
   const visible = (member: unknown): unknown => withVisibleErrors(member, depth - 1)
   if (Array.isArray(value)) return value.map(visible)
-  return Object.getPrototypeOf(value) === Object.prototype ? { ...value, ...mapMembers(value, visible) } : value
+  return Object.getPrototypeOf(value) === Object.prototype ? { ...value, ...mapProperties(value, visible) } : value
 }
 
 /**

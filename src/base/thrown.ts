@@ -1,5 +1,5 @@
-import { causesOf, errorName, memberOf, thrownMessage } from './errors.ts'
-import { given } from './options.ts'
+import { causesOf, errorName, propertyOf, thrownMessage } from './errors.ts'
+import { omitUndefined } from './options.ts'
 
 /** One error. Only `message` may contain data of an event. */
 type ErrorFacts = {
@@ -36,7 +36,7 @@ export function isError(value: unknown): value is Error {
 export function thrownFields(error: unknown): Record<string, unknown> {
   const { name, code, frames, causes } = describeThrown(error)
   return {
-    ...(name === 'OutboxError' ? { error: code ?? name } : { error: name, ...given({ code }) }),
+    ...(name === 'OutboxError' ? { error: code ?? name } : { error: name, ...omitUndefined({ code }) }),
     ...(frames.length > 0 && { frames }),
     ...(causes.length > 0 && { causes: causes.map(({ message: _, ...cause }) => cause) }),
   }
@@ -44,7 +44,7 @@ export function thrownFields(error: unknown): Record<string, unknown> {
 
 function factsOf(error: unknown, whole: readonly string[]): ErrorFacts {
   const frames = whole.map(shortenFrame)
-  return { name: className(error), message: thrownMessage(error), ...given({ code: codeOf(error) }), frames }
+  return { name: className(error), message: thrownMessage(error), ...omitUndefined({ code: codeOf(error) }), frames }
 }
 
 /** Keeps the function and the end of the path, and puts `…` for the folders between them. */
@@ -71,33 +71,33 @@ function className(error: unknown): string {
   }
 }
 
-const isUsers = (frame: string): boolean => !/[/\\]node_modules[/\\]|(^|[( ])node:/.test(frame)
+const isUserFrame = (frame: string): boolean => !/[/\\]node_modules[/\\]|(^|[( ])node:/.test(frame)
 
 /** The top frame, and then those of the user's code. A library can have many frames between them. */
 function mainFrames(error: unknown): readonly string[] {
   const all = framesOf(error)
-  const chosen = all.some(isUsers) ? all.filter((frame, n) => n === 0 || isUsers(frame)) : all
-  return chosen.slice(0, memberOf(error, '$metadata') === undefined ? MAX_FRAMES : MAX_SDK_FRAMES)
+  const chosen = all.some(isUserFrame) ? all.filter((frame, n) => n === 0 || isUserFrame(frame)) : all
+  return chosen.slice(0, propertyOf(error, '$metadata') === undefined ? MAX_FRAMES : MAX_SDK_FRAMES)
 }
 
 function causeFrame(cause: unknown): readonly string[] {
   const all = framesOf(cause)
-  return (all.some(isUsers) ? all.filter(isUsers) : all).slice(0, 1)
+  return (all.some(isUserFrame) ? all.filter(isUserFrame) : all).slice(0, 1)
 }
 
 /** A word or a short number. Text in another form could be data. */
 const CODE = /^([A-Za-z][\w.-]{0,63}|\d\w{0,4})$/
 
 function codeOf(error: unknown): string | undefined {
-  const own = ['code', 'status', 'statusCode'].map((name) => memberOf(error, name))
-  return [...own, memberOf(memberOf(error, '$metadata'), 'httpStatusCode')]
+  const own = ['code', 'status', 'statusCode'].map((name) => propertyOf(error, name))
+  return [...own, propertyOf(propertyOf(error, '$metadata'), 'httpStatusCode')]
     .filter((code) => typeof code === 'string' || typeof code === 'number')
     .map(String)
     .find((code) => CODE.test(code))
 }
 
 function framesOf(error: unknown): readonly string[] {
-  const [stack, message] = [memberOf(error, 'stack'), memberOf(error, 'message')]
+  const [stack, message] = [propertyOf(error, 'stack'), propertyOf(error, 'message')]
   if (typeof stack !== 'string') return []
   // A stack starts with the message, which may have lines that look like frames.
   const lines = (typeof message === 'string' && message.includes('\n') ? stack.replace(message, '') : stack).split('\n')

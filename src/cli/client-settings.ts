@@ -1,5 +1,5 @@
 import { clientSettings } from '../aws/client-settings.ts'
-import { given } from '../base/options.ts'
+import { omitUndefined } from '../base/options.ts'
 import { type Credentials, createCredentials } from './credentials.ts'
 import type { Io } from './io.ts'
 import { createProxyAgent } from './proxy.ts'
@@ -15,7 +15,7 @@ let command: { readonly env: Io['env']; readonly access: Access } = { env: {}, a
 /** Sets the proxy and the credentials for the clients of a command. It makes no request. */
 export function beginCommand(io: Io, profile: string | undefined): void {
   const credentials = createCredentials(io, profile, connections(io.env))
-  command = { env: io.env, access: { credentials, ...given({ profile }) } }
+  command = { env: io.env, access: { credentials, ...omitUndefined({ profile }) } }
 }
 
 /**

@@ -6,7 +6,7 @@ import { explainError } from './explain-error.ts'
 import { CONSUMER_SPEC, type FoundSystem, findSystem, type SystemOptions } from './find-system.ts'
 import { collect } from './flags.ts'
 import { EXIT, type ExitCode, type Io } from './io.ts'
-import { printReport, type Report, tell } from './report.ts'
+import { printReport, printToStderr, type Report } from './report.ts'
 import { describeLeftAlone } from './target.ts'
 
 type About = { readonly name: string; readonly summary: string; readonly examples: readonly string[] }
@@ -78,7 +78,7 @@ export function systemCommand<Options extends object>(
       : typed
     const report = await run({ ...found, options, args, io }).catch((error: unknown) => {
       // A missing consumer may be the cause.
-      tell(io, describeLeftAlone(found.target))
+      printToStderr(io, describeLeftAlone(found.target))
       throw error
     })
     return { ...report, systemFlags: found.systemFlags }
@@ -139,7 +139,7 @@ async function guarded(io: Io, work: () => Promise<ExitCode>): Promise<ExitCode>
 }
 
 /** The name that is recorded for an act. Default: the user name on this machine. */
-export function whoActs(by: string | undefined, { env }: Io): string {
+export function operatorName(by: string | undefined, { env }: Io): string {
   const name = by ?? env['DYNAMODB_OUTBOX_BY'] ?? userInfo().username
   return name.replace(/[^ -~]/g, '?').slice(0, 64) || 'unknown'
 }

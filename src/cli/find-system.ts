@@ -2,7 +2,7 @@ import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { GetQueueUrlCommand, SQSClient } from '@aws-sdk/client-sqs'
 import { SSMClient } from '@aws-sdk/client-ssm'
 import { readSystemParameters } from '../../functions/runtime/system-parameters.ts'
-import { given } from '../base/options.ts'
+import { omitUndefined } from '../base/options.ts'
 import type { DeclaredTypes } from '../deployment/declared-types.ts'
 import { type DeployedOutbox, operatedNames, readDeployedOutboxes } from '../deployment/deployed-names.ts'
 import { CONSUMERS_VARIABLE } from '../deployment/settings.ts'
@@ -71,7 +71,7 @@ type DeployedConsumer = DeployedOutbox['consumers'][number]
  * several.
  */
 export async function findSystem(options: SystemOptions, io: Io, purpose: 'read' | 'change'): Promise<FoundSystem> {
-  const region = given({ region: options.region })
+  const region = omitUndefined({ region: options.region })
   const sqs = new SQSClient({ ...withTimeout(), ...region })
   const byName = await findByName(options, { env: options.system === undefined ? io.env : {}, sqs })
   if (byName !== undefined && options.system !== undefined)
@@ -82,7 +82,7 @@ export async function findSystem(options: SystemOptions, io: Io, purpose: 'read'
   const left = purpose === 'change' ? leftAlone(whole, options.withConsumer) : []
   const entry = {
     ...whole,
-    ...given({ relay: options.relay, sweeper: options.sweeper }),
+    ...omitUndefined({ relay: options.relay, sweeper: options.sweeper }),
     consumers: whole.consumers.filter((consumer) => !left.includes(consumer)),
   }
   const { outboxTable } = entry
@@ -92,7 +92,7 @@ export async function findSystem(options: SystemOptions, io: Io, purpose: 'read'
   const ledgerTables =
     options.ledgerTable ?? (LEDGER_TABLE && OUTBOX_TABLE && OUTBOX_TABLE === outboxTable ? [LEDGER_TABLE] : undefined)
   const readOldestMessage = askCloudWatch(region, io.env)
-  const optional = given({
+  const optional = omitUndefined({
     outboxTable,
     workerSources: options.workerSource ?? options.pullSource,
     ledgerTables,
@@ -115,8 +115,8 @@ export async function findSystem(options: SystemOptions, io: Io, purpose: 'read'
   const profile = options.profile ?? (io.env['AWS_PROFILE'] || undefined)
   const naming = {
     ...options,
-    ...given({ ledgerTable: ledgerTables, profile }),
-    ...(byName?.flags ?? given({ system: wanted })),
+    ...omitUndefined({ ledgerTable: ledgerTables, profile }),
+    ...(byName?.flags ?? omitUndefined({ system: wanted })),
   }
   const system = { dynamo, sqs, consumers, ...optional }
   return {
@@ -158,7 +158,7 @@ async function findByName(
     ...(outboxTable === undefined ? [] : [`table ${outboxTable}${table === undefined ? ' (from OUTBOX_TABLE)' : ''}`]),
     ...consumers.map(({ name }) => consumerTitle(name)),
   ]
-  const named = given({ outboxTable })
+  const named = omitUndefined({ outboxTable })
   return {
     entry: { name: outboxTable ?? 'consumers', consumers, ...named },
     title: parts.join(', '),
@@ -203,7 +203,7 @@ async function findConsumer(sqs: SQSClient, spec: string): Promise<DeployedConsu
   if ([name, ledgerTable, queue, deadLetterQueue, handler].includes(''))
     throw usageError(`--consumer must be ${CONSUMER_SPEC}.`)
   const [queueUrl, deadLetterQueueUrl] = await Promise.all([urlOf(sqs, queue), urlOf(sqs, deadLetterQueue)])
-  return { name, ledgerTable, queueUrl, deadLetterQueueUrl, ...given({ handler }) }
+  return { name, ledgerTable, queueUrl, deadLetterQueueUrl, ...omitUndefined({ handler }) }
 }
 
 /** Accepts the name or the URL of a queue. */

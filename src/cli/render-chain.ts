@@ -19,7 +19,7 @@ export function namesText({ type, source, key, group, sequence }: Names): string
 
 /** Deeper events show their depth as a number. */
 const MAX_INDENT = 6
-const LEAST_FOLDED = 4
+const MIN_FOLDED = 4
 
 export function describeChain({ events, page, more, earlier }: Chain, own: string): Block {
   const base = Math.min(...events.map(({ depth }) => depth))
@@ -50,8 +50,8 @@ export function describeChain({ events, page, more, earlier }: Chain, own: strin
   return [
     `Causes and effects${page > 1 || more ? `, page ${page}` : ''}:`,
     earlier !== undefined && page === 1 && exact(`Caused by ${shellWord(earlier)}`),
-    alikeInARow(events, own, more).map(([first, ...others]) =>
-      others.length < LEAST_FOLDED
+    groupSimilarNeighbors(events, own, more).map(([first, ...others]) =>
+      others.length < MIN_FOLDED
         ? [first, ...others].map(describeOne)
         : [
             describeOne(first),
@@ -89,7 +89,7 @@ const isPaused = ({ owedBy }: ChainEvent): boolean =>
  * Groups neighbors of one kind. An event stands alone if it was asked for, needs attention, may be lost, or has effects.
  * `more`: there is a next page, which may begin with effects of the last event.
  */
-function alikeInARow(
+function groupSimilarNeighbors(
   events: readonly ChainEvent[],
   own: string,
   more: boolean,

@@ -1,4 +1,4 @@
-import type { HandlerState } from '../ledger/handlings.ts'
+import type { HandlerState } from '../ledger/ledger-entries.ts'
 import type { FailedAttempt } from '../ledger/ledger-row.ts'
 import { isDeclined, redrivenAt } from '../ledger/state.ts'
 import type { DeadItem, Names } from '../ops/letters/dead-item.ts'

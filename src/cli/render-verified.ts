@@ -1,5 +1,5 @@
 import { commandLine, type Flags } from '../ops/command-line.ts'
-import { MOST_EVENTS, type OvertakenGroup, type UnaccountedEvent } from '../ops/verify/findings.ts'
+import { MAX_EVENTS, type OvertakenGroup, type UnaccountedEvent } from '../ops/verify/findings.ts'
 import type { VerifyResult } from '../ops/verify/verify.ts'
 import {
   countTexts,
@@ -22,8 +22,8 @@ type Asked = {
   readonly flags: Flags
 }
 
-const MOST_LISTED = 50
-const MOST_GROUPS = 10
+const MAX_LISTED = 50
+const MAX_GROUPS = 10
 
 export function describeVerified(result: VerifyResult, asked: Asked): Block {
   const { unaccounted, events, noted, notes = [], warnings = [] } = result
@@ -38,7 +38,7 @@ export function describeVerified(result: VerifyResult, asked: Asked): Block {
     warnings.map((warning) => `! ${warning}`),
     asked.action === 'repair' ? describeRepair(result, asked) : describeVerdict(result, asked),
     describePurge(result, asked),
-    all > MOST_EVENTS && asked.action !== undefined && 'The numbers for each handler below cover only the first 1,000.',
+    all > MAX_EVENTS && asked.action !== undefined && 'The numbers for each handler below cover only the first 1,000.',
   ]
 }
 
@@ -46,7 +46,7 @@ const verifyLine = ({ flags }: Asked, more: Flags = {}): string => commandLine('
 
 function describeEvents(events: readonly UnaccountedEvent[], all: number): Block {
   if (events.length === 0) return ''
-  const listed = events.slice(0, MOST_LISTED)
+  const listed = events.slice(0, MAX_LISTED)
   const hasExpired = listed.some(({ expired }) => expired !== undefined)
   const columns = [
     { head: 'event' },
@@ -115,7 +115,7 @@ function describeOvertaken(groups: readonly OvertakenGroup[]): Block {
     groups.length > 0 && [
       `! ${orderWarning(groups.length)}`,
       `! ${REPLAY_WARNING}`,
-      firstOf(worstFirst(groups), (first) => first.map(groupNotice).map(notice), MOST_GROUPS),
+      firstOf(worstFirst(groups), (first) => first.map(groupNotice).map(notice), MAX_GROUPS),
     ]
   )
 }

@@ -1,5 +1,5 @@
 import Table from 'cli-table3'
-import { pagesOf } from '../base/pages.ts'
+import { chunksOf } from '../base/chunks.ts'
 import { escapeBidi } from '../ops/printable.ts'
 import type { ScanEstimate } from '../ops/store/scan.ts'
 import { scanText } from '../ops/words.ts'
@@ -64,7 +64,7 @@ export function renderTable(columns: readonly Column[], cells: readonly Row[], w
   if (rows.length === 0) return draw([])
   const wrapped = columns.reduce((all, { wide }, n) => (wide ? fitted(head, all, n, width) : all), rows)
   if (widthOf(head, wrapped) > width) return rows.map((row) => `${renderFields(asFields(head, row), width)}\n`).join('')
-  return pagesOf(wrapped, ENTRIES_PER_TABLE).map(draw).join('')
+  return chunksOf(wrapped, ENTRIES_PER_TABLE).map(draw).join('')
 }
 
 function asFields(head: Row, row: Row): readonly Field[] {
@@ -86,7 +86,7 @@ const FRAME = 4
  */
 export function renderEntries(head: Row, entries: readonly TextEntry[], width: number): string {
   const escaped = entries.map((entry) => ({ ...entry, cells: entry.cells.map(escapeBidi) }))
-  return pagesOf(escaped, ENTRIES_PER_TABLE)
+  return chunksOf(escaped, ENTRIES_PER_TABLE)
     .map((page) => renderEntryTable(head, page, width) ?? page.map((one) => renderUnframed(head, one, width)).join(''))
     .join('')
 }

@@ -40,7 +40,7 @@ function jsonLine(value: object | undefined): string {
 }
 
 /** Says something on standard error, while the command is still at work. */
-export function tell(io: Io, block: Block, systemFlags = ''): void {
+export function printToStderr(io: Io, block: Block, systemFlags = ''): void {
   printReport(io, { remarks: block, ok: true }, { systemFlags })
 }
 

@@ -1,5 +1,5 @@
 import { type Command, Option } from 'commander'
-import { given } from '../base/options.ts'
+import { omitUndefined } from '../base/options.ts'
 import { oneId, resolveIds } from '../ops/find/resolve-ids.ts'
 import { isSmallTable } from '../ops/find/search.ts'
 import type { OnlyQueued } from '../ops/letters/only-queued.ts'
@@ -80,7 +80,7 @@ export function addFilter(command: Command, lists: Lists = 'repeat', names = FIL
 
 /** The filters among the flags of a command. */
 export function filterOf(flags: Filter): Filter {
-  return given(Object.fromEntries(FILTER_NAMES.map((name) => [name, flags[name]])))
+  return omitUndefined(Object.fromEntries(FILTER_NAMES.map((name) => [name, flags[name]])))
 }
 
 /** Names the values that no selected item has, if they stand in a list or have a comma. */

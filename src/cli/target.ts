@@ -1,9 +1,9 @@
-import { given } from '../base/options.ts'
+import { omitUndefined } from '../base/options.ts'
 import { nameInCounts } from '../ops/state-names.ts'
 import { createTally, type Tally } from '../ops/tally.ts'
 import { ifAny, type MaybeUnchecked } from '../ops/unchecked.ts'
 import type { Io } from './io.ts'
-import { type Block, exact, indented, tell } from './report.ts'
+import { type Block, exact, indented, printToStderr } from './report.ts'
 
 /** What a command that changes data acts on. */
 export type Target = {
@@ -15,7 +15,7 @@ export type Target = {
 
 /** Names the system before a change that may take long, so that you can still press Ctrl-C. */
 export function announce(io: Io, { system, region }: Target): void {
-  tell(io, `Working on ${system} in ${region} …`)
+  printToStderr(io, `Working on ${system} in ${region} …`)
 }
 
 export function describeTarget(target: Target, tally: Tally): Block {
@@ -44,7 +44,7 @@ export function withTarget(result: object, target: Target, tally: Tally): object
   )
   const { unchecked: own = [] }: MaybeUnchecked = result
   const unchecked = ifAny([...own, ...left])
-  return { ...result, ...given({ unchecked }), target: { ...target, counts: tally.counts() } }
+  return { ...result, ...omitUndefined({ unchecked }), target: { ...target, counts: tally.counts() } }
 }
 
 /** Whether a handler's name says that it runs in a consumer that was left alone. A construct's id may be capitalized. */

@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises'
 import { type Context, Hono } from 'hono'
 import { bodyLimit } from 'hono/body-limit'
 import { isOutboxError } from '../base/errors.ts'
-import { given } from '../base/options.ts'
+import { omitUndefined } from '../base/options.ts'
 import type { DeclaredTypes } from '../deployment/declared-types.ts'
 import { sha256 } from '../event/event.ts'
 import { listDeadLetters } from '../ops/dead-letters/list-dead-letters.ts'
@@ -118,7 +118,7 @@ function addReads(
   answer('about', async () => about)
   answer('pulse', () => readPulse(system))
   const checked = checkSystem('console', system)
-  const after = (c: Context): { readonly after?: string } => given({ after: c.req.query('after') })
+  const after = (c: Context): { readonly after?: string } => omitUndefined({ after: c.req.query('after') })
   answer('status', () => readHealth(checked, dev, runs.latest(), about.options))
   answer('map', () =>
     dev === undefined ? readMap(checked, deployment, declared, emits) : readDevMap(checked, dev.files()),
@@ -128,7 +128,7 @@ function addReads(
   answer('dead-letters', (c) => listDeadLetters(system, { limit: DEAD_LETTERS, ...after(c) }))
   answer('findings', async () => {
     const found = await deployment?.()
-    return given({
+    return omitUndefined({
       findings: found && checkDeployment(found).map((finding) => inRegion(finding, found.region, profile)),
     })
   })
@@ -157,9 +157,9 @@ function actionsOf(app: Hono): (name: string, run: (input: never) => unknown) =>
 
 /** A check changes nothing, but it reads the whole table. So only a POST starts one. */
 function addVerify(app: Hono, { dev }: ConsoleOptions, runs: VerifyRuns): void {
-  app.get('/api/verify', (c) => c.json(given({ run: runs.latest() }) satisfies Answers['verify']))
+  app.get('/api/verify', (c) => c.json(omitUndefined({ run: runs.latest() }) satisfies Answers['verify']))
   app.get('/api/verify-estimate', async (c) =>
-    c.json(given({ estimate: await runs.estimate() }) satisfies Answers['verify-estimate']),
+    c.json(omitUndefined({ estimate: await runs.estimate() }) satisfies Answers['verify-estimate']),
   )
   const act = actionsOf(app)
   act('verify', runs.start)

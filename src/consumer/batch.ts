@@ -1,5 +1,5 @@
 import { yieldSeconds } from '../base/backoff.ts'
-import { eachAtOnce } from '../base/pool.ts'
+import { forEachConcurrently } from '../base/pool.ts'
 import type { Invocation } from '../handler/invocation.ts'
 import { type Job, planJobs } from '../handler/jobs.ts'
 import { claimRequest } from '../handler/task.ts'
@@ -11,7 +11,7 @@ import { dueBeforeExpiry } from './retention.ts'
 import { type ConsumerDependencies, type Received, taskOf } from './run-job.ts'
 import { runMessage } from './run-message.ts'
 import { watchGroups } from './slow-batch.ts'
-import { deleteMessages, giveBack, holdMessages, type KeptMessage, setVisibility } from './visibility.ts'
+import { deleteMessages, hideUntilLeaseEnds, type KeptMessage, returnToQueue, setVisibility } from './visibility.ts'
 
 /**
  * How many groups run at the same time. A batch of a FIFO queue has at most ten. A batch of a standard queue can have
@@ -44,7 +44,7 @@ export async function runBatch(
   const { queue, clock, ledger, registry, logger } = dependencies
   const jobs = messages.flatMap((message) => planJobs(message, registry))
   const [lost] = await Promise.all([
-    holdMessages(queue, messages, invocation.lease - clock.now()),
+    hideUntilLeaseEnds(queue, messages, invocation.lease - clock.now()),
     ledger.pauses.refresh([...new Set(jobs.map(({ name }) => name))]),
   ])
   if (lost.size > 0) logger.warn(REFUSED_HANDLE, { messages: lost.size })
@@ -62,7 +62,7 @@ export async function runBatch(
       due: dueBeforeExpiry(dependencies, message, now + yieldSeconds(message.receiveCount) * 1000),
     }))
   // Try this only once. If SQS does not accept it, the messages come back when the leases of this invocation end.
-  await giveBack(dependencies, yielding, now)
+  await returnToQueue(dependencies, yielding, now)
   const kept = await runGroups(dependencies, { messages: upToSuspect, lost, invocation, alone: true, looked })
   return [...others, ...kept]
 }
@@ -115,7 +115,7 @@ async function runGroups(dependencies: ConsumerDependencies, batch: Batch): Prom
   const kept: Message[] = []
   const groups = [...Map.groupBy(messages, ({ group }) => group).values()]
   const watch = watchGroups(dependencies, invocation, groups.length)
-  await eachAtOnce(groups.entries(), MAX_CONCURRENT_GROUPS, async ([place, group]) => {
+  await forEachConcurrently(groups.entries(), MAX_CONCURRENT_GROUPS, async ([place, group]) => {
     const soFar = { progress: false, late: place >= MAX_CONCURRENT_GROUPS }
     const early = createEarlyClaims(dependencies, group, lost)
     for (const [n, message] of group.entries()) {
@@ -142,7 +142,7 @@ async function runGroups(dependencies: ConsumerDependencies, batch: Batch): Prom
     return kept
   }
   const until = Math.min(invocation.deadline, clock.now() + MAX_GIVING_BACK_MS)
-  const left = await giveBack(dependencies, watch.notGivenBack(), until)
+  const left = await returnToQueue(dependencies, watch.notGivenBack(), until)
   if (left > 0)
     logger.warn('SQS did not change the visibility timeout of messages; their next try may be late', { messages: left })
   return kept

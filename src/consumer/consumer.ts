@@ -2,7 +2,7 @@ import { type Clock, systemClock } from '../base/clock.ts'
 import { keepAlive } from '../base/keep-alive.ts'
 import { timeLeftIn } from '../base/lambda-context.ts'
 import { checkOptions, checkRecords, inRange, invalidSetting, RANGES } from '../base/options.ts'
-import { type Logger, type Telemetry, unfailing } from '../base/telemetry.ts'
+import { type Logger, safeInstruments, type Telemetry } from '../base/telemetry.ts'
 import { lacksVariable, readVariables } from '../deployment/first-use.ts'
 import { logPatterns, patternsInHandlers } from '../deployment/patterns.ts'
 import { expandSettings, isLocal, markConsumer, optionalNumber, VARIABLES } from '../deployment/settings.ts'
@@ -122,7 +122,7 @@ export function createConsumer(given: ConsumerOptions): Consumer {
   let parts = connect(options)
   let isConnected = !lacksVariable(parts.ledger, parts.queue, parts.outbox)
   const leaseSeconds = inRange('leaseSeconds', options.leaseSeconds, { ...RANGES.leaseSeconds, default: 0 })
-  logPatterns(unfailing(options).logger, patternsInHandlers(options))
+  logPatterns(safeInstruments(options).logger, patternsInHandlers(options))
   const writeManifest = createManifestWriter(options)
   const guardMapping = createMappingGuard()
   const checkPoller = createPollerCheck()

@@ -1,11 +1,11 @@
 import { waitSeconds } from '../base/backoff.ts'
-import { given } from '../base/options.ts'
+import { omitUndefined } from '../base/options.ts'
 import { decodeRerun, encodeRerun, RERUN_ATTRIBUTE, type Rerun } from '../event/codec.ts'
 import { sha256 } from '../event/event.ts'
 import { notWritten } from '../handler/ledger-writes.ts'
 import { RESULT_LOGS } from '../handler/result-logs.ts'
 import { type AttemptDependencies, claimRequest, type Task, type TaskOutcome } from '../handler/task.ts'
-import { waitNumber } from '../handler/waits.ts'
+import { backoffStep } from '../handler/waits.ts'
 import type { Exhausted } from '../ledger/decide-claim.ts'
 import type { Letter } from '../ledger/letter.ts'
 import { unavailable, wasDenied } from '../ledger/unavailable.ts'
@@ -48,10 +48,13 @@ export async function deadLetter(
   if (sent.status === 'failed') {
     const fields = { eventId, handler, reason: sent.reason }
     const givenUpAt = stored.status === 'written' ? stored.givenUpAt : undefined
-    if (givenUpAt === undefined || !(await leaveOutCopy(dependencies, exhausted, letter, givenUpAt, sent.reason))) {
+    if (
+      givenUpAt === undefined ||
+      !(await continueWithoutDlqCopy(dependencies, exhausted, letter, givenUpAt, sent.reason))
+    ) {
       telemetry.count('deferred')
       logger.warn('event could not be sent to the dead-letter queue', fields)
-      const wait = waitSeconds(waitNumber(task)) * 1000
+      const wait = waitSeconds(backoffStep(task)) * 1000
       const due = clock.now() + (givenUpAt === undefined ? wait : Math.min(wait, COPY_OUTAGE_MS))
       return { status: 'retry', due, because: 'stored' }
     }
@@ -64,7 +67,7 @@ export async function deadLetter(
 }
 
 /** Errors of SQS that last until somebody fixes the deployment. */
-const LASTING = /AccessDenied|QueueDoesNotExist|NonExistentQueue/
+const PERMANENT_ERRORS = /AccessDenied|QueueDoesNotExist|NonExistentQueue/
 /** How long a stored letter waits for its copy, in ms: after a lasting error for one more try, else for an outage. */
 const COPY_REFUSED_MS = 5000
 const COPY_OUTAGE_MS = 300_000
@@ -75,7 +78,7 @@ const ALARMING_AGE_MS = 30 * 60_000
  * Decides whether the group goes on, although a stored letter has no copy. It is the copy that raises the alarm. So this
  * raises it through the ledger. If that fails too, the message waits until its age has raised another alarm.
  */
-async function leaveOutCopy(
+async function continueWithoutDlqCopy(
   dependencies: Dependencies,
   exhausted: Exhausted,
   letter: Letter,
@@ -84,7 +87,8 @@ async function leaveOutCopy(
 ): Promise<boolean> {
   const { ledger, clock, logger } = dependencies
   const mustEnd = isExpiring(dependencies, letter)
-  if (!mustEnd && clock.now() - givenUpAt < (LASTING.test(reason) ? COPY_REFUSED_MS : COPY_OUTAGE_MS)) return false
+  if (!mustEnd && clock.now() - givenUpAt < (PERMANENT_ERRORS.test(reason) ? COPY_REFUSED_MS : COPY_OUTAGE_MS))
+    return false
   const failed = await ledger.letters.raiseAlarm(exhausted).catch(unavailable)
   if (!failed) return true
   const fields = { eventId: exhausted.id, handler: exhausted.name, reason: failed.reason, table: ledger.tableName }
@@ -130,7 +134,7 @@ export function deadLetterCopy(message: Letter, exhausted: Exhausted): DeadLette
 export function rerunAttributes({ body, attributes }: Pick<Letter, 'body' | 'attributes'>, rerun: Rerun): Attributes {
   const { events } = decodeRerun(attributes[RERUN_ATTRIBUTE]?.stringValue ?? '') ?? {}
   const attribute = (value: Rerun): Attributes => ({
-    [RERUN_ATTRIBUTE]: { dataType: 'String', stringValue: encodeRerun({ ...value, ...given({ events }) }) },
+    [RERUN_ATTRIBUTE]: { dataType: 'String', stringValue: encodeRerun({ ...value, ...omitUndefined({ events }) }) },
   })
   const ours = attribute(rerun)
   const { id: _, ...shorter } = rerun

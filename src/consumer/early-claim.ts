@@ -1,7 +1,7 @@
 import { type Job, planJobs } from '../handler/jobs.ts'
-import { persist, reportUnavailable } from '../handler/ledger-writes.ts'
+import { reportUnavailable, retryUntilDeadline } from '../handler/ledger-writes.ts'
 import { claimRequest, type EarlyClaim, type Task, type Tombstone } from '../handler/task.ts'
-import { readBeforeStart } from '../handler/tombstone.ts'
+import { readTombstoneBeforeRun } from '../handler/tombstone.ts'
 import type { Claim } from '../ledger/decide-claim.ts'
 import { earlyClaimWritesOf } from '../ledger/dynamo-ledger.ts'
 import type { ClaimOutcome } from '../ledger/ledger.ts'
@@ -60,7 +60,7 @@ export function createEarlyClaims(
   const send = (received: Received, step: Step): OpenClaim => {
     const task = taskOf({ ...received, message: step.message }, step.job)
     const claiming = writes.claimNew(claimRequest(task))
-    const responses = Promise.all([claiming, readBeforeStart(dependencies, task, step.message.id)])
+    const responses = Promise.all([claiming, readTombstoneBeforeRun(dependencies, task, step.message.id)])
     return { step, task, sentAt: clock.now(), responses }
   }
 
@@ -93,7 +93,7 @@ export function createEarlyClaims(
       const claim = claimIn(outcome)
       if (claim === undefined) return
       const until = Math.min(open.task.time.deadline, clock.now() + WITHDRAW_MS)
-      const written = await persist(dependencies, until, () => writes.withdraw(claim))
+      const written = await retryUntilDeadline(dependencies, until, () => writes.withdraw(claim))
       if (written.status === 'unavailable')
         reportUnavailable(dependencies, written, { eventId: claim.id, handler: claim.name })
     },

@@ -11,7 +11,7 @@ export type ForeignEvent = Pick<Event, 'id' | 'source' | 'type' | 'data'> & Part
 type Members = Readonly<Record<string, unknown>>
 
 /** The event in a text, and what was wrapped around it. */
-type Opened = Omit<Envelope, 'sqs'> & { readonly content: DecodedBody }
+type Unwrapped = Omit<Envelope, 'sqs'> & { readonly content: DecodedBody }
 
 type Reader = {
   /** The user's `decode`. Undefined: it does not know this text. `isPlain`: it is a text from SNS that is not JSON. */
@@ -24,27 +24,27 @@ type Reader = {
  * Finds the event in the body of a message. An event is the same one whether it came through an event bus, through a
  * topic, or straight to the queue. Never throws.
  */
-export function openBody(body: string, reader: Reader = {}): Opened {
+export function unwrapBody(body: string, reader: Reader = {}): Unwrapped {
   const json = readJson(body, reader.largeNumbers)
-  if (!json.ok) return openText(body, json, reader) ?? { content: json }
+  if (!json.ok) return unwrapText(body, json, reader) ?? { content: json }
   return (
-    openNotification(json.value, reader) ??
-    openText(body, json, reader) ??
-    openSubscribed(json.value, reader) ??
-    openPipedMessage(json.value, reader) ?? { content: readS3Notification(json.value) ?? decodeEvent(json.value) }
+    unwrapSnsNotification(json.value, reader) ??
+    unwrapText(body, json, reader) ??
+    unwrapBusSubscription(json.value, reader) ??
+    unwrapPipedMessage(json.value, reader) ?? { content: readS3Notification(json.value) ?? decodeEvent(json.value) }
   )
 }
 
 /** Reads a CloudEvent or an EventBridge event, and asks `decode` before or after that. */
-function openText(text: string, json: ReadJson, reader: Reader, isPlain = false): Opened | undefined {
-  const known = json.ok ? openEvent(json.value, reader.largeNumbers) : undefined
+function unwrapText(text: string, json: ReadJson, reader: Reader, isPlain = false): Unwrapped | undefined {
+  const known = json.ok ? unwrapEvent(json.value, reader.largeNumbers) : undefined
   if (known?.content.ok && !reader.decodeFirst) return known
   const content = reader.decode?.(withoutByteOrderMark(text), isPlain)
   return content === undefined ? known : { ...known, content }
 }
 
 /** Reads a CloudEvent, an EventBridge event, or a CloudEvent inside an EventBridge event. */
-function openEvent(value: unknown, largeNumbers?: NumberReading): Opened | undefined {
+function unwrapEvent(value: unknown, largeNumbers?: NumberReading): Unwrapped | undefined {
   if (isCloudEvent(value)) return { cloudEvent: value, content: decodeEvent(value, largeNumbers) }
   const eventBridge = Object(value)
   const { id, source, 'detail-type': type, detail, time, resources } = eventBridge
@@ -71,12 +71,12 @@ function wholeEvent(detail: unknown, resources: unknown): unknown {
 }
 
 /** Reads an SNS notification. With raw delivery there is none: the queue gets only the published text. */
-function openNotification(value: unknown, reader: Reader): Opened | undefined {
+function unwrapSnsNotification(value: unknown, reader: Reader): Unwrapped | undefined {
   const sns = Object(value)
   const { Type, MessageId: id, TopicArn: source, Message: text, Timestamp: time } = sns
   if (Type !== 'Notification' || !isText(id) || !isText(source) || !isText(text)) return undefined
   const json = readJson(text, reader.largeNumbers)
-  const inner = openText(text, json, reader, json === NOT_JSON)
+  const inner = unwrapText(text, json, reader, json === NOT_JSON)
   if (inner !== undefined) return { ...inner, sns }
   if (!json.ok && json !== NOT_JSON) return { sns, content: json }
   // Any text can be published. If it is not JSON, the text itself is the data. The name of the topic is the type.
@@ -85,16 +85,16 @@ function openNotification(value: unknown, reader: Reader): Opened | undefined {
 }
 
 /** A subscriber of an EventBridge V2 bus can put the event into `Data`, beside its metadata. */
-function openSubscribed(value: unknown, { largeNumbers }: Reader): Opened | undefined {
+function unwrapBusSubscription(value: unknown, { largeNumbers }: Reader): Unwrapped | undefined {
   const subscriber = Object(value)
-  const inner = subscriber.SystemMetadata ? openEvent(subscriber.Data, largeNumbers) : undefined
+  const inner = subscriber.SystemMetadata ? unwrapEvent(subscriber.Data, largeNumbers) : undefined
   return inner && { ...inner, subscriber }
 }
 
 /** A pipe from another queue sends the whole record of that queue, with the message in `body`. */
-function openPipedMessage(value: unknown, reader: Reader): Opened | undefined {
+function unwrapPipedMessage(value: unknown, reader: Reader): Unwrapped | undefined {
   const { eventSource, body } = Object(value)
-  return eventSource === 'aws:sqs' && isText(body) ? openBody(body, reader) : undefined
+  return eventSource === 'aws:sqs' && isText(body) ? unwrapBody(body, reader) : undefined
 }
 
 /** Reads what a bucket sends straight to a queue: one record, or a test event when the notification is set up. */

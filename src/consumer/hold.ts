@@ -1,5 +1,5 @@
-import { givingUpEarly, isReplayed, type Job, planJob } from '../handler/jobs.ts'
-import { claimRequest, givesUpEarly } from '../handler/task.ts'
+import { earlyDeadLetterJob, isReplayed, type Job, planJob } from '../handler/jobs.ts'
+import { claimRequest, isEarlyDeadLetterJob } from '../handler/task.ts'
 import type { Held } from '../ledger/dynamo-reads.ts'
 import type { Hold } from '../ledger/items.ts'
 import type { LedgerRow } from '../ledger/ledger-row.ts'
@@ -11,10 +11,10 @@ import {
   type ConsumerDependencies,
   hasTimeFor,
   type JobOutcome,
-  makeRoom,
   type Received,
   runJob,
   taskOf,
+  yieldToOthers,
 } from './run-job.ts'
 
 const DONE = { status: 'done' } as const
@@ -40,7 +40,7 @@ export async function runHolding(
   if (parking.status === 'free') return runJob(dependencies, received, job)
   let { hold } = parking
   while (hold.head < hold.tail) {
-    if (!hasTimeFor(received, job)) return makeRoom(dependencies, received)
+    if (!hasTimeFor(received, job)) return yieldToOthers(dependencies, received)
     const held = await letters.head(hold)
     const outcome = held === undefined ? DONE : await runHead(dependencies, received, job, hold, held)
     if (outcome.status !== 'done') return outcome
@@ -68,7 +68,7 @@ async function runHead(
   }
   const message = parkedMessage(dependencies, received.message, row, letter)
   const planned = { ...planJob(message, dependencies.registry, name), holds: true }
-  const job = givesUpEarly(own) ? givingUpEarly(planned, own.reason ?? '') : planned
+  const job = isEarlyDeadLetterJob(own) ? earlyDeadLetterJob(planned, own.reason ?? '') : planned
   return runJob(dependencies, { ...received, message, parked: row, earlyHooks: undefined }, job)
 }
 

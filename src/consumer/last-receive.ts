@@ -12,7 +12,7 @@ const LAST_RECEIVE = 950
 const LONG_WAIT_MS = 11 * 3_600_000
 
 /** Why a job must give its event up after this outcome. Undefined if it is finished, or may wait. */
-export function whyReceivesEnd(
+export function receiveLimitReason(
   { message: { receiveCount }, isFirst, invocation }: Received,
   outcome: JobOutcome | undefined,
   now: number,

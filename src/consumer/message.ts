@@ -1,5 +1,5 @@
 import { errorName, thrownReason } from '../base/errors.ts'
-import { checkType, given, invalidSetting, isText } from '../base/options.ts'
+import { checkType, invalidSetting, isText, omitUndefined } from '../base/options.ts'
 import { parseTime } from '../base/time.ts'
 import { type DecodedBody, decodeRerun, isValidRerun, RERUN_ATTRIBUTE, type Rerun, withTime } from '../event/codec.ts'
 import { type Event, sourcedId, uniqueId } from '../event/event.ts'
@@ -7,7 +7,7 @@ import { watchNumbers } from '../event/number-warning.ts'
 import { checkLargeNumbers, type LargeNumbers } from '../event/read-json.ts'
 import type { Envelope } from '../handler/envelope.ts'
 import { roundFrom } from '../old-formats/hashed-id.ts'
-import { eventOf, type ForeignEvent, openBody } from './formats.ts'
+import { eventOf, type ForeignEvent, unwrapBody } from './formats.ts'
 import type { SqsAttribute, SqsRecord } from './queue.ts'
 
 /** One message of a batch. */
@@ -103,7 +103,7 @@ export function readMessage(record: SqsRecord, reading: Decode | ReadingOptions 
   }
   const { content: opened, ...wrappers } =
     rerun === undefined || isValidRerun(rerun)
-      ? openBody(body, { decode: decodeOwn, decodeFirst, largeNumbers: numbers.reading })
+      ? unwrapBody(body, { decode: decodeOwn, decodeFirst, largeNumbers: numbers.reading })
       : { content: BAD_RERUN }
   const sentAt = Number(record?.attributes?.SentTimestamp) || 0
   const content = opened.ok && opened.event.time === '' ? withTime(opened, firstSent(wrappers, sentAt)) : opened
@@ -123,7 +123,7 @@ export function readMessage(record: SqsRecord, reading: Decode | ReadingOptions 
     round: roundFrom(content.ok ? content.event.life : undefined, rerun?.round ?? 0),
     content,
     envelope: { sqs: record, ...wrappers },
-    ...given({ rerun, decodeAgain }),
+    ...omitUndefined({ rerun, decodeAgain }),
     ...(numbers.gaveText && { hasNumberAsText: true }),
   }
 }
@@ -167,5 +167,5 @@ const BAD_RERUN = { ok: false, reason: 'the outbox attribute names too many hand
 
 /** The event in the body of a message, as a consumer without options reads it. */
 export function readContent(body: string): DecodedBody {
-  return openBody(body).content
+  return unwrapBody(body).content
 }

@@ -1,5 +1,5 @@
 import { hookIn } from '../base/lambda-context.ts'
-import { type Logger, type Telemetry, unfailing } from '../base/telemetry.ts'
+import { type Logger, safeInstruments, type Telemetry } from '../base/telemetry.ts'
 import type { Invocation } from '../handler/invocation.ts'
 import { exitOnLambda } from './exit.ts'
 import type { LambdaContext, SqsRecord } from './queue.ts'
@@ -24,11 +24,11 @@ export function instrumentsOf(
   consumer: Partial<Instruments> & { readonly name: string },
   ledgerTable: string,
 ): Instruments {
-  const own = unfailing(consumer)
+  const own = safeInstruments(consumer)
   const instrument = hookIn<Instrument>(context, INSTRUMENTS)
   if (instrument === undefined) return own
   const made = instrument(consumer.name, ledgerTable)
-  const added = unfailing(made)
+  const added = safeInstruments(made)
   const count: Telemetry['count'] = (metric, value) => {
     own.telemetry.count(metric, value)
     added.telemetry.count(metric, value)

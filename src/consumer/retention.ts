@@ -1,5 +1,5 @@
 import { runAttempt } from '../handler/attempt.ts'
-import { givingUpEarly } from '../handler/jobs.ts'
+import { earlyDeadLetterJob } from '../handler/jobs.ts'
 import type { Registry } from '../handler/registry.ts'
 import type { AttemptDependencies, Task, TaskOutcome } from '../handler/task.ts'
 import type { Message } from './message.ts'
@@ -62,7 +62,7 @@ export async function runBeforeRetention(
   const { clock, registry } = dependencies
   const { name } = task.job
   const giveUp = (): Promise<TaskOutcome> =>
-    runAttempt(dependencies, { ...task, job: givingUpEarly(task.job, EXPIRING) })
+    runAttempt(dependencies, { ...task, job: earlyDeadLetterJob(task.job, EXPIRING) })
   const begun = clock.now()
   if (isExpiring(dependencies, message) && begun < (skipping.get(registry)?.get(name) ?? 0)) return giveUp()
   // SQS may delete the message during the run. This process is then the last to have the event.

@@ -3,7 +3,7 @@ import { isText } from '../base/options.ts'
 import type { Invocation } from '../handler/invocation.ts'
 import { HANDLER_MISSING_MS, type Job } from '../handler/jobs.ts'
 import type { Registry } from '../handler/registry.ts'
-import { type AttemptDependencies, givesUpEarly, type Retry, rateOf, type Task } from '../handler/task.ts'
+import { type AttemptDependencies, isEarlyDeadLetterJob, type Retry, rateOf, type Task } from '../handler/task.ts'
 import { dueAfterOutage } from '../handler/waits.ts'
 import type { LedgerRow } from '../ledger/ledger-row.ts'
 import { deadLetter } from './dead-letter.ts'
@@ -81,7 +81,7 @@ export async function runJob(dependencies: ConsumerDependencies, received: Recei
   // answer.
   if (outcome.status === 'suspect')
     return looked
-      ? makeRoom(dependencies, received)
+      ? yieldToOthers(dependencies, received)
       : { status: 'retry', due: dueAfterOutage(dependencies, message.receiveCount) }
   soFar.progress ||= outcome.status === 'handled' || ran.status === 'exhausted'
   return { status: outcome.status === 'dead' ? 'dead' : 'done' }
@@ -110,10 +110,10 @@ export function taskOf(
 
 /** Under a rate limit, the handler may have to wait for its slot first. Giving up cannot wait for a later receive. */
 export function hasTimeFor({ invocation }: Received, job: Job): boolean {
-  return givesUpEarly(job) || invocation.hasTime(rateOf(job) && 1.5 * invocation.sleepMs)
+  return isEarlyDeadLetterJob(job) || invocation.hasTime(rateOf(job) && 1.5 * invocation.sleepMs)
 }
 
 /** For a message that goes back only to make room. A group that gets on does not have to wait. */
-export function makeRoom({ clock }: AttemptDependencies, { message, soFar }: Received): JobOutcome {
+export function yieldToOthers({ clock }: AttemptDependencies, { message, soFar }: Received): JobOutcome {
   return { status: 'retry', due: clock.now() + (soFar.progress ? 0 : yieldSeconds(message.receiveCount) * 1000) }
 }

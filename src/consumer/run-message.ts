@@ -1,23 +1,23 @@
 import { waitSeconds } from '../base/backoff.ts'
 import { isFifo } from '../base/options.ts'
 import { thrownFields } from '../base/thrown.ts'
-import { givingUp, givingUpEarly, type Job, planJobs } from '../handler/jobs.ts'
+import { deadLetterJob, earlyDeadLetterJob, type Job, planJobs } from '../handler/jobs.ts'
 import { reportUnavailable, waitForLedger } from '../handler/ledger-writes.ts'
 import { dueBetweenPages } from '../handler/pages.ts'
 import { dueAfterOutage } from '../handler/waits.ts'
 import { unavailable } from '../ledger/unavailable.ts'
 import type { EarlyClaims } from './early-claim.ts'
 import { runHolding } from './hold.ts'
-import { whyReceivesEnd } from './last-receive.ts'
+import { receiveLimitReason } from './last-receive.ts'
 import { type Message, readMessage } from './message.ts'
 import {
   type ConsumerDependencies,
   hasTimeFor,
   type JobOutcome,
-  makeRoom,
   type Received,
   runJob,
   taskOf,
+  yieldToOthers,
 } from './run-job.ts'
 
 /**
@@ -42,9 +42,9 @@ export async function runMessage(
         outcomes.set(job.name, await startJob(dependencies, { ...received, earlyHooks }, job))
       }
     for (const job of jobs) {
-      const reason = whyReceivesEnd(received, outcomes.get(job.name), clock.now())
+      const reason = receiveLimitReason(received, outcomes.get(job.name), clock.now())
       if (reason !== undefined)
-        outcomes.set(job.name, await startJob(dependencies, received, givingUpEarly(job, reason)))
+        outcomes.set(job.name, await startJob(dependencies, received, earlyDeadLetterJob(job, reason)))
     }
     const dues = [...outcomes.values()].flatMap((outcome) => (outcome.status === 'retry' ? outcome.due : []))
     return dues.length === 0 ? await closeMoved(dependencies, message, jobs) : Math.min(...dues)
@@ -58,12 +58,12 @@ export async function runMessage(
 
 async function startJob(dependencies: ConsumerDependencies, received: Received, job: Job): Promise<JobOutcome> {
   const { message } = received
-  if (!hasTimeFor(received, job)) return makeRoom(dependencies, received)
+  if (!hasTimeFor(received, job)) return yieldToOthers(dependencies, received)
   if (!job.holds) return runJob(dependencies, received, job)
   if (!isFifo(message.queueArn)) {
     const reason = "onDeadLetter: 'hold' needs a FIFO queue; use one, or remove the option"
     dependencies.logger.error(reason, { eventId: message.id, handler: job.name })
-    return runJob(dependencies, received, givingUp(job.name, reason))
+    return runJob(dependencies, received, deadLetterJob(job.name, reason))
   }
   // An event without a group has a message group of its own.
   const hasNoGroup = message.groupId === message.id && message.content.ok && message.content.event.group === undefined

@@ -57,7 +57,7 @@ function openQueue(client: SQSClient, deadLetterQueueUrl: string, queueUrl?: str
   checkQueueUrl('deadLetterQueueUrl', deadLetterQueueUrl)
   const fifo = isFifo(deadLetterQueueUrl)
 
-  const urlOf = (queueArn: string): string => queueUrl ?? urlBeside(deadLetterQueueUrl, queueArn)
+  const urlOf = (queueArn: string): string => queueUrl ?? queueUrlFromArn(deadLetterQueueUrl, queueArn)
   const change = async <Entry>(
     queueArn: string,
     entries: readonly Entry[],
@@ -138,7 +138,7 @@ export function toAttributes(
  * Returns the URL of the queue with this ARN. SQS needs the queue and its dead-letter queue in one Region and account.
  * So they also have the same endpoint: that of AWS, of a VPC or of a test.
  */
-function urlBeside(deadLetterQueueUrl: string, arn: string): string {
+function queueUrlFromArn(deadLetterQueueUrl: string, arn: string): string {
   const [account, name] = arn.split(':').slice(-2)
   return new URL(`../${account}/${name}`, deadLetterQueueUrl).href
 }

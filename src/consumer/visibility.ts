@@ -1,6 +1,6 @@
 import { jitter } from '../base/backoff.ts'
-import { pagesOf } from '../base/pages.ts'
-import { eachAtOnce } from '../base/pool.ts'
+import { chunksOf } from '../base/chunks.ts'
+import { forEachConcurrently } from '../base/pool.ts'
 import type { Message } from './message.ts'
 import type { ConsumerQueue, VisibilityOutcome } from './queue.ts'
 import type { ConsumerDependencies } from './run-job.ts'
@@ -36,7 +36,7 @@ const AFTER_LEASE_MS = 2000
  *
  * Returns the messages that this process must not handle. The queue refused their receipt handle, or they have no id.
  */
-export async function holdMessages(
+export async function hideUntilLeaseEnds(
   queue: ConsumerQueue,
   messages: readonly Message[],
   leaseLeftMs: number,
@@ -55,7 +55,7 @@ export async function holdMessages(
  * would delay a retry from a few seconds to the queue's long visibility timeout. Returns how many messages could not be
  * set.
  */
-export async function giveBack(
+export async function returnToQueue(
   { queue, clock }: Pick<ConsumerDependencies, 'queue' | 'clock'>,
   kept: readonly KeptMessage[],
   until: number,
@@ -108,7 +108,7 @@ async function inRequests<Entry>(
   request: (some: readonly Entry[]) => Promise<readonly VisibilityOutcome[]> | undefined,
 ): Promise<readonly VisibilityOutcome[]> {
   const outcomes: VisibilityOutcome[] = Array(entries.length).fill('failed')
-  await eachAtOnce(pagesOf(entries, MAX_ENTRIES).entries(), MAX_CONCURRENT_REQUESTS, async ([page, some]) => {
+  await forEachConcurrently(chunksOf(entries, MAX_ENTRIES).entries(), MAX_CONCURRENT_REQUESTS, async ([page, some]) => {
     try {
       const answers = (await request(some)) ?? []
       some.forEach((_, n) => {

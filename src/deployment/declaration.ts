@@ -1,4 +1,4 @@
-import { checkShortName, given, HANDLER, invalidSetting, isText } from '../base/options.ts'
+import { checkShortName, HANDLER, invalidSetting, isText, omitUndefined } from '../base/options.ts'
 
 /** The options of `createConsumer`. Only these members are read. */
 export type ConsumerDeclaration = {
@@ -66,7 +66,7 @@ export function outlineOf({ name, handlers, ignore = [], decodeFirst }: Consumer
         name,
         types: [...types],
         ...(isTextList(emits) && { emits: [...emits] }),
-        ...(isText(shared) && { rateLimit: { name: shared, ...given({ runs, perSeconds }) } }),
+        ...(isText(shared) && { rateLimit: { name: shared, ...omitUndefined({ runs, perSeconds }) } }),
       }
     }),
     ignore: [...ignore],
@@ -141,11 +141,11 @@ export function deriveRoutes<Destination>(
   destination: Destination,
   { source, type = handledTypes(outline) }: { readonly [Key in keyof Selection]?: Selection[Key] | undefined } = {},
 ): (Selection & { readonly to: readonly Destination[] })[] {
-  const route = { ...given({ source, type }), to: [destination] }
+  const route = { ...omitUndefined({ source, type }), to: [destination] }
   if (type === undefined || outline.decodeFirst) return [route]
   const routed = [type].flat()
   const ignored = [...new Set(outline.ignore)].filter((one) => !routed.includes(one)).sort()
-  return ignored.length === 0 ? [route] : [route, { ...given({ source }), type: ignored, to: [] }]
+  return ignored.length === 0 ? [route] : [route, { ...omitUndefined({ source }), type: ignored, to: [] }]
 }
 
 /** Why no time limit holds on Lambda Managed Instances. */

@@ -1,4 +1,4 @@
-import { checkOptions, given, invalidSetting, isText } from '../base/options.ts'
+import { checkOptions, invalidSetting, isText, omitUndefined } from '../base/options.ts'
 import { joinRoutes, type ReadFile } from './routes-file.ts'
 
 /** Environment variables of the functions. The deployment sets them, and the functions read them. */
@@ -96,7 +96,7 @@ export function readRelaySettings(env: Environment, readFile?: ReadFile): RelayS
     tableName: required(env, VARIABLES.outboxTable),
     routes: checkRoutes(joinRoutes(VARIABLES.routes, readJson(env, VARIABLES.routes), readFile)),
     ...(takeOverRegions === undefined ? {} : { takeOverRegions: textList(VARIABLES.takeOverRegions, takeOverRegions) }),
-    ...given({ keepRelayedSeconds: optionalNumber(env, VARIABLES.keepRelayedSeconds) }),
+    ...omitUndefined({ keepRelayedSeconds: optionalNumber(env, VARIABLES.keepRelayedSeconds) }),
   }
 }
 
@@ -107,7 +107,7 @@ export function relayEnvironment(settings: RelaySettings): Record<string, string
     [VARIABLES.outboxTable]: tableName,
     [VARIABLES.routes]: JSON.stringify(routes),
     ...(takeOverRegions.length === 0 ? {} : { [VARIABLES.takeOverRegions]: JSON.stringify(takeOverRegions) }),
-    ...given({ [VARIABLES.keepRelayedSeconds]: keepRelayedSeconds?.toString() }),
+    ...omitUndefined({ [VARIABLES.keepRelayedSeconds]: keepRelayedSeconds?.toString() }),
   }
 }
 
@@ -118,7 +118,7 @@ export function consumerEnvironment(settings: ConsumerSettings): Record<string, 
     [VARIABLES.ledgerTable]: ledgerTable,
     [VARIABLES.queueUrl]: queueUrl,
     [VARIABLES.deadLetterQueueUrl]: deadLetterQueueUrl,
-    ...given({ [VARIABLES.ledgerKeepDays]: ledgerKeepDays?.toString(), [VARIABLES.outboxTable]: outboxTable }),
+    ...omitUndefined({ [VARIABLES.ledgerKeepDays]: ledgerKeepDays?.toString(), [VARIABLES.outboxTable]: outboxTable }),
   }
 }
 

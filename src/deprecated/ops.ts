@@ -1,15 +1,15 @@
 import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { createSqsClient } from '../aws/sqs-client.ts'
 import type { Clock } from '../base/clock.ts'
-import { checkClient, checkOptions, checkQueuePair, given, invalidSetting, isText } from '../base/options.ts'
+import { checkClient, checkOptions, checkQueuePair, invalidSetting, isText, omitUndefined } from '../base/options.ts'
 import type { DeployedOutbox } from '../deployment/deployed-names.ts'
-import type { HandlerState } from '../ledger/handlings.ts'
+import type { HandlerState } from '../ledger/ledger-entries.ts'
 import { type RedriveOutcome, type RedriveSummary, redrive } from '../ops/dead-letters/redrive.ts'
-import { createReturns } from '../ops/dead-letters/returns.ts'
+import { createRedriveTracker } from '../ops/dead-letters/redrive-tracker.ts'
 import { maskValues } from '../ops/failure-kind.ts'
 import { resolveIds as completeIds } from '../ops/find/resolve-ids.ts'
 import { readDeadLetter } from '../ops/letters/read-copy.ts'
-import { copyAgain, createOrderedSend } from '../ops/letters/send-again.ts'
+import { createOrderedSend, messageFromDlqCopy } from '../ops/letters/send-again.ts'
 import { walkDeadLetters } from '../ops/letters/walk-queue.ts'
 import type { ProgressOptions } from '../ops/progress.ts'
 import { type DeadLetterQueue as Queues, remove } from '../ops/store/sqs-queues.ts'
@@ -48,7 +48,7 @@ export async function redriveRow(table: OutboxTable, id: string): Promise<Redriv
   checkOptions('redriveRow', table, { client: true, tableName: true, clock: true })
   const { client: dynamo, tableName: outboxTable = '', clock } = table
   // Without consumers, the client of SQS sends no request.
-  const system = { dynamo, sqs: createSqsClient(), outboxTable, consumers: [], ...given({ clock }) }
+  const system = { dynamo, sqs: createSqsClient(), outboxTable, consumers: [], ...omitUndefined({ clock }) }
   const { done } = await redrive(system, { select: { ids: [id] }, by: 'redriveRow' })
   return { status: done > 0 ? 'redriven' : 'not-dead' }
 }
@@ -62,12 +62,12 @@ export async function redriveMessages(
   checkClient('client', queue.client, 'SQS')
   checkQueuePair(queue)
   const report = { redriven: 0, failed: 0, left: 0 }
-  const returns = createReturns()
+  const returns = createRedriveTracker()
   const send = createOrderedSend()
   await walkDeadLetters(queue, async (messages) => {
     const chosen = messages.filter((message) => !returns.has(message) && select(readDeadLetter(message)))
     for (const message of chosen) returns.add(message)
-    const copies = chosen.map((message) => copyAgain(message))
+    const copies = chosen.map((message) => messageFromDlqCopy(message))
     const moved = await remove(queue, await send(queue, copies))
     report.redriven += moved.length
     report.failed += chosen.length - moved.length

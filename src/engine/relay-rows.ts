@@ -3,7 +3,7 @@ import { expectedOf } from '../table/guard.ts'
 import type { PendingRow, RowReading } from '../table/read-row.ts'
 import { DUE_HORIZON_MS, deadShard, keyText, type RowKey } from '../table/row.ts'
 import type { DestinationProgress } from '../table/transitions.ts'
-import type { Answer, Destination, Run } from './run.ts'
+import type { DeliveryResult, Destination, Run } from './run.ts'
 
 /**
  * Rows that were read longer ago than this are not sent, in ms. They may have been sent meanwhile, and the queue might
@@ -42,7 +42,7 @@ type OpenRow = {
   readonly row?: PendingRow
   readonly destinations?: readonly string[]
   readonly flaw?: string
-  readonly answers: Map<string, Answer>
+  readonly answers: Map<string, DeliveryResult>
 }
 
 /**
@@ -110,7 +110,7 @@ async function sendToAll(run: Run, lane: Lane, rows: readonly OpenRow[], notAfte
 
 /** Returns nothing for rows that are relayed, dead, or for a worker. */
 function openRow(run: Run, lane: Lane, reading: RowReading): readonly OpenRow[] {
-  const answers = new Map<string, Answer>()
+  const answers = new Map<string, DeliveryResult>()
   switch (reading.kind) {
     case 'unreadable':
     case 'passed':
@@ -165,7 +165,7 @@ async function sendInOrder(
 async function settleInOrder(run: Run, lane: Lane, open: readonly OpenRow[]): Promise<number | undefined> {
   for (const [index, openRow] of open.entries()) {
     const { reading, row, answers } = openRow
-    const fate = decideFate(openRow)
+    const fate = decideRowState(openRow)
     if (fate === 'relayed' && row !== undefined) {
       run.marker.mark(row)
       lane.marked.push(reading.key)
@@ -188,7 +188,7 @@ async function settleInOrder(run: Run, lane: Lane, open: readonly OpenRow[]): Pr
  * Decides what happens to a row after all earlier rows are settled. It is relayed if every destination has accepted it.
  * It is dead if it can never be sent, or if some destinations refused it and all others have accepted it.
  */
-function decideFate({ row, destinations, flaw, answers }: OpenRow): 'relayed' | 'pending' | Refusal {
+function decideRowState({ row, destinations, flaw, answers }: OpenRow): 'relayed' | 'pending' | Refusal {
   if (flaw !== undefined) return { status: 'refused', reason: flaw }
   if (destinations === undefined) return 'pending'
   let refusal: Refusal | undefined
@@ -200,15 +200,18 @@ function decideFate({ row, destinations, flaw, answers }: OpenRow): 'relayed' | 
   return refusal ?? 'relayed'
 }
 
-type Refusal = Extract<Answer, { status: 'refused' }>
+type Refusal = Extract<DeliveryResult, { status: 'refused' }>
 
 /** What a destination has answered in an earlier run. */
-function storedAnswer({ accepted, refused, failure = 'refused' }: PendingRow, name: string): Answer | undefined {
+function storedAnswer(
+  { accepted, refused, failure = 'refused' }: PendingRow,
+  name: string,
+): DeliveryResult | undefined {
   if (accepted.has(name)) return { status: 'accepted' }
   return refused?.has(name) ? { status: 'refused', reason: failure } : undefined
 }
 
-function namesWith(answers: ReadonlyMap<string, Answer>, wanted: Answer['status']): string[] {
+function namesWith(answers: ReadonlyMap<string, DeliveryResult>, wanted: DeliveryResult['status']): string[] {
   return [...answers].flatMap(([name, { status }]) => (status === wanted ? [name] : []))
 }
 

@@ -11,13 +11,13 @@ const CONCURRENT_READS = 16
 /** Where rows go: a queue, an event bus, or the handlers in this process. */
 export type Destination = {
   /** Sends a row. Never throws. From `notAfter` on (ms), the row is not sent, because it was read too long ago. */
-  readonly send: (row: PendingRow, notAfter: number) => Promise<Answer>
+  readonly send: (row: PendingRow, notAfter: number) => Promise<DeliveryResult>
   /** True while nothing is sent, because the destination did not answer. */
   readonly paused: () => boolean
 }
 
 /** What a destination did with a row. */
-export type Answer =
+export type DeliveryResult =
   | { readonly status: 'accepted' }
   /** `logged`: what the log gets instead of a `reason` that may contain data. */
   | { readonly status: 'refused'; readonly reason: string; readonly logged?: string }

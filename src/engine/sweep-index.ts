@@ -4,7 +4,7 @@ import { ALL_PENDING_SHARDS, DUE_HORIZON_MS, GRACE_MS, isDueAt, isOrderedKey, ke
 import type { Run } from './run.ts'
 
 /** How many entries of a shard one read returns. All 64 shards together have at most 32,000 entries, or about 10 MB. */
-const LOOK_ENTRIES = 500
+const ENTRIES_PER_QUERY = 500
 /** If a shard has more entries, this many entries with a `due` too far in the future are read too. */
 const FAR_ENTRIES = 25
 
@@ -29,9 +29,9 @@ export type IndexPage = {
  * If a shard has more entries than one read returns, a second read starts from the other end. It finds events whose
  * writer had a clock that was far ahead.
  */
-export async function lookAtShards(run: Run, cursors: readonly ShardCursor[]): Promise<IndexPage> {
+export async function queryShards(run: Run, cursors: readonly ShardCursor[]): Promise<IndexPage> {
   const reasons = new Set<string>()
-  const looks = await Promise.all(cursors.map((cursor) => lookAtShard(run, cursor, reasons)))
+  const looks = await Promise.all(cursors.map((cursor) => queryShard(run, cursor, reasons)))
   const unread = looks.reduce((sum, look) => sum + look.unread, 0)
   if (unread > 0) run.logger.error('the index could not be read', { shards: unread, reasons: [...reasons] })
   return {
@@ -41,13 +41,13 @@ export async function lookAtShards(run: Run, cursors: readonly ShardCursor[]): P
   }
 }
 
-async function lookAtShard(run: Run, { shard, after }: ShardCursor, reasons: Set<string>): Promise<IndexPage> {
+async function queryShard(run: Run, { shard, after }: ShardCursor, reasons: Set<string>): Promise<IndexPage> {
   try {
-    const range = { shard, limit: LOOK_ENTRIES, ...(after === undefined ? {} : { after }) }
+    const range = { shard, limit: ENTRIES_PER_QUERY, ...(after === undefined ? {} : { after }) }
     const { entries, more } = await run.ask((store, signal) => store.readIndex(range, signal))
     const last = entries.at(-1)
     if (!more || last === undefined) return { entries, next: [], unread: 0 }
-    const far = after === undefined ? await lookFarAhead(run, shard) : []
+    const far = after === undefined ? await queryFarFuture(run, shard) : []
     const next = last.due <= run.clock.now() ? [{ shard, after: last }] : []
     return { entries: [...entries, ...far], next, unread: 0 }
   } catch (error) {
@@ -56,7 +56,7 @@ async function lookAtShard(run: Run, { shard, after }: ShardCursor, reasons: Set
   }
 }
 
-async function lookFarAhead(run: Run, shard: string): Promise<readonly IndexEntry[]> {
+async function queryFarFuture(run: Run, shard: string): Promise<readonly IndexEntry[]> {
   const range = { shard, limit: FAR_ENTRIES, latestBeyond: run.clock.now() + DUE_HORIZON_MS }
   return (await run.ask((store, signal) => store.readIndex(range, signal))).entries
 }
@@ -76,7 +76,7 @@ export type SweepWork = {
 }
 
 /** Whether all destinations of an event are paused. Then its row need not be read. */
-export function isHeldUp(run: Run, { type, ...key }: IndexEntry): boolean {
+export function areDestinationsPaused(run: Run, { type, ...key }: IndexEntry): boolean {
   const source = rowNames(key)?.source
   const destinations = run.destinationsOf({ ...(source && { source }), ...(type && { type }) }) ?? []
   return destinations.length > 0 && destinations.every((name) => run.destinations.get(name)?.paused())

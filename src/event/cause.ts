@@ -1,5 +1,5 @@
 import { isObject } from '../base/members.ts'
-import { given } from '../base/options.ts'
+import { omitUndefined } from '../base/options.ts'
 import type { Event, NewEvent } from './event.ts'
 import { INHERITED, TRACEPARENT } from './inherited-headers.ts'
 import { isAttributeText, isExtension, isHeader } from './validate.ts'
@@ -17,7 +17,7 @@ type Cause = {
 /** Reads the CloudEvents extensions that `ctx.commit` gives an event. */
 export function causeOf({ headers }: Pick<Event, 'headers'>): Cause {
   const { causationid: cause, correlationid: first, causationdepth = '' } = headers
-  return { ...given({ cause, first }), depth: /^\d{1,9}$/.test(causationdepth) ? Number(causationdepth) : 0 }
+  return { ...omitUndefined({ cause, first }), depth: /^\d{1,9}$/.test(causationdepth) ? Number(causationdepth) : 0 }
 }
 
 /**

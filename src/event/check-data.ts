@@ -1,5 +1,5 @@
 import { OutboxError } from '../base/errors.ts'
-import { type Logger, unfailing } from '../base/telemetry.ts'
+import { type Logger, safeInstruments } from '../base/telemetry.ts'
 import { adviceOf, schemaOf, validateData } from './define-event.ts'
 import type { NewEvent } from './event.ts'
 import { type Conversion, hideNames, jsonText } from './json.ts'
@@ -51,7 +51,11 @@ export function prepareCheck(
   const warn = (message: string, paths: readonly string[], fields?: object): void => {
     if (paths.length === 0 || !isNew(message)) return
     warned.set(logger, (warned.get(logger) ?? new Set()).add(`${type} ${message}`))
-    unfailing({ logger }).logger.warn(message, { type, paths: [...new Set(paths.slice(0, MAX_PATHS))], ...fields })
+    safeInstruments({ logger }).logger.warn(message, {
+      type,
+      paths: [...new Set(paths.slice(0, MAX_PATHS))],
+      ...fields,
+    })
   }
   return async (): Promise<void> => {
     const validation = schema && (await validateData({ schema }, JSON.parse(dataText)))

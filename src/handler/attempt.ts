@@ -3,10 +3,10 @@ import { beginAttempt } from './begin-attempt.ts'
 import { callHandler } from './call-handler.ts'
 import { decideResult, failure } from './decide-result.ts'
 import { endAttempt } from './end-attempt.ts'
-import { releaseUnrun } from './ledger-writes.ts'
+import { releaseUnusedClaim } from './ledger-writes.ts'
 import { type Slot, waitForSlot } from './rate-limit.ts'
 import type { Attempt, AttemptDependencies, Task, TaskOutcome } from './task.ts'
-import { askWhen } from './when.ts'
+import { evaluateWhen } from './when.ts'
 
 /**
  * One attempt, from its claim to its stored result. Consumer, worker and `processOnce` call this. A claimer calls the two
@@ -17,12 +17,12 @@ export async function runAttempt(dependencies: AttemptDependencies, task: Task):
   if (attempt.status !== 'begun') return attempt
   const { job } = attempt
   if (job.kind !== 'run') return giveUp(dependencies, attempt)
-  const answer = job.when && (await askWhen(dependencies, attempt, job))
+  const answer = job.when && (await evaluateWhen(dependencies, attempt, job))
   if (answer !== undefined) return endAttempt(dependencies, attempt, answer)
   const slot = await waitForSlot(dependencies, attempt, job)
   if (slot.status !== 'free') return slot
   // Nothing may be awaited between this check and the call.
-  if (!mayStart(dependencies, attempt, slot)) return stepBack(dependencies, attempt)
+  if (!mayStart(dependencies, attempt, slot)) return releaseBeforeStart(dependencies, attempt)
   const end = await callHandler(dependencies, attempt, job)
   return endAttempt(dependencies, attempt, decideResult(dependencies, attempt, end))
 }
@@ -38,9 +38,9 @@ function mayStart({ ledger, clock }: AttemptDependencies, { job, time }: Attempt
   return !time.isStopped?.() && ledger.pauses.until(job.name) === 0 && clock.now() <= startBy
 }
 
-async function stepBack(dependencies: AttemptDependencies, attempt: Attempt): Promise<TaskOutcome> {
+async function releaseBeforeStart(dependencies: AttemptDependencies, attempt: Attempt): Promise<TaskOutcome> {
   const reason = 'its handler was paused, or its process was busy or stopped, before it could start'
-  await releaseUnrun(dependencies, attempt, attempt.claim, reason)
+  await releaseUnusedClaim(dependencies, attempt, attempt.claim, reason)
   const because = dependencies.ledger.pauses.until(attempt.job.name) > 0 ? 'pause' : 'stored'
   return { status: 'retry', due: dependencies.clock.now(), because }
 }

@@ -4,23 +4,23 @@ import { REFRESH_MS } from '../ledger/dynamo-pauses.ts'
 import type { ClaimOutcome } from '../ledger/ledger.ts'
 import type { Unavailable } from '../ledger/unavailable.ts'
 import { createHandlerLogger } from './handler-logger.ts'
-import { givingUp } from './jobs.ts'
-import { dropLetter, releaseUnchecked, releaseUnrun, waitForLedger } from './ledger-writes.ts'
-import { lookUnderLongId } from './long-id.ts'
-import { whyPagesEnd } from './pages.ts'
-import { isTurnLost, lookAgain } from './rate-limit.ts'
-import { spread } from './retry-later.ts'
+import { deadLetterJob } from './jobs.ts'
+import { dropLetter, releaseUnchecked, releaseUnusedClaim, waitForLedger } from './ledger-writes.ts'
+import { readByLongId } from './long-id.ts'
+import { pageLimitReason } from './pages.ts'
+import { isTurnLost, scheduleRecheck } from './rate-limit.ts'
+import { dueWithJitter } from './retry-later.ts'
 import {
   type Attempt,
   type AttemptDependencies,
   claimRequest,
-  givesUpEarly,
+  isEarlyDeadLetterJob,
   type Retry,
   type Task,
   type TaskOutcome,
 } from './task.ts'
-import { readBeforeStart } from './tombstone.ts'
-import { waitNumber } from './waits.ts'
+import { readTombstoneBeforeRun } from './tombstone.ts'
+import { backoffStep } from './waits.ts'
 
 const FORGOTTEN = 'the event was to be forgotten: run `forget` again'
 
@@ -32,7 +32,7 @@ export async function beginAttempt(dependencies: AttemptDependencies, task: Task
   const { ledger, telemetry, clock } = dependencies
   const { name } = task.job
   const { id, event } = task.arrival
-  const pauses = givesUpEarly(task.job) ? undefined : ledger.pauses
+  const pauses = isEarlyDeadLetterJob(task.job) ? undefined : ledger.pauses
   const isPaused = (): boolean => (pauses?.until(name) ?? 0) > 0
   const pauseFailure = (): Unavailable | undefined => pauses?.failure(name)
   // Unless a pause or a failed read is known, the read runs beside the claim, and takes no time of its own.
@@ -46,12 +46,12 @@ export async function beginAttempt(dependencies: AttemptDependencies, task: Task
   const request = claimRequest(task)
   // The role of a user's own loop needs no reads.
   const mayHaveLongId = event?.life !== undefined && task.job.kind !== 'own-loop'
-  const former = mayHaveLongId ? await lookUnderLongId(ledger, event, request) : undefined
+  const former = mayHaveLongId ? await readByLongId(ledger, event, request) : undefined
   if (former?.status === 'done' || former?.status === 'unavailable') return notClaimed(dependencies, task, former)
   const early = await task.takeEarlyClaim?.()
   const [claimed, read] = await Promise.all([
     early?.outcome ?? claimRow(dependencies, task, request),
-    early?.tombstone ?? readBeforeStart(dependencies, task, id),
+    early?.tombstone ?? readTombstoneBeforeRun(dependencies, task, id),
     refreshed,
   ])
   if (claimed.status !== 'claimed') return notClaimed(dependencies, task, claimed)
@@ -60,20 +60,21 @@ export async function beginAttempt(dependencies: AttemptDependencies, task: Task
   if (takenOver === 'crashed') telemetry.count('crashed')
 
   // If the claim has another id, the first answer was about an event of another source.
-  const tombstone = claim.id === id ? read : await readBeforeStart(dependencies, task, claim.id)
+  const tombstone = claim.id === id ? read : await readTombstoneBeforeRun(dependencies, task, claim.id)
   if (clock.now() - askedAt > REFRESH_MS) await pauses?.refresh([name])
   if (isPaused()) {
-    await releaseUnrun(dependencies, task, claim, 'the handler is paused')
+    await releaseUnusedClaim(dependencies, task, claim, 'the handler is paused')
     return waitForResume(dependencies, task)
   }
   const unanswered = tombstone.status === 'unavailable' ? tombstone : pauseFailure()
   if (unanswered !== undefined) return releaseUnchecked(dependencies, task, claim, unanswered)
-  const reason = tombstone.status === 'forgotten' ? FORGOTTEN : task.job.kind === 'run' ? whyPagesEnd(claim) : undefined
+  const reason =
+    tombstone.status === 'forgotten' ? FORGOTTEN : task.job.kind === 'run' ? pageLimitReason(claim) : undefined
   const fields = { eventId: claim.id, handler: name, attempt: claim.attempts + 1 }
   return {
     ...task,
     status: 'begun',
-    job: reason === undefined ? task.job : givingUp(name, reason),
+    job: reason === undefined ? task.job : deadLetterJob(name, reason),
     arrival: { ...task.arrival, id: claim.id },
     claim,
     logger: createHandlerLogger(dependencies.logger, fields),
@@ -100,9 +101,9 @@ const AFTER_PAUSE_SECONDS = 180
 function waitForResume({ ledger, telemetry, clock }: AttemptDependencies, task: Task): Retry {
   telemetry.count('deferred')
   const left = (ledger.pauses.until(task.job.name) - clock.now()) / 1000
-  const number = waitNumber(task)
+  const number = backoffStep(task)
   const seconds = Math.min(waitSeconds(number), left + AFTER_PAUSE_SECONDS)
-  return { status: 'retry', due: spread(Math.max(seconds, yieldSeconds(number)), clock), because: 'pause' }
+  return { status: 'retry', due: dueWithJitter(Math.max(seconds, yieldSeconds(number)), clock), because: 'pause' }
 }
 
 /** Returns what to do with an event whose handler may not run now. */
@@ -121,7 +122,7 @@ async function notClaimed(
       return outcome
     case 'deferred':
       telemetry.count('deferred')
-      if (outcome.turnGivenAt !== undefined) return lookAgain(dependencies, task, outcome.until)
+      if (outcome.turnGivenAt !== undefined) return scheduleRecheck(dependencies, task, outcome.until)
       return { status: 'retry', due: outcome.until, because: 'row' }
     case 'suspect':
       return outcome
@@ -133,7 +134,7 @@ async function notClaimed(
       // The claim may have been written, although there was no answer. One to run alone would count as a crash when its
       // lease ends. And a user's own loop asks again at once.
       if (claim !== undefined && (claim.status === 'alone' || task.job.kind === 'own-loop'))
-        await releaseUnrun(dependencies, task, claim, reason)
+        await releaseUnusedClaim(dependencies, task, claim, reason)
       return waitForLedger(dependencies, task, outcome)
     }
   }

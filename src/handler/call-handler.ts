@@ -3,10 +3,10 @@ import { causeOf } from '../event/cause.ts'
 import { sha256 } from '../event/event.ts'
 import { cursorOf } from '../ledger/state.ts'
 import { createCommitContext } from './commit-context.ts'
+import { trackConcurrentHandlers } from './concurrent-handlers.ts'
 import { parseCursor } from './cursor.ts'
 import type { HandlerEnd } from './decide-result.ts'
 import type { HandlerJob } from './jobs.ts'
-import { watchNeighbors } from './neighbors.ts'
 import type { Attempt, AttemptDependencies } from './task.ts'
 import { startTimeLimit } from './time-limit.ts'
 
@@ -55,7 +55,7 @@ export async function callHandler(
     if (claim.status === 'alone') void ledger.noteOutOfTime(claim)
   })
   const begun = clock.now()
-  const hadNeighbors = watchNeighbors(clock)
+  const hadNeighbors = trackConcurrentHandlers(clock)
   const running = run()
   let thrown = await (limit === undefined ? running : Promise.race([running, limit.ignored(commits.running)]))
   if (thrown === 'ignored') {

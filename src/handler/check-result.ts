@@ -1,4 +1,4 @@
-import { isOutboxError, memberOf, OutboxError } from '../base/errors.ts'
+import { isOutboxError, OutboxError, propertyOf } from '../base/errors.ts'
 import { isObject, isPlain } from '../base/members.ts'
 import { isError } from '../base/thrown.ts'
 import type { HandlerLogger } from './handler-logger.ts'
@@ -28,9 +28,9 @@ export function checkResult<Result>(result: Result, logger: HandlerLogger | unde
 }
 
 /** Throws unless `when` has returned `true` or `false`. Otherwise a forgotten `return` would drop every event. */
-export function checkAnswer(answer: unknown): boolean {
+export function checkWhenResult(answer: unknown): boolean {
   if (typeof answer === 'boolean') return answer
-  const isPromise = typeof memberOf(answer, 'then') === 'function'
+  const isPromise = typeof propertyOf(answer, 'then') === 'function'
   // Its rejection must not end the process.
   if (isPromise) Promise.resolve(answer).catch(() => {})
   const advice = isPromise
@@ -45,9 +45,9 @@ const EFFECT_MARKS = [Symbol.for('effect/Effect'), '~effect/Effect']
 /** Work that starts only when something subscribes to it or runs it. */
 function isLazy(value: unknown): boolean {
   // Effect's finished results, such as Exit and Either, have the same mark, and a `_tag`.
-  const isEffect = EFFECT_MARKS.some((mark) => mark in Object(value)) && memberOf(value, '_tag') === undefined
+  const isEffect = EFFECT_MARKS.some((mark) => mark in Object(value)) && propertyOf(value, '_tag') === undefined
   // An entity or a client can have a method `subscribe` too.
-  return isEffect || ['subscribe', 'pipe'].every((name) => typeof memberOf(value, name) === 'function')
+  return isEffect || ['subscribe', 'pipe'].every((name) => typeof propertyOf(value, name) === 'function')
 }
 
 /** An error, or work that nothing waits for: a promise in an array, a generator, or `retryLater` without its call. */
@@ -71,7 +71,7 @@ const FAILURES = [
 
 /** The answers of HTTP clients, of result libraries, of `Promise.allSettled`, and of batch requests to AWS. */
 function saysFailure(value: unknown): boolean {
-  const member = (name: string): unknown => memberOf(value, name)
+  const member = (name: string): unknown => propertyOf(value, name)
   const status = member('statusCode') ?? member('status')
   return (
     (member('ok') ?? member('success')) === false ||

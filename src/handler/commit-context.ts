@@ -46,13 +46,13 @@ type CommitContext = {
 }
 
 /** The result of one call of `commit`. It knows whether the handler has asked for it: `await` calls `then`. */
-class Answer extends Promise<CommitResult> {
+class CommitPromise extends Promise<CommitResult> {
   static override readonly [Symbol.species] = Promise
   isAwaited = false
   failure: { readonly error: unknown } | undefined
 
-  static of(result: Promise<CommitResult>): Answer {
-    const answer = new Answer((resolve) => resolve(result))
+  static of(result: Promise<CommitResult>): CommitPromise {
+    const answer = new CommitPromise((resolve) => resolve(result))
     result.catch((error) => {
       answer.failure = { error }
     })
@@ -78,14 +78,15 @@ export function createCommitContext(
   const { ledger, outbox, report } = dependencies
   const { claim, logger } = attempt
   const skipsEvents = wasHandled(claim.row) && !attempt.arrival.eventsAgain
-  const answers: Answer[] = []
+  const answers: CommitPromise[] = []
   const unanswered: Unanswered[] = []
   let state: CommitState = { status: 'open' }
   let running: Promise<unknown> | undefined
   let ended = false
   let hadNext = false
 
-  const unnoticed = (): Answer['failure'] => answers.find(({ isAwaited, failure }) => failure && !isAwaited)?.failure
+  const unnoticed = (): CommitPromise['failure'] =>
+    answers.find(({ isAwaited, failure }) => failure && !isAwaited)?.failure
 
   /** A commit finishes the event. So it is not sent if the writes of another one were lost without notice. */
   const checkOthers = async (): Promise<void> => {
@@ -165,7 +166,7 @@ export function createCommitContext(
 
   return {
     commit: (items, options) => {
-      const answer = Answer.of(start(items, options))
+      const answer = CommitPromise.of(start(items, options))
       answers.push(answer)
       return answer
     },

@@ -1,5 +1,5 @@
-import { type ErrorDetails, errorName, memberOf, OutboxError } from '../base/errors.ts'
-import { given } from '../base/options.ts'
+import { type ErrorDetails, errorName, OutboxError, propertyOf } from '../base/errors.ts'
+import { omitUndefined } from '../base/options.ts'
 import type { Logger } from '../base/telemetry.ts'
 import { checkCancel } from '../event/validate.ts'
 import type { Claim } from '../ledger/decide-claim.ts'
@@ -69,12 +69,15 @@ export function commitError(outcome: CommitOutcome, items: readonly ClientWrite[
       const { reason, cause } = outcome
       const code = outcome.status === 'busy' ? 'TRANSACTION_BUSY' : 'UNAVAILABLE'
       const message = `DynamoDB refused the commit (${reason}). Nothing was written. The event is retried later.`
-      return new OutboxError(code, message, { details: troubleOf(reason, cause, items), cause })
+      return new OutboxError(code, message, { details: errorDetailsOf(reason, cause, items), cause })
     }
     default: {
       const cause = 'cause' in outcome ? outcome.cause : undefined
       const message = 'DynamoDB did not answer the commit. If it was not written, the event is retried later.'
-      return new OutboxError('OUTCOME_UNKNOWN', message, { details: troubleOf(errorName(cause), cause, items), cause })
+      return new OutboxError('OUTCOME_UNKNOWN', message, {
+        details: errorDetailsOf(errorName(cause), cause, items),
+        cause,
+      })
     }
   }
 }
@@ -83,9 +86,9 @@ export function commitError(outcome: CommitOutcome, items: readonly ClientWrite[
  * Returns the reason, and the table that the error names. Most errors of DynamoDB name none. Then it returns the tables
  * of all items.
  */
-function troubleOf(reason: string, cause: unknown, items: readonly ClientWrite[]): ErrorDetails {
-  const message = memberOf(cause, 'message')
+function errorDetailsOf(reason: string, cause: unknown, items: readonly ClientWrite[]): ErrorDetails {
+  const message = propertyOf(cause, 'message')
   const [, named] = (typeof message === 'string' && /:table\/([\w.-]+)/.exec(message)) || []
   const tables = new Set(items.flatMap((item) => Object.values(item).map((action) => action?.TableName)))
-  return { reason, ...given({ table: named ?? ([...tables].join(', ') || undefined) }) }
+  return { reason, ...omitUndefined({ table: named ?? ([...tables].join(', ') || undefined) }) }
 }

@@ -1,7 +1,7 @@
 import { OutboxError } from '../base/errors.ts'
 import { isObject } from '../base/members.ts'
 import type { Claim } from '../ledger/decide-claim.ts'
-import { cursorOf, goesRound } from '../ledger/state.ts'
+import { cursorOf, repeatsFirstCursor } from '../ledger/state.ts'
 import type { Attempt, AttemptDependencies } from './task.ts'
 import { warnOnce } from './warn-once.ts'
 
@@ -13,7 +13,7 @@ const DECIMAL = '\u0000decimal'
 
 const EQUALS =
   'equals ctx.cursor, so this page would repeat without end. If this is the last page, leave it out: `next: token === ctx.cursor ? undefined : token`. Otherwise begin each page at ctx.cursor, or make the two differ: `next: { token, page: page + 1 }`'
-const GOES_ROUND =
+const CURSOR_LOOP_WARNING =
   '`next` equals the `next` of the first page, so the pages may go round, and be written again. To end them, pass `next: undefined`: `{}` and `{ key: undefined }` are cursors'
 const CONVERTED =
   '`next` has a value with toJSON, so ctx.cursor gets its text, and not an instance of its class. Convert it yourself, such as with `date.toISOString()`, and compare like with like'
@@ -25,7 +25,7 @@ export function checkNext(dependencies: AttemptDependencies, attempt: Attempt, n
     warnOnce(dependencies, attempt, CONVERTED, { class: kind, place }),
   )
   // A handler that polls may do that on purpose.
-  if (text !== undefined && goesRound(claim.row, text)) logger.warn(GOES_ROUND, {})
+  if (text !== undefined && repeatsFirstCursor(claim.row, text)) logger.warn(CURSOR_LOOP_WARNING, {})
   return text
 }
 

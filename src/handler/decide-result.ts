@@ -4,11 +4,11 @@ import {
   type ErrorCode,
   failureReason,
   isOutboxError,
-  memberOf,
   OutboxError,
+  propertyOf,
   thrownReason,
 } from '../base/errors.ts'
-import { given } from '../base/options.ts'
+import { omitUndefined } from '../base/options.ts'
 import { WAITS_BECAUSE } from '../base/stored-texts.ts'
 import { describeThrown, thrownFields } from '../base/thrown.ts'
 import { deniedAction } from '../outbox/failures/explain-refusal.ts'
@@ -18,7 +18,7 @@ import { RESULT_LOGS } from './result-logs.ts'
 import { isRetryLater, planWait } from './retry-later.ts'
 import type { Attempt, AttemptDependencies } from './task.ts'
 import type { Timeout } from './time-limit.ts'
-import { waitNumber } from './waits.ts'
+import { backoffStep } from './waits.ts'
 import { warnOnce } from './warn-once.ts'
 
 /** What a handler has done. */
@@ -127,7 +127,7 @@ function decideWait(
   { commit, thrown, timeout }: HandlerEnd,
 ): WaitResult | undefined {
   const { logger, claim, late, time } = attempt
-  const number = waitNumber(attempt, claim)
+  const number = backoffStep(attempt, claim)
   const asked = planWait(thrown?.error, number, clock)
   if (asked !== undefined) {
     const { due, pauseUntil } = asked
@@ -139,7 +139,7 @@ function decideWait(
     return { status: 'asked', ...asked }
   }
 
-  const trouble = troubleOf(commit.status === 'undecided' ? commit.error : (timeout?.error ?? thrown?.error))
+  const trouble = transientFailureOf(commit.status === 'undecided' ? commit.error : (timeout?.error ?? thrown?.error))
   if (trouble !== undefined) {
     logger.warn(RESULT_LOGS.waits, trouble)
     const where = trouble.table === undefined ? '' : ` (table ${trouble.table})`
@@ -155,16 +155,19 @@ function decideWait(
 }
 
 /** A conflict, throttling, an outage, a lost claim or an unknown outcome. The handler is not the cause. */
-const PASSING: readonly ErrorCode[] = ['CLAIM_LOST', 'TRANSACTION_BUSY', 'UNAVAILABLE', 'OUTCOME_UNKNOWN']
+const TRANSIENT_CODES: readonly ErrorCode[] = ['CLAIM_LOST', 'TRANSACTION_BUSY', 'UNAVAILABLE', 'OUTCOME_UNKNOWN']
 
-type Trouble = { readonly reason: string; readonly table?: string; readonly action?: string }
+type TransientFailure = { readonly reason: string; readonly table?: string; readonly action?: string }
 
 /** Returns the reason of a temporary error, with its table and the denied permission if they are known. Undefined for other errors. */
-function troubleOf(error: unknown): Trouble | undefined {
-  if (!isOutboxError(error) || !PASSING.some((code) => isOutboxError(error, code))) return undefined
+function transientFailureOf(error: unknown): TransientFailure | undefined {
+  if (!isOutboxError(error) || !TRANSIENT_CODES.some((code) => isOutboxError(error, code))) return undefined
   // Any code can throw an error that looks like ours. So only text that can be a name is logged.
   const isName = (value: unknown): value is string => typeof value === 'string' && /^[\w.:/, -]{1,300}$/.test(value)
   const { reason, table } = error.details ?? {}
-  const known = given({ table: isName(table) ? table : undefined, action: deniedAction(memberOf(error, 'cause')) })
+  const known = omitUndefined({
+    table: isName(table) ? table : undefined,
+    action: deniedAction(propertyOf(error, 'cause')),
+  })
   return { reason: isName(reason) ? reason : error.code, ...known }
 }

@@ -4,10 +4,10 @@ import { failureOf } from '../ledger/ledger.ts'
 import { hasLetter } from '../ledger/state.ts'
 import { unavailable } from '../ledger/unavailable.ts'
 import { countFailedCall, endFailureStreak } from './failure-streak.ts'
-import { dropLetter, nextPage, notWritten, persist, releaseUnchecked } from './ledger-writes.ts'
+import { dropLetter, nextPage, notWritten, releaseUnchecked, retryUntilDeadline } from './ledger-writes.ts'
 import { RESULT_LOGS } from './result-logs.ts'
 import type { Attempt, AttemptDependencies, TaskOutcome } from './task.ts'
-import { allowedTexts, readBeforeTexts } from './tombstone.ts'
+import { readTombstoneAfterRun, redactIfForgotten } from './tombstone.ts'
 import { endOutage } from './waits.ts'
 
 /** How an attempt has ended. Times are in ms since 1970. */
@@ -56,7 +56,7 @@ async function store(dependencies: AttemptDependencies, attempt: Attempt, result
   if (result.status === 'succeeded' || result.status === 'declined') {
     const end = result.status === 'declined' ? 'decline' : 'complete'
     attempt.onFinishing?.()
-    const written = await persist(dependencies, attempt.time.deadline, () => ledger[end](attempt.claim))
+    const written = await retryUntilDeadline(dependencies, attempt.time.deadline, () => ledger[end](attempt.claim))
     if (written.status !== 'written') return notWritten(dependencies, attempt, attempt.claim, written)
   }
   telemetry.count('handled')
@@ -79,15 +79,15 @@ async function storeFailure(
   const isLast = isPermanent || attempts >= job.maxAttempts
   const part = job.backoff.jitter ? 1 - clock.random() / 2 : 1
   const retryAt = isLast ? undefined : clock.now() + Math.ceil(retryBackoff(attempts, job.backoff) * part * 1000)
-  const tombstone = await readBeforeTexts(dependencies, attempt)
+  const tombstone = await readTombstoneAfterRun(dependencies, attempt)
   if (tombstone.status === 'unavailable') return releaseUnchecked(dependencies, attempt, claim, tombstone)
   const failure = failureOf({
     attempts,
     retryAt,
-    ...allowedTexts(texts, tombstone),
+    ...redactIfForgotten(texts, tombstone),
     ...countFailedCall(dependencies, attempt),
   })
-  const written = await persist(dependencies, time.deadline, () => ledger.fail(claim, failure))
+  const written = await retryUntilDeadline(dependencies, time.deadline, () => ledger.fail(claim, failure))
   if (written.status !== 'written') return notWritten(dependencies, attempt, claim, written)
   telemetry.count('failed')
   if (job.kind === 'no-handler') telemetry.count(job.metric)
@@ -113,8 +113,9 @@ async function storeWait(dependencies: AttemptDependencies, attempt: Attempt, wa
   const { claim, logger, time } = attempt
   const { due, pauseUntil, mayBePoll = false } = wait
   const call = countFailedCall(dependencies, attempt, { isRequested: wait.status === 'asked', mayBePoll })
-  const { reason } = wait.status === 'asked' ? allowedTexts(wait, await readBeforeTexts(dependencies, attempt)) : wait
-  const written = await persist(dependencies, time.deadline, async () => {
+  const { reason } =
+    wait.status === 'asked' ? redactIfForgotten(wait, await readTombstoneAfterRun(dependencies, attempt)) : wait
+  const written = await retryUntilDeadline(dependencies, time.deadline, async () => {
     const failed = pauseUntil && (await ledger.pauses.extend(claim.name, pauseUntil, claim.id).catch(unavailable))
     if (failed) logger.warn('the pause was not stored; it only holds in this process', { reason: failed.reason })
     return ledger.release(claim, { due, reason, ...call })

@@ -5,10 +5,10 @@ import {
   checkOptions,
   checkShortName,
   checkType,
-  given,
   inRange,
   invalidSetting,
   isText,
+  omitUndefined,
   RANGES,
 } from '../base/options.ts'
 import { type StandardSchema, validateData } from '../event/define-event.ts'
@@ -16,7 +16,7 @@ import type { Cancel, Event, NewEvent } from '../event/event.ts'
 import { checkName } from '../event/validate.ts'
 import type { CommitResult } from '../outbox/commit.ts'
 import type { ClientWrite, Untyped } from '../outbox/item-forms.ts'
-import { checkAnswer, checkResult } from './check-result.ts'
+import { checkResult, checkWhenResult } from './check-result.ts'
 import type { Envelope } from './envelope.ts'
 import type { HandlerLogger } from './handler-logger.ts'
 import { checkRateLimit, type RateLimit } from './rate-limit-option.ts'
@@ -131,8 +131,8 @@ export function on<const What extends Handled>(
     name,
     onDeadLetter,
     ...checked,
-    ...given({ timeoutSeconds, rateLimit: rateLimit && { ...rate, ...(key && { key: keyOf }) } }),
-    ...(when && { when: async (event: Event) => checkAnswer(when(typed(event, await validated(kinds, event)))) }),
+    ...omitUndefined({ timeoutSeconds, rateLimit: rateLimit && { ...rate, ...(key && { key: keyOf }) } }),
+    ...(when && { when: async (event: Event) => checkWhenResult(when(typed(event, await validated(kinds, event)))) }),
     run: async (event, context) => {
       const data = hasSchema ? await validated(kinds, event) : event.data
       checkResult(await handle(typed(event, data), context), context?.logger)

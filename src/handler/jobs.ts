@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { type Backoff, DEFAULT_BACKOFF } from '../base/backoff.ts'
-import { given } from '../base/options.ts'
+import { omitUndefined } from '../base/options.ts'
 import type { MetricKey } from '../base/telemetry.ts'
 import type { DecodedBody, Rerun } from '../event/codec.ts'
 import type { Event } from '../event/event.ts'
@@ -81,7 +81,7 @@ function chooseJobs(message: Planned, registry: Registry): readonly Job[] {
   const { name: consumer, handlers, ignore = [] } = registry
   /** Stands for "no handler" in the ledger and in a dead letter. */
   const noHandler = `${consumer}/-`
-  if (!content.ok) return [givingUp(noHandler, content.reason)]
+  if (!content.ok) return [deadLetterJob(noHandler, content.reason)]
   const { event } = content
   const nameOf = ({ name }: Handler): string => `${consumer}/${name}`
   const takers = new Set(handlers.filter(({ types }) => types.includes(event.type)).map(nameOf))
@@ -121,7 +121,7 @@ export function planJob(
   name: string,
   isShared = false,
 ): Job {
-  if (!content.ok) return givingUp(name, content.reason)
+  if (!content.ok) return deadLetterJob(name, content.reason)
   const { event } = content
   const { name: consumer, handlers, around, maxDepth } = registry
   const taker = handlers.find((one) => `${consumer}/${one.name}` === name && one.types.includes(event.type))
@@ -130,7 +130,7 @@ export function planJob(
   const run = async (common: HandlerContext): Promise<void> => {
     // A handler may change its event. The next handler must not see that.
     const [own, wrappers] = isShared ? [copyEvent(event, decodeAgain), structuredClone(envelope)] : [event, envelope]
-    const context = { ...common, ...given({ envelope: wrappers }) }
+    const context = { ...common, ...omitUndefined({ envelope: wrappers }) }
     const handle = async () => checkResult(await taker.run(own, context), context.logger)
     if (around === undefined) return handle()
     return runWithin(async (next) => checkResult(await around(own, context, next), context.logger), handle)
@@ -166,17 +166,17 @@ function copyEvent(event: Event, decodeAgain: Planned['decodeAgain']): Event {
   return { ...event, headers: { ...event.headers }, data: (again.ok ? again.event : event).data }
 }
 
-export function givingUp(name: string, reason: string): Job {
+export function deadLetterJob(name: string, reason: string): Job {
   return { kind: 'give-up', name, reason, maxAttempts: 1, backoff: DEFAULT_BACKOFF }
 }
 
 /** Turns a job into one that gives its event up now, because its message cannot wait any longer. */
-export function givingUpEarly(job: Job, reason: string): Job {
+export function earlyDeadLetterJob(job: Job, reason: string): Job {
   return { ...job, kind: 'give-up', reason, early: true }
 }
 
 function withoutHandler(name: string, reason: string, metric: MetricKey): Job {
-  return { ...givingUp(name, reason), kind: 'no-handler', metric }
+  return { ...deadLetterJob(name, reason), kind: 'no-handler', metric }
 }
 
 /** Ends when the handler ends, with the same result, even if `around` did not wait for it. */

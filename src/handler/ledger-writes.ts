@@ -1,6 +1,6 @@
 import { jitter, waitSeconds } from '../base/backoff.ts'
 import { failureReason } from '../base/errors.ts'
-import { given } from '../base/options.ts'
+import { omitUndefined } from '../base/options.ts'
 import { WAITS_BECAUSE } from '../base/stored-texts.ts'
 import type { Claim, Exhausted } from '../ledger/decide-claim.ts'
 import type { LedgerWriteOutcome } from '../ledger/ledger.ts'
@@ -8,12 +8,12 @@ import type { LedgerKey } from '../ledger/ledger-row.ts'
 import { committedBy, isDead, isDone, nextTry } from '../ledger/state.ts'
 import { type Unavailable, unavailable } from '../ledger/unavailable.ts'
 import type { AttemptDependencies, Retry, Task, TaskOutcome } from './task.ts'
-import { dueAfterOutage, waitNumber } from './waits.ts'
+import { backoffStep, dueAfterOutage } from './waits.ts'
 
 /* What both ends of an attempt write, and what they do if the ledger does not answer or refuses a write. */
 
 /** Tries again until the deadline while the ledger does not answer. Running the handler again would cost more. */
-export async function persist<Outcome extends { readonly status: string }>(
+export async function retryUntilDeadline<Outcome extends { readonly status: string }>(
   { clock }: AttemptDependencies,
   deadline: number,
   write: () => Promise<Outcome>,
@@ -28,14 +28,14 @@ export async function persist<Outcome extends { readonly status: string }>(
 }
 
 /** Ends a claim whose handler has not run. If that fails, the lease ends it. */
-export async function releaseUnrun(
+export async function releaseUnusedClaim(
   dependencies: AttemptDependencies,
   { time }: Task,
   claim: Claim,
   reason: string,
 ): Promise<void> {
   const { ledger, clock } = dependencies
-  await persist(dependencies, time.deadline, () => ledger.release(claim, { due: clock.now(), reason }))
+  await retryUntilDeadline(dependencies, time.deadline, () => ledger.release(claim, { due: clock.now(), reason }))
 }
 
 /** The ledger did not say whether the handler is paused, or the event forgotten. So the event waits, and keeps its attempts. */
@@ -46,7 +46,7 @@ export async function releaseUnchecked(
   failure: Unavailable,
 ): Promise<Retry> {
   const reason = failureReason(`${WAITS_BECAUSE}${failure.reason} (table ${dependencies.ledger.tableName})`)
-  await releaseUnrun(dependencies, task, claim, reason)
+  await releaseUnusedClaim(dependencies, task, claim, reason)
   return waitForLedger(dependencies, task, failure)
 }
 
@@ -89,7 +89,7 @@ export function notWritten(
   telemetry.count('claimLost')
   if (isDone(entry)) return { status: 'done' }
   if (isDead(entry)) return { status: 'dead' }
-  const soon = clock.now() + waitSeconds(waitNumber(task)) * 1000
+  const soon = clock.now() + waitSeconds(backoffStep(task)) * 1000
   return { status: 'retry', due: Math.max(soon, nextTry(entry) ?? 0), because: 'row' }
 }
 
@@ -99,7 +99,7 @@ export function nextPage({ clock }: AttemptDependencies): Retry {
 
 export function waitForLedger(dependencies: AttemptDependencies, task: Task, failure: Unavailable): Retry {
   reportUnavailable(dependencies, failure, { eventId: task.arrival.id, handler: task.job.name })
-  return { status: 'retry', due: dueAfterOutage(dependencies, waitNumber(task)), because: 'ledger' }
+  return { status: 'retry', due: dueAfterOutage(dependencies, backoffStep(task)), because: 'ledger' }
 }
 
 /** Counts and logs that the ledger did not answer. */
@@ -112,5 +112,11 @@ export function reportUnavailable(
   const hint = reason === 'SyntaxError' && {
     hint: 'the answer is not JSON; moto, for example, lacks the PartiQL of the ledger',
   }
-  logger.warn('ledger unavailable', { ...about, table: ledger.tableName, reason, ...given({ detail }), ...hint })
+  logger.warn('ledger unavailable', {
+    ...about,
+    table: ledger.tableName,
+    reason,
+    ...omitUndefined({ detail }),
+    ...hint,
+  })
 }

@@ -11,7 +11,7 @@ type FormerRow = { readonly status: 'done' } | { readonly status: 'begun'; reado
  * Commit a141603 takes an event with a hashed id for that of another program, and keeps its ledger rows under
  * `source/id`. This reads what a handler has done there.
  */
-export async function lookUnderLongId(
+export async function readByLongId(
   ledger: Ledger,
   { source, id, life = 0 }: Event,
   request: ClaimRequest,

@@ -1,6 +1,6 @@
 import { type Clock, ENDED } from '../base/clock.ts'
 import { errorName } from '../base/errors.ts'
-import { given } from '../base/options.ts'
+import { omitUndefined } from '../base/options.ts'
 import type { Logger } from '../base/telemetry.ts'
 import { type ConsumerDeclaration, type ConsumerOutline, emittedTypes, outlineOf } from '../deployment/declaration.ts'
 import { sha256 } from '../event/event.ts'
@@ -30,7 +30,7 @@ function sorted(outline: ConsumerOutline): ConsumerOutline {
     .map(([name, same]) => ({
       name,
       types: same.flatMap(({ types }) => types).sort(),
-      ...given({ emits: emittedTypes(same) }),
+      ...omitUndefined({ emits: emittedTypes(same) }),
     }))
   return { ...outline, handlers, ignore: outline.ignore.toSorted() }
 }
@@ -55,7 +55,10 @@ export function createManifestWriter(declaration: Registry): ManifestWriter {
   let quietUntil = 0
   return async ({ ledger, clock, logger }, queueUrl) => {
     try {
-      await ledger.noteManifest({ ...describeRunning(declaration), ...given({ queueUrl: queueUrl?.(), limits }) })
+      await ledger.noteManifest({
+        ...describeRunning(declaration),
+        ...omitUndefined({ queueUrl: queueUrl?.(), limits }),
+      })
     } catch (error) {
       if (clock.now() < quietUntil) return
       quietUntil = clock.now() + MANIFEST_EVERY_MS

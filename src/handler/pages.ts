@@ -5,7 +5,7 @@ import type { Job } from './jobs.ts'
 const MAX_PAGES = 100_000
 
 /** Why an event with more pages must become a dead letter now. Undefined if it may go on. */
-export function whyPagesEnd({ row, round }: Claim): string | undefined {
+export function pageLimitReason({ row, round }: Claim): string | undefined {
   const paged = cursorOf(row) === undefined ? undefined : row?.paged
   if (paged?.round !== round || paged.inRound < MAX_PAGES) return undefined
   return `it has more than ${MAX_PAGES} pages. Redrive it, and it goes on with page ${paged.count + 1}`

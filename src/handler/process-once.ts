@@ -2,7 +2,7 @@ import type { Backoff } from '../base/backoff.ts'
 import { type Clock, systemClock } from '../base/clock.ts'
 import { keepAlive } from '../base/keep-alive.ts'
 import { checkBackoff, checkOptions, checkShortName, inRange, invalidSetting, isText, RANGES } from '../base/options.ts'
-import { type Logger, type Telemetry, unfailing } from '../base/telemetry.ts'
+import { type Logger, safeInstruments, type Telemetry } from '../base/telemetry.ts'
 import { readVariables } from '../deployment/first-use.ts'
 import { currentLedger } from '../ledger/former-ledger.ts'
 import type { Ledger } from '../ledger/ledger.ts'
@@ -143,7 +143,7 @@ export async function processOnce<Result>(
       throw error
     }
   }
-  const dependencies = { ledger: completeLedger(currentLedger(ledger)), ...unfailing(options), clock, outbox }
+  const dependencies = { ledger: completeLedger(currentLedger(ledger)), ...safeInstruments(options), clock, outbox }
   const { signal = new AbortController().signal } = options
   const attempt = runAttempt(dependencies, {
     job: { kind: 'run', name, maxAttempts, backoff, run },

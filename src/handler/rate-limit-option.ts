@@ -23,7 +23,7 @@ export type RateLimit<Limited extends Event = Event> = {
 const OPTIONS = { runs: true, perSeconds: true, name: true, key: true } satisfies Record<keyof RateLimit, true>
 const PERIOD = { min: 1, max: 86_400, default: 0, unit: 'seconds' }
 /** Each start writes one item, and DynamoDB writes an item at most 1,000 times in a second. */
-const MOST_PER_SECOND = 500
+const MAX_PER_SECOND = 500
 
 /** A limit without a name has that of its `consumer/handler`. */
 export function rateNamed(handler: string, { name = handler, runs, perSeconds }: Omit<RateLimit, 'key'>): Rate {
@@ -35,7 +35,7 @@ export function checkRateLimit(limit: RateLimit<never>): void {
   checkOptions('rateLimit', limit, OPTIONS)
   const { runs = 0, perSeconds = 0, name, key } = limit
   inRange('rateLimit.perSeconds', perSeconds, PERIOD)
-  inRange('rateLimit.runs', runs, { min: 1, max: MOST_PER_SECOND * perSeconds, default: 0, unit: 'runs' })
+  inRange('rateLimit.runs', runs, { min: 1, max: MAX_PER_SECOND * perSeconds, default: 0, unit: 'runs' })
   if (name !== undefined) checkShortName('rateLimit.name', name)
   checkType('rateLimit.key', key, 'function')
 }

@@ -1,5 +1,5 @@
 import { waitSeconds, yieldSeconds } from '../base/backoff.ts'
-import { given, invalidSetting } from '../base/options.ts'
+import { invalidSetting, omitUndefined } from '../base/options.ts'
 import { type KeyedRate, toleranceOf } from '../ledger/dynamo-limits.ts'
 import type { Rate, Turn } from '../ledger/ledger-row.ts'
 import { extendSeries } from '../ledger/series.ts'
@@ -7,8 +7,8 @@ import { unavailable } from '../ledger/unavailable.ts'
 import { failure } from './decide-result.ts'
 import { endAttempt } from './end-attempt.ts'
 import type { HandlerJob } from './jobs.ts'
-import { notWritten, persist, releaseUnchecked } from './ledger-writes.ts'
-import { spread } from './retry-later.ts'
+import { notWritten, releaseUnchecked, retryUntilDeadline } from './ledger-writes.ts'
+import { dueWithJitter } from './retry-later.ts'
 import type { Attempt, AttemptDependencies, Retry, Task, TaskOutcome } from './task.ts'
 import { endOutage } from './waits.ts'
 
@@ -76,7 +76,7 @@ async function takeSlot(
   // An event that keeps losing its turn must not use up the receives that SQS allows.
   const least = Math.max(1, yieldSeconds(attempt.arrival.receiveCount ?? 1)) * 1000
   const missed = ledger.limits.fasterTaker(rate) && extendSeries(claim.turn?.missed, clock.now())
-  const next = { at: await ledger.limits.takeTurn(rate), ...given({ missed }) }
+  const next = { at: await ledger.limits.takeTurn(rate), ...omitUndefined({ missed }) }
   return awaitTurn(dependencies, attempt, rate, next, least)
 }
 
@@ -102,21 +102,23 @@ async function awaitTurn(
   const { ledger, clock, telemetry } = dependencies
   const { claim, time } = attempt
   const at = Math.ceil(turn.at)
-  const stored = { ...rate, at, ...given({ missed: turn.missed }) }
+  const stored = { ...rate, at, ...omitUndefined({ missed: turn.missed }) }
   const due = Math.ceil(Math.max(clock.now() + leastMs, at - (time.sleepMs ?? 0) / 2))
-  const written = await persist(dependencies, time.deadline, () => ledger.limits.awaitTurn(claim, stored, due))
+  const written = await retryUntilDeadline(dependencies, time.deadline, () =>
+    ledger.limits.awaitTurn(claim, stored, due),
+  )
   if (written.status !== 'written') return notWritten(dependencies, attempt, claim, written)
   endOutage(dependencies)
   telemetry.count('deferred')
-  return lookAgain(dependencies, attempt, due)
+  return scheduleRecheck(dependencies, attempt, due)
 }
 
 /** From this receive on, the usual wait is five minutes. */
 const SLOW_RECEIVE = 7
 
 /** An event looks again every five or six minutes until it is due, because the limit may have changed. */
-export function lookAgain({ clock }: AttemptDependencies, { arrival }: Task, due: number): Retry {
-  const next = spread(waitSeconds(Math.max(SLOW_RECEIVE, arrival.receiveCount ?? 1)), clock)
+export function scheduleRecheck({ clock }: AttemptDependencies, { arrival }: Task, due: number): Retry {
+  const next = dueWithJitter(waitSeconds(Math.max(SLOW_RECEIVE, arrival.receiveCount ?? 1)), clock)
   return { status: 'retry', due: Math.min(due, next), because: 'turn' }
 }
 

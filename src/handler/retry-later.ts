@@ -1,6 +1,6 @@
 import { waitSeconds, yieldSeconds } from '../base/backoff.ts'
 import type { Clock } from '../base/clock.ts'
-import { failureReason, memberOf } from '../base/errors.ts'
+import { failureReason, propertyOf } from '../base/errors.ts'
 import { checkOptions, invalidSetting } from '../base/options.ts'
 
 export type RetryLaterOptions = {
@@ -46,7 +46,7 @@ export function retryLater(options: RetryLaterOptions = {}): Error {
 
 /** Whether {@link retryLater} has made this, also in another copy of the package. */
 export function isRetryLater(value: unknown): boolean {
-  return memberOf(value, 'name') === NAME && typeof memberOf(value, 'all') === 'boolean'
+  return propertyOf(value, 'name') === NAME && typeof propertyOf(value, 'all') === 'boolean'
 }
 
 /** Times are in ms since 1970. */
@@ -61,14 +61,14 @@ type Wait = {
 
 /** Plans the wait that a handler has asked for. Undefined if `thrown` does not come from {@link retryLater}. */
 export function planWait(thrown: unknown, receiveCount: number, clock: Clock): Wait | undefined {
-  const [seconds, all, message] = ['seconds', 'all', 'message'].map((one) => memberOf(thrown, one))
+  const [seconds, all, message] = ['seconds', 'all', 'message'].map((one) => propertyOf(thrown, one))
   if (!isRetryLater(thrown) || typeof message !== 'string') return undefined
   const now = clock.now()
   const asked = Math.min(MAX_SECONDS, Math.max(1, secondsOf(seconds, now) ?? waitSeconds(receiveCount)))
   // The longer events have waited, the longer the pause. Otherwise most of them would come between two short pauses.
   const least = all ? Math.max(asked, waitSeconds(receiveCount) / 10) : asked
   return {
-    due: spread(Math.max(least, yieldSeconds(receiveCount)), clock),
+    due: dueWithJitter(Math.max(least, yieldSeconds(receiveCount)), clock),
     pauseUntil: all ? now + Math.ceil(least * 1000) : undefined,
     reason: failureReason(message),
     mayBePoll: !all && secondsOf(seconds, now) !== undefined,
@@ -86,9 +86,9 @@ function secondsOf(given: unknown, now: number): number | undefined {
   return Number.isNaN(date) ? undefined : (date - now) / 1000
 }
 
-const MAX_SPREAD_SECONDS = 60
+const MAX_JITTER_SECONDS = 60
 
 /** When a wait ends, in ms since 1970. It is up to a fifth longer, so that events do not all come back at once. */
-export function spread(seconds: number, clock: Clock): number {
-  return clock.now() + Math.ceil((seconds + clock.random() * Math.min(MAX_SPREAD_SECONDS, seconds / 5)) * 1000)
+export function dueWithJitter(seconds: number, clock: Clock): number {
+  return clock.now() + Math.ceil((seconds + clock.random() * Math.min(MAX_JITTER_SECONDS, seconds / 5)) * 1000)
 }

@@ -98,13 +98,13 @@ export function claimRequest({ job, arrival, time, alone }: Task): ClaimRequest 
   const { name, maxAttempts, backoff, holds, version } = job
   const { id, round, event, parked, groupId, sentAt, sequenceNumber } = arrival
   const about = { event: event && nameEvent(event), groupId, sentAt, sequenceNumber }
-  const rules = { maxAttempts, backoff, holds, version, early: givesUpEarly(job), rate: rateOf(job) }
+  const rules = { maxAttempts, backoff, holds, version, early: isEarlyDeadLetterJob(job), rate: rateOf(job) }
   return { id, name, round, lease: time.lease, alone, parked, about, life: event?.life, ...rules }
 }
 
 export const rateOf = (job: Job): ClaimRequest['rate'] => (job.kind === 'run' ? job.rate : undefined)
 
 /** Such a job waits for nothing: not for its row to be due, a pause, or the answer whether the event is forgotten. */
-export function givesUpEarly(job: Job): boolean {
+export function isEarlyDeadLetterJob(job: Job): boolean {
   return job.kind === 'give-up' && job.early === true
 }

@@ -16,7 +16,7 @@ const TURN_RECEIVES = 10
  * less those that have another cause. An event without a message of its own also counts its runs. Both count from the last
  * page. `claim`: if the handler has asked for the wait or caused it.
  */
-export function waitNumber({ job, arrival: { receiveCount = 0, parked } }: Task, claim?: Claim): number {
+export function backoffStep({ job, arrival: { receiveCount = 0, parked } }: Task, claim?: Claim): number {
   const paged = cursorOf(claim?.row) === undefined ? undefined : claim?.row?.paged
   const isShared = parked !== undefined && claim !== undefined
   const isSameMessage = paged !== undefined && paged.round === claim?.round && paged.receives <= receiveCount

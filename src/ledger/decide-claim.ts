@@ -132,7 +132,7 @@ export function decideClaim(row: LedgerRow | undefined, request: ClaimRequest, n
 }
 
 /** If the row belongs to an event of another source with the same id, returns the id that this event gets instead. */
-export function idBeside(
+export function idAfterCollision(
   row: LedgerRow | undefined,
   { id, about }: Pick<ClaimRequest, 'id' | 'about'>,
   now: number,

@@ -6,7 +6,7 @@ import { BUSY, THROTTLING } from '../aws/throttling.ts'
 import { asStatement } from '../aws/update.ts'
 import { type Clock, systemClock } from '../base/clock.ts'
 import { errorName } from '../base/errors.ts'
-import { checkOptions, given, inRange, invalidSetting, type Range } from '../base/options.ts'
+import { checkOptions, inRange, invalidSetting, omitUndefined, type Range } from '../base/options.ts'
 import { withVariable } from '../deployment/first-use.ts'
 import { expandSettings, markConsumer, optionalNumber, VARIABLES } from '../deployment/settings.ts'
 import { type ChosenClient, chooseClient, createSession, defaultClient } from '../outbox/dynamo-session.ts'
@@ -138,7 +138,7 @@ const MAX_STATEMENTS = 25
 /** An INSERT says `DuplicateItem`. An UPDATE says `ConditionalCheckFailed`, also if there is no row. */
 const REFUSED: ReadonlySet<unknown> = new Set(['ConditionalCheckFailed', 'DuplicateItem'])
 /** Codes of temporary errors. With any other code, the same statement would fail again. */
-const PASSING: ReadonlySet<string> = new Set([...BUSY, ...THROTTLING])
+const TRANSIENT_CODES: ReadonlySet<string> = new Set([...BUSY, ...THROTTLING])
 
 /**
  * Stores the ledger in DynamoDB. Up to 25 writes share one request.
@@ -182,7 +182,7 @@ function toAnswer(
   const item = shown === undefined ? read : plainItem(shown)
   if (!REFUSED.has(reason)) {
     const detail = response.Error.Message ? refusalReason(response.Error, statement) : undefined
-    return { status: 'failed', reason, retryable: PASSING.has(reason), ...given({ detail }) }
+    return { status: 'failed', reason, retryable: TRANSIENT_CODES.has(reason), ...omitUndefined({ detail }) }
   }
   if (item === 'not-read') return { status: 'failed', reason: 'RowNotRead', retryable: false }
   if (item === undefined) return { status: 'refused', entry: undefined }

@@ -1,13 +1,13 @@
 import { type AttributeValue, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { marshalItem, plainItem } from '../aws/marshal.ts'
 import { asUpdate, type Change } from '../aws/update.ts'
-import { errorName, memberOf } from '../base/errors.ts'
+import { errorName, propertyOf } from '../base/errors.ts'
 import { sha256 } from '../event/event.ts'
 import { coalesce } from './coalesce.ts'
 import { isFromWrongClock, MAX_SKEW_MS } from './decide-claim.ts'
 import { readItems } from './dynamo-reads.ts'
 import { seconds } from './dynamo-transactions.ts'
-import { gateKey, type Item, type ItemKey, type LedgerTable, lineKey } from './items.ts'
+import { type Item, type ItemKey, type LedgerTable, slotCounterKey, turnCounterKey } from './items.ts'
 import type { Rate } from './ledger-row.ts'
 
 /*
@@ -38,7 +38,7 @@ export type Limits = {
  */
 export const toleranceOf = ({ perSeconds }: Rate): number => perSeconds * 30
 /** The time between two slots, or two turns, in ms. */
-export const stepOf = ({ runs, perSeconds }: Pace): number => (perSeconds * 1050) / runs
+export const intervalOf = ({ runs, perSeconds }: Pace): number => (perSeconds * 1050) / runs
 
 /** Stored times are in µs, because a step can be 2.1 ms. */
 const MICRO = 1000
@@ -53,12 +53,12 @@ const SLOW_MS = 100
 const LONGEST_LEAD_MS = { once: 1000, twice: 5000 }
 /** How often a take is planned while other processes keep moving the time. */
 const MAX_TRIES = 6
-const MAX_TAKES = 100
+const MAX_RESERVATIONS = 100
 /** For how many items a process remembers what it has seen. */
-const MOST_ITEMS = 10_000
+const MAX_ITEMS = 10_000
 
 /** `withinMs`: how long after the answer the time may be. */
-type Take = { readonly rate: Rate; readonly withinMs: number }
+type Reservation = { readonly rate: Rate; readonly withinMs: number }
 
 /** One item, as this process saw it last. `last` is in µs, the other times in ms. */
 type Schedule = {
@@ -73,7 +73,7 @@ type Schedule = {
 }
 
 /** How far ahead a time must be, so that it has not passed when the answer comes. A slow table also varies more. */
-function leadOf([last, before]: readonly [number, number]): number {
+function leadTimeOf([last, before]: readonly [number, number]): number {
   if (Math.min(last, before) <= SLOW_MS) return Math.min(LONGEST_LEAD_MS.once, last)
   return Math.min(LONGEST_LEAD_MS.twice, 1.5 * Math.max(last, before))
 }
@@ -87,7 +87,9 @@ const hashOf = ({ name, key }: KeyedRate): string => sha256(JSON.stringify([name
 export async function restartLine({ client, tableName, clock }: LedgerTable, rate: KeyedRate): Promise<void> {
   const change = { set: marshalItem({ last: 0, began: clock.now() }), condition: 'attribute_exists(#last)' }
   try {
-    await client.send(new UpdateItemCommand(asUpdate(tableName, marshalItem(lineKey(hashOf(rate), rate)), change)))
+    await client.send(
+      new UpdateItemCommand(asUpdate(tableName, marshalItem(turnCounterKey(hashOf(rate), rate)), change)),
+    )
   } catch (error) {
     if (errorName(error) !== 'ConditionalCheckFailedException') throw error
   }
@@ -95,7 +97,7 @@ export async function restartLine({ client, tableName, clock }: LedgerTable, rat
 
 export function createLimits(table: LedgerTable): Limits {
   const { client, tableName, clock } = table
-  const known = new Map<string, Schedule & { readonly take: (take: Take) => Promise<number | undefined> }>()
+  const known = new Map<string, Schedule & { readonly take: (take: Reservation) => Promise<number | undefined> }>()
   let roundTrips: readonly [number, number] = [0, 0]
   let takes = 0
 
@@ -130,7 +132,7 @@ export function createLimits(table: LedgerTable): Limits {
       return schedule.last
     } catch (error) {
       if (errorName(error) !== 'ConditionalCheckFailedException') throw error
-      const item = memberOf(error, 'Item') as Record<string, AttributeValue> | undefined
+      const item = propertyOf(error, 'Item') as Record<string, AttributeValue> | undefined
       if (item === undefined) await read(schedule)
       else learn(schedule, plainItem(item))
       return undefined
@@ -138,12 +140,16 @@ export function createLimits(table: LedgerTable): Limits {
   }
 
   /** Takes up to `count` times with one write. A write that is sent twice only wastes times. */
-  const reserve = async (schedule: Schedule, { rate, withinMs }: Take, count: number): Promise<readonly number[]> => {
-    const step = Math.ceil(stepOf(rate) * MICRO)
+  const reserve = async (
+    schedule: Schedule,
+    { rate, withinMs }: Reservation,
+    count: number,
+  ): Promise<readonly number[]> => {
+    const step = Math.ceil(intervalOf(rate) * MICRO)
     const taker = { runs: rate.runs, perSeconds: rate.perSeconds }
     for (let tries = 0; tries < MAX_TRIES; tries++) {
       const now = clock.now()
-      const earliest = Math.ceil(now + leadOf(roundTrips)) * MICRO
+      const earliest = Math.ceil(now + leadTimeOf(roundTrips)) * MICRO
       const end = Math.min(LAST_TURN * MICRO, earliest + Math.max(0, Math.floor(withinMs)) * MICRO)
       // A time that has only just passed can still be used. So one late start does not delay all that follow.
       const oldest = earliest - step - (toleranceOf(rate) / 2) * MICRO
@@ -176,7 +182,7 @@ export function createLimits(table: LedgerTable): Limits {
     const id = `${key.pk} ${rate.runs} ${rate.perSeconds}`
     const found = known.get(id)
     if (found !== undefined) return found
-    const send = async (all: readonly Take[]): Promise<readonly { readonly time: number | undefined }[]> => {
+    const send = async (all: readonly Reservation[]): Promise<readonly { readonly time: number | undefined }[]> => {
       const times = await reserve(
         schedule,
         { rate, withinMs: Math.min(...all.map(({ withinMs }) => withinMs)) },
@@ -184,15 +190,15 @@ export function createLimits(table: LedgerTable): Limits {
       )
       return all.map((_, n) => ({ time: times[n] }))
     }
-    const shared = coalesce({ maxJobs: MAX_TAKES, keyOf: () => String(takes++), send })
-    const schedule = { key, last: 0, began: 0, seenAt: 0, take: async (take: Take) => (await shared(take)).time }
-    if (known.size >= MOST_ITEMS) known.clear()
+    const shared = coalesce({ maxJobs: MAX_RESERVATIONS, keyOf: () => String(takes++), send })
+    const schedule = { key, last: 0, began: 0, seenAt: 0, take: async (take: Reservation) => (await shared(take)).time }
+    if (known.size >= MAX_ITEMS) known.clear()
     known.set(id, schedule)
     return schedule
   }
   const itemsOf = (rate: KeyedRate) => {
     const hash = hashOf(rate)
-    return { gate: open(gateKey(hash), rate), line: open(lineKey(hash, rate), rate) }
+    return { gate: open(slotCounterKey(hash), rate), line: open(turnCounterKey(hash, rate), rate) }
   }
 
   /** Whether the events in this line have stopped coming for their turns, as after a purge, or a wrong clock has begun it. */
@@ -202,7 +208,7 @@ export function createLimits(table: LedgerTable): Limits {
       const now = clock.now()
       if (isFromWrongClock(line.began, now)) return true
       const signs = [gate.last / MICRO, line.began].filter((time) => !isFromWrongClock(time, now))
-      return now - Math.max(0, ...signs) > IDLE_MS + 2 * stepOf(rate)
+      return now - Math.max(0, ...signs) > IDLE_MS + 2 * intervalOf(rate)
     }
     if (looksIdle() && clock.now() - gate.seenAt > FRESH_MS) await read(gate, line)
     return looksIdle()
@@ -224,7 +230,7 @@ export function createLimits(table: LedgerTable): Limits {
     },
     fasterTaker: (rate) => {
       const { taker } = itemsOf(rate).gate
-      return taker && stepOf(taker) < stepOf(rate) ? taker : undefined
+      return taker && intervalOf(taker) < intervalOf(rate) ? taker : undefined
     },
     isTurnLost: async (rate, givenAt) => {
       const { gate, line } = itemsOf(rate)

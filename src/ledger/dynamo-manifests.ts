@@ -1,7 +1,7 @@
 import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { marshalItem } from '../aws/marshal.ts'
 import { asUpdate } from '../aws/update.ts'
-import { given, isText } from '../base/options.ts'
+import { isText, omitUndefined } from '../base/options.ts'
 import { PACKAGE_VERSION } from '../base/version.ts'
 import { type ConsumerOutline, parseOutline } from '../deployment/declaration.ts'
 import { sha256 } from '../event/event.ts'
@@ -95,6 +95,6 @@ function parseManifest(item: Item): Manifest | undefined {
     firstSeen,
     lastSeen,
     packageVersions: Object.fromEntries(seen.map(([name, at]) => [name.slice(SEEN_WITH.length), Number(at)])),
-    ...given({ queueUrl: URL.canParse(queueUrl ?? '') ? queueUrl : undefined }),
+    ...omitUndefined({ queueUrl: URL.canParse(queueUrl ?? '') ? queueUrl : undefined }),
   }
 }

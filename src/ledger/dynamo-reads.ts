@@ -132,7 +132,7 @@ const SAMPLE = 25
  * How long the ledger keeps a row after its last claim, in ms: the shortest time in a sample. Undefined if it has no
  * rows.
  */
-export async function readMemory(client: LedgerTable['client'], tableName: string): Promise<number | undefined> {
+export async function sampleRetention(client: LedgerTable['client'], tableName: string): Promise<number | undefined> {
   // A row with a letter never expires. It has `keep` instead.
   const timeOf = ({ keep, expires, changed }: LedgerRow): number =>
     keep === undefined ? expires * 1000 - changed : keep * 1000

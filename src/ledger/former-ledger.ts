@@ -28,7 +28,7 @@ export function withFormerMembers(ledger: Ledger): Ledger & FormerMembers {
 const STATUSES: Readonly<Record<string, string>> = { settled: 'written', lost: 'stale', 'wait-alone': 'suspect' }
 
 /** Translates the status of an outcome, and gives the row in it a `round`. */
-function inCurrentWords<Outcome extends ClaimOutcome | LedgerWriteOutcome>(outcome: Outcome): Outcome {
+function fromLegacyOutcome<Outcome extends ClaimOutcome | LedgerWriteOutcome>(outcome: Outcome): Outcome {
   const rows = Object.entries(outcome).flatMap(([name, row]) =>
     row?.life === undefined ? [] : [[name, { round: row.life, runs: 1, ...row }]],
   )
@@ -53,15 +53,15 @@ export function currentLedger(ledger: Ledger): Ledger {
           : { status: 'free', state: { status: 'running', attempts: 0, round: request.round, runs: 1 } },
       ),
     claim: async (request) => {
-      const outcome = inCurrentWords(await former.claim({ ...request, life: request.round }))
+      const outcome = fromLegacyOutcome(await former.claim({ ...request, life: request.round }))
       if (outcome.status === 'suspect') suspects.add(keyOf(request))
       else suspects.delete(keyOf(request))
       return outcome
     },
     renew: async () => ({ status: 'unavailable', reason: 'LedgerHasNoRenew' }),
-    complete: (claim) => former.complete(claim).then(inCurrentWords),
-    fail: (claim, failure) => former.fail(claim, failure).then(inCurrentWords),
-    release: (claim, { due }) => former.release(claim, due).then(inCurrentWords),
-    markDead: (exhausted) => former.bury(Object.assign({ life: exhausted.round }, exhausted)).then(inCurrentWords),
+    complete: (claim) => former.complete(claim).then(fromLegacyOutcome),
+    fail: (claim, failure) => former.fail(claim, failure).then(fromLegacyOutcome),
+    release: (claim, { due }) => former.release(claim, due).then(fromLegacyOutcome),
+    markDead: (exhausted) => former.bury(Object.assign({ life: exhausted.round }, exhausted)).then(fromLegacyOutcome),
   }
 }

@@ -25,9 +25,9 @@ export const partKey = ({ id, name }: LedgerKey, part: number): ItemKey => ({ pk
 export const tombstoneKey = (id: string): ItemKey => ({ pk: id, sk: '! forgotten' })
 export const pauseKey = (name: string): ItemKey => ({ pk: 'pause', sk: `! ${name}` })
 export const manifestKey = (hash: string): ItemKey => ({ pk: 'manifests', sk: `! ${hash}` })
-export const gateKey = (hash: string): ItemKey => ({ pk: `gate ${hash}`, sk: '! gate' })
+export const slotCounterKey = (hash: string): ItemKey => ({ pk: `gate ${hash}`, sk: '! gate' })
 /** A changed limit has a new line, and the same gate. */
-export const lineKey = (hash: string, { runs, perSeconds }: Rate): ItemKey => ({
+export const turnCounterKey = (hash: string, { runs, perSeconds }: Rate): ItemKey => ({
   pk: `line ${hash}`,
   sk: `! ${runs} in ${perSeconds}`,
 })

@@ -1,4 +1,4 @@
-import { given, isText } from '../base/options.ts'
+import { isText, omitUndefined } from '../base/options.ts'
 import type { Thrown } from '../base/thrown.ts'
 import { causeOf } from '../event/cause.ts'
 import { type Event, sha256, uniqueId } from '../event/event.ts'
@@ -81,7 +81,7 @@ type RowDetails = {
   readonly openKey: string
   /** Where the next page begins, as JSON text. It may contain personal data. Read it with `cursorOf`. */
   readonly cursor: string
-  /** A short hash of the first cursor of this pass, until a later one equals it. Ask `goesRound`. */
+  /** A short hash of the first cursor of this pass, until a later one equals it. Ask `repeatsFirstCursor`. */
   readonly firstCursor: string
   /** The last page that had a `next`. */
   readonly paged: Paged
@@ -162,7 +162,7 @@ export function nameEvent(event: Event): EventNames {
   return {
     source: short(event.source),
     type: short(event.type),
-    ...given({
+    ...omitUndefined({
       id: uniqueId(event) === event.id ? undefined : short(event.id),
       key: optional(event.key),
       group: optional(event.group),

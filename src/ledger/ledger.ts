@@ -1,6 +1,6 @@
 import { jitter } from '../base/backoff.ts'
 import type { Clock } from '../base/clock.ts'
-import { given } from '../base/options.ts'
+import { omitUndefined } from '../base/options.ts'
 import type { Committer } from '../outbox/commit.ts'
 import type { InternalWrite } from '../outbox/item-forms.ts'
 import {
@@ -11,7 +11,7 @@ import {
   decideClaim,
   type Exhausted,
   type Failure,
-  idBeside,
+  idAfterCollision,
   type Refusal,
   type TakenOver,
   turnUnder,
@@ -172,7 +172,7 @@ export function createClaims(options: ClaimsOptions): Claims {
       const rows = await store.read(requests)
       const keys = requests.map((request, n) => ({
         ...request,
-        id: idBeside(rows[n], request, clock.now()) ?? request.id,
+        id: idAfterCollision(rows[n], request, clock.now()) ?? request.id,
       }))
       const own = keys.every(({ id }, n) => id === requests[n]?.id) ? rows : await store.read(keys)
       return requests.map((request, n) => decideClaim(own[n], request, clock.now()))
@@ -202,7 +202,7 @@ export function createClaims(options: ClaimsOptions): Claims {
   const claimNew: Claims['claimNew'] = async (request) => {
     const outcome = await claimRow(undefined, request, clock.id())
     if (outcome.status !== 'stale') return outcome
-    if (idBeside(outcome.entry, request, clock.now()) !== undefined) return undefined
+    if (idAfterCollision(outcome.entry, request, clock.now()) !== undefined) return undefined
     const decision = decideClaim(outcome.entry, request, clock.now())
     return decision.status === 'done' ? decision : undefined
   }
@@ -221,7 +221,7 @@ export function createClaims(options: ClaimsOptions): Claims {
   ): Promise<ClaimOutcome | Stale> => {
     const now = clock.now()
     const { id, name, lease, about } = request
-    const beside = idBeside(seen, request, now)
+    const beside = idAfterCollision(seen, request, now)
     if (seen !== undefined && beside !== undefined) {
       // The other event's row leads to ours, so it must not expire first. `keep` also prevents its withdrawal.
       const set = { status: seen.status, expires: expiry(seen, times()), keep: keepSeconds }
@@ -240,10 +240,10 @@ export function createClaims(options: ClaimsOptions): Claims {
       token,
       lease,
       ...state,
-      ...given({ about, row, turn: turnUnder(seen, request, now) }),
+      ...omitUndefined({ about, row, turn: turnUnder(seen, request, now) }),
     }
     const outcome = await write(change)
-    if (outcome.status === 'written') return { status: 'claimed', claim: claimed, ...given({ takenOver }) }
+    if (outcome.status === 'written') return { status: 'claimed', claim: claimed, ...omitUndefined({ takenOver }) }
     return outcome.status === 'unavailable' ? { ...outcome, claim: claimed } : outcome
   }
 
@@ -259,7 +259,10 @@ export function createClaims(options: ClaimsOptions): Claims {
     about: Ordered | undefined,
   ): Promise<ClaimOutcome | Stale> => {
     const { attempts, failure: reason } = exhausted
-    const outcome = await fail({ ...row, status: 'alone', row, ...given({ about }) }, { attempts, due: NEVER, reason })
+    const outcome = await fail(
+      { ...row, status: 'alone', row, ...omitUndefined({ about }) },
+      { attempts, due: NEVER, reason },
+    )
     if (outcome.status !== 'written') return outcome
     return { status: 'exhausted', exhausted: { ...exhausted, status: 'failed' }, crashed: true }
   }
@@ -282,7 +285,7 @@ export function createClaims(options: ClaimsOptions): Claims {
         return isOurs ? { status: 'written' } : { status: 'stale', entry }
       }
       if (!answer.retryable || tries === MAX_TRIES)
-        return { status: 'unavailable', reason: answer.reason, ...given({ detail: answer.detail }) }
+        return { status: 'unavailable', reason: answer.reason, ...omitUndefined({ detail: answer.detail }) }
       await clock.sleep(jitter(tries, clock.random))
     }
   }

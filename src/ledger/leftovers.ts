@@ -1,4 +1,4 @@
-import { pagesOf } from '../base/pages.ts'
+import { chunksOf } from '../base/chunks.ts'
 import { readPartition } from './dynamo-reads.ts'
 import { transact } from './dynamo-transactions.ts'
 import type { ItemKey, LedgerTable } from './items.ts'
@@ -46,5 +46,5 @@ export async function noteLeftovers(
     ...left.map((copy) => ({ key: keyOf(queue, copy.copyId), set: { copy, expires } })),
     ...gone.map(({ copyId }) => ({ key: keyOf(queue, copyId), set: { copy: undefined, expires } })),
   ]
-  for (const page of pagesOf(changes, PER_TRANSACTION)) await transact(ledger, page)
+  for (const page of chunksOf(changes, PER_TRANSACTION)) await transact(ledger, page)
 }

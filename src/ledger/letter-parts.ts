@@ -2,7 +2,7 @@ import { type ItemChange, KEEP_SECONDS, seconds } from './dynamo-transactions.ts
 import { type Item, partKey, rowKey, tombstoneKey } from './items.ts'
 import { FOREVER, type LedgerKey, type LedgerRow, WITHDRAWN } from './ledger-row.ts'
 import { type Letter, packLetter } from './letter.ts'
-import { letterPlace, OPEN_KEYS, openKeys } from './open-index.ts'
+import { letterSortKey, OPEN_KEYS, openKeys } from './open-index.ts'
 
 /* A letter is stored and emptied in one transaction with a change of its row. */
 
@@ -12,7 +12,7 @@ export type Found = LedgerKey & { readonly row?: LedgerRow | undefined; readonly
 export const removed = (...names: readonly string[]): Item => Object.fromEntries(names.map((name) => [name, undefined]))
 
 /** How long the consumer that wrote this row keeps its rows, in seconds. */
-function keepOf(row: LedgerRow | undefined): number {
+function retentionSecondsOf(row: LedgerRow | undefined): number {
   if (row?.keep !== undefined) return row.keep
   return row === undefined || row.expires === FOREVER
     ? KEEP_SECONDS
@@ -56,9 +56,15 @@ export function storeLetter(
     since: set['since'] ?? row?.since ?? now,
     queue: letter.queueArn.split(':').at(-1),
   }
-  const first = { ...listed, due: undefined, ...openKeys('dead', letterPlace(place)) }
+  const first = { ...listed, due: undefined, ...openKeys('dead', letterSortKey(place)) }
   return [
-    changeRow(found, { keep: keepOf(row), ...set, ...listed, ...openKeys('dead', place), expires: FOREVER }),
+    changeRow(found, {
+      keep: retentionSecondsOf(row),
+      ...set,
+      ...listed,
+      ...openKeys('dead', place),
+      expires: FOREVER,
+    }),
     ...parts.map((data, n) => ({ key: partKey(found, n), set: { data, expires: FOREVER, ...(n === 0 && first) } })),
     ...emptyParts(found, now).slice(parts.length),
     { key: tombstoneKey(found.id), set: { expires: seconds(now) }, expect: { forgotten: undefined } },
@@ -69,7 +75,7 @@ export function storeLetter(
 export function dropLetter(found: Found, now: number, set: Item = {}): readonly [ItemChange, ...ItemChange[]] {
   const gone = removed('letter', 'queue', 'hold', 'position', 'again', ...OPEN_KEYS)
   const { keepUntil = 0 } = found.row ?? {}
-  const keep = keepOf(found.row)
+  const keep = retentionSecondsOf(found.row)
   const kept =
     keepUntil > seconds(now) + keep ? { keep, expires: keepUntil } : { keep: undefined, expires: seconds(now) + keep }
   return [changeRow(found, { ...gone, ...kept, ...set }), ...emptyParts(found, now)]

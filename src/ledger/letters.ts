@@ -1,7 +1,7 @@
 import { KEYS_PER_READ } from '../aws/batch-read.ts'
 import { OutboxError } from '../base/errors.ts'
 import { coalesce } from './coalesce.ts'
-import { type ClaimRequest, decideClaim, type Exhausted, idBeside } from './decide-claim.ts'
+import { type ClaimRequest, decideClaim, type Exhausted, idAfterCollision } from './decide-claim.ts'
 import { raiseAlarm } from './dynamo-alarm.ts'
 import { type Held, isForgotten, isTombstone, readHold, readItems, readPosition, readRows } from './dynamo-reads.ts'
 import { changeHold, type ItemChange, setPosition, transact } from './dynamo-transactions.ts'
@@ -9,7 +9,7 @@ import { type Hold, holdId, holdKey, type Item, type LedgerTable, parseHold, row
 import { isExpired, type LedgerKey, type LedgerRow, parseLedgerRow } from './ledger-row.ts'
 import type { Letter } from './letter.ts'
 import { storeLetter } from './letter-parts.ts'
-import { placeOf } from './open-index.ts'
+import { indexSortKey } from './open-index.ts'
 import { hasLetter, isClaimed, isDone, isGivenUp } from './state.ts'
 import { finishLetter, toClosed, toParked } from './transitions.ts'
 
@@ -73,7 +73,7 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
     const own = holdId(wanted.name, groupId)
     const [item = {}, stone, holdItem] = await readItems(table, [rowKey(wanted), tombstoneKey(wanted.id), holdKey(own)])
     const row = parseLedgerRow(item)
-    const id = idBeside(row, wanted, clock.now())
+    const id = idAfterCollision(row, wanted, clock.now())
     if (id !== undefined) return find({ ...wanted, id }, groupId)
     // An event stays in its hold, even if it comes again in another message group.
     const hold =
@@ -83,7 +83,7 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
 
   const storing = (found: RowAndHold, letter: Letter, set: Item): readonly ItemChange[] =>
     storeLetter(found, letter, {
-      place: placeOf({ ...found, ...found.about }),
+      place: indexSortKey({ ...found, ...found.about }),
       set: { ...set, event: found.about?.event, keep: keepSeconds },
       now: clock.now(),
     })
@@ -124,7 +124,7 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
       const set = { ...step.set, token: clock.id() }
       const position = isHead ? hold.head : positionOf(found)
       // The replay may have parked older events behind this one. They must not be the last to run.
-      const again = { position: hold.tail, openKey: row?.openKey ?? placeOf({ ...found, ...found.about }) }
+      const again = { position: hold.tail, openKey: row?.openKey ?? indexSortKey({ ...found, ...found.about }) }
       const [next, changes] =
         isReplay && position !== undefined && position < hold.tail - 1
           ? holding(found, letter, { ...set, position, again })

@@ -1,6 +1,6 @@
 import { marshalItem } from '../aws/marshal.ts'
-import { errorName, memberOf } from '../base/errors.ts'
-import { given, invalidSetting } from '../base/options.ts'
+import { errorName, propertyOf } from '../base/errors.ts'
+import { invalidSetting, omitUndefined } from '../base/options.ts'
 import { formatSequence } from '../event/event.ts'
 import { OPEN_INDEX } from '../table/definition.ts'
 import { queryPages, readRows } from './dynamo-reads.ts'
@@ -9,7 +9,7 @@ import { FOREVER, isExpired, type LedgerKey, type LedgerRow, parseDetails, parse
 import {
   groupAt,
   groupHash,
-  letterPlace,
+  letterSortKey,
   OPEN_SHARDS,
   type OpenList,
   sentAtOf,
@@ -144,7 +144,7 @@ function createFilter(group: string | undefined, now: number): (item: Item) => b
     const row = parseLedgerRow(item)
     // Older versions finish a row without taking it out of the index.
     if (row !== undefined && (isDone(row) || isExpired(row, now))) return false
-    if (row?.letter !== undefined) listedLetter = letterPlace(place)
+    if (row?.letter !== undefined) listedLetter = letterSortKey(place)
     return true
   }
 }
@@ -178,7 +178,7 @@ async function entriesOf(table: LedgerTable, items: readonly Item[], shard: numb
         since,
         parts,
         ...place,
-        ...given({ row, event, queue, redrivenAt: redrivenAt(row, item), sentAt: sentAtOf(openKey) }),
+        ...omitUndefined({ row, event, queue, redrivenAt: redrivenAt(row, item), sentAt: sentAtOf(openKey) }),
       },
     ]
   })
@@ -187,5 +187,5 @@ async function entriesOf(table: LedgerTable, items: readonly Item[], shard: numb
 /** Whether {@link listOpen} failed because the table has no index `open`, or DynamoDB is still building it. */
 export function isIndexMissing(error: unknown): boolean {
   const isRefusal = ['ValidationException', 'ResourceNotFoundException'].includes(errorName(error))
-  return isRefusal && /index/i.test(String(memberOf(error, 'message')))
+  return isRefusal && /index/i.test(String(propertyOf(error, 'message')))
 }

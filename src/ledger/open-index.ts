@@ -20,7 +20,7 @@ export type Ordered = {
 const SQS_DIGITS = 39
 
 /** The sort key of a row in the index: by handler, then by group, then in the order of the group. */
-export function placeOf({
+export function indexSortKey({
   id,
   name,
   event,
@@ -38,7 +38,7 @@ export function placeOf({
 }
 
 /** A letter stands right behind its row. */
-export const letterPlace = (place: string): string => `${place} letter`
+export const letterSortKey = (place: string): string => `${place} letter`
 
 /** The index keys for a place. All events of a group are in one shard. */
 export function openKeys(list: OpenList, place: string): Record<(typeof OPEN_KEYS)[number], string> {

@@ -16,7 +16,7 @@ type Stored = {
 }
 
 /** Each consumer reads the item every 10 seconds, so it stays small. */
-const MOST_SPANS = 8
+const MAX_SPANS = 8
 /** In an outage, the event that has paused its handler is back within six minutes, and pauses it again. */
 const SAME_OUTAGE_MS = 420_000
 
@@ -47,7 +47,7 @@ export function withOwnPause(spans: readonly Span[], now: number, until: number)
 /** If there are too many, the shortest of those that can still matter goes. */
 function withSpan(spans: readonly Span[], last: Span): readonly Span[] {
   const recent = spans.filter(([, until]) => last[0] - until < 14 * 86_400_000)
-  const longest = [...recent].sort((a, b) => b[1] - b[0] - (a[1] - a[0]) || b[1] - a[1]).slice(0, MOST_SPANS - 1)
+  const longest = [...recent].sort((a, b) => b[1] - b[0] - (a[1] - a[0]) || b[1] - a[1]).slice(0, MAX_SPANS - 1)
   return [...recent.filter((span) => longest.includes(span)), last]
 }
 

@@ -141,7 +141,7 @@ export function hashCursor(id: string, cursor: string): string {
 }
 
 /** Whether a page would store the same cursor as the first page of this pass did. */
-export function goesRound(row: LedgerRow | undefined, cursor: string): boolean {
+export function repeatsFirstCursor(row: LedgerRow | undefined, cursor: string): boolean {
   return row !== undefined && cursorOf(row) !== undefined && row.firstCursor === hashCursor(row.id, cursor)
 }
 

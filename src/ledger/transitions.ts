@@ -1,11 +1,11 @@
-import { given, isText } from '../base/options.ts'
+import { isText, omitUndefined } from '../base/options.ts'
 import { sha256 } from '../event/event.ts'
 import { hashedId } from '../event/life.ts'
 import { type HistoryEntry, withEntry } from '../table/history.ts'
 import type { Claim, ClaimedState, ClaimRequest, Exhausted, Failure } from './decide-claim.ts'
 import { type ItemChange, KEEP_SECONDS, seconds } from './dynamo-transactions.ts'
-import type { HandlerState, Handling } from './handlings.ts'
 import { type Item, partKey, rowKey, tombstoneKey } from './items.ts'
+import type { HandlerState, LedgerEntry } from './ledger-entries.ts'
 import {
   type Change,
   type Deferral,
@@ -22,18 +22,18 @@ import {
 } from './ledger-row.ts'
 import type { Letter } from './letter.ts'
 import { changeRow, dropLetter, type Found, removed, storeLetter } from './letter-parts.ts'
-import { OPEN_KEYS, openKeys, placeOf } from './open-index.ts'
+import { indexSortKey, OPEN_KEYS, openKeys } from './open-index.ts'
 import { extendSeries } from './series.ts'
 import {
   cursorOf,
   deferralOf,
-  goesRound,
   hashCursor,
   isActive,
   isClaimed,
   isDead,
   isDone,
   nextTry,
+  repeatsFirstCursor,
   restartsPages,
   stateOf,
   turnOf,
@@ -70,7 +70,7 @@ export function toClaimed(
   const set = {
     ...again,
     ...state,
-    ...given({ event: about?.event }),
+    ...omitUndefined({ event: about?.event }),
     ...versioned(seen, request, times.now),
     lease,
     changed: times.now,
@@ -81,7 +81,7 @@ export function toClaimed(
 
 /** Only a new row gets the version. A later one must not hide the handlers that the first had. */
 function versioned(row: LedgerRow | undefined, { version, life = 0 }: ClaimRequest, now: number): Item {
-  if (row === undefined) return given({ version })
+  if (row === undefined) return omitUndefined({ version })
   return isExpired(row, now) || row.round < life ? { version: version ?? null } : {}
 }
 
@@ -91,7 +91,7 @@ function claimedAgain(row: LedgerRow, { about, life }: ClaimRequest, now: number
   if ((isDone(row) || isExpired(row, now)) && !isText({ ...row, ...changes }.cursor)) return changes
   return {
     ...changes,
-    ...listed({ ...row, row, ...given({ about }) }, 0, now),
+    ...listed({ ...row, row, ...omitUndefined({ about }) }, 0, now),
     ...(isClaimed(row) && turnOf(row) === undefined && { failure: LEASE_ENDED }),
   }
 }
@@ -111,13 +111,13 @@ export function toDeclined(claim: Claim, now: number): LedgerWrite {
 export function toFailed(claim: Claim, failure: Failure, times: Times): LedgerWrite {
   const { attempts, thrown, limitedCall } = failure
   const errors = thrown && withAttempt(claim.row?.errors ?? [], { ...thrown, at: times.now, attempt: attempts })
-  const details = given({ errors, streak: limitedCall?.streak })
-  return givenBack(claim, failure, { attempts, ...details, ...(claim.row?.waits && { waits: null }) }, times)
+  const details = omitUndefined({ errors, streak: limitedCall?.streak })
+  return toReleased(claim, failure, { attempts, ...details, ...(claim.row?.waits && { waits: null }) }, times)
 }
 
 /** From `running` or `alone`, without using up an attempt. */
 export function toWaiting(claim: Claim, wait: Omit<Failure, 'attempts'>, times: Times): LedgerWrite {
-  if (wait.limitedCall === undefined) return givenBack(claim, wait, { waits: true }, times)
+  if (wait.limitedCall === undefined) return toReleased(claim, wait, { waits: true }, times)
   const { streak, isRequested, mayBePoll } = wait.limitedCall
   const { round, runs, row } = claim
   const deferral: Deferral = {
@@ -128,7 +128,7 @@ export function toWaiting(claim: Claim, wait: Omit<Failure, 'attempts'>, times: 
     round,
     runs,
   }
-  return givenBack(claim, wait, { waits: true, deferral, streak }, times)
+  return toReleased(claim, wait, { waits: true, deferral, streak }, times)
 }
 
 /**
@@ -155,7 +155,7 @@ export function toAwaitingTurn(claim: Claim, turn: Omit<Turn, 'token'>, due: num
   const reason = `waits for its turn under the rate limit ${turn.name}: ${turn.runs} runs in ${turn.perSeconds} s`
   const suspect = claim.status === 'alone' && { status: 'running', lease: Math.min(due, times.now + LONGEST_LEASE_MS) }
   const more = { waits: true, runs: claim.runs - 1, turn: { ...turn, token: claim.token }, ...suspect }
-  return givenBack(claim, { due, reason }, more, times)
+  return toReleased(claim, { due, reason }, more, times)
 }
 
 /** From `exhausted`, once the dead-letter queue has the copy. */
@@ -178,7 +178,7 @@ export function byOwner({ id, name, token, status }: Claim | Exhausted, set: Cha
   return { id, name, expect: { token, status }, set: { ...set, changed: now } }
 }
 
-function givenBack(claim: Claim, { due, reason }: Omit<Failure, 'attempts'>, more: Item, times: Times): LedgerWrite {
+function toReleased(claim: Claim, { due, reason }: Omit<Failure, 'attempts'>, more: Item, times: Times): LedgerWrite {
   const { now, keepSeconds } = times
   // A row must not expire while it waits.
   const isLong = due !== NEVER && due - now > (keepSeconds * 1000) / 2
@@ -203,7 +203,7 @@ function listed(
   now: number,
 ): Item {
   return {
-    ...openKeys(due === NEVER ? 'dead' : 'retrying', row?.openKey ?? placeOf({ id, name, ...about })),
+    ...openKeys(due === NEVER ? 'dead' : 'retrying', row?.openKey ?? indexSortKey({ id, name, ...about })),
     since: row?.since ?? now,
   }
 }
@@ -258,7 +258,7 @@ export function toNextPage(claim: Claim, page: NextPage, lastDeliverAt: number |
     failure: `page ${count} is written, and more follow`,
     cursor: page.cursor,
     ...(cursorOf(row) === undefined && { firstCursor: hashCursor(claim.id, page.cursor) }),
-    ...(goesRound(row, page.cursor) && removed('firstCursor')),
+    ...(repeatsFirstCursor(row, page.cursor) && removed('firstCursor')),
     paged: { token, round, runs, count, inRound, receives: page.receives },
     ...listed(claim, now, now),
     ...keptForTimer(row, lastDeliverAt, times),
@@ -366,9 +366,14 @@ function closingRound({ id, row }: Found, as: Closing['as'], now: number): numbe
 }
 
 /** What `discard` does. For a letter without a row, the condition is that no redrive has marked it since it was read. */
-export function toDiscarded(found: Handling, act: HistoryEntry, now: number, more: Item = {}): readonly ItemChange[] {
+export function toDiscarded(
+  found: LedgerEntry,
+  act: HistoryEntry,
+  now: number,
+  more: Item = {},
+): readonly ItemChange[] {
   const { row, event, redrivenAt: due } = found
-  const set = { history: withEntry(row?.history ?? [], act), ...given({ event }), ...more }
+  const set = { history: withEntry(row?.history ?? [], act), ...omitUndefined({ event }), ...more }
   const first = partKey(found, 0).sk
   return toClosed(found, { as: 'discarded', now, set }).map((change) =>
     row === undefined && change.key.sk === first ? { ...change, expect: { due } } : change,
@@ -376,7 +381,7 @@ export function toDiscarded(found: Handling, act: HistoryEntry, now: number, mor
 }
 
 /** A handler that has not finished an event. `dueAt`: when the event is sent, in ms since 1970. `keepSeconds`: of its ledger. */
-export type Unfinished = Handling & { readonly dueAt: number; readonly keepSeconds: number }
+export type Unfinished = LedgerEntry & { readonly dueAt: number; readonly keepSeconds: number }
 
 /**
  * From `none` or an unfinished state to `discarded`, while the event may still be on its way. The row notes when its
@@ -393,7 +398,7 @@ export function toStopped(found: Unfinished, act: HistoryEntry, now: number): re
  * From `exhausted`, `dead` or `redriven`, before the message is sent. The row stays in its round, so it still blocks its
  * hold until that message comes. The new token stops a discard that has read it as dead.
  */
-export function toRedriven(found: Handling, act: HistoryEntry, now: number): readonly ItemChange[] {
+export function toRedriven(found: LedgerEntry, act: HistoryEntry, now: number): readonly ItemChange[] {
   const { row } = found
   if (row === undefined) return [{ key: partKey(found, 0), set: { due: now }, expect: { letter: found.parts } }]
   // A row of commit cf28da9 has no `changed` yet, and only counts as redriven with one.
@@ -406,7 +411,7 @@ export function toRedriven(found: Handling, act: HistoryEntry, now: number): rea
  * From `redriven` back to `dead`, or to the time of an earlier redrive, if the message was not sent after all. Its condition
  * is the token of `toRedriven`.
  */
-export function toUnsent(unmarked: Handling, markedAt: number): readonly ItemChange[] {
+export function toUnsent(unmarked: LedgerEntry, markedAt: number): readonly ItemChange[] {
   const { row, redrivenAt } = unmarked
   if (row === undefined) return [{ key: partKey(unmarked, 0), set: { due: redrivenAt }, expect: { due: markedAt } }]
   const expect = { token: nextToken(row, markedAt), status: 'dead' }
@@ -417,7 +422,12 @@ export function toUnsent(unmarked: Handling, markedAt: number): readonly ItemCha
  * From `none` or `moved` to `redriven`: stores the letter of `from` under the handler's new name, once its message was
  * sent. The row stands one round before that message.
  */
-export function toRenamed(from: Handling, to: Handling, letter: Letter, act: HistoryEntry): readonly ItemChange[] {
+export function toRenamed(
+  from: LedgerEntry,
+  to: LedgerEntry,
+  letter: Letter,
+  act: HistoryEntry,
+): readonly ItemChange[] {
   const { row, id, name } = to
   const now = from.ledger.clock.now()
   const set = {
@@ -426,7 +436,7 @@ export function toRenamed(from: Handling, to: Handling, letter: Letter, act: His
     ...{ lease: 0, attempts: from.row?.attempts ?? 0, runs: row?.runs ?? 0 },
     failure: `moved from ${from.name}`,
     history: withEntry(row?.history ?? [], act),
-    ...given({ event: from.event, keep: from.row?.keep }),
+    ...omitUndefined({ event: from.event, keep: from.row?.keep }),
     since: now,
   }
   return storeLetter({ id, name, row }, letter, { place: placeUnder(name, from, letter), set, now })
@@ -436,7 +446,7 @@ export function toRenamed(from: Handling, to: Handling, letter: Letter, act: His
  * Gives the cursor of `from` to the handler's new name, before its message is sent. A row that is `none` or `moved` there
  * becomes `dead`, with the letter. So the cursor does not expire, and a listing shows it if the message never follows.
  */
-export function toCursorMoved(from: Handling, to: Handling, letter: Letter | undefined): readonly ItemChange[] {
+export function toCursorMoved(from: LedgerEntry, to: LedgerEntry, letter: Letter | undefined): readonly ItemChange[] {
   const { row, id, name } = to
   const now = from.ledger.clock.now()
   const { cursor, firstCursor, paged, finished, round = 0, attempts = 0, keep = KEEP_SECONDS } = from.row ?? {}
@@ -448,7 +458,7 @@ export function toCursorMoved(from: Handling, to: Handling, letter: Letter | und
     firstCursor,
     paged: { ...paged, runs, inRound: 0, receives: 0 },
     token,
-    ...given({ finished }),
+    ...omitUndefined({ finished }),
   }
   const unforgotten = { key: tombstoneKey(id), set: { expires: seconds(now) }, expect: { forgotten: undefined } }
   if (row !== undefined && !isDone(row)) return [changeRow(to, { ...place, keep, expires: FOREVER }), unforgotten]
@@ -456,19 +466,19 @@ export function toCursorMoved(from: Handling, to: Handling, letter: Letter | und
     ...removed('closed', 'movedTo', 'waits'),
     // In a round before the `life` of its message, the row would belong to an earlier event, and lose the cursor.
     ...{ status: 'dead', round: Math.max(round, row?.round ?? 0), changed: now, due: NEVER, lease: 0, attempts, runs },
-    ...{ ...place, keep, since: now, failure: `moved from ${from.name}`, ...given({ event: from.event }) },
+    ...{ ...place, keep, since: now, failure: `moved from ${from.name}`, ...omitUndefined({ event: from.event }) },
   }
   if (letter === undefined) return [changeRow(to, { ...set, expires: seconds(now) + keep }), unforgotten]
   return storeLetter({ id, name, row }, letter, { place: placeUnder(name, from, letter), set, now })
 }
 
-function placeUnder(name: string, from: Handling, letter: Letter): string {
-  const [, ...order] = (from.openKey ?? placeOf({ ...from, ...letter })).split(' ', 4)
+function placeUnder(name: string, from: LedgerEntry, letter: Letter): string {
+  const [, ...order] = (from.openKey ?? indexSortKey({ ...from, ...letter })).split(' ', 4)
   return [name, ...order].join(' ')
 }
 
 /** What `forget` does to a row. It notes when the row's message comes next: see `messageDue` in `state.ts`. */
-export function toForgotten(found: Handling, act: HistoryEntry): readonly ItemChange[] {
+export function toForgotten(found: LedgerEntry, act: HistoryEntry): readonly ItemChange[] {
   const { row } = found
   const due = row !== undefined && !isDone(row) && { due: nextMessage(row, act.at) }
   return toClosed(found, { as: 'forgotten', now: act.at, set: { history: [act], ...due } })

@@ -1,4 +1,4 @@
-import { given } from '../base/options.ts'
+import { omitUndefined } from '../base/options.ts'
 import { readBody } from '../event/codec.ts'
 import type { Event, NewEvent } from '../event/event.ts'
 import { canonicalJson } from '../event/json.ts'
@@ -22,5 +22,5 @@ export function repeatedEvent(
     group === event.group &&
     type === event.type &&
     canonicalJson(data) === canonicalJson(JSON.parse(dataText))
-  return isSame ? { id, ...given({ sequence }) } : undefined
+  return isSame ? { id, ...omitUndefined({ sequence }) } : undefined
 }

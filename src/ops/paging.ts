@@ -1,4 +1,4 @@
-import { given, invalidSetting } from '../base/options.ts'
+import { invalidSetting, omitUndefined } from '../base/options.ts'
 
 export type PageOptions = {
   /** Most items to return. */
@@ -23,7 +23,7 @@ export async function readPage<Item>(
   let next: string | undefined
   for (const [n, part] of [...parts.entries()].slice(Number(first))) {
     for await (const [item, position] of part(n === Number(first) ? start : undefined)) {
-      if (items.length === limit) return { items, ...given({ next }) }
+      if (items.length === limit) return { items, ...omitUndefined({ next }) }
       items.push(item)
       next = Buffer.from(`${n} ${position}`).toString('base64url')
     }

@@ -1,6 +1,6 @@
 import { reasonWithCause } from '../base/errors.ts'
-import { given } from '../base/options.ts'
-import type { HandlerState } from '../ledger/handlings.ts'
+import { omitUndefined } from '../base/options.ts'
+import type { HandlerState } from '../ledger/ledger-entries.ts'
 import type { LedgerRow, Rate } from '../ledger/ledger-row.ts'
 import {
   cursorOf,
@@ -34,7 +34,7 @@ export type Headway = {
 
 export function headwayOf(row: LedgerRow | undefined): Headway {
   const turn = turnOf(row)
-  return given({ turn: turn && { ...rateOf(turn), at: turn.at }, pages: row && pagesWritten(row) })
+  return omitUndefined({ turn: turn && { ...rateOf(turn), at: turn.at }, pages: row && pagesWritten(row) })
 }
 
 export const rateOf = ({ name, runs, perSeconds }: Rate): Rate => ({ name, runs, perSeconds })
@@ -112,7 +112,7 @@ export function shownRow(row: HandlerState, data = false): HandlerState {
   return {
     ...rest,
     ...(isDeclined(row) && { declined: true }),
-    ...given({ ...current, cursor: data ? cursorOf(row) : undefined }),
+    ...omitUndefined({ ...current, cursor: data ? cursorOf(row) : undefined }),
   }
 }
 

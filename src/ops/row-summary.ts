@@ -1,5 +1,5 @@
 import { failureReason } from '../base/errors.ts'
-import { given, invalidSetting } from '../base/options.ts'
+import { invalidSetting, omitUndefined } from '../base/options.ts'
 import { type PulledRow, readPulledRow } from '../old-formats/pull/pulled-row.ts'
 import { type HistoryEntry, type OperatorAction, readHistory } from '../table/history.ts'
 import { identify, keyOf, numberOf, type RowImage } from '../table/read-row.ts'
@@ -89,9 +89,9 @@ export function summarizeRow(image: RowImage, history: unknown): RowSummary | un
     ...namesOf(key),
     ...readPulledRow(image, key),
     state: rowState(shard?.S, canceled),
-    ...given({ type: type?.S, shard: shard?.S, region: region?.S, failure: failure?.S, origin: origin?.S }),
-    ...given({ created: numberOf(created), due: numberOf(due) }),
-    ...given({ expires: numberOf(expires), forgotten: numberOf(forgotten) }),
+    ...omitUndefined({ type: type?.S, shard: shard?.S, region: region?.S, failure: failure?.S, origin: origin?.S }),
+    ...omitUndefined({ created: numberOf(created), due: numberOf(due) }),
+    ...omitUndefined({ expires: numberOf(expires), forgotten: numberOf(forgotten) }),
     redrives: numberOf(image['redrives']) ?? 0,
     accepted: accepted?.SS ?? [],
     history: readHistory(history),

@@ -2,7 +2,7 @@ import type { AttributeValue } from '@aws-sdk/client-dynamodb'
 import { type AttributeItem, isAttributeItem } from '../aws/marshal.ts'
 import { OutboxError } from '../base/errors.ts'
 import { isObject } from '../base/members.ts'
-import { given } from '../base/options.ts'
+import { omitUndefined } from '../base/options.ts'
 import { LARGE_DATA } from '../event/json.ts'
 import type { AttributeWrite, ClientKind, ClientWrite } from './item-forms.ts'
 
@@ -169,7 +169,7 @@ const ACTIONS = ['Put', 'Update', 'Delete', 'ConditionCheck'] as const
  * document client would store AttributeValues as maps, without an error. Without `kind`, both forms are allowed.
  */
 export function checkForm(write: ClientWrite, index: number, kind?: ClientKind): void {
-  const names = Object.keys(given(write ?? {}))
+  const names = Object.keys(omitUndefined(write ?? {}))
   const name = ACTIONS.find((action) => names[0] === action)
   const fail = (path: string, rule: string) => refused(`${path} ${rule}`, path)
   if (names.length !== 1 || name === undefined)

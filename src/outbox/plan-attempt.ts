@@ -1,6 +1,6 @@
 import { marshalItem } from '../aws/marshal.ts'
 import { RETURN_STORED } from '../aws/update.ts'
-import { given } from '../base/options.ts'
+import { omitUndefined } from '../base/options.ts'
 import { encodeBody } from '../event/codec.ts'
 import { formatSequence } from '../event/event.ts'
 import { LARGE_DATA } from '../event/json.ts'
@@ -88,7 +88,7 @@ export function planAttempt(call: Call, { token, findings, numberings, timers }:
 }
 
 function namesOf({ id, event: { source, type, key, group } }: Draft, place: Place | undefined): WrittenEvent {
-  return { id, source, type, ...given({ key, group, sequence: place?.sequence }) }
+  return { id, source, type, ...omitUndefined({ key, group, sequence: place?.sequence }) }
 }
 
 /** A cancel can overtake the write of its event. It then still counts, but only for an event with `deliverAt`. */
@@ -136,7 +136,7 @@ export function buildRow(
   const { created, region } = call
   const { event, path, id, dataText, hash, deliverAt } = draft
   const { type, timer, headers, time = new Date(created).toISOString() } = event
-  const parts = { ...namesOf(draft, place), time, headers, ...given({ timer }) }
+  const parts = { ...namesOf(draft, place), time, headers, ...omitUndefined({ timer }) }
   const text = encodeBody({ ...parts, dataText })
   const { pk, sk } = eventRowKey(parts)
   const row = {
@@ -147,7 +147,7 @@ export function buildRow(
     region,
     type,
     created,
-    ...given({ hash: place === undefined ? hash : undefined, prev: place?.prev }),
+    ...omitUndefined({ hash: place === undefined ? hash : undefined, prev: place?.prev }),
     ...indexKeys({ pk, sk }, call, deliverAt),
   }
   const bytes = Buffer.byteLength(text)

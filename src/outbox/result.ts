@@ -1,4 +1,4 @@
-import { given } from '../base/options.ts'
+import { omitUndefined } from '../base/options.ts'
 import type { Cancel, EventKey } from '../event/event.ts'
 import { rowKey } from '../table/row.ts'
 import type { Call, Draft } from './call.ts'
@@ -32,7 +32,7 @@ function eventResult(call: Call, { places, findings, timers }: WriteAttempt, n: 
   const { id, deliverAt } = call.drafts[n] as Draft
   if (isCanceledBefore(call, findings, n)) return { id, inserted: true, state: 'canceled' }
   const previous = timer && (timer.state === 'waiting' ? 'canceled' : timer.state)
-  const written = { id, inserted: true, ...given({ sequence: places[n]?.sequence, previous }) }
+  const written = { id, inserted: true, ...omitUndefined({ sequence: places[n]?.sequence, previous }) }
   if (deliverAt === undefined) return { ...written, state: 'pending' }
   return { ...written, state: 'waiting', deliverAt: new Date(deliverAt).toISOString() }
 }

@@ -1,6 +1,6 @@
 import { plainItem } from '../aws/marshal.ts'
 import { RETURN_STORED } from '../aws/update.ts'
-import { given } from '../base/options.ts'
+import { omitUndefined } from '../base/options.ts'
 import { KEEP_CANCELED_SECONDS, type RowKey, rowKey } from '../table/row.ts'
 import { KEEP_SUPERSEDED_SECONDS, KEEP_TIMER_SECONDS, type TimerRow, timerRowKey } from '../table/timer-row.ts'
 import type { Call } from './call.ts'
@@ -95,7 +95,11 @@ function nextPointer({ id, created, drafts }: Call, timer: StoredTimer): TimerRo
   const keepUntil = mayHaveFired ? now + KEEP_SUPERSEDED_SECONDS : pointer?.keepUntil
   const dataUntil = pointer === undefined ? 0 : (pointer.dataUntil ?? now + KEEP_CANCELED_SECONDS)
   const expires = Math.max(Math.ceil((draft?.deliverAt ?? created) / 1000) + KEEP_TIMER_SECONDS, keepUntil ?? 0)
-  const row = { ...timerRowKey(timer), call: id, expires, dataUntil, ...given({ keepUntil }) }
+  const row = { ...timerRowKey(timer), call: id, expires, dataUntil, ...omitUndefined({ keepUntil }) }
   if (draft !== undefined) return { ...row, eventKey: draft.event.key ?? draft.id, eventId: draft.id }
-  return { ...row, cleared: state === 'waiting' ? 'canceled' : state, ...given({ eventKey: pointer?.eventKey }) }
+  return {
+    ...row,
+    cleared: state === 'waiting' ? 'canceled' : state,
+    ...omitUndefined({ eventKey: pointer?.eventKey }),
+  }
 }

@@ -1,5 +1,5 @@
 import { KEYS_PER_READ } from '../aws/batch-read.ts'
-import { pagesOf } from '../base/pages.ts'
+import { chunksOf } from '../base/chunks.ts'
 import type { GroupRows } from '../engine/groups/read-group.ts'
 import { formatSequence } from '../event/event.ts'
 import { numberOf, textOf } from '../table/read-row.ts'
@@ -8,12 +8,12 @@ import { readImages } from './read-images.ts'
 import type { RelayRun } from './run.ts'
 
 /** How many groups are checked in one request. It reads two rows of each. */
-const GROUPS_PER_LOOK = 50
+const GROUPS_PER_READ = 50
 /**
  * How many groups with pending rows a batch sends itself. Throttled marks leave such rows in quiet groups too, and after a
  * hand-over these would wait behind hundreds of busy ones.
  */
-const SPARED_GROUPS = 4
+const MAX_INLINE_GROUPS = 4
 /** For how long after a throttled mark the queue of hand-overs counts as slow, in ms. */
 const SLOW_MS = 60_000
 /** How many rows back it is measured how quiet a group is. Among a hundred busy groups, a few gaps are often long by chance. */
@@ -53,11 +53,11 @@ export async function checkReadiness(
       if (before === 'pending' && run.hints.handOver !== undefined) readiness.set(rows, 'behind')
     }
   }
-  await Promise.allSettled(pagesOf(starts, GROUPS_PER_LOOK).map(look))
+  await Promise.allSettled(chunksOf(starts, GROUPS_PER_READ).map(look))
   const behind = starts.filter((rows) => readiness.get(rows) === 'behind')
   const isThrottled = run.clock.now() < (run.hints.throttledAt ?? Number.NEGATIVE_INFINITY) + SLOW_MS
   // Only throttling makes the queue slow, and a few groups do not fill it. And a destination that hangs must delay receivers, not the shard.
-  if (!isThrottled || behind.length <= SPARED_GROUPS || isDestinationBehind) return readiness
+  if (!isThrottled || behind.length <= MAX_INLINE_GROUPS || isDestinationBehind) return readiness
   for (const rows of await findQuietest(run, behind)) readiness.delete(rows)
   return readiness
 }
@@ -73,9 +73,9 @@ async function findQuietest(run: RelayRun, groups: readonly KnownRows[]): Promis
     const images = await readImages(run, page.map(earlierKey), 'bare')
     for (const rows of page) found.push({ rows, due: numberOf(images.get(keyText(earlierKey(rows)))?.['due']) ?? 0 })
   }
-  await Promise.allSettled(pagesOf(groups, KEYS_PER_READ).map(look))
+  await Promise.allSettled(chunksOf(groups, KEYS_PER_READ).map(look))
   return found
     .sort((a, b) => a.due - b.due || Number(a.rows.first.sk) - Number(b.rows.first.sk))
-    .slice(0, SPARED_GROUPS)
+    .slice(0, MAX_INLINE_GROUPS)
     .map(({ rows }) => rows)
 }

@@ -1,5 +1,5 @@
 import { checkOptionsLeniently } from '../base/lenient-options.ts'
-import { checkOptions, given, invalidSetting, isText } from '../base/options.ts'
+import { checkOptions, invalidSetting, isText, omitUndefined } from '../base/options.ts'
 import { sha256 } from '../event/event.ts'
 import type { PendingRow } from '../table/read-row.ts'
 import { destinationHash } from '../table/sent.ts'
@@ -183,10 +183,10 @@ export function compileRoutes(routes: readonly Route[]): Routing {
   return {
     publishers: [...publishers.values()],
     outline: rules.map(({ names, sources, types }) => ({
-      ...given({ source: sources && [...sources], type: types && [...types] }),
+      ...omitUndefined({ source: sources && [...sources], type: types && [...types] }),
       to: names.map((name) => {
         const { queueUrl, forwardsTo }: Partial<Forwarder> = publishers.get(name) ?? {}
-        return { name, ...given({ queueUrl, forwardsTo }) }
+        return { name, ...omitUndefined({ queueUrl, forwardsTo }) }
       }),
     })),
     destinationsOf: ({ source = '', type = '' }) => {

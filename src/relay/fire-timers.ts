@@ -1,5 +1,5 @@
+import { chunksOf } from '../base/chunks.ts'
 import { errorName } from '../base/errors.ts'
-import { pagesOf } from '../base/pages.ts'
 import { openLane, relayRows } from '../engine/relay-rows.ts'
 import { ROWS_PER_WRITE, writeBatch } from '../engine/write-batch.ts'
 import type { ExpectedRow } from '../table/guard.ts'
@@ -29,7 +29,7 @@ export async function fireTimers(run: RelayRun, keys: readonly TimerKey[]): Prom
     const images = await readPage(run, page)
     const timers = (images ?? []).flatMap((image) => dueTimer(run, image) ?? [])
     for (const { due = readAt } of images === undefined ? page : timers) overdueMs = Math.max(overdueMs, readAt - due)
-    await Promise.all(pagesOf(timers, ROWS_PER_WRITE).map((some) => fire(run, some, readAt)))
+    await Promise.all(chunksOf(timers, ROWS_PER_WRITE).map((some) => fire(run, some, readAt)))
     return images ?? []
   })
   await pages.add(keys)

@@ -1,5 +1,5 @@
+import { chunksOf } from '../base/chunks.ts'
 import { errorName } from '../base/errors.ts'
-import { pagesOf } from '../base/pages.ts'
 import { createPool } from '../base/pool.ts'
 import { CHUNK_ROWS, type OrderedReading, precedingSequence, sortKeyAfter } from '../engine/groups/read-group.ts'
 import { relayGroup } from '../engine/groups/relay-group.ts'
@@ -50,7 +50,7 @@ export async function relayInserts(run: RelayRun, records: readonly StreamRecord
     ...all.map((insert) =>
       insert.kind === 'image' ? relaySingle(run, insert, { reading: insert.reading, readAt }) : [],
     ),
-    ...pagesOf(old, READ_BACK_ROWS).map((page) => readBack(run, page)),
+    ...chunksOf(old, READ_BACK_ROWS).map((page) => readBack(run, page)),
     relayGroups(run, groups, readAt),
   ])
   await run.marker.flush()
@@ -166,7 +166,7 @@ async function report(run: RelayRun, left: readonly LeftRecord[]): Promise<reado
   const tried = run.senders.filter((sender) => sender.tried())
   const nobodyAnswered = tried.length > 0 && !tried.some((sender) => sender.answered())
   const again = left.filter(({ why }) => why === 'unread' || (why === 'unsent' && nobodyAnswered))
-  const notListed = await listRows(
+  const notListed = await addRowsToIndex(
     run,
     left.filter((record) => !again.includes(record)),
   )
@@ -179,7 +179,7 @@ async function report(run: RelayRun, left: readonly LeftRecord[]): Promise<reado
  * Puts foreign rows without `due` into the index. Otherwise the sweeper would never find them. Returns the records for
  * which this failed.
  */
-async function listRows(run: RelayRun, left: readonly LeftRecord[]): Promise<LeftRecord[]> {
+async function addRowsToIndex(run: RelayRun, left: readonly LeftRecord[]): Promise<LeftRecord[]> {
   const failed = await Promise.all(
     left.map(async (record) => {
       const { key, notInIndex } = record.insert

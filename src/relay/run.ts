@@ -1,7 +1,7 @@
 import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { type Clock, systemClock } from '../base/clock.ts'
 import { checkClient, checkOptions, inRange, invalidSetting, isText } from '../base/options.ts'
-import { type Instruments, type Logger, type MetricKey, type Telemetry, unfailing } from '../base/telemetry.ts'
+import { type Instruments, type Logger, type MetricKey, safeInstruments, type Telemetry } from '../base/telemetry.ts'
 import { createTimeBudget } from '../base/time-budget.ts'
 import { logPatterns, patternsInRoutes } from '../deployment/patterns.ts'
 import { createDynamoRowStore } from '../engine/dynamo-row-store.ts'
@@ -69,7 +69,7 @@ const KEEP = { min: 86_400, max: 31_536_000, default: KEEP_RELAYED_SECONDS, unit
  * it up.
  */
 export function wireRelay(owner: string, options: RelayOptions): WiredRelay {
-  return wireRelayWith(owner, options, () => unfailing(options))
+  return wireRelayWith(owner, options, () => safeInstruments(options))
 }
 
 export type WiredRelay = () => Promise<RelayDeps & { readonly region: string }>

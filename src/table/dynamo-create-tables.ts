@@ -121,7 +121,7 @@ async function poll<Answer>(task: TableTask, ask: (task: TableTask) => Promise<A
       const answer = await ask(task)
       if (answer !== undefined) return answer
     } catch (error) {
-      if (!mayPass(error) || tries >= MAX_PASSING_ERRORS) throw error
+      if (!isTransient(error) || tries >= MAX_TRANSIENT_ERRORS) throw error
       cause = error
     }
   }
@@ -133,10 +133,10 @@ async function poll<Answer>(task: TableTask, ask: (task: TableTask) => Promise<A
 }
 
 /** An error after this many tries is thrown, so that a permanent one is reported within about 5 s. */
-const MAX_PASSING_ERRORS = 8
+const MAX_TRANSIENT_ERRORS = 8
 
 /** DynamoDB may not find a new table yet, and another process may be changing it. */
-function mayPass(error: unknown): boolean {
+function isTransient(error: unknown): boolean {
   const name = errorName(error)
   return (
     name === 'ResourceNotFoundException' ||

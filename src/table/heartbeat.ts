@@ -1,6 +1,6 @@
 import type { AttributeValue, UpdateItemCommandInput } from '@aws-sdk/client-dynamodb'
 import { asUpdate } from '../aws/update.ts'
-import { given } from '../base/options.ts'
+import { omitUndefined } from '../base/options.ts'
 import { numberOf, type RowImage, textOf } from './read-row.ts'
 import { itemKey, type RowKey } from './row.ts'
 
@@ -40,9 +40,9 @@ export type Heartbeat = {
 export function heartbeatUpdate(tableName: string, region: string, beat: Heartbeat): UpdateItemCommandInput {
   const { routesHash, packageVersion, ...numbers } = beat
   const set: Record<string, AttributeValue> = {}
-  for (const [name, value] of Object.entries(given(numbers))) set[name] = { N: String(value) }
+  for (const [name, value] of Object.entries(omitUndefined(numbers))) set[name] = { N: String(value) }
   // After a rollback, an older sweeper renews `at` and leaves these attributes. Then their time no longer fits.
-  for (const [name, text] of Object.entries(given({ routes: routesHash, package: packageVersion })))
+  for (const [name, text] of Object.entries(omitUndefined({ routes: routesHash, package: packageVersion })))
     set[name] = { S: `${beat.at} ${text}` }
   return asUpdate(tableName, itemKey(heartbeatKey(region)), { set })
 }
@@ -63,7 +63,7 @@ export function readHeartbeat(item: RowImage | undefined): Heartbeat | undefined
     at,
     pending: numberOf(item['pending']) ?? 0,
     oldestPendingMs: numberOf(item['oldestPendingMs']) ?? 0,
-    ...given({
+    ...omitUndefined({
       dead: numberOf(item['dead']),
       deadCountedAt: numberOf(item['deadCountedAt']),
       keepSeconds: numberOf(item['keepSeconds']),

@@ -171,7 +171,7 @@ export function textOf(attribute: Attribute | undefined): string | undefined {
 
 /** The members of a set of text. Any other attribute has none. */
 export function textsOf(attribute: Attribute | undefined): ReadonlySet<string> {
-  return attribute !== undefined && isTextSet(attribute) ? new Set(attribute.SS) : NOBODY
+  return attribute !== undefined && isTextSet(attribute) ? new Set(attribute.SS) : EMPTY_SET
 }
 
 /** What a change of this row requires of its attribute `id`. */
@@ -201,7 +201,7 @@ function faultOf(image: RowImage, names: RowNames | undefined, hasContent: boole
   return undefined
 }
 
-const NOBODY: ReadonlySet<string> = new Set()
+const EMPTY_SET: ReadonlySet<string> = new Set()
 const PENDING: ReadonlySet<string> = new Set(ALL_PENDING_SHARDS)
 const ID = /^[\x21-\x7e]{1,100}$/
 

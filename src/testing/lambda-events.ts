@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import { checkOptionsLeniently } from '../base/lenient-options.ts'
-import { given } from '../base/options.ts'
+import { omitUndefined } from '../base/options.ts'
 
 /**
  * The events that Lambda passes to functions. They are defined here, so that users do not need `@types/aws-lambda`.
@@ -169,7 +169,7 @@ export function streamRecord(options: StreamRecordOptions = {}): StreamRecord {
     dynamodb: {
       ApproximateCreationDateTime: Math.floor(createdAt / 1000),
       Keys: keys,
-      ...given({ NewImage: newImage, OldImage: oldImage }),
+      ...omitUndefined({ NewImage: newImage, OldImage: oldImage }),
       SequenceNumber: number,
       SizeBytes: Buffer.byteLength(JSON.stringify({ keys, newImage, oldImage })),
       StreamViewType: 'NEW_IMAGE',

@@ -1,7 +1,7 @@
 import { performance } from 'node:perf_hooks'
 import { isOutboxError, OutboxError } from '../base/errors.ts'
 import { checkOptionsLeniently } from '../base/lenient-options.ts'
-import { given } from '../base/options.ts'
+import { omitUndefined } from '../base/options.ts'
 import { realSleep } from './real-time.ts'
 
 export type WaitOptions = {
@@ -62,7 +62,7 @@ export async function waitUntilIdle({ sources, activity, explain }: Watched, opt
   }
   const describe = (): string => [...pending(), ...remaining].join(', ') || 'the stream to be read'
   try {
-    await waitFor(isIdle, { ...given({ timeoutMs: options.timeoutMs }), describe })
+    await waitFor(isIdle, { ...omitUndefined({ timeoutMs: options.timeoutMs }), describe })
   } catch (error) {
     if (!isOutboxError(error, 'TIMED_OUT')) throw error
     const reasons = (await explain?.().catch(() => undefined)) ?? []

@@ -6,7 +6,7 @@ import { readVariables, withVariable } from '../deployment/first-use.ts'
 import { logPatterns, patternsInRoutes } from '../deployment/patterns.ts'
 import { VARIABLES } from '../deployment/settings.ts'
 import { openLane, relayRows } from '../engine/relay-rows.ts'
-import type { Answer, Run } from '../engine/run.ts'
+import type { DeliveryResult, Run } from '../engine/run.ts'
 import { type Event, uniqueId } from '../event/event.ts'
 import { giveUp } from '../handler/attempt.ts'
 import { beginAttempt } from '../handler/begin-attempt.ts'
@@ -17,9 +17,9 @@ import { roundFrom } from '../old-formats/hashed-id.ts'
 import type { IndexEntry } from '../table/queries.ts'
 import type { PendingRow } from '../table/read-row.ts'
 import { isOrderedKey } from '../table/row.ts'
-import { createShares } from './group-share.ts'
 import { gaveUp } from './handle-row.ts'
 import { openTable, TABLE_OPTIONS, type TableOptions, type Work } from './table.ts'
+import { createTimeSlices } from './time-slices.ts'
 
 export type ClaimerOptions = TableOptions & {
   /**
@@ -93,7 +93,7 @@ export function createClaimer(options: ClaimerOptions): Claimer {
   let suspect: IndexEntry | undefined
   let nameCheck: Promise<void> | undefined
 
-  const claimRow = async (row: PendingRow, found: ClaimedRow[]): Promise<Answer> => {
+  const claimRow = async (row: PendingRow, found: ClaimedRow[]): Promise<DeliveryResult> => {
     const content = table.contentOf(row)
     if (!content.ok) return { status: 'refused', reason: content.reason }
     const { event } = content
@@ -116,7 +116,7 @@ export function createClaimer(options: ClaimerOptions): Claimer {
   }
 
   /** For a row that the user's loop does not get. */
-  const answer = async (row: PendingRow, outcome: TaskOutcome): Promise<Answer> => {
+  const answer = async (row: PendingRow, outcome: TaskOutcome): Promise<DeliveryResult> => {
     switch (outcome.status) {
       case 'handled':
       case 'done':
@@ -135,7 +135,7 @@ export function createClaimer(options: ClaimerOptions): Claimer {
     }
   }
 
-  const takeShare = createShares(() => true)
+  const takeShare = createTimeSlices(() => true)
   const claimWork = async (run: Run, work: Work): Promise<unknown> => {
     const [key] = work
     if (isOrderedKey(key)) return takeShare(run, key.pk, work)

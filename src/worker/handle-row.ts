@@ -1,7 +1,7 @@
 import { reasonWithCause } from '../base/errors.ts'
 import { AFTER_HANDLER, CAUSED_BY } from '../base/stored-texts.ts'
 import { withinTime } from '../base/within-time.ts'
-import type { Answer, Destination } from '../engine/run.ts'
+import type { DeliveryResult, Destination } from '../engine/run.ts'
 import { type DecodedBody, decodeRerun } from '../event/codec.ts'
 import { type Event, uniqueId } from '../event/event.ts'
 import { runAttempt } from '../handler/attempt.ts'
@@ -16,9 +16,9 @@ import { claimRequest, rateOf, type Task, type TaskOutcome } from '../handler/ta
 import type { Unavailable } from '../ledger/unavailable.ts'
 import { roundFrom } from '../old-formats/hashed-id.ts'
 import type { PendingRow } from '../table/read-row.ts'
-import { SHARE_MS } from './group-share.ts'
 import { createLock } from './lock.ts'
 import type { WorkerTable } from './table.ts'
+import { SLICE_MS } from './time-slices.ts'
 
 /** The shortest delay before a row is looked at again. */
 const SOON_MS = 250
@@ -108,7 +108,7 @@ export function createHandlerDestination(worker: Worker): Destination {
       const begun = clock.now()
       while (next.length > 0) {
         await (alone ? lock.alone(runNext) : lock.beside(runNext))
-        if (clock.now() - begun >= SHARE_MS && worker.isWanted()) break
+        if (clock.now() - begun >= SLICE_MS && worker.isWanted()) break
         next = dueBetweenPages(ends, clock.now(), () => plan(worker.contentOf(row)))
         alone = false
       }
@@ -167,7 +167,7 @@ function withinLease({ clock, leaseMs }: Worker, job: Job): Job {
 }
 
 /** The row is accepted when all handlers are done. It becomes dead when all have ended and one has given up. */
-async function settle(worker: Worker, { row, id, life, jobs }: OpenEvent, ends: Outcomes): Promise<Answer> {
+async function settle(worker: Worker, { row, id, life, jobs }: OpenEvent, ends: Outcomes): Promise<DeliveryResult> {
   const { clock, ledger, telemetry } = worker
   const finished = [...ends].flatMap(([name, { status }]) => (status === 'handled' || status === 'done' ? [name] : []))
   if (finished.length === jobs.length) {
@@ -185,7 +185,7 @@ async function settle(worker: Worker, { row, id, life, jobs }: OpenEvent, ends: 
   if (!isNoted || ends.size < jobs.length) dues.push(0)
   for (const end of ends.values()) if (end.status === 'retry' && end.because === 'turn') worker.onTurn(end.due)
   if (dues.length > 0) return postpone(worker, row, Math.min(...dues))
-  const refusals: Answer[] = []
+  const refusals: DeliveryResult[] = []
   for (const [name, end] of ends) {
     if (end.status === 'dead') refusals.push(gaveUp(name))
     if (end.status !== 'exhausted') continue
@@ -205,14 +205,14 @@ async function settle(worker: Worker, { row, id, life, jobs }: OpenEvent, ends: 
 }
 
 /** Makes a row dead. The text of an error may contain data of the event, so it is stored and not logged. */
-export function gaveUp(handler: string, failure = 'gave up; `show` has the error'): Answer {
+export function gaveUp(handler: string, failure = 'gave up; `show` has the error'): DeliveryResult {
   // The handler's name must not push the root cause out of the stored reason.
   const [error = '', ...causes] = (handler + AFTER_HANDLER + failure).split(CAUSED_BY)
   const reason = reasonWithCause(causes.length === 0 ? [error] : [error, causes.join(CAUSED_BY)])
   return { status: 'refused', reason, logged: `${handler} gave up` }
 }
 
-async function postpone(worker: Worker, row: PendingRow, due: number): Promise<Answer> {
+async function postpone(worker: Worker, row: PendingRow, due: number): Promise<DeliveryResult> {
   await worker.postpone(row, Math.max(due, worker.clock.now() + SOON_MS))
   return { status: 'failed' }
 }

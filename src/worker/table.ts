@@ -2,13 +2,13 @@ import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { type Clock, systemClock } from '../base/clock.ts'
 import { errorName } from '../base/errors.ts'
 import { inRange, invalidSetting, isText, RANGES } from '../base/options.ts'
-import { type Logger, type Telemetry, unfailing } from '../base/telemetry.ts'
+import { type Logger, safeInstruments, type Telemetry } from '../base/telemetry.ts'
 import { createTimeBudget } from '../base/time-budget.ts'
 import { withinTime } from '../base/within-time.ts'
 import { fromEnvironment, VARIABLES } from '../deployment/settings.ts'
 import { createDynamoRowStore } from '../engine/dynamo-row-store.ts'
 import { type Destination, openRun, type Run } from '../engine/run.ts'
-import { lookAtShards, type ShardCursor } from '../engine/sweep-index.ts'
+import { queryShards, type ShardCursor } from '../engine/sweep-index.ts'
 import { type DecodedBody, readBody, withTime } from '../event/codec.ts'
 import { warnOfText, watchNumbers } from '../event/number-warning.ts'
 import { checkLargeNumbers, type LargeNumbers } from '../event/read-json.ts'
@@ -96,7 +96,7 @@ export type Work = readonly [IndexEntry, ...IndexEntry[]]
 /** A row that was read longer ago may have been forgotten or handled meanwhile. */
 const FRESH_MS = 1000
 /** The most groups and single rows from one look. Before a worker came to more, others would have handled them. */
-const MOST_WORK = 100
+const MAX_WORK = 100
 /** A shorter wait is not worth a write. */
 const SHORT_WAIT_MS = 5000
 /**
@@ -123,7 +123,7 @@ export function openTable(options: TableOptions): WorkerTable {
   if (!isName(source, 'source')) throw invalidSetting('source', 'must be the source of the events')
   checkLargeNumbers(largeNumbers)
   const leaseMs = inRange('leaseSeconds', options.leaseSeconds, { ...RANGES.leaseSeconds, default: 60 }) * 1000
-  const { logger, telemetry } = unfailing(options)
+  const { logger, telemetry } = safeInstruments(options)
   const store = createDynamoRowStore({ client, tableName, clock })
   const shards: readonly ShardCursor[] = workerShards(source).map((shard) => ({ shard }))
   const budget = createTimeBudget(clock, Number.POSITIVE_INFINITY)
@@ -164,7 +164,7 @@ export function openTable(options: TableOptions): WorkerTable {
       return openRun({ store, budget, clock, logger, telemetry, read, over: isOver, ...routing, ...marking })
     },
     look: async (run) => {
-      const { entries, next } = await lookAtShards(run, cursors)
+      const { entries, next } = await queryShards(run, cursors)
       // If a shard has more rows, the next look continues there. Otherwise a long group that waits would hide the rows
       // behind it.
       cursors = shards.map((first) => next.find(({ shard }) => shard === first.shard) ?? first)
@@ -174,7 +174,7 @@ export function openTable(options: TableOptions): WorkerTable {
         .filter((work): work is [IndexEntry] => work.some((entry) => isDueAt(entry.due, now) && isFree(entry, now)))
         .map((work) => ({ work, place: clock.random() }))
         .sort((one, other) => one.place - other.place)
-        .slice(0, MOST_WORK)
+        .slice(0, MAX_WORK)
         .map(({ work }) => work)
     },
     isCurrent: async (row) => {

@@ -1,6 +1,6 @@
+import { chunksOf } from '../base/chunks.ts'
 import { errorName } from '../base/errors.ts'
 import { checkOptions, inRange, invalidSetting } from '../base/options.ts'
-import { pagesOf } from '../base/pages.ts'
 import { createPool } from '../base/pool.ts'
 import { readVariables } from '../deployment/first-use.ts'
 import { logPatterns, patternsInHandlers, patternsInRoutes } from '../deployment/patterns.ts'
@@ -10,9 +10,9 @@ import { createManifestWriter } from '../handler/manifest.ts'
 import { checkRegistry } from '../handler/registry.ts'
 import type { Committer } from '../outbox/commit.ts'
 import { isOrderedKey } from '../table/row.ts'
-import { createShares } from './group-share.ts'
 import { createHandlerDestination } from './handle-row.ts'
 import { openTable, TABLE_OPTIONS, type TableOptions, type Work, workName } from './table.ts'
+import { createTimeSlices } from './time-slices.ts'
 
 export type WorkerOptions = TableOptions & {
   /**
@@ -120,7 +120,7 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
   })
   const run = await table.begin(handlers, () => signal.aborted)
   const pool = createPool(concurrency)
-  const takeShare = createShares(isWanted)
+  const takeShare = createTimeSlices(isWanted)
 
   const warn = (error: unknown): never[] => {
     logger.warn('events could not be read', { reason: errorName(error) })
@@ -153,7 +153,7 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
   /** Starts all events that are due and not running yet. Returns the number of their groups and single rows. */
   const startDue = async (): Promise<number> => {
     const due = (await table.look(run)).filter(([key]) => !busy.has(workName(key)))
-    for (const page of pagesOf(due, PAGE_ROWS)) if (!signal.aborted) await startPage(page)
+    for (const page of chunksOf(due, PAGE_ROWS)) if (!signal.aborted) await startPage(page)
     return due.length
   }
 

@@ -2,7 +2,7 @@ import { GetItemCommand } from '@aws-sdk/client-dynamodb'
 import fc from 'fast-check'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { permanentError } from '../../src/base/errors.ts'
-import { given } from '../../src/base/options.ts'
+import { omitUndefined } from '../../src/base/options.ts'
 import type { Event } from '../../src/event/event.ts'
 import { on } from '../../src/handler/handler.ts'
 import { bodyOf } from '../../src/table/read-row.ts'
@@ -38,7 +38,7 @@ it(
         // Names of their own in this table: any of them could have come twice.
         const own = (name: string | undefined, n: number) => name && `${run}-${n}/${name.slice(0, 100)}`
         const mine = all.map(({ key, group, ...rest }, n) => {
-          return { ...rest, source: 'shop', ...given({ key: own(key, n), group: own(group, n) }) }
+          return { ...rest, source: 'shop', ...omitUndefined({ key: own(key, n), group: own(group, n) }) }
         })
         const seen = { first: [] as Event[], redriven: [] as Event[] }
         const handle = (event: Event, { redriven }: { readonly redriven: boolean }) => {

@@ -8,7 +8,7 @@ const ROOT = join(import.meta.dirname, '../..')
 const FIELDS = 'status|due|closed|waits|position|again|finished'
 /** Files that can get hold of a ledger row. */
 const HAS_ROWS =
-  /ledger\/(ledger-row|handlings|state|list-open|open-lists|read-event|dynamo-[rt]|letter-parts|transitions)/
+  /ledger\/(ledger-row|ledger-entries|state|list-open|open-lists|read-event|dynamo-[rt]|letter-parts|transitions)/
 /** What the source calls a ledger row. A row of the outbox has `due` too, but also `state`. */
 const ROW = String.raw`\b(?:row|own|entry|parked|ledgerRow)`
 

@@ -3,7 +3,7 @@ import { rerunAttributes } from '../../src/consumer/dead-letter.ts'
 import { type ConsumerOptions, createLedger } from '../../src/consumer/index.ts'
 import { readRows } from '../../src/ledger/dynamo-reads.ts'
 import { transact } from '../../src/ledger/dynamo-transactions.ts'
-import { readEvent, readHandling } from '../../src/ledger/handlings.ts'
+import { readEvent, readLedgerEntry } from '../../src/ledger/ledger-entries.ts'
 import type { LedgerKey } from '../../src/ledger/ledger-row.ts'
 import { listOpen, type OpenEntry } from '../../src/ledger/list-open.ts'
 import { toClosed } from '../../src/ledger/transitions.ts'
@@ -78,7 +78,7 @@ export function createFailureKit(options: KitOptions, on?: { client: DynamoDBCli
       }
     },
     key: (event: TestEvent, handler = 'pay') => ({ id: eventId(rowNames(event)), name: `shop/${handler}` }),
-    letters: async ({ id }: LedgerKey) => (await readEvent(table, id)).handlings.filter(({ parts }) => parts > 0),
+    letters: async ({ id }: LedgerKey) => (await readEvent(table, id)).ledgerEntries.filter(({ parts }) => parts > 0),
     list: async (list: 'dead' | 'retrying', more: Partial<Parameters<typeof listOpen>[1]> = {}) => {
       const entries: OpenEntry[] = []
       for await (const entry of listOpen(table, { list, ...more })) entries.push(entry)
@@ -88,7 +88,7 @@ export function createFailureKit(options: KitOptions, on?: { client: DynamoDBCli
       transact(table, toClosed({ ...key, row: await rowOf(key) }, { as: 'discarded', now: clock.now() })),
     /** Sends a stored letter to the queue. */
     sendLetter: async (key: LedgerKey, round: number) => {
-      const letter = (await readHandling(table, key))?.letter()
+      const letter = (await readLedgerEntry(table, key))?.letter()
       if (letter === undefined) throw new Error('no letter')
       const all = Object.entries(rerunAttributes(letter, { round, handlers: [key.name], attempts: 1, id: key.id }))
       sqs.queue.accept({

@@ -1,4 +1,4 @@
-import { given } from '../../src/base/options.ts'
+import { omitUndefined } from '../../src/base/options.ts'
 import { type ConsumerDeclaration, handlerNames, outlineOf } from '../../src/deployment/declaration.ts'
 import { declaredTypes, hashOfTypes } from '../../src/deployment/declared-types.ts'
 import { operatedNames } from '../../src/deployment/deployed-names.ts'
@@ -78,7 +78,7 @@ export function declared(
     return operatedNames({
       ...consumer,
       handlers: handlerNames(outline),
-      ...given({ takes, takesHash, decodeFirst: outline.decodeFirst }),
+      ...omitUndefined({ takes, takesHash, decodeFirst: outline.decodeFirst }),
     })
   })
   return { ...system, consumers }

@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { commandLine } from '../../ops/command-line.ts'
 import { type DeadLetters, listDeadLetters } from '../../ops/dead-letters/list-dead-letters.ts'
 import type { Filter } from '../../ops/selection.ts'
@@ -36,8 +36,8 @@ export function deadLettersCommand(io: Io): Command {
     const progress = showProgress(io, cause === undefined && !data ? 'dead letters seen' : 'rows and messages read')
     let seen = 0
     const found = await listDeadLetters(system, {
-      select: { all: true, ...filterOf(options), ...given({ cause }) },
-      ...given({ limit, after, data }),
+      select: { all: true, ...filterOf(options), ...omitUndefined({ cause }) },
+      ...omitUndefined({ limit, after, data }),
       signal: io.signal,
       onProgress: (read) => {
         seen = read
@@ -74,7 +74,7 @@ function describeEach({ items }: DeadLetters): Block {
     .map((item) => ({
       cells: [shellWord(item.id), time(item.since), nameInListing(item)],
       text: `${item.handler}: ${item.reason}`,
-      ...given({ exact: item.body === undefined ? undefined : dataLine(item) }),
+      ...omitUndefined({ exact: item.body === undefined ? undefined : dataLine(item) }),
     }))
   return entries(['event', 'since', 'state'], lines)
 }

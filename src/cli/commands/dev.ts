@@ -9,7 +9,7 @@ import { loadEnvFiles } from '../env-files.ts'
 import { explainError } from '../explain-error.ts'
 import { collect } from '../flags.ts'
 import { type Io, usageError } from '../io.ts'
-import { tell } from '../report.ts'
+import { printToStderr } from '../report.ts'
 import { addServeOptions, PAGE, portOf, refusePort, type ServeFlags, untilInterrupted } from '../serve-page.ts'
 
 type DevFlags = ServeFlags & {
@@ -48,7 +48,7 @@ export function devCommand(io: Io): Command {
     for (const warning of loadEnvFiles(options.envFile ?? [], process.env)) io.err(`warning: ${warning}\n`)
     const { startDev } = await import('../../console/dev/start-dev.ts')
     const running = await startDev(settings).catch(refusePort).catch(refuseExistingTable)
-    tell(io, REDIRECTED)
+    printToStderr(io, REDIRECTED)
     return untilInterrupted(running, { io, options, path: '/' })
   })
     .usage('[options] <file...> [-- command...]')

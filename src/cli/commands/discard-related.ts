@@ -1,12 +1,12 @@
 import { isOutboxError } from '../../base/errors.ts'
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { type DiscardRelatedSummary, discardRelated } from '../../ops/dead-letters/discard-related.ts'
 import { isGroup } from '../../ops/forget/forget.ts'
 import { FILTER_NAMES, type Filter } from '../../ops/selection.ts'
 import { valuesOf } from '../../ops/several.ts'
 import { createTally } from '../../ops/tally.ts'
 import { count, countsText } from '../../ops/words.ts'
-import { type ActFlags, whoActs } from '../command.ts'
+import { type ActFlags, operatorName } from '../command.ts'
 import { readEventName, searchOptions } from '../event-name.ts'
 import { explainError } from '../explain-error.ts'
 import type { FoundSystem } from '../find-system.ts'
@@ -37,8 +37,8 @@ export async function discardRelatedReport(
   if (yes) announce(io, target)
   const progress = showProgress(io, 'effects read')
   const summary = await discardRelated(system, ref, {
-    ...{ ...search, by: whoActs(options.by, io), reason, dryRun: !yes, onProgress: progress.seen },
-    ...given({ handler: valuesOf(options.handler)[0] }),
+    ...{ ...search, by: operatorName(options.by, io), reason, dryRun: !yes, onProgress: progress.seen },
+    ...omitUndefined({ handler: valuesOf(options.handler)[0] }),
   })
     .finally(progress.end)
     .catch((error: unknown) => {

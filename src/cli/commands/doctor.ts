@@ -15,7 +15,7 @@ import { type AppliedFix, fixDeployment } from '../doctor/fix-deployment.ts'
 import { readDeployment } from '../doctor/read-deployment.ts'
 import { describeVersions, mixNotes } from '../doctor/render-versions.ts'
 import { type Io, usageError } from '../io.ts'
-import { type Block, exact, fields, tell, toPaste } from '../report.ts'
+import { type Block, exact, fields, printToStderr, toPaste } from '../report.ts'
 import { describeTarget, withTarget } from '../target.ts'
 
 type Options = { readonly fix?: boolean; readonly yes?: boolean; readonly strict?: boolean }
@@ -36,7 +36,7 @@ export function doctorCommand(io: Io): Command {
       const check = async (): Promise<readonly Finding[]> => checkDeployment(await readDeployment(system, entry))
       const deployment = await readDeployment(system, entry)
       const advice = upgradeAdvice(deployment.outboxTable)
-      tell(io, advice)
+      printToStderr(io, advice)
       const findings = checkDeployment(deployment)
       const withFlags = (finding: Finding): Finding => inRegion(finding, options.region, profile)
       const shown = findings.map(withFlags)
@@ -44,7 +44,7 @@ export function doctorCommand(io: Io): Command {
       const checked = checkSystem('doctor', system)
       const [routes, versions] = await Promise.all([checkRoutes(checked), readVersions(checked)])
       const notes = [...routes.notes, ...mixNotes(versions)]
-      tell(io, [describeScope(entry), routes.skipped])
+      printToStderr(io, [describeScope(entry), routes.skipped])
       const result = {
         findings: shown,
         fixes: fixes.map(({ finding, ...rest }) => ({ ...rest, ...withFlags(finding) })),

@@ -1,12 +1,12 @@
 import type { Command } from 'commander'
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import type { NamedEvent } from '../../ops/forget/describe.ts'
 import { type ForgetReport, forget, isGroup } from '../../ops/forget/forget.ts'
 import type { Remnant } from '../../ops/forget/remains.ts'
 import { showEvent } from '../../ops/show/show-event.ts'
 import { createTally, type Tally } from '../../ops/tally.ts'
 import { count, shellWord, time } from '../../ops/words.ts'
-import { type ActFlags, addActOptions, systemCommand, whoActs } from '../command.ts'
+import { type ActFlags, addActOptions, operatorName, systemCommand } from '../command.ts'
 import { addEventName, type NameFlags, notFound, readEventName, searchOptions } from '../event-name.ts'
 import { type Io, showProgress, usageError } from '../io.ts'
 import { namesText } from '../render-chain.ts'
@@ -32,7 +32,12 @@ export function forgetCommand(io: Io): Command {
     const ref = await readEventName(system, args, options, search)
     if (yes) announce(io, target)
     const progress = showProgress(io, 'events and messages read')
-    const request = { ...search, ...given({ reason, undelivered, related }), by: whoActs(options.by, io), dryRun: !yes }
+    const request = {
+      ...search,
+      ...omitUndefined({ reason, undelivered, related }),
+      by: operatorName(options.by, io),
+      dryRun: !yes,
+    }
     const report = await forget(system, ref, { ...request, listEvents: true, onProgress: progress.seen }).finally(
       progress.end,
     )
@@ -51,7 +56,7 @@ export function forgetCommand(io: Io): Command {
     if (report.events?.length === 0)
       throw usageError([notFound(args, options), ...(report.unchecked ?? [])].join('\nNot checked: '))
     const planned = isGroup(ref) ? undefined : await showEvent(system, ref, search)
-    const plan = given({ planned, events: report.events, related: report.related, unchecked: report.unchecked })
+    const plan = omitUndefined({ planned, events: report.events, related: report.related, unchecked: report.unchecked })
     return {
       json: withTarget(plan, target, tally),
       text: [

@@ -1,7 +1,7 @@
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import type { Command } from 'commander'
 import { systemClock } from '../../base/clock.ts'
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { LEDGER_TABLE } from '../../table/definition.ts'
 import { ensureIndex } from '../../table/dynamo-add-index.ts'
 import { createTables } from '../../table/dynamo-create-tables.ts'
@@ -29,7 +29,7 @@ export function installCommand(io: Io): Command {
     const { ledgerTable } = options
     const outboxTable = options.outboxTable === false ? undefined : options.outboxTable
     const client = connect(options, io)
-    await createTables({ client, ledgerTable, ...given({ outboxTable }) })
+    await createTables({ client, ledgerTable, ...omitUndefined({ outboxTable }) })
     if (!(await waitForIndex(client, ledgerTable, io))) return { ok: false }
     const region = await client.config.region()
     const where = options.yes ? ` in ${region}` : ''
@@ -79,14 +79,14 @@ function connect({ endpoint: named, region, yes }: Options, { env }: Io): Dynamo
       ...withTimeout(),
       endpoint,
       region: region ?? env['AWS_REGION'] ?? 'us-east-1',
-      ...given({ credentials }),
+      ...omitUndefined({ credentials }),
     })
   }
   if (!yes)
     throw usageError(
       `${endpoint === undefined ? 'This would create the tables in AWS' : `The endpoint ${endpoint} is on another machine`}. Add --yes to do that, or use a DynamoDB on this machine: --endpoint http://127.0.0.1:8000.`,
     )
-  return new DynamoDBClient({ ...withTimeout(), ...given({ endpoint, region }) })
+  return new DynamoDBClient({ ...withTimeout(), ...omitUndefined({ endpoint, region }) })
 }
 
 /** Whether an endpoint is on this machine. Throws a usage error if it is not a URL. */

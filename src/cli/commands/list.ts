@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import type { Names } from '../../ops/letters/dead-item.ts'
 import { readOnlyQueued } from '../../ops/letters/only-queued.ts'
 import { failedBeforeTurn } from '../../ops/limit-words.ts'
@@ -18,7 +18,7 @@ import { collect, wholeNumber } from '../flags.ts'
 import { type Io, showProgress, usageError } from '../io.ts'
 import { consentToScan, renderEntries, renderTable, widthOf } from '../render.ts'
 import { namesText } from '../render-chain.ts'
-import { type Block, entries, nextPage, notChecked, tell, toPaste } from '../report.ts'
+import { type Block, entries, nextPage, notChecked, printToStderr, toPaste } from '../report.ts'
 import { filterHints, onlyQueuedNotes, unmatchedHints, unmatchedIn } from '../selections.ts'
 
 type Options = {
@@ -64,16 +64,18 @@ export function listCommand(io: Io): Command {
       const states = new Set(
         options.state.filter((name) => name !== 'retrying').map((name) => checkState(system, name, options)),
       )
-      if (options.state.includes('waiting')) tell(io, ABOUT_WAITING)
+      if (options.state.includes('waiting')) printToStderr(io, ABOUT_WAITING)
       const lists: [RowState, RowList][] = []
       // A cursor goes on with the retries. The rows were on the first page.
       for (const state of after === undefined ? states : []) {
         const progress = showProgress(io, 'rows read')
-        const consent = given({ onEstimate: options.scan ? consentToScan(io) : undefined })
+        const consent = omitUndefined({ onEstimate: options.scan ? consentToScan(io) : undefined })
         const request = { state, limit, ...consent, signal: io.signal, onProgress: progress.seen }
         lists.push([state, await listRows(system, request).finally(progress.end)])
       }
-      const retries = wantsRetries ? await listRetries(system, { limit, ...given({ handler, after }) }) : undefined
+      const retries = wantsRetries
+        ? await listRetries(system, { limit, ...omitUndefined({ handler, after }) })
+        : undefined
       const title = (state: string): Block => options.state.length > 1 && `State ${state}:`
       const isWhole = retries !== undefined && (retries.next ?? after) === undefined
       const onlyQueued = isWhole ? await readOnlyQueued(system, handler, retries.items) : []
@@ -93,7 +95,7 @@ export function listCommand(io: Io): Command {
         json: {
           ...(lists.length > 0 && joinLists(lists.map(([, list]) => list))),
           ...retries,
-          ...given({ onlyQueued: ifAny(onlyQueued), unrouted: ifAny(unrouted.map(({ id }) => id)) }),
+          ...omitUndefined({ onlyQueued: ifAny(onlyQueued), unrouted: ifAny(unrouted.map(({ id }) => id)) }),
         },
         text: [
           lists.map(([state, list]) => [title(flagValue(state)), describeRows(list)]),
@@ -150,7 +152,11 @@ function checkState({ workerSources, outboxTable }: OutboxSystem, typed: string,
 
 function joinLists(lists: readonly RowList[]): RowList {
   const unchecked = ifAny(new Set(lists.flatMap((list) => list.unchecked ?? [])))
-  return { rows: lists.flatMap(({ rows }) => rows), more: lists.some(({ more }) => more), ...given({ unchecked }) }
+  return {
+    rows: lists.flatMap(({ rows }) => rows),
+    more: lists.some(({ more }) => more),
+    ...omitUndefined({ unchecked }),
+  }
 }
 
 const NAMES = ['type', 'source', 'key', 'group', 'sequence'] as const

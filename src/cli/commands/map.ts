@@ -1,7 +1,7 @@
 import { statSync } from 'node:fs'
 import { basename, resolve } from 'node:path'
 import { type Command, Option } from 'commander'
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { DEV_VARIABLE } from '../../deployment/settings.ts'
 import { deriveMap } from '../../ops/map/derived-map.ts'
 import { type MapFacts, type MappedConsumer, outlined, readMapFacts } from '../../ops/map/read-map.ts'
@@ -38,7 +38,7 @@ export function mapCommand(io: Io): Command {
     if (files.length > 0 && (options.system ?? options.outboxTable ?? options.consumer) !== undefined)
       throw usageError('Name the files of consumers, or a deployed system, but not both.')
     const facts = await (files.length > 0 ? readFiles(files, io) : readSystem(options, io))
-    const map = whoGets(facts, { types, ...given({ source: options.source }) })
+    const map = whoGets(facts, { types, ...omitUndefined({ source: options.source }) })
     if (!options.mermaid) return { json: map, text: describeMap(map), ok: true }
     const chart = toMermaid(map)
     return { text: exact(chart), remarks: [describeGaps(map), describeLargeChart(chart)], ok: true }

@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
 import { errorName } from '../../base/errors.ts'
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { commandLine } from '../../ops/command-line.ts'
 import { pause, resume } from '../../ops/pause/pause.ts'
 import { pauseText } from '../../ops/status/concerns.ts'
@@ -9,7 +9,7 @@ import { checkSystem, covers, type OutboxSystem } from '../../ops/system.ts'
 import { createTally, type Tally } from '../../ops/tally.ts'
 import { ifAny, type MaybeUnchecked, type Unchecked } from '../../ops/unchecked.ts'
 import { consumerOf } from '../../ops/wiring/consumer-of.ts'
-import { type ActFlags, addActOptions, systemCommand, whoActs } from '../command.ts'
+import { type ActFlags, addActOptions, operatorName, systemCommand } from '../command.ts'
 import { ownName } from '../dev-names.ts'
 import { collect, withoutLineEnd } from '../flags.ts'
 import { type Io, usageError } from '../io.ts'
@@ -35,7 +35,7 @@ export function pauseCommand(io: Io): Command {
       const { yes = false, reason } = options
       const name = nameOf(io, system, args, options)
       const until = options.until === undefined ? undefined : timeOption(io, '--until', options.until, 'future')
-      const request = { name, by: whoActs(options.by, io), ...given({ reason, until }) }
+      const request = { name, by: operatorName(options.by, io), ...omitUndefined({ reason, until }) }
       const isKnown = consumerOf(system, { name }) !== undefined
       // For a name that no ledger shows, `pause` would write to the ledgers of all other consumers.
       if (!isKnown && isLeftAlone(target, name) && !(await pause(system, { ...request, dryRun: true })).confirmed)
@@ -112,7 +112,7 @@ async function countOpen(
   } catch (error) {
     unchecked.add(`the unfinished events of ${name}: ${errorName(error)}`)
   }
-  return { tally, open: given({ unchecked: ifAny(unchecked) }) }
+  return { tally, open: omitUndefined({ unchecked: ifAny(unchecked) }) }
 }
 
 /** A role for one stage may not read the ledgers of another one. Then the name decides. */

@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { given, HANDLER } from '../../base/options.ts'
+import { HANDLER, omitUndefined } from '../../base/options.ts'
 import { commandLine, pastable } from '../../ops/command-line.ts'
 import { discard, type RedriveOutcome, type RedriveSummary, redrive } from '../../ops/dead-letters/redrive.ts'
 import { resolveIds } from '../../ops/find/resolve-ids.ts'
@@ -11,7 +11,7 @@ import { checkSystem, covers, type OutboxSystem } from '../../ops/system.ts'
 import { addOne, createTally, type Tally } from '../../ops/tally.ts'
 import { matchConsumer } from '../../ops/wiring/consumer-of.ts'
 import { count, countsText, groupText, shellWord } from '../../ops/words.ts'
-import { type ActFlags, addActOptions, systemCommand, whoActs } from '../command.ts'
+import { type ActFlags, addActOptions, operatorName, systemCommand } from '../command.ts'
 import { SCAN_HELP, searchOptions } from '../event-name.ts'
 import { explainError } from '../explain-error.ts'
 import { perSecondOf } from '../flags.ts'
@@ -71,7 +71,7 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
       if (options.related) return discardRelatedReport({ system, target }, args, options, io)
       const { all, as, retrying, parked, reason, yes = false } = options
       const renamed = as === undefined ? undefined : lastOf(io, 'handler', valuesOf(options.handler))
-      const filter = filterOf({ ...options, ...given({ handler: renamed }) })
+      const filter = filterOf({ ...options, ...omitUndefined({ handler: renamed }) })
       const isNarrowed = args.length + Object.keys(filter).length > 0 || options.cause !== undefined
       if (!isNarrowed && !all)
         throw usageError(
@@ -88,9 +88,9 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
       const outcomes: RedriveOutcome[] = []
       const progress = showProgress(io, cause === undefined ? 'dead letters read' : 'effects and dead letters read')
       const summary = await act(system, {
-        select: { ...filter, ...given({ ids, cause, all }) },
-        by: whoActs(options.by, io),
-        ...given({ reason, as, retrying, parked, perSecond }),
+        select: { ...filter, ...omitUndefined({ ids, cause, all }) },
+        by: operatorName(options.by, io),
+        ...omitUndefined({ reason, as, retrying, parked, perSecond }),
         dryRun: !yes,
         signal: io.signal,
         onProgress: progress.seen,

@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { type ReplayOptions, type ReplaySummary, replay } from '../../ops/replay/replay.ts'
 import { checkReplay } from '../../ops/replay/replay-options.ts'
 import { nameInCounts } from '../../ops/state-names.ts'
@@ -7,11 +7,11 @@ import type { ScanEstimate } from '../../ops/store/scan.ts'
 import { checkSystem } from '../../ops/system.ts'
 import { createTally } from '../../ops/tally.ts'
 import { count, scanText, time } from '../../ops/words.ts'
-import { addActOptions, systemCommand, whoActs } from '../command.ts'
+import { addActOptions, operatorName, systemCommand } from '../command.ts'
 import { collect, perSecondOf } from '../flags.ts'
 import { type Io, showProgress, usageError } from '../io.ts'
 import { consentToScan } from '../render.ts'
-import { type Block, exact, notChecked, tell } from '../report.ts'
+import { type Block, exact, notChecked, printToStderr } from '../report.ts'
 import { unmatchedHints } from '../selections.ts'
 import { announce, describeTarget, withTarget } from '../target.ts'
 import { timeOption } from '../time-option.ts'
@@ -61,8 +61,8 @@ export function replayCommand(io: Io): Command {
       const tally = createTally()
       const request: ReplayOptions = {
         ...selection,
-        by: whoActs(options.by, io),
-        ...given({
+        by: operatorName(options.by, io),
+        ...omitUndefined({
           reason: options.reason,
           again: options.again,
           missing: options.missing,
@@ -77,8 +77,8 @@ export function replayCommand(io: Io): Command {
         signal: io.signal,
         onProgress: progress.seen,
         // With --yes, you can still press Ctrl-C.
-        onWarning: (warning) => yes && tell(io, `! ${warning}`),
-        onCounted: (repeated) => tell(io, repeated > 0 && repeatWarning(repeated)),
+        onWarning: (warning) => yes && printToStderr(io, `! ${warning}`),
+        onCounted: (repeated) => printToStderr(io, repeated > 0 && repeatWarning(repeated)),
         onSent: ({ handler, state }) => tally.add(handler, state === 'none' ? 'new' : state),
       }
       if (options.handler.some((name) => name.includes(',')))
@@ -128,7 +128,7 @@ function selectionOf(io: Io, { source, handler, into, type, group, from, to, per
   return {
     source,
     handlers: handler,
-    ...given({ type, group, consumer: into, perSecond: perSecondOf(perSecond), ...times }),
+    ...omitUndefined({ type, group, consumer: into, perSecond: perSecondOf(perSecond), ...times }),
   }
 }
 
@@ -205,6 +205,8 @@ function describeSummary(summary: ReplaySummary, asked: Asked): Block {
 
 /** A time such as `2h` would be another one in the next run, and start another replay. */
 function exactTimes({ from, to }: Omit<Asked, 'yes'>): string {
-  const flags = Object.entries(given({ from, to })).map(([name, at]) => `--${name} ${new Date(at).toISOString()}`)
+  const flags = Object.entries(omitUndefined({ from, to })).map(
+    ([name, at]) => `--${name} ${new Date(at).toISOString()}`,
+  )
   return flags.length === 0 ? '' : ` with ${flags.join(' ')}`
 }

@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { commandLine } from '../../ops/command-line.ts'
 import { findTimer } from '../../ops/find/dynamo-timer.ts'
 import { type GroupRef, isGroup } from '../../ops/forget/forget.ts'
@@ -55,7 +55,13 @@ export function showCommand(io: Io): Command {
     if (ref === 'expired') throw usageError(TIMER_ENDED)
     if (isGroup(ref)) return reportGroup(system, ref, { ...options, ...paging }, io)
     const progress = showProgress(io, 'rows and messages read')
-    const request = { ...search, ...paging, totals: true, ...given({ data: options.data }), onProgress: progress.seen }
+    const request = {
+      ...search,
+      ...paging,
+      totals: true,
+      ...omitUndefined({ data: options.data }),
+      onProgress: progress.seen,
+    }
     const view = await showEvent(system, ref, request).finally(progress.end)
     if (view === undefined) throw usageError(timer === undefined ? notFound(args, options) : TIMER_ENDED)
     return { json: view, text: describeEvent(view), ok: true }
@@ -73,7 +79,12 @@ type GroupFlags = Omit<Options, 'page'> & { readonly page: number; readonly page
 async function reportGroup(system: OutboxSystem, ref: GroupRef, flags: GroupFlags, io: Io): Promise<Report> {
   const { page, pageSize: limit, data, scan: scanLedgers } = flags
   const after = flags.after === undefined ? undefined : String(wholeNumber('--after', flags.after, 0))
-  const view = await showGroup(system, ref, { page, limit, signal: io.signal, ...given({ after, data, scanLedgers }) })
+  const view = await showGroup(system, ref, {
+    page,
+    limit,
+    signal: io.signal,
+    ...omitUndefined({ after, data, scanLedgers }),
+  })
   const { source, group, next } = view
   const kept = { limit: flags.limit !== LIMIT && flags.limit, data, scan: scanLedgers }
   const more = next && commandLine('show', [source], { group, after: next, ...kept })

@@ -1,10 +1,10 @@
 import type { Command } from 'commander'
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { checkSystem } from '../../ops/system.ts'
 import { createTally } from '../../ops/tally.ts'
 import { AFTER_SECONDS } from '../../ops/verify/check.ts'
 import { checkVerify, type VerifyOptions, verify } from '../../ops/verify/verify.ts'
-import { type ActFlags, addActOptions, systemCommand, whoActs } from '../command.ts'
+import { type ActFlags, addActOptions, operatorName, systemCommand } from '../command.ts'
 import { collect, perSecondOf, wholeNumber } from '../flags.ts'
 import { type Io, showProgress, usageError } from '../io.ts'
 import { consentToScan } from '../render.ts'
@@ -43,7 +43,9 @@ export function verifyCommand(io: Io): Command {
       signal: io.signal,
       onProgress: progress.seen,
     }
-    const act = action && { [action]: { by: whoActs(options.by, io), ...given({ reason: options.reason }) } }
+    const act = action && {
+      [action]: { by: operatorName(options.by, io), ...omitUndefined({ reason: options.reason }) },
+    }
     checkVerify(checkSystem('verify', system), { ...request, ...act })
     if (yes) announce(io, target)
     const asking = action === 'repair' ? { ...act, dryRun: !yes } : yes && act
@@ -81,7 +83,7 @@ function actionOf({ repair, accept, yes, reason }: Options): 'repair' | 'accept'
 
 function settingsOf({ afterSeconds, except, perSecond }: Options): VerifyOptions {
   const { min, max } = AFTER_SECONDS
-  return given({
+  return omitUndefined({
     afterSeconds: afterSeconds === undefined ? undefined : wholeNumber('--after-seconds', afterSeconds, min, max),
     except,
     perSecond: perSecondOf(perSecond),

@@ -8,9 +8,9 @@ type Item = Readonly<Record<string, unknown>>
 type StoredEvent = { readonly event: Event; readonly created: number; readonly relayed: boolean }
 
 /** Everything that is stored at the end. */
-export type Books = Awaited<ReturnType<typeof readBooks>>
+export type FinalState = Awaited<ReturnType<typeof readFinalState>>
 
-export async function readBooks({ dynamo, outboxTable, ledgerTable }: LocalAws) {
+export async function readFinalState({ dynamo, outboxTable, ledgerTable }: LocalAws) {
   const client = DynamoDBDocumentClient.from(dynamo)
   const scan = async (TableName: string): Promise<Item[]> => {
     const items: Item[] = []
@@ -28,7 +28,7 @@ export async function readBooks({ dynamo, outboxTable, ledgerTable }: LocalAws) 
 }
 
 /** How many rows of the ledger are dead. */
-export function countDead({ ledger }: Books): number {
+export function countDead({ ledger }: FinalState): number {
   return ledger.filter(({ status }) => status === 'dead').length
 }
 
@@ -36,7 +36,7 @@ export function countDead({ ledger }: Books): number {
  * Counts from the stored data what was lost, doubled or out of order. `stocked` is the number of items in stock at the
  * start.
  */
-export function audit({ events, shop, ledger }: Books, stocked: number) {
+export function audit({ events, shop, ledger }: FinalState, stocked: number) {
   const items = (prefix: string) => shop.filter(({ pk }) => String(pk).startsWith(`${prefix}#`))
   const byOrder = (prefix: string) => new Map(items(prefix).map((item) => [item['orderId'], item]))
   const [reservations, mails, shipments] = [byOrder('RESERVATION'), byOrder('MAIL'), byOrder('SHIPMENT')] as const

@@ -20,7 +20,7 @@ export function shuffled<Item>(items: readonly Item[], random: () => number): It
 }
 
 /** Drops some records, doubles others, and shuffles all of them. */
-export function spoil<Item>(items: readonly Item[], random: () => number): Item[] {
+export function injectStreamFaults<Item>(items: readonly Item[], random: () => number): Item[] {
   const kept = items.filter(() => random() >= 0.05)
   const doubled = kept.filter(() => random() < 0.05)
   return shuffled([...kept, ...doubled], random)

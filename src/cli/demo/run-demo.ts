@@ -2,11 +2,11 @@ import { once } from 'node:events'
 import type { Order } from '../../../examples/shop/src/place-order.ts'
 import { systemClock } from '../../base/clock.ts'
 import { isOutboxError } from '../../base/errors.ts'
-import { eachAtOnce } from '../../base/pool.ts'
+import { forEachConcurrently } from '../../base/pool.ts'
 import { redrive } from '../../ops/dead-letters/redrive.ts'
 import { verify } from '../../ops/verify/verify.ts'
 import { startLocalAws } from '../../testing/kit/local-aws.ts'
-import { audit, countDead, readBooks } from './audit.ts'
+import { audit, countDead, readFinalState } from './audit.ts'
 import { seededRandom } from './chance.ts'
 import { openShop, SHOP_TABLE, type Shop, SPEED } from './shop.ts'
 
@@ -66,7 +66,7 @@ async function play(shop: Shop, orders: readonly Order[], say: Say): Promise<Dem
   await placeAll(shop, orders, say)
   say('All orders are placed. Waiting for the retries. One mail keeps failing, and goes to the dead-letter queue.')
   await aws.idle(patience)
-  const deadLettered = countDead(await readBooks(aws))
+  const deadLettered = countDead(await readFinalState(aws))
 
   say('Fixing the cause, and redriving the dead letter.')
   await documentClient.delete({ TableName: SHOP_TABLE, Key: refused })
@@ -80,7 +80,7 @@ async function play(shop: Shop, orders: readonly Order[], say: Say): Promise<Dem
   const found = await verify(shop.system, { afterSeconds: 0, onEstimate: () => true })
   for (const what of found.unchecked ?? []) say(`Not checked: ${what}.`)
   return {
-    ...audit(await readBooks(aws), available * SKUS),
+    ...audit(await readFinalState(aws), available * SKUS),
     dropped: shop.dropped(),
     outageSeconds: OUTAGE_SECONDS,
     unpaid: Math.ceil(orders.length / UNPAID),
@@ -98,25 +98,25 @@ async function placeAll(
   say: Say,
 ): Promise<void> {
   let outage: Promise<void> | undefined
-  await eachAtOnce(orders.entries(), WRITERS, async ([n, order]) => {
+  await forEachConcurrently(orders.entries(), WRITERS, async ([n, order]) => {
     if (order.orderId === idAt(orders, 0.4)) {
       say(`SQS is down for ${OUTAGE_SECONDS} simulated seconds.`)
       aws.setSqsOutage(true)
       outage = aws.clock.sleep(OUTAGE_SECONDS * 1000).then(() => aws.setSqsOutage(false))
     }
     if (order.orderId === idAt(orders, 0.8)) consumer.kill()
-    await patiently(() => placeOrder(order))
-    if (n % UNPAID > 0) await patiently(() => payOrder(order))
+    await withRetries(() => placeOrder(order))
+    if (n % UNPAID > 0) await withRetries(() => payOrder(order))
   })
   await outage
 }
 
 /** On the fast clock, the retries of a transaction end within a fifth of a second. A busy machine needs longer. */
-async function patiently(write: () => Promise<unknown>, callsLeft = 10): Promise<void> {
+async function withRetries(write: () => Promise<unknown>, callsLeft = 10): Promise<void> {
   try {
     await write()
   } catch (error) {
     if (callsLeft === 1 || !isOutboxError(error, 'TRANSACTION_BUSY')) throw error
-    await patiently(write, callsLeft - 1)
+    await withRetries(write, callsLeft - 1)
   }
 }

@@ -8,7 +8,7 @@ import { createOutbox } from '../../outbox/transact/create-outbox.ts'
 import { createSqsPublisher } from '../../relay/publishers/sqs-publisher.ts'
 import type { LocalAws } from '../../testing/kit/local-aws.ts'
 import { processFunction } from '../../testing/lambda/process-function.ts'
-import { spoil } from './chance.ts'
+import { injectStreamFaults } from './chance.ts'
 import type { DemoSettings } from './demo-consumer.ts'
 
 /** How many times faster than real time the clock runs. Ten minutes of retries take 24 s. */
@@ -36,7 +36,7 @@ export async function openShop(aws: LocalAws, { random, killAfterMail }: ShopOpt
   ]
   let dropped = 0
   const faults = <Record>(records: Record[]): Record[] => {
-    const spoiled = spoil(records, random)
+    const spoiled = injectStreamFaults(records, random)
     dropped += records.length - new Set(spoiled).size
     return spoiled
   }

@@ -7,9 +7,9 @@ import {
   paginateListEventSourceMappings,
 } from '@aws-sdk/client-lambda'
 import { GetQueueAttributesCommand, type SQSClient } from '@aws-sdk/client-sqs'
+import { chunksOf } from '../../base/chunks.ts'
 import { systemClock } from '../../base/clock.ts'
 import { errorName } from '../../base/errors.ts'
-import { pagesOf } from '../../base/pages.ts'
 import type { DeployedOutbox } from '../../deployment/deployed-names.ts'
 import { expandSettings, NO_METRICS_VARIABLE, VARIABLES } from '../../deployment/settings.ts'
 import { loadOf } from '../../deployment/verifier-pace.ts'
@@ -92,7 +92,7 @@ function unnamedParts(names: DeployedOutbox, { workerSources = [] }: OutboxSyste
 }
 
 /** Calls to Lambda take turns anyway. A few at a time leave no long line behind after an error. */
-const CONSUMERS_AT_ONCE = 3
+const CONCURRENT_CONSUMERS = 3
 
 async function readConsumers(
   system: OutboxSystem,
@@ -100,7 +100,7 @@ async function readConsumers(
   { consumers }: DeployedOutbox,
 ): Promise<readonly ConsumerFacts[]> {
   const facts: ConsumerFacts[] = []
-  for (const page of pagesOf(consumers, CONSUMERS_AT_ONCE))
+  for (const page of chunksOf(consumers, CONCURRENT_CONSUMERS))
     facts.push(...(await Promise.all(page.map((consumer) => readConsumer(system, lambda, consumer)))))
   return facts
 }
@@ -178,7 +178,7 @@ async function readFunction(
   FunctionName: string | undefined,
 ): Promise<FunctionFacts | undefined> {
   if (FunctionName === undefined) return undefined
-  return whenThere(async () => {
+  return ifExists(async () => {
     const command = new GetFunctionConfigurationCommand({ FunctionName })
     const {
       FunctionArn = '',
@@ -214,7 +214,7 @@ async function listMappings(
   of: ListEventSourceMappingsRequest,
 ): Promise<readonly MappingFacts[]> {
   const mappings: MappingFacts[] = []
-  await whenThere(async () => {
+  await ifExists(async () => {
     for await (const page of paginateListEventSourceMappings({ client }, of))
       mappings.push(...(page.EventSourceMappings ?? []).map(mappingOf))
   })
@@ -244,7 +244,7 @@ async function readHintQueues(client: SQSClient, relay: FunctionFacts | undefine
 }
 
 function readQueue(client: SQSClient, url: string): Promise<QueueFacts | undefined> {
-  return whenThere(async () => {
+  return ifExists(async () => {
     const { Attributes = {} } = await client.send(
       new GetQueueAttributesCommand({ QueueUrl: url, AttributeNames: ['All'] }),
     )
@@ -271,7 +271,7 @@ function redriveOf(text: string | undefined): QueueFacts['redrive'] {
 }
 
 function readTable(client: DynamoDBClient, TableName: string): Promise<TableFacts | undefined> {
-  return whenThere(async () => {
+  return ifExists(async () => {
     const { Table = {} } = await client.send(new DescribeTableCommand({ TableName }))
     const { TimeToLiveDescription: expiry } = await client.send(new DescribeTimeToLiveCommand({ TableName }))
     const region = await client.config.region()
@@ -297,7 +297,7 @@ const NOT_THERE: ReadonlySet<string> = new Set([
 ])
 
 /** Undefined if the resource does not exist. Throws every other error, such as a missing permission. */
-async function whenThere<T>(read: () => Promise<T>): Promise<T | undefined> {
+async function ifExists<T>(read: () => Promise<T>): Promise<T | undefined> {
   try {
     return await read()
   } catch (error) {

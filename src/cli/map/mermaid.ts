@@ -1,5 +1,5 @@
 import type { EventMap, Receiver } from '../../ops/map/who-gets.ts'
-import { WITHOUT_HANDLER, wayText } from './render-map.ts'
+import { routingText, WITHOUT_HANDLER } from './render-map.ts'
 
 /** The map as a flowchart of Mermaid. A dotted arrow is a way that is missing or not known. */
 export function toMermaid(map: EventMap): string {
@@ -25,7 +25,7 @@ export function toMermaid(map: EventMap): string {
     const consumer = status === 'destination' ? undefined : name
     const targets = without === undefined ? handlers.map(handler) : [node(`[/"${label(name)}: ${without}"/]`, consumer)]
     const isSure = status === 'worker' || (routes.length > 0 && status !== 'indirect')
-    const text = isRoutedByTypeOnly(map, receiver) ? '' : `|"${label(wayText(map, receiver))}"|`
+    const text = isRoutedByTypeOnly(map, receiver) ? '' : `|"${label(routingText(map, receiver))}"|`
     for (const to of targets) arrows.add(`${from} ${isSure ? '-->' : '-.->'}${text} ${to}`)
   }
   for (const { type, receivers, writtenBy } of map.types) {

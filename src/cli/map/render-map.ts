@@ -62,11 +62,13 @@ function rowsOf(map: EventMap, type: string, { receivers, routes }: Pick<Entry, 
   if (receivers.length === 0 && map.routes === undefined) return [[type, 'not known', 'not known']]
   if (receivers.length === 0)
     return [[type, routeText(map, routes), routes.length === 0 ? 'none' : 'none: it is dropped']]
-  return receivers.flatMap((receiver) => targetsOf(receiver).map((target) => [type, wayText(map, receiver), target]))
+  return receivers.flatMap((receiver) =>
+    targetsOf(receiver).map((target) => [type, routingText(map, receiver), target]),
+  )
 }
 
 /** How a type comes to a receiver. */
-export function wayText(map: EventMap, { status, routes }: Receiver): string {
+export function routingText(map: EventMap, { status, routes }: Receiver): string {
   if (status === 'ignored' && routes.length === 0) return map.routes === undefined ? 'not known' : 'not sent'
   if (status === 'worker') return 'none: a worker'
   if (status === 'route-unknown') return 'not known'

@@ -3,11 +3,11 @@ import { ChangeMessageVisibilityCommand } from '@aws-sdk/client-sqs'
 import type { ConsumerOutline } from '../../deployment/declaration.ts'
 import { consumerEnvironment, DEV_VARIABLE, VARIABLES } from '../../deployment/settings.ts'
 import { describeRunning } from '../../handler/manifest.ts'
-import { makeDue } from '../../ledger/change-handling.ts'
+import { makeDue } from '../../ledger/change-ledger-entry.ts'
 import { createLedger } from '../../ledger/dynamo-ledger.ts'
 import { readManifests } from '../../ledger/dynamo-manifests.ts'
-import { readEvent } from '../../ledger/handlings.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
+import { readEvent } from '../../ledger/ledger-entries.ts'
 import type { ConsumerResources } from '../../ops/system.ts'
 import { createSqsPublisher } from '../../relay/publishers/sqs-publisher.ts'
 import type { GapWatch } from '../../testing/gap-watch.ts'
@@ -20,7 +20,7 @@ import type { SqsEvent } from '../../testing/lambda-events.ts'
 import type { TypeRouter } from '../../testing/type-router.ts'
 import { decoratorWarnings, loadAdvice, loaderOf } from '../loader/loader.ts'
 import type { DevFile } from '../views/api.ts'
-import { AT_ONCE, isolateSuspects, PER_PROCESS } from './dev-function.ts'
+import { CONCURRENCY, isolateSuspects, PER_PROCESS } from './dev-function.ts'
 import { withHint } from './hints.ts'
 import { createJournal, type Journal } from './journal.ts'
 import { reloadingRunner } from './reloading-runner.ts'
@@ -78,12 +78,12 @@ export async function startDevConsumer(
   })
   const observed = isolateSuspects(observe(runner), observe(alone))
   const consumer = { ...code, createRunner: <Event>() => observed as Runner<Event> }
-  aws.startConsumer({ queue, consumer, mapping: { name, batchSize: 1, maxConcurrency: AT_ONCE } })
+  aws.startConsumer({ queue, consumer, mapping: { name, batchSize: 1, maxConcurrency: CONCURRENCY } })
   const setTakes = router.add(createSqsPublisher({ client: aws.sqs, queueUrl: queue.url }))
 
   const retry = async (id: string): Promise<void> => {
-    const { handlings } = await readEvent(ledger, id)
-    const due = await Promise.all(handlings.map((handling) => makeDue(ledger, handling)))
+    const { ledgerEntries } = await readEvent(ledger, id)
+    const due = await Promise.all(ledgerEntries.map((handling) => makeDue(ledger, handling)))
     const ReceiptHandle = journal.receiptHandle(id)
     if (ReceiptHandle === undefined || !(due.includes(true) || journal.crashed().includes(id))) return
     await aws.sqs.send(new ChangeMessageVisibilityCommand({ QueueUrl: queue.url, ReceiptHandle, VisibilityTimeout: 0 }))

@@ -7,7 +7,7 @@ import type { SqsEvent } from '../../testing/lambda-events.ts'
  * output and time of each event. So a process runs 10 of them at once.
  */
 export const PER_PROCESS = 10
-export const AT_ONCE = 5 * PER_PROCESS
+export const CONCURRENCY = 5 * PER_PROCESS
 
 /**
  * A message whose process has crashed runs on `alone` from then on, one at a time. The consumer counts on that when it

@@ -1,9 +1,9 @@
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { readJson } from '../../event/read-json.ts'
 import type { Committed, Report, Reporter } from '../../handler/local-report.ts'
 import { RESULT_LOGS } from '../../handler/result-logs.ts'
-import { readEvent } from '../../ledger/handlings.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
+import { readEvent } from '../../ledger/ledger-entries.ts'
 import type { LedgerRow } from '../../ledger/ledger-row.ts'
 import { isFirstClaim, stateOf } from '../../ledger/state.ts'
 import { readDeadLetter } from '../../ops/letters/read-copy.ts'
@@ -75,7 +75,7 @@ export function createJournal(
     hasAnswered: boolean,
   ): Promise<readonly LedgerRow[]> => {
     const versionOf = (row: LedgerRow): string => `${row.token} ${stateOf(row)}`
-    const rows = (await readEvent(ledger, eventId)).handlings
+    const rows = (await readEvent(ledger, eventId)).ledgerEntries
       .flatMap(({ row }) => row ?? [])
       .filter((row) => !(hasAnswered && nameOfRow(row) === 'running'))
     const before = requestsOf(eventId).flatMap(({ rowVersions = [] }) => rowVersions)
@@ -152,7 +152,7 @@ export function createJournal(
         const result = describeState(row, { timedOut, threwAfterCommit: threw.has(row.name) })
         const failure = result.failure && withHint(result.failure)
         const own = (times.get(row.name) ?? 0) + (nameOfRow(row) === 'running' ? rest : 0)
-        return { ...result, ms: Math.round(own), ...given({ failure, committed: commits.get(row.name) }) }
+        return { ...result, ms: Math.round(own), ...omitUndefined({ failure, committed: commits.get(row.name) }) }
       })
       change(requestId, { ms, handlers })
       for (const result of handlers) terminal.result(eventId, result.ms, result)

@@ -60,16 +60,16 @@ export function Name({ text }: { readonly text: string }) {
   )
 }
 
-const MOST_NAMES = 6
+const MAX_NAMES = 6
 
 /** A list of names in a sentence. A long one has a button for the rest. */
 export function NameList({ names }: { readonly names: readonly string[] }) {
   const isOpen = useSignal(false)
-  const isLong = names.length > MOST_NAMES
+  const isLong = names.length > MAX_NAMES
   const toggle = (): void => {
     isOpen.value = !isOpen.value
   }
-  const shown = isLong && !isOpen.value ? names.slice(0, MOST_NAMES - 1) : names
+  const shown = isLong && !isOpen.value ? names.slice(0, MAX_NAMES - 1) : names
   return (
     <>
       {shown.map((name, n) => (
@@ -103,7 +103,13 @@ export function State({ name, text = name }: { readonly name: string; readonly t
 }
 
 /** A button that shows the error if its action fails. */
-export function Act({ run, children }: { readonly run: () => Promise<unknown>; readonly children: ComponentChildren }) {
+export function ActionButton({
+  run,
+  children,
+}: {
+  readonly run: () => Promise<unknown>
+  readonly children: ComponentChildren
+}) {
   const failed = useSignal<string | undefined>(undefined)
   const busy = useSignal(false)
   const click = async (): Promise<void> => {

@@ -4,7 +4,7 @@ import { commandLine } from '../../ops/command-line.ts'
 import type { RedriveSummary } from '../../ops/dead-letters/redrive.ts'
 import type { Selection } from '../../ops/selection.ts'
 import { count } from '../../ops/words.ts'
-import { Act, Command, useAbout } from './parts.tsx'
+import { ActionButton, Command, useAbout } from './parts.tsx'
 import { act } from './server.ts'
 
 type Action = 'redrive' | 'discard'
@@ -36,7 +36,8 @@ export function Resolve({ select }: { readonly select: Chosen }) {
   }
   return (
     <div class="buttons">
-      <Act run={() => dryRun('redrive')}>Redrive …</Act> <Act run={() => dryRun('discard')}>Discard …</Act>
+      <ActionButton run={() => dryRun('redrive')}>Redrive …</ActionButton>{' '}
+      <ActionButton run={() => dryRun('discard')}>Discard …</ActionButton>
       {plan.value && <Confirm plan={plan.value} select={select} close={close} dryRun={dryRun} />}
     </div>
   )
@@ -82,7 +83,9 @@ function Confirm({ plan, select, close, dryRun }: ConfirmProps) {
       {statesOf(spared).map(([state, text]) => (
         <p key={text}>
           Left alone: {text}.{' '}
-          <Act run={() => dryRun(action, { ...also, [state === 'parked' ? 'parked' : 'retrying']: true })}>Include</Act>
+          <ActionButton run={() => dryRun(action, { ...also, [state === 'parked' ? 'parked' : 'retrying']: true })}>
+            Include
+          </ActionButton>
         </p>
       ))}
       {queuedBehind > 0 && (
@@ -95,7 +98,7 @@ function Confirm({ plan, select, close, dryRun }: ConfirmProps) {
         Reason <input ref={reason} defaultValue={action === 'redrive' ? 'fixed' : ''} />
       </label>
       <div class="buttons">
-        <Act run={confirm}>{action === 'redrive' ? 'Redrive' : 'Discard'}</Act>{' '}
+        <ActionButton run={confirm}>{action === 'redrive' ? 'Redrive' : 'Discard'}</ActionButton>{' '}
         <button type="button" onClick={() => dialog.current?.close()}>
           Cancel
         </button>

@@ -2,13 +2,13 @@ import { count } from '../../ops/words.ts'
 import type { EventStory, HandlerStory, Step } from '../views/api.ts'
 import { type FoldedStep, foldLines, foldSteps, needsAttention } from '../views/fold.ts'
 import { Bounded, Folded, Lines } from './folds.tsx'
-import { Act, Due, EventLink, Name, nameOf, State, Time, useAbout } from './parts.tsx'
+import { ActionButton, Due, EventLink, Name, nameOf, State, Time, useAbout } from './parts.tsx'
 import { Resolve } from './resolve.tsx'
 import { act } from './server.ts'
 
 /** A long chain would leave no room for its text. */
 const MAX_INDENT = 4
-const MOST_STEPS = 5
+const MAX_STEPS = 5
 
 /** Shows each event of a chain below its cause, with its handlers and their attempts. */
 export function Timeline({ events, current }: { readonly events: readonly EventStory[]; readonly current: string }) {
@@ -37,7 +37,7 @@ export function Timeline({ events, current }: { readonly events: readonly EventS
             <Steps steps={steps} />
             {(state === 'dead' || steps.some((step) => step.state === 'dead')) && <Resolve select={{ ids: [id] }} />}
             <Bounded items={handlers} noun="handlers" most={4} isUrgent={(one) => needsAttention(one.stateName)}>
-              {(shown) => shown.map((handler) => <Handling key={handler.name} id={id} handler={handler} />)}
+              {(shown) => shown.map((handler) => <HandlerTimeline key={handler.name} id={id} handler={handler} />)}
             </Bounded>
           </li>
         )
@@ -46,7 +46,7 @@ export function Timeline({ events, current }: { readonly events: readonly EventS
   )
 }
 
-function Handling({ id, handler }: { readonly id: string; readonly handler: HandlerStory }) {
+function HandlerTimeline({ id, handler }: { readonly id: string; readonly handler: HandlerStory }) {
   const { isDev } = useAbout()
   const { name, state, stateName, text, nextAt, planned, cursor, runs, steps } = handler
   return (
@@ -55,7 +55,9 @@ function Handling({ id, handler }: { readonly id: string; readonly handler: Hand
         <span>
           <Name text={name} /> <State name={stateName} text={text} /> <Due at={nextAt} />
         </span>
-        {isDev && nextAt !== undefined && !planned && <Act run={() => act('retry', { id })}>Try now</Act>}
+        {isDev && nextAt !== undefined && !planned && (
+          <ActionButton run={() => act('retry', { id })}>Try now</ActionButton>
+        )}
       </div>
       {cursor !== undefined && (
         <p>
@@ -76,8 +78,8 @@ function Handling({ id, handler }: { readonly id: string; readonly handler: Hand
 function Steps({ steps }: { readonly steps: readonly Step[] }) {
   if (steps.length === 0) return null
   const folded = foldSteps(steps)
-  const recent = folded.slice(-MOST_STEPS)
-  const older = folded.slice(0, -MOST_STEPS)
+  const recent = folded.slice(-MAX_STEPS)
+  const older = folded.slice(0, -MAX_STEPS)
   return (
     <>
       {older.length > 0 && (

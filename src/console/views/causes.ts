@@ -1,4 +1,4 @@
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { failureKind } from '../../ops/failure-kind.ts'
 import type { Concern, NotedConcern } from '../../ops/notice.ts'
 import type { PauseState } from '../../ops/pause/pause.ts'
@@ -79,7 +79,7 @@ export function findCauses(status: Status): readonly Cause[] {
   const stopped = status.concerns.filter(({ kind }) => kind === 'sweeper' || kind === 'no-sweeper')
   const effects = new Map<Ranked | Concern, string[]>()
   const rest = status.concerns.filter((concern): concern is NotedConcern & { readonly kind: Kind } => {
-    if (isToldByHandlers(concern, status)) return false
+    if (isReportedByHandlers(concern, status)) return false
     const cause = causeOf(concern, own, status.concerns) ?? (isUnswept(concern) ? stopped[0] : undefined)
     if (cause !== undefined) effects.set(cause, [...(effects.get(cause) ?? []), concern.text])
     return cause === undefined
@@ -100,7 +100,7 @@ export function findCauses(status: Status): readonly Cause[] {
 }
 
 /** The facts about handlers and pauses say the same, with the reason. */
-function isToldByHandlers(concern: Concern, { concerns, handlers, consumers, dead }: Status): boolean {
+function isReportedByHandlers(concern: Concern, { concerns, handlers, consumers, dead }: Status): boolean {
   if (concern.kind === 'retrying' || concern.kind === 'held' || concern.kind === 'paused') return true
   // Dead rows of the outbox table come first, and belong to no handler.
   if (concern.kind !== 'dead' || (dead.count > 0 && concern === concerns.find(({ kind }) => kind === 'dead')))
@@ -255,7 +255,7 @@ function countsOf(handlers: readonly HandlerStatus[]): string {
 
 function earliest(all: readonly { readonly since?: number }[]): Pick<Cause, 'since'> {
   const times = all.flatMap(({ since }) => since ?? [])
-  return given({ since: times.length === 0 ? undefined : times.reduce((first, one) => Math.min(first, one)) })
+  return omitUndefined({ since: times.length === 0 ? undefined : times.reduce((first, one) => Math.min(first, one)) })
 }
 
 const inBrackets = (text: string | undefined): string => (text ? ` (${text})` : '')

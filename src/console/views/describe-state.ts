@@ -1,9 +1,9 @@
 import { pathToFileURL } from 'node:url'
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { TIMEOUT_SUFFIX, WAITS_BECAUSE } from '../../base/stored-texts.ts'
 import type { Thrown } from '../../base/thrown.ts'
 import type { Committed } from '../../handler/local-report.ts'
-import type { HandlerState } from '../../ledger/handlings.ts'
+import type { HandlerState } from '../../ledger/ledger-entries.ts'
 import type { LedgerRow } from '../../ledger/ledger-row.ts'
 import { isDeclined } from '../../ledger/state.ts'
 import { failureBeforeTurn, headwayOf, nameOfRow, plannedWait } from '../../ops/planned-waits.ts'
@@ -67,7 +67,7 @@ export function describeState(row: LedgerRow & Pick<HandlerState, 'pages'>, endi
     text: as + detail + written,
     ...(pages !== undefined && { textWithoutPages: as + detail }),
   })
-  const why = given({ failure, thrown })
+  const why = omitUndefined({ failure, thrown })
   switch (state) {
     case 'handled':
       if (isDeclined(row)) return result(' without a run, because `when` was false')
@@ -86,12 +86,14 @@ export function describeState(row: LedgerRow & Pick<HandlerState, 'pages'>, endi
       if (turn !== undefined) {
         const failedBefore = failureBeforeTurn(row)
         const wait = failedBefore === undefined ? ' for its turn' : ' after a failed attempt'
-        return { ...result(`${wait}: ${limitText(turn)}`), ...given({ failedBefore }) }
+        return { ...result(`${wait}: ${limitText(turn)}`), ...omitUndefined({ failedBefore }) }
       }
       if (plannedWait(row) === 'page') return result(' to run again for its next page')
       return {
         ...result(', no attempt used up'),
-        ...given({ failure: failure?.startsWith(WAITS_BECAUSE) ? failure.slice(WAITS_BECAUSE.length) : failure }),
+        ...omitUndefined({
+          failure: failure?.startsWith(WAITS_BECAUSE) ? failure.slice(WAITS_BECAUSE.length) : failure,
+        }),
       }
     case 'retrying':
       return { ...result(', the last attempt failed'), ...why }

@@ -1,5 +1,5 @@
+import { handlersSeen, linksOf, withWrites } from '../../ops/map/observed-links.ts'
 import { handlersIn } from '../../ops/map/read-map.ts'
-import { handlersSeen, linksOf, withWrites } from '../../ops/map/ways-taken.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
 import type { DevFile, SystemMap } from './api.ts'
 import { readLocalTables } from './local-events.ts'

@@ -1,4 +1,4 @@
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { type EventRef, readKnown } from '../../ops/find/find-event.ts'
 import { oneId, resolveIds } from '../../ops/find/resolve-ids.ts'
 import { isSmallTable, type SearchOptions } from '../../ops/find/search.ts'
@@ -39,9 +39,9 @@ export async function readEventDetails(
     depth: 0,
     handlers,
     owedBy: view.owedBy,
-    ...given({ skippedBy: view.skippedBy }),
+    ...omitUndefined({ skippedBy: view.skippedBy }),
     ...namesOf(event ?? row),
-    ...given({ state: row?.state, created: row?.created }),
+    ...omitUndefined({ state: row?.state, created: row?.created }),
   }
   const timeline = ((whole ?? chain)?.events ?? [alone]).map((one) =>
     one.id === id ? storyOf({ ...one, handlers }, ownSteps(view), dev) : storyOf(one, [], dev),
@@ -49,7 +49,7 @@ export async function readEventDetails(
   const isLong = whole === undefined ? chain?.more === true : whole.summary.kinds.length > 0
   return {
     ...facts,
-    ...(whole === undefined ? given({ chain }) : { summary: whole.summary }),
+    ...(whole === undefined ? omitUndefined({ chain }) : { summary: whole.summary }),
     runs: dev?.runs(id) ?? [],
     timeline,
     isFanOut: handlers.some((one) => one.paged !== undefined || (isLong && (one.wrote?.length ?? 0) > 0)),
@@ -64,13 +64,13 @@ export async function readEffectTotals(
   id: string,
   signal?: AbortSignal,
 ): Promise<Answers['totals'] | undefined> {
-  const view = await showEvent(system, { id }, { pageSize: 1, onEstimate: isSmallTable, ...given({ signal }) })
+  const view = await showEvent(system, { id }, { pageSize: 1, onEstimate: isSmallTable, ...omitUndefined({ signal }) })
   if (view === undefined) return undefined
   const [event, recipients] = await Promise.all([readKnown(system, view.id, view.event), readRecipients(system)])
-  const counting = { recipients, findProgress: progressAmong(system, recipients), ...given({ signal }) }
+  const counting = { recipients, findProgress: progressAmong(system, recipients), ...omitUndefined({ signal }) }
   const unchecked: Unchecked = new Set()
   const totals = await ifAllowed(readTotals(system, event, counting), NO_TOTALS, unchecked)
-  return given({ totals, unchecked: ifAny(unchecked) })
+  return omitUndefined({ totals, unchecked: ifAny(unchecked) })
 }
 
 async function refOf(system: CheckedSystem, query: Query, search: SearchOptions): Promise<EventRef> {

@@ -1,5 +1,5 @@
 import { isOutboxError } from '../../base/errors.ts'
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { decodeBody } from '../../event/codec.ts'
 import type { Event } from '../../event/event.ts'
 import { listDeadLetters } from '../../ops/dead-letters/list-dead-letters.ts'
@@ -47,7 +47,7 @@ export async function listTimers(system: CheckedSystem): Promise<EventList> {
   const { rows, more } = await listRows(system, { state: 'waiting', limit: MAX_TIMERS })
   const named = async (row: RowSummary): Promise<EventLine> => ({
     ...lineOf(row),
-    ...given({ timer: (await eventIn(system, row))?.timer }),
+    ...omitUndefined({ timer: (await eventIn(system, row))?.timer }),
   })
   return { events: await Promise.all(rows.map(named)), more }
 }
@@ -65,7 +65,7 @@ export async function readLastEvent(system: CheckedSystem, wanted: string): Prom
   const event = last && (await eventIn(system, last))
   if (event === undefined) return {}
   const { type, source, group, data } = event
-  return { type, source, data, ...given({ group }) }
+  return { type, source, data, ...omitUndefined({ group }) }
 }
 
 function newestFirst(a: Pick<EventLine, 'created'>, b: Pick<EventLine, 'created'>): number {
@@ -115,7 +115,7 @@ async function findByName(system: CheckedSystem, text: string, known: readonly N
       .map((_, n) => ({ source: words.slice(0, n + 1).join(' '), key: words.slice(n + 1).join(' ') })),
   ]
   const byId = await readKnown(system, text)
-  if (byId.handlings.length > 0) {
+  if (byId.ledgerEntries.length > 0) {
     const row = byId.row?.summary ?? { state: 'relayed' }
     return [{ ...namesOf(byId.names), id: text, state: row.state, stateName: nameInOutbox(row) }]
   }

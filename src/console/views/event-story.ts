@@ -1,5 +1,5 @@
-import { given } from '../../base/options.ts'
-import type { HandlerState } from '../../ledger/handlings.ts'
+import { omitUndefined } from '../../base/options.ts'
+import type { HandlerState } from '../../ledger/ledger-entries.ts'
 import type { ChainEvent } from '../../ops/find/chain.ts'
 import { nextRunOf, plannedWait } from '../../ops/planned-waits.ts'
 import type { HistoryEntry } from '../../ops/row-summary.ts'
@@ -46,7 +46,7 @@ export function storyOf(event: ChainEvent, own: readonly Step[], dev: DevTools |
       state: 'failed',
       text: 'the function failed',
       output,
-      ...given({ failure: error }),
+      ...omitUndefined({ failure: error }),
     }))
   const isDead = own.some(({ state }) => state === 'dead')
   const worst = dev?.unhandled().some(({ id }) => id === event.id)
@@ -58,7 +58,7 @@ export function storyOf(event: ChainEvent, own: readonly Step[], dev: DevTools |
     ...event,
     state: event.state ?? 'unknown',
     stateName: worst?.stateName ?? (event.state === undefined ? 'unknown' : nameInOutbox({ state: event.state })),
-    ...given({ handled: worst?.state }),
+    ...omitUndefined({ handled: worst?.state }),
     handlers,
     steps: inOrder([...own, ...crashes]),
   }
@@ -73,7 +73,8 @@ export function ownSteps({ row, deadLetters, handlers }: EventView): readonly St
     )
   if (row === undefined) return steps
   const { state, created = 0, due = 0, failure, history } = row
-  if (state === 'dead') steps.push({ at: created, state, text: 'dead in the outbox table', ...given({ failure }) })
+  if (state === 'dead')
+    steps.push({ at: created, state, text: 'dead in the outbox table', ...omitUndefined({ failure }) })
   if (state === 'waiting') steps.push({ at: due, state, text: 'will be sent' })
   return [...steps, ...history.map(actStep)]
 }
@@ -99,7 +100,7 @@ function handlerStory(row: HandlerState, runs: readonly HandlerRun[]): HandlerSt
     state,
     stateName,
     text,
-    ...given({
+    ...omitUndefined({
       nextAt,
       turn: row.turn,
       cursor: row.cursor,
@@ -128,7 +129,7 @@ function storedSteps(row: HandlerState): readonly RunStep[] {
   }))
   const { state, text, textWithoutPages, failure, thrown } = describeState(row)
   return thrown === undefined
-    ? [...failed, { at: row.changed, state, text, ...given({ textWithoutPages, failure }) }]
+    ? [...failed, { at: row.changed, state, text, ...omitUndefined({ textWithoutPages, failure }) }]
     : failed
 }
 

@@ -1,4 +1,4 @@
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { failureKind } from '../../ops/failure-kind.ts'
 import { failedBeforeTurn } from '../../ops/limit-words.ts'
 import type { Retry } from '../../ops/show/list-retries.ts'
@@ -35,8 +35,8 @@ export function firstAndUrgent<Item>(
   return items.filter((item, n) => (isUrgent(item) && ++urgent <= most) || n < most)
 }
 
-const MOST_EXAMPLES = 50
-const MOST_FAILURES = 3
+const MAX_EXAMPLES = 50
+const MAX_FAILURES = 3
 
 /** Counts events by type and state. What needs attention comes first, and then the largest. */
 export function countKinds(events: readonly CountedEvent[]): readonly EventKind[] {
@@ -55,14 +55,14 @@ export function countKinds(events: readonly CountedEvent[]): readonly EventKind[
       )
       .sort((a, b) => b.count - a.count)
     return {
-      ...given({ type }),
+      ...omitUndefined({ type }),
       stateName,
       count: some.length,
-      failures: failures.slice(0, MOST_FAILURES),
-      otherFailures: failures.slice(MOST_FAILURES).reduce((sum, one) => sum + one.count, 0),
-      examples: some.slice(0, MOST_EXAMPLES).map(({ id, key, group, sequence }) => ({
+      failures: failures.slice(0, MAX_FAILURES),
+      otherFailures: failures.slice(MAX_FAILURES).reduce((sum, one) => sum + one.count, 0),
+      examples: some.slice(0, MAX_EXAMPLES).map(({ id, key, group, sequence }) => ({
         id,
-        ...given({ key, group, sequence }),
+        ...omitUndefined({ key, group, sequence }),
       })),
     }
   }).sort((a, b) => byAttention(a.stateName, b.stateName) || b.count - a.count)
@@ -117,7 +117,7 @@ export function foldSteps(steps: readonly Step[]): readonly FoldedStep[] {
   return [...folds.values()].flatMap((same) => same.slice(-1).map((last) => ({ ...last, earlier: same.slice(0, -1) })))
 }
 
-const LEAST_REPEATS = 3
+const MIN_REPEATS = 3
 
 /** Splits a text into lines. Three or more equal lines in a row become one, with their number. */
 export function foldLines(text: string): readonly string[] {
@@ -128,6 +128,6 @@ export function foldLines(text: string): readonly string[] {
     else runs.push({ line, times: 1 })
   }
   return runs.flatMap(({ line, times }) =>
-    times < LEAST_REPEATS ? Array<string>(times).fill(line) : [`${line}  (${count(times, 'time')})`],
+    times < MIN_REPEATS ? Array<string>(times).fill(line) : [`${line}  (${count(times, 'time')})`],
   )
 }

@@ -1,4 +1,4 @@
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { isName } from '../../event/validate.ts'
 import type { GroupRef } from '../../ops/find/find-event.ts'
 import { type GroupView, hasGroup, showGroup } from '../../ops/show/show-group.ts'
@@ -13,7 +13,11 @@ export async function readGroup(
   system: CheckedSystem,
   { source = '', group = '', after, scan }: Readonly<Record<string, string | undefined>>,
 ): Promise<GroupView> {
-  const view = await showGroup(system, { source, group }, { scanLedgers: scan !== undefined, ...given({ after }) })
+  const view = await showGroup(
+    system,
+    { source, group },
+    { scanLedgers: scan !== undefined, ...omitUndefined({ after }) },
+  )
   return { ...view, unchecked: view.unchecked ?? [] }
 }
 
@@ -37,7 +41,7 @@ export async function findGroups(system: CheckedSystem, text: string): Promise<A
   let groups = await existing(splits)
   if (groups.length === 0)
     groups = await existing((await knownSources(system, unchecked)).map((source) => ({ source, group: text })))
-  return { groups, ...given({ unchecked: ifAny(unchecked) }) }
+  return { groups, ...omitUndefined({ unchecked: ifAny(unchecked) }) }
 }
 
 /** No table lists the sources. These are the ones that the routes name, and those in the first 1 MB of the outbox table. */

@@ -1,4 +1,4 @@
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
 import type { LedgerRow } from '../../ledger/ledger-row.ts'
 import { withPages } from '../../ops/map/with-pages.ts'
@@ -61,17 +61,17 @@ async function readLedger(ledger: LedgerTable): Promise<readonly LedgerRow[]> {
 
 export function lineOf(summary: RowSummary): EventLine {
   const { id, state, type, source, key, group, created, due } = summary
-  const facts = given({ type, source, key, group, created, due: state === 'waiting' ? due : undefined })
+  const facts = omitUndefined({ type, source, key, group, created, due: state === 'waiting' ? due : undefined })
   return { id, state, stateName: nameInOutbox(summary), ...facts }
 }
 
 /** Each event with the worst state of its handlers. */
 export function localLines({ rows, ledgerRows }: LocalTables, dev: DevTools): readonly EventLine[] {
-  const handlings = Map.groupBy(ledgerRows, ({ id }) => id)
+  const ledgerEntries = Map.groupBy(ledgerRows, ({ id }) => id)
   const unhandled = new Set(dev.unhandled().map(({ id }) => id))
   const files = dev.files()
   return rows.map((row) => {
-    const own = handlings.get(row.id) ?? []
+    const own = ledgerEntries.get(row.id) ?? []
     const line = lineOf(row)
     const results = own.map((one) => describeState(one))
     const isAwaited = awaitedHandlers(files, row.type, own).length > 0
@@ -79,6 +79,6 @@ export function localLines({ rows, ledgerRows }: LocalTables, dev: DevTools): re
     const worst = unhandled.has(row.id) ? UNHANDLED : worstState([...results, ...awaited])
     const stateName = worst?.stateName ?? (isAwaited && line.stateName === 'relayed' ? 'not started' : line.stateName)
     const failure = failureOf(results, stateName)
-    return { ...line, stateName, ...given({ handled: worst?.state, key: own[0]?.event?.key, failure }) }
+    return { ...line, stateName, ...omitUndefined({ handled: worst?.state, key: own[0]?.event?.key, failure }) }
   })
 }

@@ -1,4 +1,4 @@
-import { checkOptions, given, inRange, invalidSetting } from '../../base/options.ts'
+import { checkOptions, inRange, invalidSetting, omitUndefined } from '../../base/options.ts'
 import type { ScanEstimate } from '../../ops/store/scan.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
 import { AFTER_SECONDS } from '../../ops/verify/check.ts'
@@ -86,7 +86,7 @@ export function createVerifyRuns(
       const { by, reason, dryRun = false } = request
       if (typeof dryRun !== 'boolean') throw invalidSetting('dryRun', 'must be true or false')
       const afterSeconds = inRange('afterSeconds', request.afterSeconds, AFTER_SECONDS)
-      const signed = { by, ...given({ reason }) }
+      const signed = { by, ...omitUndefined({ reason }) }
       const act = action === 'repair' ? { repair: signed, dryRun } : dryRun ? {} : { accept: signed }
       // A refused request must not replace the result that the page shows.
       checkVerify(system, act)

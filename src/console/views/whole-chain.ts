@@ -1,5 +1,5 @@
-import { given } from '../../base/options.ts'
-import { eachAtOnce } from '../../base/pool.ts'
+import { omitUndefined } from '../../base/options.ts'
+import { forEachConcurrently } from '../../base/pool.ts'
 import { readEffects } from '../../ledger/dynamo-pages.ts'
 import type { EventNames } from '../../ledger/ledger-row.ts'
 import { type ChainEvent, describeInChain, readCauses } from '../../ops/find/chain.ts'
@@ -9,9 +9,9 @@ import { type CheckedSystem, ledgers } from '../../ops/system.ts'
 import { readProgress } from '../../ops/wiring/owed.ts'
 import type { ChainSummary, CountedEvent, DevTools } from './api.ts'
 import { describeState, failureOf } from './describe-state.ts'
+import { type EventPreview, readLocalPreviews, readOpenEvents } from './event-previews.ts'
 import { storyOf } from './event-story.ts'
 import { countKinds, NOT_READ } from './fold.ts'
-import { type Glance, glanceLocally, readOpenEvents } from './glances.ts'
 
 /** An event in the tree of causes and effects. */
 type Member = {
@@ -22,22 +22,22 @@ type Member = {
   writtenBy?: string
   /** Only if it was read by its id. */
   found?: FoundEvent
-  state?: Pick<Glance, 'stateName' | 'failure'>
+  state?: Pick<EventPreview, 'stateName' | 'failure'>
   /** Undefined until they are known. */
   effects?: Member[]
 }
 
-const MOST_CAUSES = 25
-const MOST_COUNTED = 20_000
+const MAX_CAUSES = 25
+const MAX_COUNTED = 20_000
 /** To read an event takes one request for each ledger, and one for its row. */
-const MOST_REQUESTS = 600
-const LEAST_READ = 50
-const AT_ONCE = 25
+const MAX_REQUESTS = 600
+const MIN_READ = 50
+const CONCURRENCY = 25
 /** In `dev`, more events are looked up in a scan. */
 const LOCAL_READS = 12
 /** More events of one type are only counted. */
-const MOST_ALIKE = 3
-const MOST_TOLD = 50
+const MAX_ALIKE = 3
+const MAX_DETAILED = 50
 
 /**
  * Reads the tree around an event. `events`: those to tell one by one, depth first. These are the event, its causes, and
@@ -48,7 +48,7 @@ export async function readWholeChain(
   event: FoundEvent,
   dev: DevTools | undefined,
 ): Promise<{ readonly events: readonly ChainEvent[]; readonly summary: ChainSummary }> {
-  const [causes, findProgress] = await Promise.all([readCauses(system, event, MOST_CAUSES), readProgress(system)])
+  const [causes, findProgress] = await Promise.all([readCauses(system, event, MAX_CAUSES), readProgress(system)])
   const line = [...causes.toReversed(), event]
   const path = line.map(
     (found, depth): Member => ({
@@ -56,23 +56,23 @@ export async function readWholeChain(
       names: found.names,
       depth,
       found,
-      ...given({ cause: line[depth - 1]?.id }),
+      ...omitUndefined({ cause: line[depth - 1]?.id }),
     }),
   )
   const read = async (member: Member): Promise<ChainEvent> => {
     const { id, names, depth, cause, writtenBy } = member
     member.found ??= await readKnown(system, id, names)
-    const told = describeInChain({ id, depth, ...given({ cause, writtenBy }) }, member.found, findProgress)
+    const told = describeInChain({ id, depth, ...omitUndefined({ cause, writtenBy }) }, member.found, findProgress)
     const { stateName } = storyOf(told, [], dev)
     const results = told.handlers.map((row) => describeState(row))
-    member.state = { stateName, ...given({ failure: failureOf(results, stateName) }) }
+    member.state = { stateName, ...omitUndefined({ failure: failureOf(results, stateName) }) }
     return told
   }
   const { members, ...gaps } = await walk(system, path, read, dev)
-  const told = chooseTold(path)
+  const told = chooseDetailed(path)
   const events = await Promise.all([...told].map(read))
   const kinds = countKinds(members.filter((member) => !told.has(member)).map(counted))
-  return { events, summary: { kinds, ...gaps, ...given({ earlier: path[0]?.names?.cause }) } }
+  return { events, summary: { kinds, ...gaps, ...omitUndefined({ earlier: path[0]?.names?.cause }) } }
 }
 
 function counted({ id, names, state = { stateName: NOT_READ } }: Member): CountedEvent {
@@ -89,15 +89,15 @@ async function walk(
   dev: DevTools | undefined,
 ): Promise<Walked> {
   const members = new Map(path.map((member) => [member.id, member]))
-  let reads = Math.max(LEAST_READ, Math.floor(MOST_REQUESTS / (ledgers(system).length + 1)))
-  let local: ReadonlyMap<string, Glance> | undefined
+  let reads = Math.max(MIN_READ, Math.floor(MAX_REQUESTS / (ledgers(system).length + 1)))
+  let local: ReadonlyMap<string, EventPreview> | undefined
   let isCut = false
 
-  const list = async (cause: Member, written: Glance['effects']): Promise<void> => {
+  const list = async (cause: Member, written: EventPreview['effects']): Promise<void> => {
     const effects = new Set<Member>()
     for await (const { names, writtenBy } of written) {
       const known = members.get(names.id)
-      if (known === undefined && members.size >= MOST_COUNTED) {
+      if (known === undefined && members.size >= MAX_COUNTED) {
         isCut = true
         break
       }
@@ -117,12 +117,12 @@ async function walk(
     }
     if (member.found === undefined && reads-- <= 0) return
     await read(member)
-    await list(member, readEffects(member.found?.handlings ?? []))
+    await list(member, readEffects(member.found?.ledgerEntries ?? []))
   }
   for (const start of path.toReversed())
     for (let level = [start]; level.length > 0; ) {
-      if (dev !== undefined && members.size - path.length > LOCAL_READS) local ??= await glanceLocally(system, dev)
-      await eachAtOnce(typeByType(level), AT_ONCE, visit)
+      if (dev !== undefined && members.size - path.length > LOCAL_READS) local ??= await readLocalPreviews(system, dev)
+      await forEachConcurrently(typeByType(level), CONCURRENCY, visit)
       level = level.flatMap(({ effects = [] }) => effects).filter(({ found }) => found === undefined)
     }
 
@@ -149,7 +149,7 @@ function typeByType(members: readonly Member[]): readonly Member[] {
 }
 
 /** An effect of the path's last event is compared only with that event's other effects. Returns them depth first. */
-function chooseTold(path: readonly Member[]): ReadonlySet<Member> {
+function chooseDetailed(path: readonly Member[]): ReadonlySet<Member> {
   const typesBelow = (top: Member | undefined): ReadonlyMap<string | undefined, readonly Member[]> => {
     const all = [...(top?.effects ?? [])]
     for (const { effects = [] } of all) for (const effect of effects) all.push(effect)
@@ -160,8 +160,8 @@ function chooseTold(path: readonly Member[]): ReadonlySet<Member> {
     told.add(member)
     const types = member === path.at(-1) ? typesBelow(member) : around
     for (const effect of member.effects ?? []) {
-      const isRare = (types.get(effect.names?.type)?.length ?? 0) <= MOST_ALIKE
-      if (path.includes(effect) || (isRare && told.size < MOST_TOLD)) add(effect, types)
+      const isRare = (types.get(effect.names?.type)?.length ?? 0) <= MAX_ALIKE
+      if (path.includes(effect) || (isRare && told.size < MAX_DETAILED)) add(effect, types)
     }
   }
   for (const top of path.slice(0, 1)) add(top, typesBelow(top))

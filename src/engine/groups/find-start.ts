@@ -3,7 +3,7 @@ import type { Run } from '../run.ts'
 import {
   type GroupLimit,
   type GroupRows,
-  isPassed,
+  needsNoRelay,
   type OrderedReading,
   PAGES_DOWNWARD,
   precedingSequence,
@@ -13,7 +13,7 @@ import {
 } from './read-group.ts'
 
 /** How many earlier rows the relay searches for the start of the pending rows. After that, the sweeper handles the group. */
-const MOST_BELOW = { near: 100, far: 1000 }
+const MAX_LOOKBACK_ROWS = { near: 100, far: 1000 }
 /**
  * While a destination is behind, a search without `looksFar` looks for its first missing row only at every 23rd number. So a
  * busy group soon recovers from a short failure, and a long outage costs few reads. It is a prime, because own numbers
@@ -22,7 +22,7 @@ const MOST_BELOW = { near: 100, far: 1000 }
 const SEARCH_EVERY = 23
 
 /** With more pending rows before its new ones, a group is always handed over. */
-export const FEW_BEHIND = 8
+export const MAX_INLINE_BACKLOG = 8
 
 export type Search = GroupLimit & {
   /** The rows to send, in ascending order. */
@@ -47,14 +47,14 @@ export type Start = GroupRows & { readonly ahead?: ReadonlySet<string> | undefin
  */
 export async function findStart(run: Run, search: Search, sequence: number): Promise<Start | 'behind' | undefined> {
   const rows = fromLastSettled(
-    await readAround(run, search, sequence, search.onlyIfNear ? FEW_BEHIND + 1 : 1),
+    await readAround(run, search, sequence, search.onlyIfNear ? MAX_INLINE_BACKLOG + 1 : 1),
     sequence,
   )
   const [first] = rows.readings
-  if (first === undefined || isPassed(first)) return rows
+  if (first === undefined || needsNoRelay(first)) return rows
   const isEarlier = first.sequence < sequence
   const isFirst = precedingSequence(first) <= 0
-  if (isEarlier && search.onlyIfNear && (!isFirst || first.sequence < sequence - FEW_BEHIND)) return 'behind'
+  if (isEarlier && search.onlyIfNear && (!isFirst || first.sequence < sequence - MAX_INLINE_BACKLOG)) return 'behind'
   if (isFirst) return rows
   const found = await searchBelow(run, search, first, isEarlier)
   if (found === undefined || found === 'behind') return found
@@ -66,7 +66,7 @@ export async function findStart(run: Run, search: Search, sequence: number): Pro
 }
 
 function fromLastSettled(rows: GroupRows, sequence: number): GroupRows {
-  const last = rows.readings.findLastIndex((reading) => reading.sequence < sequence && isPassed(reading))
+  const last = rows.readings.findLastIndex((reading) => reading.sequence < sequence && needsNoRelay(reading))
   return last <= 0 ? rows : { ...rows, readings: rows.readings.slice(last) }
 }
 
@@ -82,7 +82,7 @@ async function searchBelow(
   let best = isEarlier && countAhead(first) > 0 ? first : undefined
   let seen = 0
   for await (const reading of readDownward(run, { pk: search.pk, to: formatSequence(first.sequence - 1) })) {
-    if (isPassed(reading)) return { lowest, settled: reading }
+    if (needsNoRelay(reading)) return { lowest, settled: reading }
     if (search.onlyIfNear) return 'behind'
     lowest = reading
     seen += 1
@@ -103,7 +103,7 @@ function isFarEnough(
   seen: number,
   best: OrderedReading | undefined,
 ): boolean {
-  if (bounded && seen >= MOST_BELOW[looksFar ? 'far' : 'near']) return true
+  if (bounded && seen >= MAX_LOOKBACK_ROWS[looksFar ? 'far' : 'near']) return true
   if (best === undefined) return false
   const behind = [...run.destinations].filter(([name]) => !best.ahead?.has(name))
   if (behind.length > 0 && behind.every(([, { paused }]) => paused())) return true
@@ -121,7 +121,7 @@ export async function findAhead(
   names: readonly string[],
 ): Promise<OrderedReading | undefined> {
   for await (const reading of readDownward(run, { pk, from })) {
-    if (isPassed(reading) || run.over()) break
+    if (needsNoRelay(reading) || run.over()) break
     if (names.every((name) => reading.ahead?.has(name))) return reading
   }
   return undefined

@@ -103,7 +103,7 @@ export async function findGap(
   let last = below
   for (const [index, reading] of readings.entries()) {
     const missing = precedingSequence(reading)
-    const isChecked = isPassed(reading) || last >= missing
+    const isChecked = needsNoRelay(reading) || last >= missing
     last = reading.sequence
     if (isChecked) continue
     const pair = { pk, before: formatSequence(missing), sk: reading.key.sk }
@@ -139,6 +139,6 @@ export function sortKeyAfter(sk: string): string {
 }
 
 /** Whether a row does not wait for this relay: it is relayed, dead, or for a worker. */
-export function isPassed({ kind }: Pick<OrderedReading, 'kind'>): boolean {
+export function needsNoRelay({ kind }: Pick<OrderedReading, 'kind'>): boolean {
   return kind === 'settled' || kind === 'passed'
 }

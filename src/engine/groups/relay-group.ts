@@ -4,7 +4,7 @@ import { keyText } from '../../table/row.ts'
 import { type Lane, openLane, reachable, relayRows } from '../relay-rows.ts'
 import type { Run } from '../run.ts'
 import { findAhead, findStart, type Search, type Start } from './find-start.ts'
-import { findGap, type GroupRows, isPassed, type OrderedReading, readUpward, TORN_READS } from './read-group.ts'
+import { findGap, type GroupRows, needsNoRelay, type OrderedReading, readUpward, TORN_READS } from './read-group.ts'
 
 /** If a row was marked less than this time ago, another process is probably sending the rows after it. ms */
 export const ACTIVE_MS = 5_000
@@ -98,7 +98,7 @@ async function relayUpward(
     reached = readings.at(-1)?.sequence ?? reached
     if (gap === undefined) {
       tornReads = 0
-      const isOver = reached >= group.last || (reached >= wanted && readings.every(isPassed))
+      const isOver = reached >= group.last || (reached >= wanted && readings.every(needsNoRelay))
       if (isOver || chunk.next === undefined) return reached
       if (!(await mayRead(run))) break
       chunk = await readOn(chunk.next, readings.at(-1))

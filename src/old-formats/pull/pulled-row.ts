@@ -1,4 +1,4 @@
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { decodeRerun, type Rerun } from '../../event/codec.ts'
 import { noteOf, numberOf, type RowImage } from '../../table/read-row.ts'
 import { type RowKey, workerShard } from '../../table/row.ts'
@@ -17,7 +17,11 @@ export type PulledRow = {
 /** A row with `claims` belongs to workers, also if it has no `origin`. */
 export function readPulledRow(image: RowImage, key: RowKey): PulledRow & { readonly origin?: string } {
   const claims = image['v'] && numberOf(image['claims'])
-  return given({ claims, note: readNote(noteOf(image)), origin: claims === undefined ? undefined : workerShard(key) })
+  return omitUndefined({
+    claims,
+    note: readNote(noteOf(image)),
+    origin: claims === undefined ? undefined : workerShard(key),
+  })
 }
 
 function readNote(text = ''): LifeNote | undefined {

@@ -2,8 +2,8 @@ import type { AttributeValue } from '@aws-sdk/client-dynamodb'
 import type { Change } from '../../aws/update.ts'
 import { type Backoff, retryBackoff } from '../../base/backoff.ts'
 import { failureReason } from '../../base/errors.ts'
-import { checkBackoff, checkOptions, checkShortName, given, inRange, RANGES } from '../../base/options.ts'
-import { type Logger, type Telemetry, unfailing } from '../../base/telemetry.ts'
+import { checkBackoff, checkOptions, checkShortName, inRange, omitUndefined, RANGES } from '../../base/options.ts'
+import { type Logger, safeInstruments, type Telemetry } from '../../base/telemetry.ts'
 import { decodeBody, withTime } from '../../event/codec.ts'
 import type { Event } from '../../event/event.ts'
 import { checkName } from '../../event/validate.ts'
@@ -83,7 +83,7 @@ export function createPuller(table: PullTable, options: PullOptions): Puller {
   const leaseSeconds = inRange('leaseSeconds', options.leaseSeconds, RANGES.leaseSeconds)
   const maxClaims = inRange('maxClaims', options.maxClaims, CLAIMS)
   const backoff = checkBackoff(options.backoff)
-  const { logger, telemetry } = unfailing(options)
+  const { logger, telemetry } = safeInstruments(options)
   const { clock } = table
 
   const toRelayed = (): Change => ({
@@ -133,7 +133,7 @@ export function createPuller(table: PullTable, options: PullOptions): Puller {
       }
       const set = { token: { S: hold.token }, due: number(hold.lease), claims: number(hold.claims) }
       if (await changeRow(table, row, { set }))
-        return { event: content.event, claims: hold.claims, lease: hold.lease, hold, ...given({ note }) }
+        return { event: content.event, claims: hold.claims, lease: hold.lease, hold, ...omitUndefined({ note }) }
     }
     return undefined
   }

@@ -1,13 +1,13 @@
-import { given } from '../../base/options.ts'
-import { pagesOf } from '../../base/pages.ts'
-import { eachAtOnce } from '../../base/pool.ts'
-import { tidy } from '../../ledger/change-handling.ts'
-import { readHandling } from '../../ledger/handlings.ts'
+import { chunksOf } from '../../base/chunks.ts'
+import { omitUndefined } from '../../base/options.ts'
+import { forEachConcurrently } from '../../base/pool.ts'
+import { deleteStaleLetter } from '../../ledger/change-ledger-entry.ts'
+import { readLedgerEntry } from '../../ledger/ledger-entries.ts'
 import type { HistoryEntry } from '../../table/history.ts'
+import { type Copy, storeCopy } from '../letters/classify-copy.ts'
 import { type DeadItem, itemState } from '../letters/dead-item.ts'
 import { eachCopy, type RemoveCopies } from '../letters/each-copy.ts'
 import { stalledHolds, wakeHolds } from '../letters/holds.ts'
-import { type Copy, storeCopy } from '../letters/judge-copy.ts'
 import { type OnlyQueued, readOnlyQueued } from '../letters/only-queued.ts'
 import { createOrderCheck, type Overtaken } from '../letters/overtaken.ts'
 import { readPagesAhead } from '../letters/paged-letters.ts'
@@ -17,9 +17,9 @@ import type { createWaitCheck, WaitingEvent } from '../letters/waiting-ahead.ts'
 import type { Pace } from '../pace.ts'
 import { isSelected } from '../selection.ts'
 import type { Unchecked } from '../unchecked.ts'
-import { type Choice, createJudge } from './choose-letters.ts'
+import { type Choice, createSelector } from './choose-letters.ts'
 import { createDiscard } from './discard-letters.ts'
-import { createReturns } from './returns.ts'
+import { createRedriveTracker } from './redrive-tracker.ts'
 
 /** One run of `redrive` or `discard`. */
 export type Pass = Choice & {
@@ -49,7 +49,7 @@ type Rest = {
   readonly onlyQueued?: readonly OnlyQueued[]
 }
 
-const AT_ONCE = 10
+const CONCURRENCY = 10
 const LEFT: Result = { outcome: 'left' }
 const SPARED: Result = { outcome: 'spared' }
 
@@ -65,12 +65,12 @@ export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest>
   const stored = await readStored(system, { ...pass, ids: select.ids })
   const onlyQueued = await findOnlyQueued(pass, stored)
   const canStore = !dryRun && !stored.isExact && pass.unchecked.size === 0
-  const judge = createJudge(pass, stored)
+  const judge = createSelector(pass, stored)
   const resolve = pass.action === 'redrive' ? createRedrive(system, act, pass.as) : createDiscard(pass, act, judge)
   const { chosen = [], spared = [], other = [] } = Object.groupBy(stored.letters, judge)
   for (const { item } of spared) report([item], SPARED)
   for (const { item } of other) report([item], LEFT)
-  const line = createLine(chosen)
+  const line = createPendingLetters(chosen)
   const listed = new Set(stored.letters.map(({ tag }) => tag))
   const resolved = new Map<string, DeadLetter>()
   const checkOrder = createOrderCheck(
@@ -78,12 +78,12 @@ export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest>
     stored.letters.map(({ item }) => item),
     pass.as,
   )
-  const returns = createReturns(pass.as)
+  const returns = createRedriveTracker(pass.as)
   let undeleted = 0
   let cleared = 0
 
   const warningsOf = async ({ letter }: Target): Promise<Partial<Result>> =>
-    given({
+    omitUndefined({
       overtaken: await checkOrder(letter.item, letter),
       queuedBehind: await pass.checkWaits(letter.item, letter),
     })
@@ -101,7 +101,7 @@ export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest>
   /** Reports stored letters. Returns the results for messages, which still have to be deleted. */
   const actOn = async (targets: readonly Target[]): Promise<ReadonlyMap<Copy, Result>> => {
     const ofCopies = new Map<Copy, Result>()
-    for (const page of pagesOf(targets, Math.min(AT_ONCE, pass.perSecond ?? AT_ONCE))) {
+    for (const page of chunksOf(targets, Math.min(CONCURRENCY, pass.perSecond ?? CONCURRENCY))) {
       await pass.pace(page.length)
       if (signal?.aborted) break
       const warnings = pass.action === 'redrive' ? await Promise.all(page.map(warningsOf)) : []
@@ -112,7 +112,7 @@ export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest>
         const { letter, copy } = target
         const { pages, note } = ahead.get(target) ?? {}
         const resolution = refusal(pass, letter) ?? resolutions[free.indexOf(target)] ?? foresee(letter, note)
-        const result: Result = { ...resolution, ...warnings[n], ...given({ pages }) }
+        const result: Result = { ...resolution, ...warnings[n], ...omitUndefined({ pages }) }
         if (result.outcome === 'done') resolved.set(letter.tag, letter)
         if (copy === undefined) report([letter.item], result)
         else ofCopies.set(copy, result)
@@ -162,11 +162,11 @@ export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest>
   if (dryRun) return { ...rest, onlyQueued }
   const woken = pass.action === 'discard' ? await wakeSelected(pass, stored, [...resolved.values()]) : 0
   for (const { leave } of rest.queues) undeleted += await leave([...resolved.values()])
-  await eachAtOnce(signal?.aborted ? [] : stored.finished, AT_ONCE, async (letter) => {
-    const found = await readHandling(letter.ledger, letter)
-    if (found !== undefined) await tidy(found)
+  await forEachConcurrently(signal?.aborted ? [] : stored.finished, CONCURRENCY, async (letter) => {
+    const found = await readLedgerEntry(letter.ledger, letter)
+    if (found !== undefined) await deleteStaleLetter(found)
   })
-  const counts = given({ cleared: cleared || undefined, woken: woken || undefined })
+  const counts = omitUndefined({ cleared: cleared || undefined, woken: woken || undefined })
   return { hidden: rest.hidden, leftover: rest.leftover + undeleted, ...counts, onlyQueued }
 }
 
@@ -193,7 +193,7 @@ function wakeSelected(
   left: readonly DeadLetter[],
 ): Promise<number> {
   if (select.ids === undefined) return wakeHolds(system, { left, stalled: stalledHolds(letters, select) })
-  const scope = given({ handler: select.handler })
+  const scope = omitUndefined({ handler: select.handler })
   return wakeHolds(system, { left, named: named.filter((one) => isSelected(scope, storedLetter(system, one).item)) })
 }
 
@@ -205,14 +205,14 @@ function refusal({ action, select }: Pass, { item, consumer }: DeadLetter): Reso
   return undefined
 }
 
-type Line = {
+type PendingLetters = {
   /** Takes this letter, if it is in line, and those before it in its group. */
   readonly takeUpTo: (letter: DeadLetter) => readonly Target[]
   readonly takeAll: () => readonly Target[]
 }
 
 /** The letters whose turn has not come yet. */
-function createLine(letters: readonly DeadLetter[]): Line {
+function createPendingLetters(letters: readonly DeadLetter[]): PendingLetters {
   const sorted = letters.toSorted((a, b) => (a.order < b.order ? -1 : Number(a.order > b.order)))
   const groups = Map.groupBy(sorted, ({ groupHash }) => groupHash)
   const isBefore = ({ item: a }: DeadLetter, { item: b }: DeadLetter): boolean =>

@@ -1,4 +1,4 @@
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { hasFailed, stateOf } from '../../ledger/state.ts'
 import { type DeadItem, itemState } from '../letters/dead-item.ts'
 import { holdsBehind, stalledHolds } from '../letters/holds.ts'
@@ -17,10 +17,10 @@ export type Choice = {
 }
 
 /** `spared`: it matches the selection, but `discard` does not take it in its state. */
-export type Judge = (letter: Pick<DeadLetter, 'item' | 'hold'>) => 'chosen' | 'spared' | 'other'
+export type Selector = (letter: Pick<DeadLetter, 'item' | 'hold'>) => 'chosen' | 'spared' | 'other'
 
 /** Decides what a command acts on. `discard` asks again right before it writes. */
-export function createJudge(choice: Choice, stored: Stored): Judge {
+export function createSelector(choice: Choice, stored: Stored): Selector {
   const { action, select } = choice
   if (action === 'redrive') {
     const moving = choice.as === undefined ? new Set() : movingHolds(select, stored)
@@ -57,7 +57,7 @@ function failedEvents({ system, select }: Choice, { named }: Stored): ReadonlySe
  * command has moved.
  */
 function movingHolds(select: Selection, { letters, named }: Stored): ReadonlySet<string | undefined> {
-  const own = letters.filter(({ item }) => isSelected(given({ handler: select.handler }), item))
+  const own = letters.filter(({ item }) => isSelected(omitUndefined({ handler: select.handler }), item))
   const moved = named.filter(({ row }) => stateOf(row) === 'moved')
   const stalled = stalledHolds(own, select)
   const chosen = own.filter(({ item }) => isSelected(select, item))

@@ -1,13 +1,13 @@
 import { KEYS_PER_READ } from '../../aws/batch-read.ts'
-import { pagesOf } from '../../base/pages.ts'
-import { eachAtOnce } from '../../base/pool.ts'
+import { chunksOf } from '../../base/chunks.ts'
+import { forEachConcurrently } from '../../base/pool.ts'
 import { ALL_DEAD_SHARDS, keyText, type RowKey } from '../../table/row.ts'
 import { wrongCursor } from '../paging.ts'
 import type { RowSummary } from '../row-summary.ts'
 import { type IndexedRow, indexedRows, readSummaries } from '../store/dynamo-outbox-rows.ts'
 import type { CheckedSystem } from '../system.ts'
 
-const SHARDS_AT_ONCE = 4
+const CONCURRENT_SHARDS = 4
 
 /** Reads the dead rows, 100 at a time, ordered by group and sequence. */
 export async function eachDeadRow(
@@ -17,14 +17,14 @@ export async function eachDeadRow(
 ): Promise<void> {
   // All keys are read first, because `visit` may remove rows from the index.
   const keys: RowKey[] = []
-  await eachAtOnce(ALL_DEAD_SHARDS, SHARDS_AT_ONCE, async (shard) => {
+  await forEachConcurrently(ALL_DEAD_SHARDS, CONCURRENT_SHARDS, async (shard) => {
     for await (const rows of indexedRows(system, shard)) {
       keys.push(...rows.map(({ pk, sk }) => ({ pk, sk })))
       if (signal?.aborted) return
     }
   })
   keys.sort(byGroupAndNumber)
-  for (const page of pagesOf(keys, KEYS_PER_READ)) {
+  for (const page of chunksOf(keys, KEYS_PER_READ)) {
     if (signal?.aborted) return
     const rows = await readSummaries(system, page)
     await visit(rows.filter(({ state }) => state === 'dead').sort(byGroupAndNumber))

@@ -1,18 +1,18 @@
-import { given } from '../../base/options.ts'
-import { discardHandling } from '../../ledger/change-handling.ts'
-import { type Handling, noHandling, readHandling } from '../../ledger/handlings.ts'
+import { omitUndefined } from '../../base/options.ts'
+import { discardLedgerEntry } from '../../ledger/change-ledger-entry.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
+import { emptyLedgerEntry, type LedgerEntry, readLedgerEntry } from '../../ledger/ledger-entries.ts'
 import { isDead } from '../../ledger/state.ts'
 import type { HistoryEntry } from '../../table/history.ts'
+import type { Copy } from '../letters/classify-copy.ts'
 import { rememberBody } from '../letters/each-copy.ts'
-import type { Copy } from '../letters/judge-copy.ts'
 import { readDeadLetter } from '../letters/read-copy.ts'
 import type { Resolution, Resolve, Target } from '../letters/resolve-letters.ts'
 import { type DeadLetter, storedLetter } from '../letters/stored-letters.ts'
 import { scanLedger } from '../store/open-lists.ts'
 import { ifAllowed, type Unchecked } from '../unchecked.ts'
 import { consumerOf } from '../wiring/consumer-of.ts'
-import type { Choice, Judge } from './choose-letters.ts'
+import type { Choice, Selector } from './choose-letters.ts'
 
 const DENIED =
   'a replay may run discarded messages that had no ledger row: that needs dynamodb:UpdateItem on the ledger'
@@ -21,7 +21,7 @@ const DENIED =
 export function createDiscard(
   { system, unchecked }: Choice & { readonly unchecked: Unchecked },
   act: HistoryEntry,
-  judge: Judge,
+  judge: Selector,
 ): Resolve {
   const samples = new Map<string, Promise<ReadonlySet<string>>>()
 
@@ -34,15 +34,15 @@ export function createDiscard(
   }
 
   /** Closes a row for each handler that has none. `consumer/-` stands for all handlers of a message that names none. */
-  const closeUnstarted = async (letter: DeadLetter, { message, handlings }: Copy): Promise<void> => {
+  const closeUnstarted = async (letter: DeadLetter, { message, ledgerEntries }: Copy): Promise<void> => {
     const { handlers, event, hasId } = readDeadLetter(message)
     // No replay can bring a message that is not an event.
     if (event === undefined && !hasId) return
     const names = handlers.length > 0 ? handlers : (await consumerNames(letter)).map((name) => `${name}/-`)
-    for (const name of names.filter((wanted) => !handlings.some((one) => one.name === wanted))) {
-      const none = { ...noHandling(letter.ledger, { id: letter.id, name }), ...given({ event }) }
+    for (const name of names.filter((wanted) => !ledgerEntries.some((one) => one.name === wanted))) {
+      const none = { ...emptyLedgerEntry(letter.ledger, { id: letter.id, name }), ...omitUndefined({ event }) }
       await ifAllowed(
-        discardHandling(none, act, ({ row }) => row === undefined),
+        discardLedgerEntry(none, act, ({ row }) => row === undefined),
         DENIED,
         unchecked,
       )
@@ -50,23 +50,25 @@ export function createDiscard(
   }
 
   const discardCopy = async (letter: DeadLetter, copy: Copy): Promise<Resolution> => {
-    const takes = ({ redrivenAt }: Handling): boolean =>
+    const takes = ({ redrivenAt }: LedgerEntry): boolean =>
       redrivenAt === undefined || judge({ item: { ...letter.item, handler: letter.name, redriven: true } }) === 'chosen'
     // A message that SQS moved is for all handlers of its consumer that have not ended.
-    const isForIt = (one: Handling): boolean =>
+    const isForIt = (one: LedgerEntry): boolean =>
       one.name === letter.name || (!isDead(one.row) && consumerOf(system, one) === letter.consumer)
-    for (const one of copy.handlings.filter((found) => found.parts === 0 && isForIt(found)))
-      if ((await discardHandling(one, act, takes)) === 'refused') return { outcome: 'left' }
+    for (const one of copy.ledgerEntries.filter((found) => found.parts === 0 && isForIt(found)))
+      if ((await discardLedgerEntry(one, act, takes)) === 'refused') return { outcome: 'left' }
     await closeUnstarted(letter, copy)
     return { outcome: 'done' }
   }
 
   const discardOne = async ({ letter, copy }: Target): Promise<Resolution> => {
     if (copy !== undefined) return discardCopy(letter, copy)
-    const found = await readHandling(letter.ledger, letter)
+    const found = await readLedgerEntry(letter.ledger, letter)
     rememberBody(letter, found)
-    const takes = (current: Handling): boolean => judge(storedLetter(system, current)) === 'chosen'
-    return { outcome: found !== undefined && (await discardHandling(found, act, takes)) === 'closed' ? 'done' : 'left' }
+    const takes = (current: LedgerEntry): boolean => judge(storedLetter(system, current)) === 'chosen'
+    return {
+      outcome: found !== undefined && (await discardLedgerEntry(found, act, takes)) === 'closed' ? 'done' : 'left',
+    }
   }
   return (targets) => Promise.all(targets.map(discardOne))
 }

@@ -1,7 +1,7 @@
 import { OutboxError } from '../../base/errors.ts'
-import { checkOptions, given, invalidSetting, isText } from '../../base/options.ts'
-import { stopHandlings } from '../../ledger/change-handling.ts'
-import type { Handling } from '../../ledger/handlings.ts'
+import { checkOptions, invalidSetting, isText, omitUndefined } from '../../base/options.ts'
+import { stopLedgerEntries } from '../../ledger/change-ledger-entry.ts'
+import type { LedgerEntry } from '../../ledger/ledger-entries.ts'
 import { isGivenUp, placeInHold, stateOf } from '../../ledger/state.ts'
 import { hasWritten, walkAllEffects } from '../find/effects.ts'
 import { checkRef, type EventRef, type FoundEvent, findEvent, readKnown } from '../find/find-event.ts'
@@ -103,7 +103,7 @@ export async function discardRelated(
   const search = { ...options, unchecked: new Set<string>() }
   const event = await findEvent(system, await readPastedRef(system, ref, options), search)
   signal?.throwIfAborted()
-  if (event === undefined || (event.row === undefined && event.handlings.length === 0 && event.names === undefined))
+  if (event === undefined || (event.row === undefined && event.ledgerEntries.length === 0 && event.names === undefined))
     throw new OutboxError('INVALID_SETTING', NOT_FOUND)
   return stop(system, event, act, options)
 }
@@ -115,12 +115,12 @@ const NOT_FOUND =
  * A dead letter, and any other head of a hold, must outlast the events that are parked behind it. Otherwise they run if
  * the command is interrupted. So these rows are left to the usual `discard`, after each pass.
  */
-function goesLast({ row, parts }: Handling): boolean {
+function goesLast({ row, parts }: LedgerEntry): boolean {
   if (parts === 0 || stateOf(row) === 'parked') return false
   return row === undefined || placeInHold(row) !== undefined || (isGivenUp(row) && stateOf(row) !== 'redriven')
 }
 
-const stateName = ({ row, parts }: Handling): string =>
+const stateName = ({ row, parts }: LedgerEntry): string =>
   row === undefined ? (parts > 0 ? 'unknown' : 'not started') : nameOfRow(row)
 
 async function stop(
@@ -142,7 +142,7 @@ async function stop(
     if (lacksHandler) withoutHandler.add(event.id)
     return rows
   }
-  const isSelected = ({ name }: Handling): boolean => handler === undefined || covers(handler, name)
+  const isSelected = ({ name }: LedgerEntry): boolean => handler === undefined || covers(handler, name)
   const [tally, types] = [createTally(), new Map<string, number>()]
   const note = (name: string, state: string, type = 'unknown'): void => {
     tally.add(name, state)
@@ -159,7 +159,7 @@ async function stop(
   const pass = async (root: StoredEvent) => {
     const spared = createTally()
     let found = false
-    const visit = async (events: readonly StoredEvent[]): Promise<readonly Handling[]> => {
+    const visit = async (events: readonly StoredEvent[]): Promise<readonly LedgerEntry[]> => {
       const plans = events.map((event) => ({ event, open: findUnfinished(event) }))
       const typeOf = new Map(events.map((event) => [event.id, event.names?.type ?? event.row?.summary.type]))
       const { own = [], other = [] } = Object.groupBy(
@@ -168,23 +168,28 @@ async function stop(
       )
       for (const one of other) if (!one.isPrecaution) spared.add(one.name, stateName(one))
       found ||= own.length > 0
-      isMatched ||= found || events.some(({ handlings }) => handlings.some(isSelected))
+      isMatched ||= found || events.some(({ ledgerEntries }) => ledgerEntries.some(isSelected))
       const now = own.filter((one) => !goesLast(one))
       const results = dryRun
         ? own.map((last) => ({ last, isClosed: true }))
-        : await stopHandlings(now, act, (one) => !goesLast(one))
+        : await stopLedgerEntries(now, act, (one) => !goesLast(one))
       for (const { last, isClosed } of results) if (isClosed) note(last.name, stateName(last), typeOf.get(last.id))
       // An interrupted run may have discarded rows without freeing their turns.
-      const earlier = events.flatMap(({ handlings }) => handlings).filter(({ row }) => stateOf(row) === 'discarded')
+      const earlier = events
+        .flatMap(({ ledgerEntries }) => ledgerEntries)
+        .filter(({ row }) => stateOf(row) === 'discarded')
       for (const one of [...earlier.filter(isSelected), ...own, ...results.map(({ last }) => last)]) lines.add(one)
       for (const { row } of dryRun && handler === undefined ? events : [])
         if (row?.summary.state === 'dead') note(rowItem(row.summary).handler, 'dead', row.summary.type)
-      const tried = new Set<Handling>(dryRun ? own : now)
-      const sameRow = (a: Handling) => (b: Handling) => a.name === b.name && a.ledger.tableName === b.ledger.tableName
+      const tried = new Set<LedgerEntry>(dryRun ? own : now)
+      const sameRow = (a: LedgerEntry) => (b: LedgerEntry) =>
+        a.name === b.name && a.ledger.tableName === b.ledger.tableName
       const written = Map.groupBy(results, ({ last }) => last.id)
       return plans.flatMap(({ event, open }) => {
         const latest = (written.get(event.id) ?? []).map(({ last }) => last)
-        const causes = [...event.handlings.filter((one) => !latest.some(sameRow(one))), ...latest].filter(hasWritten)
+        const causes = [...event.ledgerEntries.filter((one) => !latest.some(sameRow(one))), ...latest].filter(
+          hasWritten,
+        )
         for (const { name } of causes) writers.add(name)
         const isClosed =
           open.every((one) => tried.has(one)) && (written.get(event.id) ?? []).every((one) => one.isClosed)
@@ -196,7 +201,7 @@ async function stop(
       seen = Math.max(seen, effects)
       onProgress?.(seen)
     }
-    const walk = { system, recipients, withOwed: true, settled, onProgress: progress, ...given({ signal }) }
+    const walk = { system, recipients, withOwed: true, settled, onProgress: progress, ...omitUndefined({ signal }) }
     const { ids } = await walkAllEffects(walk, await visit([root]), visit)
     return { ids, found, spared: spared.counts() }
   }
@@ -205,8 +210,8 @@ async function stop(
   /** Also takes dead rows, deletes copies, and wakes the holds that an interrupted run has left. */
   const discardLetters = async (ids: ReadonlySet<string>): Promise<void> => {
     const summary = await discardInTree(system, new Set([id, ...ids]), {
-      ...{ by, reason, retrying: true, parked: true, select: { cause: id, ...given({ handler }) } },
-      ...given({ signal }),
+      ...{ by, reason, retrying: true, parked: true, select: { cause: id, ...omitUndefined({ handler }) } },
+      ...omitUndefined({ signal }),
       onOutcome: (one) => one.outcome === 'done' && note(one.handler, nameInListing(one), one.type),
     })
     rest.woken += summary.woken ?? 0
@@ -244,9 +249,9 @@ async function stop(
     types: Object.fromEntries(types),
     running: sum(Object.values(counts).map((states) => states['running'] ?? 0)),
     ...(Object.keys(last.spared).length > 0 && { spared: last.spared }),
-    ...given({ woken: rest.woken || undefined, leftover: rest.leftover || undefined }),
-    ...given({ withoutHandler: withoutHandler.size || undefined }),
-    ...given({ problems: ifAny(problems), unchecked: ifAny(unchecked) }),
+    ...omitUndefined({ woken: rest.woken || undefined, leftover: rest.leftover || undefined }),
+    ...omitUndefined({ withoutHandler: withoutHandler.size || undefined }),
+    ...omitUndefined({ problems: ifAny(problems), unchecked: ifAny(unchecked) }),
     ...(signal?.aborted && { aborted: true }),
   }
 }

@@ -1,4 +1,4 @@
-import { discardHandling, discardTogether } from '../../ledger/change-handling.ts'
+import { discardLedgerEntry, discardTogether } from '../../ledger/change-ledger-entry.ts'
 import { isGivenUp } from '../../ledger/state.ts'
 import { eventIdOf } from '../find/find-event.ts'
 import type { HistoryEntry, RowSummary } from '../row-summary.ts'
@@ -9,7 +9,7 @@ import type { CheckedSystem } from '../system.ts'
 
 const TRIES = 8
 /** A transaction has 100 actions, and one is for the outbox row. */
-const MOST_TOGETHER = 99
+const MAX_TOGETHER = 99
 
 /**
  * The dead row of a worker stands for the dead ledger rows of its handlers. Once it is discarded, no command finds
@@ -19,17 +19,16 @@ export async function discardRow(system: CheckedSystem, row: RowSummary, entry: 
   if (row.origin === undefined) return discardDeadRow(system, row, entry)
   for (let tries = 1; tries <= TRIES; tries += 1) {
     const found = await readRow(system, row)
-    if (found === undefined || !isSameDeath(found.summary, row)) break
-    const { handlings } = await readEverywhere(system, eventIdOf(found))
-    const dead = handlings.filter((one) => one.parts === 0 && isGivenUp(one.row))
+    if (found === undefined || !isSameDeadRow(found.summary, row)) break
+    const { ledgerEntries } = await readEverywhere(system, eventIdOf(found))
+    const dead = ledgerEntries.filter((one) => one.parts === 0 && isGivenUp(one.row))
     if (dead.length === 0) return discardDeadRow(system, row, entry)
-    for (const one of dead.slice(MOST_TOGETHER)) await discardHandling(one, entry, (now) => isGivenUp(now.row))
-    if (await discardTogether(dead.slice(0, MOST_TOGETHER), entry, discardUpdate(system, found, entry)))
-      return 'written'
+    for (const one of dead.slice(MAX_TOGETHER)) await discardLedgerEntry(one, entry, (now) => isGivenUp(now.row))
+    if (await discardTogether(dead.slice(0, MAX_TOGETHER), entry, discardUpdate(system, found, entry))) return 'written'
   }
   return 'changed'
 }
 
-function isSameDeath(now: RowSummary, listed: RowSummary): boolean {
+function isSameDeadRow(now: RowSummary, listed: RowSummary): boolean {
   return now.state === 'dead' && now.id === listed.id && now.redrives === listed.redrives
 }

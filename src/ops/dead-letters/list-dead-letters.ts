@@ -1,9 +1,9 @@
 import { isOutboxError } from '../../base/errors.ts'
 import { checkOptionsLeniently } from '../../base/lenient-options.ts'
-import { given } from '../../base/options.ts'
-import { eachAtOnce } from '../../base/pool.ts'
-import { readHandling } from '../../ledger/handlings.ts'
+import { omitUndefined } from '../../base/options.ts'
+import { forEachConcurrently } from '../../base/pool.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
+import { readLedgerEntry } from '../../ledger/ledger-entries.ts'
 import { ALL_DEAD_SHARDS } from '../../table/row.ts'
 import { failureKind } from '../failure-kind.ts'
 import { readPastedSelection } from '../find/resolve-ids.ts'
@@ -79,7 +79,11 @@ export async function listDeadLetters(system: OutboxSystem, options: DeadLetterO
     seen = read
     onProgress?.(seen)
   }
-  const select = await readPastedSelection(checked, typed, { ...given({ signal }), unchecked, onProgress: onEffects })
+  const select = await readPastedSelection(checked, typed, {
+    ...omitUndefined({ signal }),
+    unchecked,
+    onProgress: onEffects,
+  })
   const wants = (item: DeadItem): boolean => {
     seen += 1
     onProgress?.(seen)
@@ -99,7 +103,7 @@ export async function listDeadLetters(system: OutboxSystem, options: DeadLetterO
     ...found,
     items: await withBodies(found.items, listing, () => onProgress?.(++seen)),
     groups: groupDeadLetters(found.items.filter(({ state }) => state !== 'parked')),
-    ...given({
+    ...omitUndefined({
       leftover: leftover || undefined,
       unchecked: ifAny(listing.unchecked),
       aborted: signal?.aborted || undefined,
@@ -117,7 +121,7 @@ type Listing = {
   readonly bodies: Map<DeadItem, () => Promise<string | undefined>> | undefined
 }
 
-const BODIES_AT_ONCE = 8
+const CONCURRENT_BODIES = 8
 
 async function withBodies(
   items: readonly DeadItem[],
@@ -126,7 +130,7 @@ async function withBodies(
 ): Promise<DeadLetters['items']> {
   if (bodies === undefined) return items
   const read = new Map<DeadItem, string | undefined>()
-  await eachAtOnce(items, BODIES_AT_ONCE, async (item) => {
+  await forEachConcurrently(items, CONCURRENT_BODIES, async (item) => {
     if (signal?.aborted) return
     const damaged = (error: unknown): undefined => {
       if (!isOutboxError(error)) throw error
@@ -135,7 +139,7 @@ async function withBodies(
     read.set(item, await bodies.get(item)?.().catch(damaged))
     onRead()
   })
-  return items.map((item) => ({ ...item, ...given({ body: read.get(item) }) }))
+  return items.map((item) => ({ ...item, ...omitUndefined({ body: read.get(item) }) }))
 }
 
 async function itemOfRow(listing: Listing, row: RowSummary): Promise<DeadItem> {
@@ -145,7 +149,7 @@ async function itemOfRow(listing: Listing, row: RowSummary): Promise<DeadItem> {
 }
 
 function itemOfLetter({ bodies }: Listing, letter: DeadLetter): DeadItem {
-  bodies?.set(letter.item, async () => (await readHandling(letter.ledger, letter))?.letter()?.body)
+  bodies?.set(letter.item, async () => (await readLedgerEntry(letter.ledger, letter))?.letter()?.body)
   return letter.item
 }
 
@@ -166,7 +170,7 @@ async function listAll(listing: Listing): Promise<UngroupedLetters> {
   return {
     ...copies,
     items: [...rows, ...chosen.map((letter) => itemOfLetter(listing, letter)), ...copies.items],
-    ...given({ holds }),
+    ...omitUndefined({ holds }),
   }
 }
 

@@ -29,8 +29,8 @@ export async function nameRow({ system, select, unchecked }: Selecting, row: Row
   const named = valuesOf(select.handler).filter((name) => covers(consumer, name))
   if (item.handler !== 'worker' || !HANDLER.test(stated) || named.length === 0) return { item, isShared: false }
   if (named.includes(consumer)) return { item: { ...item, handlers: [stated] }, isShared: false }
-  const { handlings } = await readEverywhere(system, await readEventId(system, row))
-  const dead = handlings.filter((one) => isGivenUp(one.row)).map(({ name }) => name)
+  const { ledgerEntries } = await readEverywhere(system, await readEventId(system, row))
+  const dead = ledgerEntries.filter((one) => isGivenUp(one.row)).map(({ name }) => name)
   if (dead.length === 0 && !named.includes(stated))
     unchecked.add('which handlers gave up the dead rows of workers: add --ledger-table, or use --handler worker')
   return { item: { ...item, handlers: [...new Set([stated, ...dead])] }, isShared: dead.length !== 1 }

@@ -1,5 +1,5 @@
-import { checkOptions, given, HANDLER, inRange, invalidSetting } from '../../base/options.ts'
-import { eachAtOnce } from '../../base/pool.ts'
+import { checkOptions, HANDLER, inRange, invalidSetting, omitUndefined } from '../../base/options.ts'
+import { forEachConcurrently } from '../../base/pool.ts'
 import { readPastedSelection } from '../find/resolve-ids.ts'
 import { createCounts, type DeadItem, type HandlerCounts } from '../letters/dead-item.ts'
 import type { OnlyQueued } from '../letters/only-queued.ts'
@@ -183,7 +183,7 @@ async function act(
     effects = read
     onProgress?.(read)
   }
-  const reading = { ...given({ signal }), unchecked, onProgress: onEffects }
+  const reading = { ...omitUndefined({ signal }), unchecked, onProgress: onEffects }
   const select: ReadSelection = tree
     ? { ...options.select, tree }
     : await readPastedSelection(system, options.select, reading)
@@ -219,19 +219,24 @@ async function act(
   return {
     ...counts,
     hidden,
-    ...given({
+    ...omitUndefined({
       counts: taken.read(),
       spared: spared.read(),
       woken,
       warnings: ifAny(warnings),
       onlyQueued: ifAny(onlyQueued),
     }),
-    ...given({ cleared, leftover: leftover || undefined, missing: ifAny(missing), unchecked: ifAny(pass.unchecked) }),
+    ...omitUndefined({
+      cleared,
+      leftover: leftover || undefined,
+      missing: ifAny(missing),
+      unchecked: ifAny(pass.unchecked),
+    }),
     ...(signal?.aborted && { aborted: true }),
   }
 }
 
-const GROUPS_AT_ONCE = 8
+const CONCURRENT_GROUPS = 8
 const SHARED: Result = {
   outcome: 'kept',
   note: 'other handlers may need this row too: to discard it for all, use only its id',
@@ -249,7 +254,7 @@ async function actOnRows(
     if (!isSelected(select, item)) return report([item], { outcome: 'left' })
     if (action === 'discard' && isShared) return report([item], SHARED)
     const warning =
-      action === 'redrive' && given({ overtaken: await checkOrder(item), queuedBehind: await checkWaits(item) })
+      action === 'redrive' && omitUndefined({ overtaken: await checkOrder(item), queuedBehind: await checkWaits(item) })
     await pace()
     if (signal?.aborted) return
     if (dryRun) return report([item], { outcome: 'planned', ...warning })
@@ -260,7 +265,7 @@ async function actOnRows(
   }
   await eachDeadRow(
     system,
-    (rows) => eachAtOnce(Map.groupBy(rows, ({ pk }) => pk).values(), GROUPS_AT_ONCE, doGroup),
+    (rows) => forEachConcurrently(Map.groupBy(rows, ({ pk }) => pk).values(), CONCURRENT_GROUPS, doGroup),
     signal,
   )
 }

@@ -1,23 +1,23 @@
-import { given } from '../../base/options.ts'
-import type { stopHandlings } from '../../ledger/change-handling.ts'
-import { type Handling, noHandling } from '../../ledger/handlings.ts'
+import { omitUndefined } from '../../base/options.ts'
+import type { stopLedgerEntries } from '../../ledger/change-ledger-entry.ts'
+import { emptyLedgerEntry, type LedgerEntry } from '../../ledger/ledger-entries.ts'
 import { isDone, stateOf } from '../../ledger/state.ts'
 import { destinationHash } from '../../table/sent.ts'
 import type { StoredEvent } from '../store/read-event.ts'
 import { type CheckedSystem, ledgerNamed } from '../system.ts'
 import type { Doubt } from '../wiring/doubts.ts'
+import { ownLedgerEntries } from '../wiring/expected-deliveries.ts'
 import { consumerPart } from '../wiring/handler-names.ts'
 import { handlerKey, handlersOfType, type KnownHandler, longestKeep } from '../wiring/known-handlers.ts'
 import { progressAmong } from '../wiring/owed.ts'
 import type { Recipient, Recipients } from '../wiring/recipients.ts'
 import { routesOf } from '../wiring/unrouted.ts'
 import { ignores } from '../wiring/version-history.ts'
-import { ownHandlings } from '../wiring/ways.ts'
 
-type Handler = Pick<Handling, 'name' | 'ledger'>
+type Handler = Pick<LedgerEntry, 'name' | 'ledger'>
 
 /** `isPrecaution`: the handler is not expected to run the event, but could after a deployment or a redelivery. */
-type RowToClose = Parameters<typeof stopHandlings>[0][number] & { readonly isPrecaution: boolean }
+type RowToClose = Parameters<typeof stopLedgerEntries>[0][number] & { readonly isPrecaution: boolean }
 
 /** What it takes to stop one event. */
 export type StopPlan = {
@@ -44,7 +44,7 @@ export function createStopPlanner(system: CheckedSystem, recipients: Recipients)
   }
 
   return (event) => {
-    const { id, names, row, handlings } = event
+    const { id, names, row, ledgerEntries } = event
     const known = handlersOfType(recipients, typeOf(event))
     const doubts: Doubt[] = []
     const owed = progressAmong(system, recipients, (doubt) => doubts.push(doubt))(event)
@@ -53,24 +53,24 @@ export function createStopPlanner(system: CheckedSystem, recipients: Recipients)
     if (row === undefined) doubts.push(...doubtsWithoutRow(recipients, event, known))
     // A forgotten event may have lost its destinations, but a message that is in a queue still runs.
     const isInDoubt = doubts.length > 0 || event.forgotten || row?.summary.forgotten !== undefined
-    const open = handlings.filter((one) => !isDone(one.row))
+    const open = ledgerEntries.filter((one) => !isDone(one.row))
     const awaited = new Set([...open, ...owed].map(consumerKey))
     const isAwaited = (one: Handler): boolean => isInDoubt || awaited.has(consumerKey(one))
-    const covered = new Set([...handlings, ...owed].map(handlerKey))
+    const covered = new Set([...ledgerEntries, ...owed].map(handlerKey))
     const further = known.filter(
       (one) => !covered.has(handlerKey(one)) && (isAwaited(one) || mayStillGet(recipients, event, one)),
     )
 
     const dueAt = row?.summary.state === 'waiting' ? (row.summary.due ?? 0) : 0
-    const toClose = (one: Handling, isPrecaution = false): RowToClose => ({
+    const toClose = (one: LedgerEntry, isPrecaution = false): RowToClose => ({
       ...one,
       dueAt,
       keepSeconds: keepOf(one),
       isPrecaution,
     })
-    const newRow = ({ name, ledger }: Handler): Handling => ({
-      ...noHandling(ledger, { id, name }),
-      ...given({ event: names }),
+    const newRow = ({ name, ledger }: Handler): LedgerEntry => ({
+      ...emptyLedgerEntry(ledger, { id, name }),
+      ...omitUndefined({ event: names }),
     })
     // An earlier event with the same hashed id may have left a finished row. Its handler stays in the plan, so the stop fails.
     const notStarted = owed.filter((one) => !open.some((other) => handlerKey(other) === handlerKey(one)))
@@ -83,15 +83,19 @@ export function createStopPlanner(system: CheckedSystem, recipients: Recipients)
   }
 }
 
-function doubtsWithoutRow({ all }: Recipients, { handlings }: StoredEvent, known: readonly KnownHandler[]): Doubt[] {
+function doubtsWithoutRow(
+  { all }: Recipients,
+  { ledgerEntries }: StoredEvent,
+  known: readonly KnownHandler[],
+): Doubt[] {
   const unknown = all.filter(({ current, handlers, decodeFirst }) => !current && (!handlers || decodeFirst))
   const doubts = unknown.map(({ name }): Doubt => ({ kind: 'no-manifest', consumer: name }))
-  return known.length + handlings.length === 0 ? [...doubts, { kind: 'no-trace' }] : doubts
+  return known.length + ledgerEntries.length === 0 ? [...doubts, { kind: 'no-trace' }] : doubts
 }
 
 /** Whether a message can reach a handler that does not owe the event. It meets the version that is deployed at that time. */
 function mayStillGet(recipients: Recipients, event: StoredEvent, handler: KnownHandler): boolean {
-  const siblings = event.handlings.filter((one) => consumerKey(one) === consumerKey(handler))
+  const siblings = event.ledgerEntries.filter((one) => consumerKey(one) === consumerKey(handler))
   // A declaration proves that a former handler is not deployed now. So it needs no row for an event that is handled.
   const isDeclared = recipients.all.some(({ queueUrl, handlers }) => queueUrl === handler.queueUrl && handlers)
   if (handler.kind === 'former' && isDeclared && siblings.some(({ row }) => stateOf(row) === 'handled')) return false
@@ -119,6 +123,6 @@ function lacksHandler(recipients: Recipients, event: StoredEvent, known: readonl
   const isIgnoredBy = ({ current }: Recipient): boolean => ignores(current, typeOf(event))
   if (waitsForRelay(event) && deployed.length === 0 && !recipients.all.some(isIgnoredBy)) return true
   const hasHandler = (consumer: Recipient): boolean =>
-    ownHandlings(consumer, event).length > 0 || deployed.some(({ queueUrl }) => queueUrl === consumer.queueUrl)
+    ownLedgerEntries(consumer, event).length > 0 || deployed.some(({ queueUrl }) => queueUrl === consumer.queueUrl)
   return addressees(recipients, event).some((consumer) => !hasHandler(consumer) && !isIgnoredBy(consumer))
 }

@@ -29,7 +29,7 @@ function unwatched(name: string): Finding {
     advice: true,
     resource: `outbox ${name}`,
     wrong: 'has its metrics turned off',
-    effect: UNHEARD,
+    effect: NOT_NOTIFIED,
     property: 'metrics and alarms: leave them out',
     command: 'nothing, if no one watches this stage. Otherwise deploy the stack with metrics and alarms',
   }
@@ -79,7 +79,7 @@ function consumerAlarms({ queueUrl, deadLetterQueueUrl, queue }: ConsumerFacts):
   ]
 }
 
-const UNHEARD = 'You are not told when events are late or dead.'
+const NOT_NOTIFIED = 'You are not told when events are late or dead.'
 
 /** An alarm without an action is fine if another alarm on the same metric has one. */
 function findSilent(alarms: readonly AlarmFacts[]): readonly Finding[] {
@@ -94,7 +94,7 @@ function findSilent(alarms: readonly AlarmFacts[]): readonly Finding[] {
       resource: `${silent.length === 1 ? 'alarm' : 'alarms'} ${silent.join(', ')}`,
       ...(silent.length > 1 && { label: `${silent.length} alarms` }),
       wrong: `${silent.length === 1 ? 'notifies' : 'notify'} no one: there is no action, or actions are disabled`,
-      effect: UNHEARD,
+      effect: NOT_NOTIFIED,
       property: 'alarms: { topic } of TransactionalOutbox and OutboxConsumer',
       ...inShell(
         `aws cloudwatch enable-alarm-actions --alarm-names ${silent.map(shellWord).join(' ')}`,
@@ -107,7 +107,7 @@ function findSilent(alarms: readonly AlarmFacts[]): readonly Finding[] {
 function checkTopic(topic: TopicFacts): readonly Finding[] {
   const resource = `alarm topic ${topic.arn}`
   const found = (wrong: string, property: string, command: string): Finding => {
-    return { severity: 'warning', resource, wrong, effect: UNHEARD, property, command }
+    return { severity: 'warning', resource, wrong, effect: NOT_NOTIFIED, property, command }
   }
   if ('error' in topic)
     return topic.error.startsWith('NotFound')

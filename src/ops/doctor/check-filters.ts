@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import { memberOf } from '../../base/errors.ts'
+import { propertyOf } from '../../base/errors.ts'
 import { isText } from '../../base/options.ts'
 import { VARIABLES } from '../../deployment/settings.ts'
 import { type StreamFilter, streamFilters } from '../../table/stream-filters.ts'
@@ -60,7 +60,7 @@ function parse(text = ''): unknown {
 }
 
 function regionsIn(pattern: unknown): readonly string[] {
-  return texts(['dynamodb', 'NewImage', 'region', 'S'].reduce<unknown>((part, name) => memberOf(part, name), pattern))
+  return texts(['dynamodb', 'NewImage', 'region', 'S'].reduce<unknown>((part, name) => propertyOf(part, name), pattern))
 }
 
 function texts(list: unknown): readonly string[] {

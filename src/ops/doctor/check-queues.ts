@@ -27,7 +27,7 @@ export function checkQueues(consumer: ConsumerFacts): readonly Finding[] {
     ...checkRetention(queue, deadLetterQueue),
     ...checkAssumedRetention(consumer, queue),
     ...checkRedrivePolicy(queue, deadLetterQueue),
-    ...checkMemory(consumer, queue, deadLetterQueue),
+    ...checkLedgerRetention(consumer, queue, deadLetterQueue),
   ]
 }
 
@@ -131,7 +131,7 @@ function checkRedrivePolicy({ url, redrive }: QueueFacts, dead: QueueFacts): rea
 }
 
 /** If the ledger forgets an event before its message expires, the event can be handled twice. */
-function checkMemory(consumer: ConsumerFacts, queue: QueueFacts, dead: QueueFacts): readonly Finding[] {
+function checkLedgerRetention(consumer: ConsumerFacts, queue: QueueFacts, dead: QueueFacts): readonly Finding[] {
   const kept = Number(consumer.handler?.environment['LEDGER_KEEP_DAYS'] ?? LEDGER_DAYS)
   const longest = (queue.retentionSeconds + dead.retentionSeconds) / DAY_SECONDS
   if (kept >= longest) return []

@@ -70,9 +70,9 @@ async function ofLedger(system: CheckedSystem, table: string): Promise<readonly 
     const denied = new Set<string>()
     const deployed = await readDeployed({ ...system, consumers, ledgerTables: [table] }, denied)
     if (denied.size > 0) return unread('AccessDenied')
-    const isRecent = ({ lastSeen }: Sighting): boolean => lastSeen > system.clock.now() - RECENT_MS
+    const isRecent = ({ lastSeen }: SeenVersion): boolean => lastSeen > system.clock.now() - RECENT_MS
     const ofConsumers = deployed.consumers.flatMap(({ name, manifests = [] }): readonly PartVersion[] => {
-      const seen = sightings(manifests).filter((one, n) => n === 0 || isRecent(one))
+      const seen = seenVersions(manifests).filter((one, n) => n === 0 || isRecent(one))
       return seen.length === 0
         ? [{ part: 'consumer', name, unknown: 'no-record' }]
         : seen.map((one) => ({ part: 'consumer', name, ...one }))
@@ -83,7 +83,7 @@ async function ofLedger(system: CheckedSystem, table: string): Promise<readonly 
       ({ name }) => name,
     )
     const ofWorkers = [...workers].flatMap(([name, manifests]) =>
-      sightings(manifests)
+      seenVersions(manifests)
         .filter(isRecent)
         .map((one): PartVersion => ({ part: 'worker', name, ...one })),
     )
@@ -93,10 +93,10 @@ async function ofLedger(system: CheckedSystem, table: string): Promise<readonly 
   }
 }
 
-type Sighting = { readonly version: string; readonly lastSeen: number }
+type SeenVersion = { readonly version: string; readonly lastSeen: number }
 
 /** Each version once, the most recently seen first. */
-function sightings(manifests: readonly Manifest[]): readonly Sighting[] {
+function seenVersions(manifests: readonly Manifest[]): readonly SeenVersion[] {
   const all = manifests.flatMap(({ packageVersions = {} }) => Object.entries(packageVersions))
   const latest = new Map(all.sort(([, a], [, b]) => a - b))
   return Array.from(latest, ([version, lastSeen]) => ({ version, lastSeen })).sort((a, b) => b.lastSeen - a.lastSeen)

@@ -1,6 +1,6 @@
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { readEffects } from '../../ledger/dynamo-pages.ts'
-import type { HandlerState, Handling, LedgerEvent } from '../../ledger/handlings.ts'
+import type { HandlerState, LedgerEntry, LedgerEvent } from '../../ledger/ledger-entries.ts'
 import type { EventNames } from '../../ledger/ledger-row.ts'
 import type { RowState } from '../../table/row.ts'
 import { type Names, namesOf } from '../letters/dead-item.ts'
@@ -53,7 +53,7 @@ export async function* walkEffects(
   async function* below({ id: cause, depth }: Step): AsyncGenerator<Step> {
     const link = ahead.get(cause)
     if (link !== undefined) yield { ...link, cause, depth: depth + 1 }
-    for await (const { names, writtenBy } of readEffects((await readEverywhere(system, cause)).handlings))
+    for await (const { names, writtenBy } of readEffects((await readEverywhere(system, cause)).ledgerEntries))
       yield { id: names.id, names, writtenBy, cause, depth: depth + 1 }
   }
   const stack: (Iterator<Step> | AsyncIterator<Step>)[] = [[{ id: first.id, names: first.names, depth: 0 }].values()]
@@ -70,12 +70,13 @@ export async function* walkEffects(
 
 type Link = Pick<Step, 'id' | 'names' | 'writtenBy'>
 
-const pagersOf = ({ handlings }: LedgerEvent): readonly Handling[] => handlings.filter(({ row }) => row?.paged)
+const pagedEntriesOf = ({ ledgerEntries }: LedgerEvent): readonly LedgerEntry[] =>
+  ledgerEntries.filter(({ row }) => row?.paged)
 
 /** Whether the effect is among the first `most` of a cause. Undefined if it is not, and the cause has more. */
-async function hasEffect({ handlings }: LedgerEvent, id: string, most: number): Promise<boolean | undefined> {
+async function hasEffect({ ledgerEntries }: LedgerEvent, id: string, most: number): Promise<boolean | undefined> {
   let passed = 0
-  for await (const { names } of readEffects(handlings)) {
+  for await (const { names } of readEffects(ledgerEntries)) {
     if (names.id === id) return true
     if (++passed > most) return undefined
   }
@@ -83,7 +84,7 @@ async function hasEffect({ handlings }: LedgerEvent, id: string, most: number): 
 }
 
 /** To search all pages for each effect would cost more than the answer is worth. */
-const MOST_SEARCHED = 1000
+const MAX_SEARCHED = 1000
 
 /**
  * Up to `most` causes of an event, the nearest first. A cause counts only if its ledger rows name the effect, or if its pages
@@ -97,7 +98,7 @@ export async function readCauses(
   const causes: FoundEvent[] = []
   for (let effect = event; effect.names?.cause !== undefined && causes.length < most; ) {
     const cause = await readKnown(system, effect.names.cause)
-    const searched = pagersOf(cause).length > 0 ? MOST_SEARCHED : Number.POSITIVE_INFINITY
+    const searched = pagedEntriesOf(cause).length > 0 ? MAX_SEARCHED : Number.POSITIVE_INFINITY
     if ((await hasEffect(cause, effect.id, searched)) === false) break
     causes.push(cause)
     effect = cause
@@ -110,13 +111,13 @@ async function linksAhead(path: readonly FoundEvent[], near: number): Promise<Re
   const links = new Map<string, Link>()
   for (const [n, { id, names }] of path.entries()) {
     const cause = path[n + 1]
-    const [pager, ...others] = cause === undefined ? [] : pagersOf(cause)
+    const [pager, ...others] = cause === undefined ? [] : pagedEntriesOf(cause)
     if (cause === undefined || pager === undefined || (await hasEffect(cause, id, near))) continue
-    const last = cause.handlings.find(({ row }) => row?.wrote?.some((one) => one.id === id))
+    const last = cause.ledgerEntries.find(({ row }) => row?.wrote?.some((one) => one.id === id))
     links.set(cause.id, {
       id,
       names,
-      ...given({ writtenBy: (last ?? (others.length === 0 ? pager : undefined))?.name }),
+      ...omitUndefined({ writtenBy: (last ?? (others.length === 0 ? pager : undefined))?.name }),
     })
   }
   return links
@@ -129,7 +130,7 @@ export async function readChain(
   { page, pageSize, signal }: { readonly page: number; readonly pageSize: number; readonly signal?: AbortSignal },
   findProgress: FindProgress,
 ): Promise<Chain | undefined> {
-  if (event.names?.cause === undefined && (await readEffects(event.handlings).next()).done) return undefined
+  if (event.names?.cause === undefined && (await readEffects(event.ledgerEntries).next()).done) return undefined
   const causes = await readCauses(system, event, Math.floor(pageSize / 2))
   const top = causes.at(-1) ?? event
   const ahead = await linksAhead([event, ...causes], Math.floor(pageSize / 2))
@@ -144,18 +145,22 @@ export async function readChain(
   }
   const describe = async ({ names, ...step }: Step): Promise<ChainEvent> =>
     describeInChain(step, step.id === event.id ? event : await readKnown(system, step.id, names), findProgress)
-  return { events: await Promise.all(steps.map(describe)), page, more, ...given({ earlier: top.names?.cause }) }
+  return { events: await Promise.all(steps.map(describe)), page, more, ...omitUndefined({ earlier: top.names?.cause }) }
 }
 
 /** Joins the place of an event in a tree with what the tables have about it. */
 export function describeInChain(step: Omit<Step, 'names'>, found: FoundEvent, findProgress: FindProgress): ChainEvent {
-  const { names, row, handlings, forgotten } = found
-  const facts = given({ state: row?.summary.state, created: row?.summary.created, forgotten: forgotten || undefined })
+  const { names, row, ledgerEntries, forgotten } = found
+  const facts = omitUndefined({
+    state: row?.summary.state,
+    created: row?.summary.created,
+    forgotten: forgotten || undefined,
+  })
   return {
     ...step,
     ...namesOf(names),
     ...facts,
     ...findProgress(found),
-    handlers: handlings.flatMap(({ row }) => (row === undefined ? [] : shownRow(row))),
+    handlers: ledgerEntries.flatMap(({ row }) => (row === undefined ? [] : shownRow(row))),
   }
 }

@@ -1,7 +1,7 @@
 import { KEYS_PER_READ } from '../../aws/batch-read.ts'
 import { readEffects } from '../../ledger/dynamo-pages.ts'
-import { type Handling, readHandlings, readTombstones } from '../../ledger/handlings.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
+import { type LedgerEntry, readLedgerEntries, readTombstones } from '../../ledger/ledger-entries.ts'
 import type { EventNames } from '../../ledger/ledger-row.ts'
 import type { ProgressOptions } from '../progress.ts'
 import { readRowsWithoutData } from '../store/dynamo-outbox-rows.ts'
@@ -38,10 +38,10 @@ type Walk = ProgressOptions & {
 type Walked = { readonly ids: ReadonlySet<string>; readonly isWhole: boolean }
 
 /** Gets up to a hundred effects. Returns their ledger rows, through which the walk goes on. */
-type Visit = (effects: readonly Effect[]) => Promise<readonly Handling[]> | readonly Handling[]
+type Visit = (effects: readonly Effect[]) => Promise<readonly LedgerEntry[]> | readonly LedgerEntry[]
 
 /** Visits the effects below these ledger rows. It reads the effects of an event only after the visit of that event. */
-export async function walkAllEffects(walk: Walk, causes: readonly Handling[], visit: Visit): Promise<Walked> {
+export async function walkAllEffects(walk: Walk, causes: readonly LedgerEntry[], visit: Visit): Promise<Walked> {
   const { signal, settled, most = Number.POSITIVE_INFINITY } = walk
   const ids = new Set<string>()
   const stack = [namedBy(causes)]
@@ -61,7 +61,7 @@ export async function walkAllEffects(walk: Walk, causes: readonly Handling[], vi
   return { ids, isWhole: stack.length === 0 && !isCut }
 }
 
-async function* namedBy(causes: readonly Handling[]): AsyncGenerator<Named> {
+async function* namedBy(causes: readonly LedgerEntry[]): AsyncGenerator<Named> {
   for (const cause of causes.filter(hasWritten))
     for await (const { names: written } of readEffects([cause])) {
       const { id, ...names } = written
@@ -70,7 +70,7 @@ async function* namedBy(causes: readonly Handling[]): AsyncGenerator<Named> {
 }
 
 /** Whether the handler may have written effects. Only its pages can tell for certain. */
-export function hasWritten({ row }: Handling): boolean {
+export function hasWritten({ row }: LedgerEntry): boolean {
   return row?.wrote !== undefined || row?.paged !== undefined
 }
 
@@ -78,7 +78,7 @@ async function readBatch({ system, recipients, withOwed }: Walk, batch: readonly
   const keys = batch.flatMap(({ id, names }) =>
     handlersOfType(recipients, names.type).map(({ name, ledger }) => ({ id, name, ledger })),
   )
-  const [handlings, rows] = await Promise.all([
+  const [ledgerEntries, rows] = await Promise.all([
     readInLedgers(keys),
     readRowsWithoutData(system, withOwed ? batch.map(({ id, names }) => rowKeyOf(id, names)) : []),
   ])
@@ -88,20 +88,23 @@ async function readBatch({ system, recipients, withOwed }: Walk, batch: readonly
   const tombstones = await Promise.all(ledgers(system).map((ledger) => readTombstones(ledger, forgotten)))
   const effects = batch.map(({ id, names }): Effect => {
     const known = joinLedgers(tombstones.flatMap((ofLedger) => ofLedger.get(id) ?? []))
-    return { ...known, id, names, row: rowsById.get(id), handlings: handlings.get(id) ?? [] }
+    return { ...known, id, names, row: rowsById.get(id), ledgerEntries: ledgerEntries.get(id) ?? [] }
   })
   const unhandled = await readInLedgers(effects.flatMap((effect) => keysOfNoHandler(recipients, effect)))
-  return effects.map((effect) => ({ ...effect, handlings: [...effect.handlings, ...(unhandled.get(effect.id) ?? [])] }))
+  return effects.map((effect) => ({
+    ...effect,
+    ledgerEntries: [...effect.ledgerEntries, ...(unhandled.get(effect.id) ?? [])],
+  }))
 }
 
-type Key = Pick<Handling, 'id' | 'name' | 'ledger'>
+type Key = Pick<LedgerEntry, 'id' | 'name' | 'ledger'>
 
 /** A consumer that was sent an event, and has no row of a handler, may have given it up as a whole. */
-function keysOfNoHandler(recipients: Recipients, { id, names, row, handlings }: Effect): readonly Key[] {
+function keysOfNoHandler(recipients: Recipients, { id, names, row, ledgerEntries }: Effect): readonly Key[] {
   return (row?.sent?.to ?? [])
     .flatMap((hash) => recipients.of(hash, row?.summary.region))
     .flatMap(({ current, ledger, owns }) => {
-      const hasRow = handlings.some((one) => one.ledger.tableName === ledger.tableName && owns(one.name))
+      const hasRow = ledgerEntries.some((one) => one.ledger.tableName === ledger.tableName && owns(one.name))
       return current === undefined || hasRow || ignores(current, names.type)
         ? []
         : { id, name: `${current.name}/-`, ledger }
@@ -109,10 +112,10 @@ function keysOfNoHandler(recipients: Recipients, { id, names, row, handlings }: 
 }
 
 /** The rows that exist, by the id of their event. */
-async function readInLedgers(keys: readonly Key[]): Promise<ReadonlyMap<string, readonly Handling[]>> {
+async function readInLedgers(keys: readonly Key[]): Promise<ReadonlyMap<string, readonly LedgerEntry[]>> {
   const tables = new Map<string, LedgerTable>(keys.map(({ ledger }) => [ledger.tableName, ledger]))
-  const read = (ledger: LedgerTable): Promise<readonly Handling[]> =>
-    readHandlings(
+  const read = (ledger: LedgerTable): Promise<readonly LedgerEntry[]> =>
+    readLedgerEntries(
       ledger,
       keys.filter((key) => key.ledger.tableName === ledger.tableName),
     )
@@ -125,11 +128,13 @@ export async function readTree(
   id: string,
   { unchecked, ...progress }: ProgressOptions & { readonly unchecked: Unchecked },
 ): Promise<ReadonlySet<string>> {
-  const [recipients, { handlings }] = await Promise.all([readRecipients(system), readEverywhere(system, id)])
+  const [recipients, { ledgerEntries }] = await Promise.all([readRecipients(system), readEverywhere(system, id)])
   for (const consumer of deniedAmong(recipients)) unchecked.add(deniedText(consumer))
   const walk = { ...progress, system, recipients, withOwed: false }
-  const { ids } = await walkAllEffects(walk, handlings, (effects) => effects.flatMap((effect) => effect.handlings))
-  if (handlings.length === 0)
+  const { ids } = await walkAllEffects(walk, ledgerEntries, (effects) =>
+    effects.flatMap((effect) => effect.ledgerEntries),
+  )
+  if (ledgerEntries.length === 0)
     unchecked.add(`the effects of ${shellWord(id)}: no ledger knows this id. It is wrong, not started, or has expired`)
   for (const { name, current } of ids.size === 0 ? [] : recipients.all)
     if (current === undefined) unchecked.add(`what ${name} has written for effects: it has never stored its handlers`)

@@ -2,11 +2,11 @@ import { OutboxError } from '../../base/errors.ts'
 import { checkOptions, invalidSetting, isText } from '../../base/options.ts'
 import { readContent } from '../../consumer/message.ts'
 import { uniqueId } from '../../event/event.ts'
-import type { LedgerEvent } from '../../ledger/handlings.ts'
+import type { LedgerEvent } from '../../ledger/ledger-entries.ts'
 import { type EventNames, nameEvent } from '../../ledger/ledger-row.ts'
 import { isDead } from '../../ledger/state.ts'
 import { type RowKey, type RowNames, rowKey } from '../../table/row.ts'
-import type { Copy } from '../letters/judge-copy.ts'
+import type { Copy } from '../letters/classify-copy.ts'
 import { readDeadLetter } from '../letters/read-copy.ts'
 import type { RowSummary } from '../row-summary.ts'
 import { type FoundRow, readKeptId, readRow } from '../store/dynamo-outbox-rows.ts'
@@ -148,7 +148,8 @@ export async function eventOfRow(system: CheckedSystem, row: FoundRow): Promise<
   return { ...found, names: own ?? ledgerNames(found), row, needsScan: false }
 }
 
-const ledgerNames = ({ handlings }: LedgerEvent): EventNames | undefined => handlings.find(({ event }) => event)?.event
+const ledgerNames = ({ ledgerEntries }: LedgerEvent): EventNames | undefined =>
+  ledgerEntries.find(({ event }) => event)?.event
 const namesIn = ([copy]: readonly Copy[]): EventNames | undefined => copy && readDeadLetter(copy.message).event
 
 /** Reads an event by its ledger id, and its row where its names lead. It searches nothing. */
@@ -190,9 +191,9 @@ async function findById(system: CheckedSystem, id: string, search: Search): Prom
   ).filter(fits)
   // Rows of older versions do not name their event, but a copy does.
   const mayHaveCopy =
-    event.handlings.length === 0 || event.handlings.some(({ row, parts }) => isDead(row) && parts === 0)
+    event.ledgerEntries.length === 0 || event.ledgerEntries.some(({ row, parts }) => isDead(row) && parts === 0)
   if (rows.length === 0 && event.names === undefined && mayHaveCopy) {
-    const copies = await searchQueues(system, (known) => known.id === id, search, event.handlings)
+    const copies = await searchQueues(system, (known) => known.id === id, search, event.ledgerEntries)
     event = { ...(await readKnown(system, id, namesIn(copies))), copies }
     if (event.row !== undefined) return event
   }
@@ -204,7 +205,7 @@ async function findById(system: CheckedSystem, id: string, search: Search): Prom
     'Use source and key',
   )
   if (found[0] === undefined) return { ...event, needsScan: rows === undefined }
-  return event.handlings.length === 0
+  return event.ledgerEntries.length === 0
     ? found[0]
     : { ...event, names: event.names ?? found[0].names, row: found[0].row, needsScan: false }
 }
@@ -212,17 +213,17 @@ async function findById(system: CheckedSystem, id: string, search: Search): Prom
 /** A foreign row that only a consumer's `decode` can read does not show its event's id. A stored letter has its body. */
 async function scanForRow(
   system: CheckedSystem,
-  { id, names, handlings }: FoundEvent,
+  { id, names, ledgerEntries }: FoundEvent,
   search: Search,
 ): Promise<readonly FoundRow[] | undefined> {
-  const body = handlings.find(({ parts }) => parts > 0)?.letter()?.body
+  const body = ledgerEntries.find(({ parts }) => parts > 0)?.letter()?.body
   let sawOpaque = false
   const fits = (row: FoundRow): boolean => {
     sawOpaque ||= isOpaque(row)
     return isRowOf(row, id, names) || (row.body === body && isOpaque(row))
   }
   const rows = await searchOutbox(system, fits, search)
-  if (rows?.length === 0 && sawOpaque && body === undefined && handlings.length > 0)
+  if (rows?.length === 0 && sawOpaque && body === undefined && ledgerEntries.length > 0)
     search.unchecked.add(
       'rows of other programs, which only `decode` can read: if the event came from one, use the id of that row too',
     )

@@ -1,5 +1,5 @@
 import { OutboxError } from '../../base/errors.ts'
-import { given, invalidSetting, isText } from '../../base/options.ts'
+import { invalidSetting, isText, omitUndefined } from '../../base/options.ts'
 import type { ProgressOptions } from '../progress.ts'
 import type { ReadSelection, Selection } from '../selection.ts'
 import { readEverywhere } from '../store/read-event.ts'
@@ -56,10 +56,10 @@ export async function readPastedSelection(
   select: Selection,
   reading: ProgressOptions & { readonly unchecked: Unchecked },
 ): Promise<ReadSelection> {
-  const search = given({ signal: reading.signal })
+  const search = omitUndefined({ signal: reading.signal })
   const ids = select.ids && (await readPastedIds(system, select.ids, search))
   const cause = select.cause && oneId(await readPastedIds(system, [select.cause], search))
-  return { ...select, ...given({ ids }), ...(cause && { tree: await readTree(system, cause, reading) }) }
+  return { ...select, ...omitUndefined({ ids }), ...(cause && { tree: await readTree(system, cause, reading) }) }
 }
 
 /** The same for a reference to one event. Throws `INVALID_SETTING` if its id is a list. */
@@ -95,7 +95,7 @@ async function resolveEach(
 }
 
 async function isInLedger(system: CheckedSystem, id: string): Promise<boolean> {
-  return (await readEverywhere(system, id)).handlings.length > 0
+  return (await readEverywhere(system, id)).ledgerEntries.length > 0
 }
 
 async function resolveId(system: CheckedSystem, text: string, search: Search, completes: boolean): Promise<string> {

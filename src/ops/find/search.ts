@@ -1,9 +1,9 @@
-import { eachAtOnce } from '../../base/pool.ts'
-import type { Handling } from '../../ledger/handlings.ts'
+import { forEachConcurrently } from '../../base/pool.ts'
+import type { LedgerEntry } from '../../ledger/ledger-entries.ts'
 import type { EventNames } from '../../ledger/ledger-row.ts'
 import { ALL_DEAD_SHARDS, ALL_PENDING_SHARDS, ALL_WAITING_SHARDS } from '../../table/row.ts'
+import type { Copy } from '../letters/classify-copy.ts'
 import { eachCopy } from '../letters/each-copy.ts'
-import type { Copy } from '../letters/judge-copy.ts'
 import { readStored } from '../letters/stored-letters.ts'
 import type { ProgressOptions } from '../progress.ts'
 import type { RowSummary } from '../row-summary.ts'
@@ -31,7 +31,7 @@ export type SearchOptions = ProgressOptions &
 
 export type Search = SearchOptions & { readonly unchecked: Unchecked }
 
-const AT_ONCE = 8
+const CONCURRENCY = 8
 
 /** Reading this much costs about 2,000 read units, and takes a second or two. */
 const SMALL_TABLE_BYTES = 16 * 1024 ** 2
@@ -48,7 +48,7 @@ export async function searchIndex(
 ): Promise<readonly RowSummary[]> {
   const found: RowSummary[] = []
   const shards = [...ALL_DEAD_SHARDS, ...ALL_PENDING_SHARDS, ...ALL_WAITING_SHARDS, ...knownWorkerShards(system)]
-  await eachAtOnce(shards, AT_ONCE, async (shard) => {
+  await forEachConcurrently(shards, CONCURRENCY, async (shard) => {
     for await (const page of indexedRows(system, shard))
       found.push(...(await readSummaries(system, page.filter(mayFit))))
   })
@@ -97,7 +97,7 @@ export async function searchQueues(
   system: CheckedSystem,
   fits: (known: Known) => boolean,
   search: Search,
-  named: readonly Handling[] = [],
+  named: readonly LedgerEntry[] = [],
 ): Promise<readonly Copy[]> {
   const found: Copy[] = []
   let seen = 0

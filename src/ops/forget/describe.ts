@@ -1,5 +1,5 @@
-import { given } from '../../base/options.ts'
-import type { Handling } from '../../ledger/handlings.ts'
+import { omitUndefined } from '../../base/options.ts'
+import type { LedgerEntry } from '../../ledger/ledger-entries.ts'
 import { isGivenUp, type State, stateOf } from '../../ledger/state.ts'
 import type { RowState } from '../../table/row.ts'
 import type { FoundEvent } from '../find/find-event.ts'
@@ -24,7 +24,7 @@ export type NamedEvent = Names & {
 /** The state of an event in one handler, such as `handled`, `retrying` or `dead`. @opaque */
 type HandlerStateName = Exclude<State, 'none' | 'alone' | 'exhausted'> | 'unknown'
 
-function stateName({ row }: Handling): HandlerStateName {
+function stateName({ row }: LedgerEntry): HandlerStateName {
   const state = stateOf(row)
   if (state === 'none') return 'unknown'
   if (state === 'alone') return 'running'
@@ -32,22 +32,22 @@ function stateName({ row }: Handling): HandlerStateName {
 }
 
 export function describe(event: FoundEvent, queuedFor?: readonly string[]): NamedEvent {
-  const { id, names, row, handlings, copies = [] } = event
+  const { id, names, row, ledgerEntries, copies = [] } = event
   const onlyCopied = copies
     .flatMap(({ kind, items }) => (kind === 'only' ? items : []))
-    .filter(({ handler }) => !handlings.some(({ name }) => name === handler))
+    .filter(({ handler }) => !ledgerEntries.some(({ name }) => name === handler))
   const handlers = [
-    ...handlings.map((one) => ({ name: one.name, state: stateName(one) })),
+    ...ledgerEntries.map((one) => ({ name: one.name, state: stateName(one) })),
     ...onlyCopied.map(({ handler }) => ({ name: handler, state: 'dead' as const })),
   ]
   const isDeadLetter =
     row?.summary.state === 'dead' ||
     onlyCopied.length > 0 ||
-    handlings.some((one) => one.row === undefined || isGivenUp(one.row))
+    ledgerEntries.some((one) => one.row === undefined || isGivenUp(one.row))
   return {
     id,
     ...namesOf(names),
-    ...given({ state: row?.summary.state, queuedFor }),
+    ...omitUndefined({ state: row?.summary.state, queuedFor }),
     handlers,
     ...((isUndelivered(event) || (queuedFor?.length ?? 0) > 0) && { undelivered: true }),
     ...(isDeadLetter && { deadLetter: true }),

@@ -1,6 +1,6 @@
 import { GetItemCommand } from '@aws-sdk/client-dynamodb'
 import { plainItem } from '../../aws/marshal.ts'
-import { eachAtOnce } from '../../base/pool.ts'
+import { forEachConcurrently } from '../../base/pool.ts'
 import { decodeBody } from '../../event/codec.ts'
 import { itemKey, KEEP_CANCELED_SECONDS, type RowKey } from '../../table/row.ts'
 import { type TimerRow, timerRowKey } from '../../table/timer-row.ts'
@@ -60,7 +60,7 @@ async function scanForReplaced(system: CheckedSystem, row: FoundRow, search: Sea
   const prefix = timerRowKey({ source, timer: '' }).pk
   const timers = new Set([pointerKeyOf(row)?.pk])
   const canceled: { readonly key: RowKey; readonly timer: string }[] = []
-  await eachAtOnce(Array(SEGMENTS).keys(), SEGMENTS, async (index) => {
+  await forEachConcurrently(Array(SEGMENTS).keys(), SEGMENTS, async (index) => {
     for await (const items of scanItems(system, { index, total: SEGMENTS })) {
       if (search.signal?.aborted) return
       for (const { pk, eventKey } of items) if (pk?.S?.startsWith(prefix) && eventKey?.S === key) timers.add(pk.S)

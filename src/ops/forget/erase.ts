@@ -1,6 +1,6 @@
 import { OutboxError } from '../../base/errors.ts'
-import { forgetHandling, writeTombstone } from '../../ledger/change-handling.ts'
-import type { Handling } from '../../ledger/handlings.ts'
+import { forgetLedgerEntry, writeTombstone } from '../../ledger/change-ledger-entry.ts'
+import type { LedgerEntry } from '../../ledger/ledger-entries.ts'
 import { isActive } from '../../ledger/state.ts'
 import type { RowState } from '../../table/row.ts'
 import type { FoundEvent } from '../find/find-event.ts'
@@ -18,10 +18,10 @@ const isUnsent = (row: RowSummary | undefined): boolean =>
   row !== undefined && UNDELIVERED.has(row.state) && row.forgotten === undefined
 
 /** Whether its handler is still going to run. */
-export const isOpen = ({ row }: Handling): boolean => isActive(row)
+export const isOpen = ({ row }: LedgerEntry): boolean => isActive(row)
 
-export function isUndelivered({ row, handlings }: FoundEvent): boolean {
-  return isUnsent(row?.summary) || handlings.some(isOpen)
+export function isUndelivered({ row, ledgerEntries }: FoundEvent): boolean {
+  return isUnsent(row?.summary) || ledgerEntries.some(isOpen)
 }
 
 export function undeliveredError(what: string): OutboxError {
@@ -55,35 +55,35 @@ export async function erase(
   undelivered: boolean,
 ): Promise<Erased> {
   const ids = idsOf(event)
-  const read = async (): Promise<readonly Handling[]> =>
+  const read = async (): Promise<readonly LedgerEntry[]> =>
     (await Promise.all(ids.map((id) => readEverywhere(system, id))))
-      .flatMap(({ handlings }) => handlings)
+      .flatMap(({ ledgerEntries }) => ledgerEntries)
       .filter((one) => one.event === undefined || one.event.source === (event.names ?? one.event).source)
   for (const ledger of ledgers(system)) await writeTombstone(ledger, event.id, act.at, undelivered)
   const letters: DeadLetter[] = []
   let entries = 0
-  for (const handling of await read()) {
-    const mayClose = (found: Handling): boolean => undelivered || !isOpen(found)
-    if (!(await forgetHandling(handling, act, mayClose))) continue
+  for (const ledgerEntry of await read()) {
+    const mayClose = (found: LedgerEntry): boolean => undelivered || !isOpen(found)
+    if (!(await forgetLedgerEntry(ledgerEntry, act, mayClose))) continue
     entries += 1
-    const letter = storedLetter(system, handling)
-    rememberBody(letter, handling)
-    if (handling.parts > 0) letters.push(letter)
+    const letter = storedLetter(system, ledgerEntry)
+    rememberBody(letter, ledgerEntry)
+    if (ledgerEntry.parts > 0) letters.push(letter)
   }
   // The row comes last, because only its body may lead a second run to the ledger.
   if (event.names !== undefined && (event.names.group !== undefined || event.row === undefined))
     await forgetKey(system, { id: event.id, ...event.names })
   const summary = await eraseRow(system, event.row?.summary, act, undelivered)
   return {
-    event: { ...event, row: summary && { summary, body: undefined }, handlings: await read() },
+    event: { ...event, row: summary && { summary, body: undefined }, ledgerEntries: await read() },
     entries,
     letters,
   }
 }
 
 /** An event has two ids if some handlers saw an event of another source with its id first. */
-export function idsOf({ id, handlings }: FoundEvent): readonly string[] {
-  return [...new Set([id, ...handlings.map((one) => one.id)])]
+export function idsOf({ id, ledgerEntries }: FoundEvent): readonly string[] {
+  return [...new Set([id, ...ledgerEntries.map((one) => one.id)])]
 }
 
 const TRIES = 5

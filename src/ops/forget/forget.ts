@@ -1,5 +1,5 @@
-import { checkOptions, given } from '../../base/options.ts'
-import { eachAtOnce } from '../../base/pool.ts'
+import { checkOptions, omitUndefined } from '../../base/options.ts'
+import { forEachConcurrently } from '../../base/pool.ts'
 import { checkRef, type EventRef, type FoundEvent, type GroupRef } from '../find/find-event.ts'
 import { readPastedRef } from '../find/resolve-ids.ts'
 import type { Search, SearchOptions } from '../find/search.ts'
@@ -14,7 +14,7 @@ import { describe, type NamedEvent } from './describe.ts'
 import { type Erased, erase, isUndelivered, undeliveredError } from './erase.ts'
 import { reportOrphans } from './orphans.ts'
 import { findQueued } from './queued.ts'
-import { eraseCopies, inEffects, inQueues, inRelay, inTables, outOfSight, type Remnant } from './remains.ts'
+import { eraseCopies, inEffects, inQueues, inRelay, inTables, type Remnant, unreachableData } from './remains.ts'
 import { findNamed, findRelated, isGroup } from './select.ts'
 
 export { type GroupRef, isGroup }
@@ -70,7 +70,7 @@ export type ForgetReport = MaybeUnchecked & {
   readonly remains?: readonly Remnant[]
 }
 
-const AT_ONCE = 8
+const CONCURRENCY = 8
 
 /**
  * Deletes the data of one event or of a whole group, for a privacy request: from the outbox, from the ledgers with their
@@ -100,7 +100,7 @@ export async function forget(
   if (checked.outboxTable === undefined) search.unchecked.add('the outbox table: none is known (--outbox-table)')
 
   const { events: named, isWhole, reused } = await findNamed(checked, await readPastedRef(checked, ref, search), search)
-  for (const event of named) for (const what of outOfSight(checked, event)) search.unchecked.add(what)
+  for (const event of named) for (const what of unreachableData(checked, event)) search.unchecked.add(what)
   const { causes, effects, shared } = await findRelated(checked, named, search)
   const events = [...named.filter(exists), ...(options.related ? effects : [])]
   if (options.related && isWhole)
@@ -120,7 +120,7 @@ export async function forget(
   const queuedFor = await findQueued(checked, events)
 
   const erased: Erased[] = []
-  await eachAtOnce(dryRun ? [] : events, AT_ONCE, async (event) => {
+  await forEachConcurrently(dryRun ? [] : events, CONCURRENCY, async (event) => {
     if (!signal?.aborted) erased.push(await erase(checked, event, act, undelivered))
   })
   const after = erased.map(({ event }) => event)
@@ -128,7 +128,7 @@ export async function forget(
   const queued = await inQueues(checked, after)
   await wakeHolds(checked, {
     left: erased.flatMap(({ letters }) => letters),
-    named: erased.length === 0 ? [] : events.flatMap(({ handlings }) => handlings),
+    named: erased.length === 0 ? [] : events.flatMap(({ ledgerEntries }) => ledgerEntries),
   })
   const unfound = named.filter((event) => !exists(event))
   const remains = [
@@ -151,12 +151,12 @@ export async function forget(
     entries: erased.reduce((sum, { entries }) => sum + entries, 0),
     messages: copies?.messages ?? 0,
     ...(isListed && { events: events.map((event) => describe(event, queuedFor.get(event.id))) }),
-    ...given({ related: ifAny(related), remains: ifAny(remains), unchecked: ifAny(search.unchecked) }),
+    ...omitUndefined({ related: ifAny(related), remains: ifAny(remains), unchecked: ifAny(search.unchecked) }),
   }
 }
 
-const exists = ({ row, names, handlings, copies = [], forgotten }: FoundEvent): boolean =>
-  (row ?? names) !== undefined || handlings.length + copies.length > 0 || forgotten
+const exists = ({ row, names, ledgerEntries, copies = [], forgotten }: FoundEvent): boolean =>
+  (row ?? names) !== undefined || ledgerEntries.length + copies.length > 0 || forgotten
 
 const hasData = ({ forgotten, row }: FoundEvent): boolean =>
   row === undefined ? !forgotten : row.summary.forgotten === undefined

@@ -1,8 +1,8 @@
-import { eachAtOnce } from '../../base/pool.ts'
+import { forEachConcurrently } from '../../base/pool.ts'
 import { causeOf } from '../../event/cause.ts'
 import { decodeBody } from '../../event/codec.ts'
-import { readMemory } from '../../ledger/dynamo-reads.ts'
-import type { Handling } from '../../ledger/handlings.ts'
+import { sampleRetention } from '../../ledger/dynamo-reads.ts'
+import type { LedgerEntry } from '../../ledger/ledger-entries.ts'
 import { isDone } from '../../ledger/state.ts'
 import { ALL_DEAD_SHARDS, ALL_WAITING_SHARDS } from '../../table/row.ts'
 import { eventIdOf, type FoundEvent } from '../find/find-event.ts'
@@ -24,7 +24,7 @@ type Effect = { readonly id: string; readonly cause: string; readonly at: number
 /** An event that a ledger has, with its own cause. */
 type Cause = { readonly cause: string | undefined; readonly at: number; readonly hasPages: boolean }
 
-const AT_ONCE = 8
+const CONCURRENCY = 8
 const USUAL_KEEP_MS = 30 * 86_400_000
 /** A timer that sets itself makes a long chain. Beyond this length, it counts as not traced. */
 const MAX_STEPS = 1000
@@ -41,13 +41,13 @@ type Scope = {
 export async function reportOrphans(system: CheckedSystem, { named, found }: Scope, search: Search): Promise<void> {
   const expiredBefore = system.clock.now() - (await shortestKeep(system))
   const since = named === undefined || named.length === 0 ? 0 : Math.min(...named.map(begin))
-  if (since > expiredBefore && named?.every(({ handlings }) => handlings.length > 0)) return
+  if (since > expiredBefore && named?.every(({ ledgerEntries }) => ledgerEntries.length > 0)) return
   const own = new Set(found.map(({ id }) => id))
   const isOrphan = createTracer(system, since, expiredBefore, own)
   const orphans = new Set<string>()
   let seen = 0
   for await (const page of lastingEffects(system, since, search)) {
-    await eachAtOnce(page, AT_ONCE, async (effect) => {
+    await forEachConcurrently(page, CONCURRENCY, async (effect) => {
       if (!own.has(effect.id) && !search.signal?.aborted && (await isOrphan(effect))) orphans.add(effect.id)
     })
     seen += page.length
@@ -62,21 +62,23 @@ export async function reportOrphans(system: CheckedSystem, { named, found }: Sco
 
 async function shortestKeep(system: CheckedSystem): Promise<number> {
   const keeps = await Promise.all(
-    ledgers(system).map(({ client, tableName }) => ifAllowed(readMemory(client, tableName), 'its keep', new Set())),
+    ledgers(system).map(({ client, tableName }) =>
+      ifAllowed(sampleRetention(client, tableName), 'its keep', new Set()),
+    ),
   )
   return Math.min(...keeps.map((keep) => keep ?? USUAL_KEEP_MS))
 }
 
 /** No effect of this event is older. 0 if that is not known. */
-function begin({ row, handlings }: FoundEvent): number {
+function begin({ row, ledgerEntries }: FoundEvent): number {
   if (row?.summary.created !== undefined) return row.summary.created
-  const isFirstRound = handlings.length > 0 && handlings.every((one) => one.row?.round === 0)
+  const isFirstRound = ledgerEntries.length > 0 && ledgerEntries.every((one) => one.row?.round === 0)
   // A commit takes its time a moment before the row does.
-  return isFirstRound ? firstSeen(handlings) - 600_000 : 0
+  return isFirstRound ? firstSeen(ledgerEntries) - 600_000 : 0
 }
 
-const firstSeen = (handlings: readonly Handling[]): number =>
-  Math.min(...handlings.map(({ row, since }) => since ?? row?.changed ?? 0))
+const firstSeen = (ledgerEntries: readonly LedgerEntry[]): number =>
+  Math.min(...ledgerEntries.map(({ row, since }) => since ?? row?.changed ?? 0))
 
 /** Follows the causes of an effect upwards, and says whether the row of one has expired. */
 function createTracer(
@@ -87,10 +89,10 @@ function createTracer(
 ): (effect: Effect) => Promise<boolean> {
   const reads = new Map<string, Promise<Cause | undefined>>()
   const read = async (id: string): Promise<Cause | undefined> => {
-    const { handlings } = await readEverywhere(system, id)
-    if (handlings.length === 0) return undefined
-    const hasPages = handlings.some(({ row }) => row?.paged)
-    return { hasPages, cause: handlings.find(({ event }) => event)?.event?.cause, at: firstSeen(handlings) }
+    const { ledgerEntries } = await readEverywhere(system, id)
+    if (ledgerEntries.length === 0) return undefined
+    const hasPages = ledgerEntries.some(({ row }) => row?.paged)
+    return { hasPages, cause: ledgerEntries.find(({ event }) => event)?.event?.cause, at: firstSeen(ledgerEntries) }
   }
   const causeAt = (id: string): Promise<Cause | undefined> => {
     const reading = reads.get(id) ?? read(id)

@@ -20,7 +20,7 @@ export async function findQueued(
   for (const event of sent) {
     isInDoubt = false
     const names = findProgress(event).owedBy.flatMap(({ name, state }) => (state === 'not started' ? name : []))
-    const isUnknown = isInDoubt && event.handlings.length === 0 && event.row !== undefined
+    const isUnknown = isInDoubt && event.ledgerEntries.length === 0 && event.row !== undefined
     if (names.length > 0 || isUnknown) queued.set(event.id, names)
   }
   return queued

@@ -1,4 +1,4 @@
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { LONGEST_CALL_MS } from '../../base/time-budget.ts'
 import { READ_AGE_MS } from '../../engine/relay-rows.ts'
 import { readEffects } from '../../ledger/dynamo-pages.ts'
@@ -33,9 +33,12 @@ export type Remnant = {
 }
 
 /** Names the data of an event that is under another id, or in a table that the system does not name. */
-export function* outOfSight({ ledgerTables }: CheckedSystem, { row, handlings }: FoundEvent): Generator<string> {
-  if (handlings.length > 0) {
-    if (handlings.every((one) => stateOf(one.row) === 'moved' && one.row?.movedTo === undefined))
+export function* unreachableData(
+  { ledgerTables }: CheckedSystem,
+  { row, ledgerEntries }: FoundEvent,
+): Generator<string> {
+  if (ledgerEntries.length > 0) {
+    if (ledgerEntries.every((one) => stateOf(one.row) === 'moved' && one.row?.movedTo === undefined))
       yield 'the redriven message: it has a new id, so use the one in `dead-letters` or in the consumer’s log too'
     return
   }
@@ -45,14 +48,17 @@ export function* outOfSight({ ledgerTables }: CheckedSystem, { row, handlings }:
     yield 'error texts in the ledger of its workers: name that table with --ledger-table'
 }
 
-export function inTables({ outboxTable }: CheckedSystem, { id, needsScan, handlings }: FoundEvent): readonly Remnant[] {
+export function inTables(
+  { outboxTable }: CheckedSystem,
+  { id, needsScan, ledgerEntries }: FoundEvent,
+): readonly Remnant[] {
   const unfound = 'its row was not found by its id, and may still exist. Add --scan, or use its source and key'
   const started = 'has just started it. Run `forget` again'
   return [
     ...(needsScan && outboxTable !== undefined
       ? [{ where: 'outbox' as const, name: outboxTable, id, text: unfound }]
       : []),
-    ...handlings.filter(isOpen).map(({ ledger, name }) => ({
+    ...ledgerEntries.filter(isOpen).map(({ ledger, name }) => ({
       where: 'ledger' as const,
       name: ledger.tableName,
       id,
@@ -87,11 +93,11 @@ export async function eraseCopies(
   const letters = erased.flatMap((one) => one.letters)
   const tags = new Set(letters.map(({ tag }) => tag))
   const stored = await readStored(system, { ...search, unchecked: new Set() })
-  const named = found.flatMap(({ handlings }) => handlings)
+  const named = found.flatMap(({ ledgerEntries }) => ledgerEntries)
   const remains: Remnant[] = []
   const remain = async (queueUrl: string, since: number, text: string, id?: string): Promise<void> => {
     const until = since + (await retentionOf(system, queueUrl))
-    remains.push({ where: 'dead-letter queue', name: queueName(queueUrl), text, until, ...given({ id }) })
+    remains.push({ where: 'dead-letter queue', name: queueName(queueUrl), text, until, ...omitUndefined({ id }) })
   }
   let messages = 0
   let seen = 0
@@ -151,15 +157,15 @@ const AFTER_PAUSE_MS = 3_600_000
 const COUNT_LAG_MS = 120_000
 
 /** For how long the relays keep a relayed row, in seconds. */
-async function readKeeps(system: CheckedSystem): Promise<readonly number[]> {
+async function readOutboxRetentions(system: CheckedSystem): Promise<readonly number[]> {
   const beats = (await ifAllowed(readHeartbeats(system), 'heartbeats', new Set())) ?? []
   return [KEEP_RELAYED_SECONDS, ...beats.flatMap(({ keepSeconds }) => keepSeconds ?? [])]
 }
 
 /** When a message of this event was last sent, as far as the tables say. In ms since 1970. */
-function lastSent({ row, handlings }: FoundEvent, keeps: readonly number[], now: number): number {
+function lastSent({ row, ledgerEntries }: FoundEvent, keeps: readonly number[], now: number): number {
   // The message of a row that `forget` has closed was sent before that.
-  const closed = handlings.flatMap((one) => (one.row && messageDue(one.row) !== undefined ? one.row.changed : []))
+  const closed = ledgerEntries.flatMap((one) => (one.row && messageDue(one.row) !== undefined ? one.row.changed : []))
   // Other destinations may have accepted a dead row.
   if (row?.summary.state === 'dead') return Math.max((row.summary.due ?? 0) - GRACE_MS, ...closed)
   if (row?.summary.state !== 'relayed') return Math.max(0, ...closed)
@@ -179,7 +185,7 @@ function uncountedText({ name }: ConsumerResources): string {
  */
 export async function inQueues(system: CheckedSystem, events: readonly FoundEvent[]): Promise<readonly Remnant[]> {
   if (events.length === 0 || system.consumers.length === 0) return []
-  const [keeps, deliveries] = await Promise.all([readKeeps(system), readDeliveries(system, events)])
+  const [keeps, deliveries] = await Promise.all([readOutboxRetentions(system), readDeliveries(system, events)])
   const remains = deliveries.consumers.map((consumer) => inQueue(system, consumer, events, { keeps, deliveries }))
   return (await Promise.all(remains)).flat()
 }
@@ -204,9 +210,9 @@ async function inQueue(
   )
   const isFlowing = visible === 0 && unread === undefined && pauses.length === 0
   const judge = async (event: FoundEvent): Promise<Remnant[]> => {
-    const { id, row, handlings } = event
+    const { id, row, ledgerEntries } = event
     const place = { where: 'queue', name: queueName(queueUrl), id } as const
-    const rows = handlings.flatMap((one) => (ownerOf(one) === consumer ? (one.row ?? []) : []))
+    const rows = ledgerEntries.flatMap((one) => (ownerOf(one) === consumer ? (one.row ?? []) : []))
     const ended = rows.find((one) => {
       const due = messageDue(one)
       return due !== undefined && now < (isFlowing ? due + visibilityMs : one.changed + retentionMs)
@@ -232,7 +238,7 @@ async function inQueue(
     const {
       state = 'relayed',
       accepted = [],
-      created = handlings[0]?.row?.changed ?? 0,
+      created = ledgerEntries[0]?.row?.changed ?? 0,
       due = created,
     } = row?.summary ?? {}
     const until = Math.max(created, due, ...rows.map(({ movedTo, changed }) => (movedTo ? changed : 0))) + retentionMs
@@ -244,7 +250,7 @@ async function inQueue(
     const sentAt = deliveries.sent.get(id)?.at ?? lastSent(event, keeps, now)
     if (isFlowing && state === 'relayed' && (await wasDropped(consumer, event, sentAt + visibilityMs))) return []
     return [
-      { ...place, text: seemsEmpty ? uncountedText(consumer) : unhandledText(consumer, handlings, ownerOf), until },
+      { ...place, text: seemsEmpty ? uncountedText(consumer) : unhandledText(consumer, ledgerEntries, ownerOf), until },
     ]
   }
   const remains: Remnant[] = []
@@ -261,10 +267,10 @@ function findOwner({ consumers }: Deliveries, clue: HandlerClue): ConsumerResour
 /** A finished row does not name its queue. In a shared ledger, only the consumer's name says whose row it is. */
 function unhandledText(
   consumer: ConsumerResources,
-  handlings: FoundEvent['handlings'],
+  ledgerEntries: FoundEvent['ledgerEntries'],
   ownerOf: (one: HandlerClue) => ConsumerResources | undefined,
 ): string {
-  const shared = handlings.filter(({ ledger }) => ledger.tableName === consumer.ledgerTable)
+  const shared = ledgerEntries.filter(({ ledger }) => ledger.tableName === consumer.ledgerTable)
   const unknown = shared.find((one) => ownerOf(one) === undefined)
   if (unknown === undefined || shared.some((one) => ownerOf(one) === consumer))
     return `${consumer.name} has not handled it, and its queue is not empty. If it gets such events, run \`forget\` again when it has handled this one`
@@ -278,7 +284,7 @@ export async function inEffects(
 ): Promise<readonly Remnant[]> {
   const byId = new Map(events.map((event) => [event.id, event]))
   const remains: Remnant[] = []
-  for await (const { names, writtenBy, at } of readEffects(events.flatMap(({ handlings }) => handlings))) {
+  for await (const { names, writtenBy, at } of readEffects(events.flatMap(({ ledgerEntries }) => ledgerEntries))) {
     const { id } = names
     const mayHaveExpired = at + KEEP_RELAYED_SECONDS * 1000 < clock.now()
     if (!byId.has(id))

@@ -1,4 +1,4 @@
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import type { WrittenEvent } from '../../ledger/ledger-row.ts'
 import type { RowNames } from '../../table/row.ts'
 import { readCauses, walkEffects } from '../find/chain.ts'
@@ -40,7 +40,7 @@ export async function findNamed(system: CheckedSystem, ref: EventRef | GroupRef,
   const earlier = reused && (await findOlder(system, reused, [event], search))
   const replaced = await findReplaced(system, event, search)
   const events = new Map([...replaced, ...(earlier?.events ?? []), event].map((one) => [one.id, one]))
-  return { events: [...events.values()], isWhole: true, ...given({ reused }) }
+  return { events: [...events.values()], isWhole: true, ...omitUndefined({ reused }) }
 }
 
 /** A key, or a place in a group, is free again when its row has expired. The earlier event may still be a dead letter. */
@@ -85,7 +85,7 @@ async function findOlder(
   known: readonly FoundEvent[],
   search: Search,
 ): Promise<NamedEvents> {
-  const ids = new Set(known.flatMap(({ id, handlings }) => [id, ...handlings.map((one) => one.id)]))
+  const ids = new Set(known.flatMap(({ id, ledgerEntries }) => [id, ...ledgerEntries.map((one) => one.id)]))
   const events = new Map<string, FoundEvent>()
   const fits = (one: Known): boolean => hasNames(one, names) && !ids.has(one.id) && !events.has(one.id)
   const { found, whole } = await searchLedgers(system, fits, search)
@@ -138,8 +138,8 @@ export async function findRelated(
 }
 
 /** Whether the handlers of a cause have written pages, or more events like this effect than the `own` ones. */
-function fansOut({ handlings }: FoundEvent, effect: FoundEvent, own: ReadonlySet<string>): boolean {
+function fansOut({ ledgerEntries }: FoundEvent, effect: FoundEvent, own: ReadonlySet<string>): boolean {
   const isSibling = ({ id, type }: WrittenEvent): boolean =>
     type === effect.names?.type && id !== effect.id && !own.has(id)
-  return handlings.some(({ row }) => row?.paged !== undefined || row?.wrote?.some(isSibling))
+  return ledgerEntries.some(({ row }) => row?.paged !== undefined || row?.wrote?.some(isSibling))
 }

@@ -1,4 +1,4 @@
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import type { EventNames } from '../../ledger/ledger-row.ts'
 import type { OpenState } from '../../ledger/state.ts'
 import { rowNames } from '../../table/row.ts'
@@ -8,7 +8,7 @@ import type { RowSummary } from '../row-summary.ts'
 export type Names = Partial<Pick<EventNames, 'type' | 'source' | 'key' | 'group' | 'sequence'>>
 
 export function namesOf({ type, source, key, group, sequence }: Names = {}): Names {
-  return given({ type, source, key, group, sequence })
+  return omitUndefined({ type, source, key, group, sequence })
 }
 
 /** A dead row in the outbox, or a message that a consumer has given up or parked. */
@@ -39,7 +39,7 @@ export type DeadItem = Names & {
 export function rowItem(row: RowSummary): DeadItem {
   const { id, failure = 'no reason stored', created = 0, type } = row
   const handler = row.origin === undefined ? 'relay' : 'worker'
-  return { where: 'row', id, handler, reason: failure, since: created, ...given({ type }), ...rowNames(row) }
+  return { where: 'row', id, handler, reason: failure, since: created, ...omitUndefined({ type }), ...rowNames(row) }
 }
 
 /** The `state` of a `DeadItem`, with `redriven` apart from `dead`. An item without a `state` counts as dead. */

@@ -1,18 +1,18 @@
 import type { Message } from '@aws-sdk/client-sqs'
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { sha256 } from '../../event/event.ts'
-import { type Handling, readHandling } from '../../ledger/handlings.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
+import { type LedgerEntry, readLedgerEntry } from '../../ledger/ledger-entries.ts'
 import { type ExpectedCopy, noteLeftovers, readLeftovers } from '../../ledger/leftovers.ts'
-import { groupAt, placeOf } from '../../ledger/open-index.ts'
+import { groupAt, indexSortKey } from '../../ledger/open-index.ts'
 import { MAX_BODY_BYTES } from '../../table/row.ts'
 import { type DeadLetterQueue, deadLetterQueues, queueName, remove } from '../store/sqs-queues.ts'
 import { type CheckedSystem, ledgers } from '../system.ts'
 import { ifAllowed, type Unchecked } from '../unchecked.ts'
-import { type Copy, judgeCopy } from './judge-copy.ts'
+import { type Copy, classifyCopy } from './classify-copy.ts'
 import { groupOf, readDeadLetter } from './read-copy.ts'
 import { copyId, type DeadLetter, readStored } from './stored-letters.ts'
-import { SHOWN_OF_GROUP, walkDeadLetters } from './walk-queue.ts'
+import { VISIBLE_PER_GROUP, walkDeadLetters } from './walk-queue.ts'
 
 /** Deletes copies from their queue. Returns those that are gone. */
 export type RemoveCopies = (copies: readonly Copy[]) => Promise<readonly Copy[]>
@@ -23,13 +23,13 @@ type Options = {
   readonly signal?: AbortSignal | undefined
   readonly unchecked: Unchecked
   /** Ledger rows of events that the caller looks for. They identify old copies that only `decode` can read. */
-  readonly named?: readonly Handling[]
+  readonly named?: readonly LedgerEntry[]
   /** Only the groups of `letters` matter, and the search ends when their expected copies were seen. */
   readonly isExact?: boolean
 }
 
 /** What a pass has left in one dead-letter queue. */
-type QueueRest = {
+type DlqRemainder = {
   readonly queueUrl: string
   /** Messages that SQS did not show, and that the ledger does not account for. */
   readonly hidden: number
@@ -41,7 +41,7 @@ type QueueRest = {
   readonly leave: (resolved: readonly DeadLetter[]) => Promise<number>
 }
 
-type Rest = Pick<QueueRest, 'hidden' | 'leftover'> & { readonly queues: readonly QueueRest[] }
+type DlqRemainders = Pick<DlqRemainder, 'hidden' | 'leftover'> & { readonly queues: readonly DlqRemainder[] }
 
 /** Reads all dead-letter queues, and matches their messages with the stored `letters`. */
 export async function eachCopy(
@@ -49,8 +49,8 @@ export async function eachCopy(
   letters: readonly DeadLetter[],
   options: Options,
   visit: Visit,
-): Promise<Rest> {
-  const queues: QueueRest[] = []
+): Promise<DlqRemainders> {
+  const queues: DlqRemainder[] = []
   for (const queue of deadLetterQueues(system)) {
     const consumers = system.consumers.filter(
       ({ deadLetterQueueUrl }) => deadLetterQueueUrl === queue.deadLetterQueueUrl,
@@ -72,7 +72,7 @@ async function readQueue(
   letters: readonly DeadLetter[],
   options: Options,
   visit: Visit,
-): Promise<QueueRest> {
+): Promise<DlqRemainder> {
   const { deadLetterQueueUrl: queueUrl } = queue
   const ledger = ledgers(system)[0] as LedgerTable
   const noted = (await ifAllowed(readLeftovers(ledger, queueName(queueUrl)), 'leftovers', new Set())) ?? []
@@ -88,7 +88,7 @@ async function readQueue(
     dead.get(id)?.item.redriven === true &&
     !options.isExact &&
     !notedIds.has(id) &&
-    (staying.get(group) ?? 0) < SHOWN_OF_GROUP
+    (staying.get(group) ?? 0) < VISIBLE_PER_GROUP
   const hiddenIn = (group: string): readonly ExpectedCopy[] => {
     const { groupHash = '', since = 0 } = fronts.get(group) ?? {}
     return (byGroup.get(groupHash) ?? []).filter(
@@ -100,7 +100,7 @@ async function readQueue(
   const matters = (message: Message): boolean => {
     const { id = '', event } = options.isExact ? readDeadLetter(message) : {}
     if (event === undefined || letters.some((letter) => letter.id === id)) return true
-    return wanted.has(groupAt(placeOf({ id, name: '', event, groupId: groupOf(message) })))
+    return wanted.has(groupAt(indexSortKey({ id, name: '', event, groupId: groupOf(message) })))
   }
   const [visited, deleted] = [new Set<string>(), new Set<string>()]
   const allSeen = new AbortController()
@@ -173,13 +173,19 @@ async function readQueue(
 
 function expectedCopy(letter: DeadLetter): ExpectedCopy {
   const { id, groupHash, item, bodyHash } = letter
-  return { copyId: copyId(letter), id, groupHash, since: item.since, ...given({ bodyHash: bodyHash || undefined }) }
+  return {
+    copyId: copyId(letter),
+    id,
+    groupHash,
+    since: item.since,
+    ...omitUndefined({ bodyHash: bodyHash || undefined }),
+  }
 }
 
 /** Call it before a letter is deleted, so that its copy can still be recognized. */
-export function rememberBody(letter: DeadLetter, handling: Handling | undefined): void {
+export function rememberBody(letter: DeadLetter, ledgerEntry: LedgerEntry | undefined): void {
   try {
-    letter.bodyHash ??= largeHash(handling?.letter()?.body)
+    letter.bodyHash ??= largeHash(ledgerEntry?.letter()?.body)
   } catch {
     // A damaged letter matches no copy.
     letter.bodyHash = ''
@@ -203,7 +209,7 @@ function createMatcher(
   const byBody = async (hash: string, sent: number): Promise<string | undefined> => {
     for (const [id, letter] of dead) {
       if (Math.abs(letter.item.since - sent) > SKEW_MS) continue
-      if (letter.bodyHash === undefined) rememberBody(letter, await readHandling(letter.ledger, letter))
+      if (letter.bodyHash === undefined) rememberBody(letter, await readLedgerEntry(letter.ledger, letter))
       if (letter.bodyHash !== hash || matched.has(letter)) continue
       matched.add(letter)
       return id
@@ -212,7 +218,7 @@ function createMatcher(
   }
   return async (message) => {
     const { MessageDeduplicationId: deduplicationId = '' } = message.Attributes ?? {}
-    const facts = { ...readDeadLetter(message), ...given({ id: namedIds.get(deduplicationId) }) }
+    const facts = { ...readDeadLetter(message), ...omitUndefined({ id: namedIds.get(deduplicationId) }) }
     const {
       handlers: [name],
       round = 0,
@@ -223,9 +229,9 @@ function createMatcher(
     const id = (hash && (await byBody(hash, since))) || stated
     const letter = dead.get(id)
     if (letter !== undefined)
-      return { kind: 'stored', message, letter, items: [letter.item], handlings: [], copyId: id }
+      return { kind: 'stored', message, letter, items: [letter.item], ledgerEntries: [], copyId: id }
     const note = hash === '' ? undefined : noted.find((copy) => copy.copyId === id)
-    const copy = await judgeCopy(system, message, { ...facts, id: note?.id ?? facts.id }, unchecked)
+    const copy = await classifyCopy(system, message, { ...facts, id: note?.id ?? facts.id }, unchecked)
     return { ...copy, kind: note === undefined ? copy.kind : 'resolved', copyId: id }
   }
 }

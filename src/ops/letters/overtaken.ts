@@ -1,6 +1,6 @@
 import { isFifo } from '../../base/options.ts'
 import { formatSequence } from '../../event/event.ts'
-import { groupAt, placeOf } from '../../ledger/open-index.ts'
+import { groupAt, indexSortKey } from '../../ledger/open-index.ts'
 import { isActive, stateOf, wasHandled } from '../../ledger/state.ts'
 import { rowNames } from '../../table/row.ts'
 import type { RowSummary } from '../row-summary.ts'
@@ -55,8 +55,8 @@ export function createOrderCheck(
   ): Promise<boolean | 'unknown'> => {
     if (row.history.at(-1)?.action === 'discard') return false
     if (where === 'row') return true
-    const { handlings } = await readEverywhere(system, row.id)
-    const own = handlings.filter(
+    const { ledgerEntries } = await readEverywhere(system, row.id)
+    const own = ledgerEntries.filter(
       ({ name }) => name === as || handler === 'sqs' || covers(handler.replace(/\/-$/, ''), name),
     )
     if (own.some((one) => stateOf(one.row) === 'handled' && wasHandled(one.row))) return true
@@ -107,5 +107,7 @@ export function createOrderCheck(
 
 /** Whether only SQS knows the group of this event. One without a group has its id as its message group. */
 function hasForeignGroup({ id, name, item, consumer, groupHash }: DeadLetter): boolean {
-  return item.type !== undefined && isFifo(consumer?.queueUrl ?? '') && groupHash !== groupAt(placeOf({ id, name }))
+  return (
+    item.type !== undefined && isFifo(consumer?.queueUrl ?? '') && groupHash !== groupAt(indexSortKey({ id, name }))
+  )
 }

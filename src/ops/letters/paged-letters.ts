@@ -1,11 +1,11 @@
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { RERUN_ATTRIBUTE } from '../../event/codec.ts'
 import { readRows } from '../../ledger/dynamo-reads.ts'
-import { type Handling, readHandling } from '../../ledger/handlings.ts'
+import { type LedgerEntry, readLedgerEntry } from '../../ledger/ledger-entries.ts'
 import { cursorOf, isActive, isClaimed, isDone, stateOf } from '../../ledger/state.ts'
 import { headwayOf } from '../planned-waits.ts'
 import { isDenied } from '../unchecked.ts'
-import type { Copy } from './judge-copy.ts'
+import type { Copy } from './classify-copy.ts'
 import { readDeadLetter } from './read-copy.ts'
 import type { DeadLetter } from './stored-letters.ts'
 
@@ -17,10 +17,14 @@ const STILL_PAGING = 'it is writing pages under its old name. Deploy the new nam
 /** A handler that has written nothing for so long is not between two pages. */
 const BETWEEN_PAGES_MS = 60_000
 
-export const hasCursor = ({ row }: Handling): boolean => !isDone(row) && cursorOf(row) !== undefined
+export const hasCursor = ({ row }: LedgerEntry): boolean => !isDone(row) && cursorOf(row) !== undefined
 
 /** Why a dead letter with pages must not be sent. `as`: the new name of its handler. */
-export function whyPagesStay(found: Handling, copy: Copy | undefined, as: string | undefined): string | undefined {
+export function whyCannotResumePages(
+  found: LedgerEntry,
+  copy: Copy | undefined,
+  as: string | undefined,
+): string | undefined {
   const { row, ledger } = found
   if (row === undefined || !hasCursor(found)) return undefined
   if (hasIdOfSqs(found, copy)) return NO_OWN_ID
@@ -30,7 +34,7 @@ export function whyPagesStay(found: Handling, copy: Copy | undefined, as: string
 }
 
 /** SQS gives a message a new id whenever it is sent. */
-function hasIdOfSqs({ id, letter }: Handling, copy: Copy | undefined): boolean {
+function hasIdOfSqs({ id, letter }: LedgerEntry, copy: Copy | undefined): boolean {
   const messageId = copy === undefined ? letter()?.messageId : undefined
   if (copy === undefined) return messageId !== undefined && id.includes(messageId)
   // A copy does not say which id its message had. But an id of its own stands in the message.
@@ -51,18 +55,21 @@ export async function readPagesAhead(
   as: string | undefined,
 ): Promise<ReadonlyMap<Looked, PagesAhead>> {
   const ahead = new Map<Looked, PagesAhead>()
-  const note = (target: Looked, found: Handling | undefined): void => {
+  const note = (target: Looked, found: LedgerEntry | undefined): void => {
     if (found === undefined || !hasCursor(found)) return
-    ahead.set(target, given({ pages: headwayOf(found.row).pages, note: whyPagesStay(found, target.copy, as) }))
+    ahead.set(
+      target,
+      omitUndefined({ pages: headwayOf(found.row).pages, note: whyCannotResumePages(found, target.copy, as) }),
+    )
   }
-  for (const target of targets) note(target, target.copy?.handlings.find(hasCursor))
+  for (const target of targets) note(target, target.copy?.ledgerEntries.find(hasCursor))
   const stored = targets.filter(({ copy }) => copy === undefined)
   for (const some of Map.groupBy(stored, ({ letter }) => letter.ledger.tableName).values()) {
     const letters = some.map(({ letter }) => letter)
     const rows = letters[0] && (await readRows(letters[0].ledger, letters).catch(ignoreDenied))
     for (const [n, target] of some.entries())
       if (rows === undefined || cursorOf(rows[n]) !== undefined)
-        note(target, await readHandling(target.letter.ledger, target.letter))
+        note(target, await readLedgerEntry(target.letter.ledger, target.letter))
   }
   return ahead
 }

@@ -1,5 +1,5 @@
 import type { Message } from '@aws-sdk/client-sqs'
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { readContent } from '../../consumer/message.ts'
 import { decodeRerun, RERUN_ATTRIBUTE } from '../../event/codec.ts'
 import { uniqueId } from '../../event/event.ts'
@@ -36,7 +36,7 @@ export function readDeadLetter({ Body = '', MessageId = '', Attributes, MessageA
     id: rerun?.id ?? (event === undefined ? MessageId : uniqueId(event)),
     hasId: rerun?.id !== undefined,
     handlers: rerun?.handlers ?? [],
-    ...given({
+    ...omitUndefined({
       attempts: rerun?.attempts,
       reason: rerun?.reason,
       round: rerun && roundFrom(event?.life, rerun.round),
@@ -58,7 +58,10 @@ export function attributesOf({ MessageAttributes = {} }: Message): Letter['attri
       name,
       {
         dataType,
-        ...given({ stringValue: StringValue, binaryValue: BinaryValue && Buffer.from(BinaryValue).toString('base64') }),
+        ...omitUndefined({
+          stringValue: StringValue,
+          binaryValue: BinaryValue && Buffer.from(BinaryValue).toString('base64'),
+        }),
       },
     ]),
   )

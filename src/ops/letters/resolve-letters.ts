@@ -2,22 +2,22 @@ import type { Message } from '@aws-sdk/client-sqs'
 import { isOutboxError } from '../../base/errors.ts'
 import { RERUN_ATTRIBUTE, type Rerun } from '../../event/codec.ts'
 import {
+  deleteStaleLetter,
   type Mark,
   markRedriven,
   moveCursor,
-  moveHandling,
-  recordAct,
+  moveLedgerEntry,
+  recordOperatorAction,
   reopen,
-  tidy,
-} from '../../ledger/change-handling.ts'
-import { type Handling, readEvent, readHandling } from '../../ledger/handlings.ts'
+} from '../../ledger/change-ledger-entry.ts'
+import { type LedgerEntry, readEvent, readLedgerEntry } from '../../ledger/ledger-entries.ts'
 import { isDone, isGivenUp, nextRound, stateOf } from '../../ledger/state.ts'
 import type { HistoryEntry } from '../row-summary.ts'
 import type { CheckedSystem } from '../system.ts'
+import type { Copy } from './classify-copy.ts'
 import { rememberBody } from './each-copy.ts'
-import type { Copy } from './judge-copy.ts'
-import { hasCursor, whyPagesStay } from './paged-letters.ts'
-import { copyAgain, createOrderedSend, letterAgain } from './send-again.ts'
+import { hasCursor, whyCannotResumePages } from './paged-letters.ts'
+import { createOrderedSend, messageFromDlqCopy, messageFromLetter } from './send-again.ts'
 import { copyId, type DeadLetter } from './stored-letters.ts'
 
 /** A selected dead letter. `copy`: only if there is no stored letter. */
@@ -58,7 +58,7 @@ export function createRedrive(system: CheckedSystem, act: HistoryEntry, as: stri
 
   /** The handler may know the event under its new name already, from a replay. Then it must not finish it again. */
   const renamed = async ({ ledger, id }: DeadLetter, name: string): Promise<Renamed> => {
-    const known = await readHandling(ledger, { id, name })
+    const known = await readLedgerEntry(ledger, { id, name })
     if (known?.row === undefined) return { round: 0 }
     // The event was moved away from this name before, and now comes back.
     if (stateOf(known.row) === 'moved') return { round: known.row.round + 1 }
@@ -66,44 +66,44 @@ export function createRedrive(system: CheckedSystem, act: HistoryEntry, as: stri
   }
 
   /** The old row is closed only once SQS has the message. Otherwise a crash in between would lose the event. */
-  const moving = async (message: Message, found: Handling, keepsLetter: boolean): Promise<Prepared> => {
-    await recordAct(found, act)
-    return { message, sent: () => moveHandling(found, act, { movedTo: as, keepsLetter }) }
+  const moving = async (message: Message, found: LedgerEntry, keepsLetter: boolean): Promise<Prepared> => {
+    await recordOperatorAction(found, act)
+    return { message, sent: () => moveLedgerEntry(found, act, { movedTo: as, keepsLetter }) }
   }
 
   /** Undefined if the message may be sent, and then goes on from its cursor. */
-  const keepCursor = async (found: Handling, copy?: Copy): Promise<Resolution | undefined> => {
-    const note = whyPagesStay(found, copy, as)
+  const keepCursor = async (found: LedgerEntry, copy?: Copy): Promise<Resolution | undefined> => {
+    const note = whyCannotResumePages(found, copy, as)
     if (note !== undefined) return { outcome: 'kept', note }
     return as === undefined || !hasCursor(found) || (await moveCursor(found, as)) ? undefined : { outcome: 'left' }
   }
 
   const prepareCopy = async (letter: DeadLetter, copy: Copy): Promise<Prepared | Resolution> => {
-    const { message, handlings, items } = copy
-    const named = handlings.filter(({ name }) => items.some(({ handler }) => handler === name))
+    const { message, ledgerEntries, items } = copy
+    const named = ledgerEntries.filter(({ name }) => items.some(({ handler }) => handler === name))
     const moved = as === undefined ? undefined : named.find(({ name }) => name === letter.name)
-    const [note] = handlings.flatMap((one) => whyPagesStay(one, copy, undefined) ?? [])
+    const [note] = ledgerEntries.flatMap((one) => whyCannotResumePages(one, copy, undefined) ?? [])
     const refusal: Resolution | undefined =
       note === undefined ? moved && (await keepCursor(moved, copy)) : { outcome: 'kept', note }
     if (refusal !== undefined) return refusal
     const marks = await Promise.all(named.filter((one) => one !== moved).map((one) => markRedriven(one, act)))
     const unsent = (): Promise<unknown> => Promise.all(marks.map(({ undo }) => undo()))
-    if (as === undefined) return { message: copyAgain(message), unsent }
+    if (as === undefined) return { message: messageFromDlqCopy(message), unsent }
     const handlers = items.map(({ handler }) => (handler === letter.name ? as : handler))
     const to = moved && (await renamed(letter, as))
     if (to?.mark !== undefined) marks.push(to.mark)
-    const again = copyAgain(message, { ...(to && { round: to.round }), handlers })
+    const again = messageFromDlqCopy(message, { ...(to && { round: to.round }), handlers })
     return { message: again, unsent, ...(moved && (await moving(again, moved, false))) }
   }
 
   const prepareStored = async (listed: DeadLetter): Promise<Prepared | Resolution> => {
     const { id, name, ledger, consumer } = listed
-    const { handlings, forgotten } = await readEvent(ledger, id)
-    const found = handlings.find((one) => one.name === name)
+    const { ledgerEntries, forgotten } = await readEvent(ledger, id)
+    const found = ledgerEntries.find((one) => one.name === name)
     const row = found?.row
     rememberBody(listed, found)
     if (found !== undefined && isDone(row)) {
-      await tidy(found)
+      await deleteStaleLetter(found)
       // A parked event runs as soon as the one before it is redriven.
       return { outcome: stateOf(row) === 'handled' ? 'done' : 'left' }
     }
@@ -123,11 +123,11 @@ export function createRedrive(system: CheckedSystem, act: HistoryEntry, as: stri
     // SQS must not drop it as a duplicate if an earlier message is gone: purged, or in a hold deleted without a run.
     const isLikeCopy = row !== undefined && row.hold === undefined && as === undefined && !listed.item.redriven
     const deduplicationId = isLikeCopy ? copyId({ ...row, round: round - 1 }) : system.clock.id()
-    const message = letterAgain(letter, rerun, consumer?.queueUrl ?? '', deduplicationId)
+    const message = messageFromLetter(letter, rerun, consumer?.queueUrl ?? '', deduplicationId)
     if (as !== undefined || !hasOwnId)
       return { ...(await moving(message, found, hasOwnId)), ...(to.mark && { unsent: to.mark.undo }) }
     if (hasEnded && message.MessageAttributes?.[RERUN_ATTRIBUTE] === undefined) {
-      await recordAct(found, act)
+      await recordOperatorAction(found, act)
       return (await reopen(ledger, row))
         ? { message }
         : { outcome: 'kept', note: 'another process has changed the dead letter meanwhile' }

@@ -10,7 +10,7 @@ import { planRedrive } from './plan-requests.ts'
 import { groupOf } from './read-copy.ts'
 
 /** A stored letter as it is sent back to its queue. */
-export function letterAgain(letter: Letter, rerun: Rerun, queueUrl: string, deduplicationId: string): Message {
+export function messageFromLetter(letter: Letter, rerun: Rerun, queueUrl: string, deduplicationId: string): Message {
   const hasGroup = isFifo(queueUrl) || letter.groupId !== letter.messageId
   return {
     Body: letter.body,
@@ -25,7 +25,7 @@ export function letterAgain(letter: Letter, rerun: Rerun, queueUrl: string, dedu
  * The deduplication id of a consumer's copy is made of event, handler and round. So SQS drops a repeated redrive within
  * five minutes, but not a redrive right after the event was first sent. A message that SQS moved gets its message id.
  */
-export function copyAgain(message: Message, change?: Partial<Rerun>): Message {
+export function messageFromDlqCopy(message: Message, change?: Partial<Rerun>): Message {
   const { Attributes, MessageAttributes, MessageId = '' } = message
   const rerun = decodeRerun(MessageAttributes?.[RERUN_ATTRIBUTE]?.StringValue ?? '')
   if (rerun === undefined) return { ...message, Attributes: { ...Attributes, MessageDeduplicationId: MessageId } }

@@ -1,7 +1,7 @@
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { sha256 } from '../../event/event.ts'
-import type { Handling } from '../../ledger/handlings.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
+import type { LedgerEntry } from '../../ledger/ledger-entries.ts'
 import type { LedgerKey, LedgerRow } from '../../ledger/ledger-row.ts'
 import { groupAt, orderAt } from '../../ledger/open-index.ts'
 import { isActive, isDone, openState, placeInHold, stateOf } from '../../ledger/state.ts'
@@ -36,7 +36,7 @@ export function copyId({ id, name, round }: LedgerKey & { readonly round: number
   return sha256(`${id} ${name} ${round}`)
 }
 
-type LetterFacts = Omit<Handling, 'row' | 'letter'> & {
+type LetterFacts = Omit<LedgerEntry, 'row' | 'letter'> & {
   readonly row?: LedgerRow | undefined
   readonly groupHash?: string
 }
@@ -58,7 +58,7 @@ export function storedLetter(system: CheckedSystem, found: LetterFacts): DeadLet
     since: (state === 'dead' ? row?.changed : found.since) ?? 0,
     state,
     ...namesOf(found.event),
-    ...given({ attempts: row?.attempts, queueUrl: consumer?.deadLetterQueueUrl }),
+    ...omitUndefined({ attempts: row?.attempts, queueUrl: consumer?.deadLetterQueueUrl }),
     ...(found.redrivenAt !== undefined && { redriven: true }),
   }
   const place = {
@@ -83,7 +83,7 @@ export type Stored = {
   /** Letters whose handlers are done. They only have to be deleted. */
   readonly finished: readonly DeadLetter[]
   /** All rows and letters of the events that were named by id. */
-  readonly named: readonly Handling[]
+  readonly named: readonly LedgerEntry[]
   /** The named events are fully known without the index and the queues. Nothing else was read. */
   readonly isExact: boolean
 }
@@ -107,15 +107,15 @@ export async function readStored(system: CheckedSystem, reading: LetterQuery): P
     if (isListed(found)) all.set(letter.tag, letter)
     else all.delete(letter.tag)
   }
-  const named: Handling[] = []
+  const named: LedgerEntry[] = []
   let isExact = ids.length > 0
   for (const id of ids) {
-    const { handlings } = await readEverywhere(system, id)
-    const open = handlings.filter(({ row }) => !isDone(row))
+    const { ledgerEntries } = await readEverywhere(system, id)
+    const open = ledgerEntries.filter(({ row }) => !isDone(row))
     // An event that was moved may have left parked ones behind, which only the index shows.
-    const wasMoved = handlings.some(({ row }) => stateOf(row) === 'moved')
+    const wasMoved = ledgerEntries.some(({ row }) => stateOf(row) === 'moved')
     isExact &&= !wasMoved && open.length > 0 && open.every((one) => isListed(one) && one.row?.hold === undefined)
-    named.push(...handlings)
+    named.push(...ledgerEntries)
   }
   for (const ledger of isExact ? [] : ledgers(system)) {
     for (const list of retrying ? (['retrying', 'dead'] as const) : (['dead'] as const))
@@ -141,7 +141,7 @@ export function heldGroups(letters: readonly DeadLetter[]): readonly HeldGroup[]
   const groups = [...byHold(letters).values()].map((members): HeldGroup => {
     const { id, handler, since, state, source, group } = headOf(members).item
     const parked = members.filter(({ item }) => item.state === 'parked').length
-    return { id, handler, since, parked, ...given({ state, source, group }) }
+    return { id, handler, since, parked, ...omitUndefined({ state, source, group }) }
   })
   return groups.sort((a, b) => a.since - b.since)
 }

@@ -7,13 +7,13 @@ import { groupOf } from './read-copy.ts'
 type Visit = (messages: readonly Message[]) => Promise<readonly Message[]>
 
 /** SQS returns at most ten messages of a group at a time. */
-export const SHOWN_OF_GROUP = 10
+export const VISIBLE_PER_GROUP = 10
 /** After this many groups in a row without a message, the search ends: somebody else is reading the queue. */
-const SILENT_GROUPS = 3
+const MAX_EMPTY_GROUPS = 3
 /** A search may spend this many requests in vain for each page of the first pass. That took two: receive and release. */
-const VAIN_PER_PAGE = 1.6
+const EMPTY_REQUESTS_PER_PAGE = 1.6
 /** So a small queue is always searched completely. */
-const VAIN_AT_LEAST = 16
+const MIN_EMPTY_REQUESTS = 16
 
 type WalkOptions = {
   readonly signal?: AbortSignal | undefined
@@ -43,7 +43,7 @@ export async function walkDeadLetters(
   visit: Visit,
   { signal, expected = () => 0, refresh, onlyExpected }: WalkOptions = {},
 ): Promise<{ readonly hidden: number }> {
-  const inHand = createHand()
+  const inHand = trackInFlightMessages()
   let seen = 0
   let requests = 0
   const readPage = async (): Promise<{ readonly page: readonly Message[]; readonly fresh: number }> => {
@@ -54,9 +54,9 @@ export async function walkDeadLetters(
     if (fresh.length > 0) inHand.drop(await visit(fresh))
     return { page, fresh: fresh.length }
   }
-  const isFull = (group: string): boolean => inHand.handles(group).length >= SHOWN_OF_GROUP
+  const isFull = (group: string): boolean => inHand.handles(group).length >= VISIBLE_PER_GROUP
   let silent = 0
-  const canGoOn = (): boolean => silent < SILENT_GROUPS && !signal?.aborted
+  const canGoOn = (): boolean => silent < MAX_EMPTY_GROUPS && !signal?.aborted
 
   /** Releases groups that fit into one page, and receives them again. Returns whether that showed new messages. */
   const readAgain = async (groups: readonly string[]): Promise<boolean> => {
@@ -88,11 +88,11 @@ export async function walkDeadLetters(
     for (let known = 0; known <= inHand.size() && !signal?.aborted; ) {
       const { page, fresh } = await readPage()
       if (page.length === 0) break
-      for (const last of page.slice(SHOWN_OF_GROUP - 1)) cut.add(groupOf(last) ?? '')
+      for (const last of page.slice(VISIBLE_PER_GROUP - 1)) cut.add(groupOf(last) ?? '')
       known = fresh > 0 ? 0 : known + page.length
     }
     if (signal?.aborted) return { hidden: 0 }
-    const allowed = Math.max(VAIN_AT_LEAST, requests * VAIN_PER_PAGE)
+    const allowed = Math.max(MIN_EMPTY_REQUESTS, requests * EMPTY_REQUESTS_PER_PAGE)
     const groups = isFifo(queue.queueUrl) ? inHand.groups() : []
     const count = (await countMessages(queue)) ?? -1
     const total = count < inHand.size() ? Number.POSITIVE_INFINITY : seen - inHand.size() + count
@@ -103,7 +103,7 @@ export async function walkDeadLetters(
     const isMissing = (): boolean => !onlyExpected && seen + explained() < total
 
     await searchExpected(groups)
-    if (groups.length > VAIN_AT_LEAST && isMissing()) {
+    if (groups.length > MIN_EMPTY_REQUESTS && isMissing()) {
       const calm = groups.filter((group) => expected(group) === 0)
       await refresh?.()
       await searchExpected(calm)
@@ -128,10 +128,10 @@ export async function walkDeadLetters(
 /** Packs groups so that a chunk has room for all their messages, and for one more. */
 function inChunks(groups: readonly string[], sizeOf: (group: string) => number): readonly (readonly string[])[] {
   const chunks: string[][] = []
-  let size = SHOWN_OF_GROUP
+  let size = VISIBLE_PER_GROUP
   for (const group of groups) {
     size += sizeOf(group)
-    if (size >= SHOWN_OF_GROUP) {
+    if (size >= VISIBLE_PER_GROUP) {
       chunks.push([])
       size = sizeOf(group)
     }
@@ -140,7 +140,7 @@ function inChunks(groups: readonly string[], sizeOf: (group: string) => number):
   return chunks
 }
 
-type Hand = {
+type InFlightMessages = {
   /** Adds a page of messages, and returns the new ones. */
   readonly take: (page: readonly Message[]) => readonly Message[]
   readonly drop: (messages: readonly Message[]) => void
@@ -151,7 +151,7 @@ type Hand = {
 }
 
 /** The messages that this pass has received and not deleted. It keeps only their handles, because one can have 1 MiB. */
-function createHand(): Hand {
+function trackInFlightMessages(): InFlightMessages {
   const groups = new Map<string, Map<string | undefined, string>>()
   let size = 0
   const groupFor = (message: Message): Map<string | undefined, string> => {

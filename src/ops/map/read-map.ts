@@ -1,5 +1,5 @@
 import { errorName } from '../../base/errors.ts'
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { type ConsumerOutline, emittedTypes, handlerNames } from '../../deployment/declaration.ts'
 import type { DeclaredTypes } from '../../deployment/declared-types.ts'
 import { readRelaySettings } from '../../deployment/settings.ts'
@@ -15,8 +15,8 @@ import { matchConsumer } from '../wiring/consumer-of.ts'
 import { consumerPart } from '../wiring/handler-names.ts'
 import { findUnrouted } from '../wiring/unrouted.ts'
 import { readWiring, type WiredConsumer, type Wiring } from '../wiring/wiring.ts'
+import { distinct, handlersSeen, linksOf, withWrites } from './observed-links.ts'
 import type { MapConsumer, MapHandler, SystemMap } from './system-map.ts'
-import { distinct, handlersSeen, linksOf, withWrites } from './ways-taken.ts'
 import { withPages } from './with-pages.ts'
 
 type ReadDeployment = (() => Promise<Deployment>) | undefined
@@ -80,7 +80,11 @@ export async function readMapFacts(
     const recorded = (consumer.manifests ?? []).flatMap(handlerNames)
     const isTyped = (handler: string): boolean => Object.hasOwn(takes, handler) || recorded.includes(handler)
     const isWhole = consumer.handlers?.every(isTyped) ?? current !== undefined
-    const known = given({ note, ignore: current?.ignore, decodeFirst: consumer.decodeFirst || current?.decodeFirst })
+    const known = omitUndefined({
+      note,
+      ignore: current?.ignore,
+      decodeFirst: consumer.decodeFirst || current?.decodeFirst,
+    })
     return { name, kind: 'consumer', detail: describeRoutes(ways), handlers, ways, isWhole, ...known }
   })
   const consumers = [...wired, ...workersOf(wiring, rowsOf.get(undefined) ?? [])].map((one) => ({
@@ -113,7 +117,12 @@ export async function readMap(
   const links = consumers.flatMap((consumer) => consumer.handlers.flatMap((handler) => linksTo(handler, consumer)))
   return {
     sources: [...routed, ...further].sort((a, b) => a.name.localeCompare(b.name)),
-    consumers: consumers.map(({ name, detail, handlers, note }) => ({ name, detail, handlers, ...given({ note }) })),
+    consumers: consumers.map(({ name, detail, handlers, note }) => ({
+      name,
+      detail,
+      handlers,
+      ...omitUndefined({ note }),
+    })),
     links: distinct([...links, ...taken.links]),
     others: distinct(foreign.map(({ name }) => name)).map((name) => ({
       name,
@@ -164,8 +173,8 @@ async function readRelayRoutes(deployment: ReadDeployment, unchecked: Unchecked)
     const relay = (await deployment?.())?.relay
     if (relay === undefined) unchecked.add('the routes: no sweeper has stored them, and the relay is not known')
     return (relay && readRelaySettings(relay.environment))?.routes.map(({ source, type, to }) => ({
-      ...given({ source: listOf(source), type: listOf(type) }),
-      to: to.map(({ name, queueUrl }) => ({ name, ...given({ queueUrl }) })),
+      ...omitUndefined({ source: listOf(source), type: listOf(type) }),
+      to: to.map(({ name, queueUrl }) => ({ name, ...omitUndefined({ queueUrl }) })),
     }))
   } catch (error) {
     unchecked.add(`the routes of the relay (${errorName(error)})`)
@@ -192,7 +201,16 @@ export function handlersIn(outline: ConsumerOutline): readonly MapHandler[] {
 export function outlined(outline: ConsumerOutline): MappedConsumer {
   const { name, ignore, decodeFirst } = outline
   const handlers = handlersIn(outline)
-  return { name, kind: 'consumer', detail: '', handlers, ways: [], isWhole: true, ignore, ...given({ decodeFirst }) }
+  return {
+    name,
+    kind: 'consumer',
+    detail: '',
+    handlers,
+    ways: [],
+    isWhole: true,
+    ignore,
+    ...omitUndefined({ decodeFirst }),
+  }
 }
 
 /** The deployment decides which handlers there are, or else the manifest, or else the rows. */

@@ -1,9 +1,9 @@
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { describePattern, patternsInRoutes } from '../../deployment/patterns.ts'
 import type { RouteOutline } from '../../table/stored-routes.ts'
 import { ifAny, type MaybeUnchecked } from '../unchecked.ts'
+import { distinct } from './observed-links.ts'
 import type { MapFacts, MappedConsumer } from './read-map.ts'
-import { distinct } from './ways-taken.ts'
 
 /** A consumer, worker or destination that gets a type, or that should get it. */
 export type Receiver = {
@@ -105,11 +105,11 @@ export function whoGets(facts: MapFacts, { types: asked = [], source }: Question
   })
   const isOpen = asked.length === 0 || patterns.length > 0
   return {
-    ...given({ source }),
+    ...omitUndefined({ source }),
     types,
     otherTypes: isOpen ? receiversOf(facts, OTHER_TYPE, routesFor(OTHER_TYPE)) : [],
     unmatched: patterns.filter((pattern) => !known.some((type) => fits(pattern, type))),
-    ...given({ routes: routes?.map((route) => ({ ...route, to: route.to.map(({ name }) => name) })) }),
+    ...omitUndefined({ routes: routes?.map((route) => ({ ...route, to: route.to.map(({ name }) => name) })) }),
     consumers: consumers.map(({ name, kind, handlers: own }) => ({
       name,
       kind,
@@ -117,7 +117,7 @@ export function whoGets(facts: MapFacts, { types: asked = [], source }: Question
     })),
     sampled: facts.sampled,
     notes: [...notesOn(consumers), ...patternsInRoutes([...(routes ?? []), { type: named }]).map(describePattern)],
-    ...given({ unchecked: ifAny(facts.unchecked) }),
+    ...omitUndefined({ unchecked: ifAny(facts.unchecked) }),
   }
 }
 

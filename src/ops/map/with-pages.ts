@@ -1,6 +1,6 @@
 import { readEffects } from '../../ledger/dynamo-pages.ts'
-import { noHandling } from '../../ledger/handlings.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
+import { emptyLedgerEntry } from '../../ledger/ledger-entries.ts'
 import type { LedgerRow, WrittenEvent } from '../../ledger/ledger-row.ts'
 
 /** A row names only the events of its handler's last page. This adds those of the other pages to `wrote`, up to `most`. */
@@ -11,7 +11,9 @@ export async function withPages<Row extends LedgerRow>(
 ): Promise<Row> {
   if (row.paged === undefined) return row
   const earlier: WrittenEvent[] = []
-  for await (const { names } of readEffects([{ ...noHandling(ledger, row), row: { ...row, wrote: [], history: [] } }]))
+  for await (const { names } of readEffects([
+    { ...emptyLedgerEntry(ledger, row), row: { ...row, wrote: [], history: [] } },
+  ]))
     if (earlier.push(names) >= most) break
   return { ...row, wrote: [...earlier, ...(row.wrote ?? [])] }
 }

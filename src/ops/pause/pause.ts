@@ -1,4 +1,4 @@
-import { checkOptions, given, HANDLER, invalidSetting } from '../../base/options.ts'
+import { checkOptions, HANDLER, invalidSetting, omitUndefined } from '../../base/options.ts'
 import { endPause, listPauses, type Pause, setPause } from '../../ledger/dynamo-pauses.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
 import { signature } from '../row-summary.ts'
@@ -70,11 +70,11 @@ export async function pause(system: OutboxSystem, options: PauseOptions): Promis
     if (filling !== undefined) warnings.push(filling)
     // A repeated pause keeps its start, because events have waited since then.
     const since = (await listPauses(ledger)).find((one) => one.name === name)?.operator?.since ?? at
-    const operator = { by, since, ...given({ reason, until }) }
+    const operator = { by, since, ...omitUndefined({ reason, until }) }
     pauses.push(await withDeadline(checked, ledger, { name, operator }))
     if (!dryRun) await setPause(ledger, name, operator)
   }
-  return { pauses, ...found, ...given({ warnings: ifAny(warnings) }) }
+  return { pauses, ...found, ...omitUndefined({ warnings: ifAny(warnings) }) }
 }
 
 const LATEST = Date.UTC(9999, 0)

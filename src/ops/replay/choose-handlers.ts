@@ -8,7 +8,7 @@ import type { ReplayOptions } from './replay-options.ts'
 /** What a replay does with one event. */
 export type HandlerChoice = {
   /** The handlers that get it, each with the state of its ledger row. `unknown`: the ledger cannot be read. */
-  readonly takers: readonly {
+  readonly subscribers: readonly {
     readonly name: string
     readonly state: State | 'unknown'
     readonly hasFinished?: boolean
@@ -23,7 +23,7 @@ export type HandlerChoice = {
 
 export type Choose = (row: PendingRow) => Promise<HandlerChoice>
 
-export const takerOf = ({ name, row }: HandlerRow): HandlerChoice['takers'][number] => ({
+export const subscriberOf = ({ name, row }: HandlerRow): HandlerChoice['subscribers'][number] => ({
   name,
   state: stateOf(row),
   hasFinished: wasHandled(row),
@@ -45,13 +45,13 @@ export function chooseUndiscarded(
   return async (row) => {
     const rows = isDenied ? undefined : await ifAllowed(readHandlers(ledger, names, row), denied, unchecked)
     isDenied ||= rows === undefined
-    if (rows === undefined) return { takers: names.map((name) => ({ name, state: 'unknown' })), discarded: [] }
+    if (rows === undefined) return { subscribers: names.map((name) => ({ name, state: 'unknown' })), discarded: [] }
     const discarded = withDiscarded ? [] : rows.filter(staysDiscarded)
-    const takers = rows.filter((one) => !discarded.includes(one)).map(takerOf)
+    const subscribers = rows.filter((one) => !discarded.includes(one)).map(subscriberOf)
     return {
-      takers,
+      subscribers,
       discarded: discarded.map(({ name }) => name),
-      ...(takers.length === 0 && { because: 'discarded' }),
+      ...(subscribers.length === 0 && { because: 'discarded' }),
     }
   }
 }

@@ -3,7 +3,7 @@ import { KEEP_RELAYED_SECONDS } from '../../table/row.ts'
 import type { CheckedSystem } from '../system.ts'
 import { ifAllowed } from '../unchecked.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
-import { knownSince } from './ledger-memory.ts'
+import { knownSince } from './ledger-retention.ts'
 import type { ReplayOptions } from './replay-options.ts'
 import { readKeepSeconds } from './stale-start.ts'
 

@@ -1,5 +1,5 @@
 import { GetItemCommand, QueryCommand } from '@aws-sdk/client-dynamodb'
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { numberOf } from '../../table/read-row.ts'
 import { itemKey } from '../../table/row.ts'
 import type { HistoryEntry } from '../row-summary.ts'
@@ -117,7 +117,11 @@ export async function listReplays({ dynamo, outboxTable, clock }: CheckedSystem)
     for (const { sk, round, ended, expires, by, changed, command } of page.Items ?? []) {
       const began = numberOf(round)
       if (began === undefined || (numberOf(expires) ?? 0) * 1000 <= clock.now()) continue
-      const more = given({ ended: numberOf(ended), changed: numberOf(changed), command: command?.S || undefined })
+      const more = omitUndefined({
+        ended: numberOf(ended),
+        changed: numberOf(changed),
+        command: command?.S || undefined,
+      })
       replays.push({ name: sk?.S ?? '', round: began, by: by?.S ?? '', ...more })
     }
     from = page.LastEvaluatedKey

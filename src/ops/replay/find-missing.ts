@@ -1,16 +1,16 @@
 import { OutboxError } from '../../base/errors.ts'
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { isDone, isGivenUp, placeInHold, redrivenAt, wasHandled } from '../../ledger/state.ts'
 import { firstDelivery, identityOf } from '../store/row-event.ts'
 import type { CheckedSystem } from '../system.ts'
 import type { Unchecked } from '../unchecked.ts'
 import { typesOfHandler, WHY_UNKNOWN } from '../wiring/handler-names.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
-import { type Choose, type HandlerChoice, takerOf } from './choose-handlers.ts'
+import { type Choose, type HandlerChoice, subscriberOf } from './choose-handlers.ts'
 import { readHorizon } from './dynamo-horizon.ts'
 import { formerNames, renameWarning } from './former-names.ts'
-import { readLedgerMemory } from './ledger-memory.ts'
-import { type Doubts, watchDoubts } from './missing-doubts.ts'
+import { readLedgerRetention } from './ledger-retention.ts'
+import { collectLossWarnings, type LossWarnings } from './loss-warnings.ts'
 import { type HandlerRow, readHandlers, staysDiscarded } from './read-handlers.ts'
 import type { ReplayOptions } from './replay-options.ts'
 
@@ -32,8 +32,8 @@ export async function chooseMissing(
   consumer: WiredConsumer,
   options: ReplayOptions,
   unchecked: Unchecked,
-): Promise<{ readonly choose: Choose; readonly doubts: () => Doubts }> {
-  const isForgotten = await readLedgerMemory(consumer)
+): Promise<{ readonly choose: Choose; readonly doubts: () => LossWarnings }> {
+  const isForgotten = await readLedgerRetention(consumer)
   if (isForgotten === undefined)
     throw new OutboxError(
       'INVALID_USE',
@@ -48,17 +48,20 @@ export async function chooseMissing(
     unchecked.add(`${aboutTypes} was renamed: ${WHY_UNKNOWN}`)
   }
   const formers = handlers.flatMap((name) => formerNames(consumer, name))
-  const watch = watchDoubts(consumer, await readHorizon(system, consumer, options), unchecked)
+  const watch = collectLossWarnings(consumer, await readHorizon(system, consumer, options), unchecked)
   const choose: Choose = async (row) => {
     const { id, type } = identityOf(row)
-    const takers = handlers.filter((name) => options.type !== undefined || (types.get(name)?.includes(type) ?? true))
-    if (takers.length === 0) return { takers: [], discarded: [], because: 'other-type' }
-    const read = await readHandlers(consumer.ledger, [...takers, ...formers.map(({ former }) => former)], row)
-    const rows = read.slice(0, takers.length)
+    const subscribers = handlers.filter(
+      (name) => options.type !== undefined || (types.get(name)?.includes(type) ?? true),
+    )
+    if (subscribers.length === 0) return { subscribers: [], discarded: [], because: 'other-type' }
+    const read = await readHandlers(consumer.ledger, [...subscribers, ...formers.map(({ former }) => former)], row)
+    const rows = read.slice(0, subscribers.length)
     const at = firstDelivery(row)
     const choice = decideMissing(rows, isForgotten(at))
     const handledBy = formers.filter(
-      ({ name }, n) => choice.takers.some((one) => one.name === name) && wasHandled(read[takers.length + n]?.own),
+      ({ name }, n) =>
+        choice.subscribers.some((one) => one.name === name) && wasHandled(read[subscribers.length + n]?.own),
     )
     const redriven = rows.flatMap(({ own, row }) => (row && !isDone(own) && redrivenAt(row) !== undefined ? row : []))
     watch.notice({ id, type, at, rows, redriven, handledBy })
@@ -78,5 +81,9 @@ function decideMissing(handlers: readonly HandlerRow[], isOld: boolean): Handler
   const { missing = [], discarded = [] } = groups
   const because =
     missing.length > 0 ? undefined : (['too-old', 'dead', 'discarded'] as const).find((why) => groups[why])
-  return { takers: missing.map(takerOf), discarded: discarded.map(({ name }) => name), ...given({ because }) }
+  return {
+    subscribers: missing.map(subscriberOf),
+    discarded: discarded.map(({ name }) => name),
+    ...omitUndefined({ because }),
+  }
 }

@@ -1,7 +1,7 @@
 import { handlerNames } from '../../deployment/declaration.ts'
 import { handlersOf, hasHandler, lastWith, typesIn, typesOfHandler } from '../wiring/handler-names.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
-import { ranUntil } from './ledger-memory.ts'
+import { ranUntil } from './ledger-retention.ts'
 
 /** A handler that `name` may have replaced. `until`: when it may have run for the last time, in ms since 1970. */
 export type FormerName = { readonly name: string; readonly former: string; readonly until: number }

@@ -1,5 +1,5 @@
 import { OutboxError } from '../../base/errors.ts'
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { anyOf } from '../several.ts'
 import { openEntries } from '../store/open-lists.ts'
 import { type CheckedSystem, type ConsumerResources, ledgerNamed } from '../system.ts'
@@ -16,7 +16,7 @@ export async function refuseHeld(
   { ledgerTable }: ConsumerResources,
   { handlers = [], source, group, signal }: ReplayOptions,
 ): Promise<void> {
-  const groups = groupsOf({ source, ...given({ group }) })
+  const groups = groupsOf({ source, ...omitUndefined({ group }) })
   const range = { list: 'dead', group: groups.length === 1 ? groups[0] : undefined, signal } as const
   for (const handler of handlers) {
     for await (const { row, event, state } of openEntries(

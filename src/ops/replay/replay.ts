@@ -1,6 +1,6 @@
 import { OutboxError } from '../../base/errors.ts'
 import { withHidden } from '../../base/hidden-members.ts'
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import type { PendingRow } from '../../table/read-row.ts'
 import { createPace, PER_SECOND } from '../pace.ts'
 import { historyEntry } from '../row-summary.ts'
@@ -15,7 +15,7 @@ import { type Choose, chooseUndiscarded, type HandlerChoice } from './choose-han
 import { beginReplay, endReplay, findFormerReplay, noteProgress, type ReplayRecord } from './dynamo-replay-record.ts'
 import { findConsumer } from './find-consumer.ts'
 import { chooseMissing, renameWarnings } from './find-missing.ts'
-import { type IsForgotten, readLedgerMemory } from './ledger-memory.ts'
+import { type MayHaveExpired, readLedgerRetention } from './ledger-retention.ts'
 import { refuseHeld } from './refuse-held.ts'
 import { checkReplay, formerNameOf, nameOf, type ReplayedEvent, type ReplayOptions } from './replay-options.ts'
 import { callHandle, openQueue } from './replay-target.ts'
@@ -118,7 +118,7 @@ async function runReplay(system: OutboxSystem, options: ReplayOptions): Promise<
   if (consumer && missing) warnings.push(...renameWarnings(consumer, options))
   for (const warning of warnings) onWarning?.(warning)
   if (!(await mayRead(checked, options)))
-    return { replayed: 0, left: 0, whole: false, ...given({ warnings: ifAny(warnings) }) }
+    return { replayed: 0, left: 0, whole: false, ...omitUndefined({ warnings: ifAny(warnings) }) }
   if (consumer && !missing) await refuseHeld(checked, consumer, options)
   const repair = consumer && missing ? await chooseMissing(checked, consumer, options, unchecked) : undefined
   const choose = repair?.choose ?? (consumer && chooseUndiscarded(checked, consumer, options, unchecked))
@@ -126,7 +126,7 @@ async function runReplay(system: OutboxSystem, options: ReplayOptions): Promise<
   const summary = await (options.dryRun ? sendAll : sendRecorded)(checked, options, sending)
   const doubts = repair?.doubts()
   warnings.push(...(doubts?.warnings ?? []))
-  return { ...summary, ...given({ warnings: ifAny(warnings) }), ...(doubts?.mayBeLost && { mayBeLost: true }) }
+  return { ...summary, ...omitUndefined({ warnings: ifAny(warnings) }), ...(doubts?.mayBeLost && { mayBeLost: true }) }
 }
 
 async function sendRecorded(system: CheckedSystem, options: ReplayOptions, sending: Sending): Promise<ReplaySummary> {
@@ -190,7 +190,7 @@ async function sendAll(system: CheckedSystem, options: ReplayOptions, sending: S
   const signal = AbortSignal.any([stop.signal, options.signal ?? stop.signal])
   const pace = createPace(system.clock, record && perSecond, signal)
   const send = record && (consumer ? openQueue(system, consumer.queueUrl, record, options) : callHandle(options, stop))
-  const isForgotten = consumer && !missing ? await readMemoryOrLeast(consumer) : undefined
+  const isForgotten = consumer && !missing ? await readRetentionOrMinimum(consumer) : undefined
   const counts = { replayed: 0, left: 0, tooOld: 0, mayRepeatEvents: 0, notTaken: 0, repeated: 0, resumed: 0 }
   const leftBecause: Partial<Record<LeftReason, number>> = {}
   const otherTypes = new Set<string>()
@@ -204,24 +204,24 @@ async function sendAll(system: CheckedSystem, options: ReplayOptions, sending: S
     counts.left += 1
     leftBecause[reason] = (leftBecause[reason] ?? 0) + 1
   }
-  const sendRow = async (row: PendingRow, takers: HandlerChoice['takers']): Promise<boolean> => {
+  const sendRow = async (row: PendingRow, subscribers: HandlerChoice['subscribers']): Promise<boolean> => {
     await pace()
     if (signal.aborted) return false
     if (
       (await send?.(
         row,
-        takers.map(({ name }) => name),
+        subscribers.map(({ name }) => name),
       )) === false
     )
       leave('refused')
     else {
       counts.replayed += 1
       const { id, type } = identityOf(row)
-      const running = takers.filter(({ name }) => mayTake(name, type))
+      const running = subscribers.filter(({ name }) => mayTake(name, type))
       const isOld = isForgotten?.(firstDelivery(row)) === true
-      const repeats = ({ state, hasFinished }: HandlerChoice['takers'][number]): boolean =>
+      const repeats = ({ state, hasFinished }: HandlerChoice['subscribers'][number]): boolean =>
         hasFinished || state === 'unknown' || (state === 'none' && isOld)
-      if (running.length === 0 && takers.length > 0) counts.notTaken += 1
+      if (running.length === 0 && subscribers.length > 0) counts.notTaken += 1
       if (!missing && running.some(repeats)) counts.repeated += 1
       if (running.some(({ hasCursor }) => hasCursor)) counts.resumed += 1
       if (isOld && !withEvents && running.length > 0) counts.mayRepeatEvents += 1
@@ -232,7 +232,7 @@ async function sendAll(system: CheckedSystem, options: ReplayOptions, sending: S
   const visit = async (row: PendingRow): Promise<boolean> => {
     if (choose === undefined) return sendRow(row, [])
     const choice = await choose(row)
-    if (choice.takers.length > 0 && !(await sendRow(row, choice.takers))) return false
+    if (choice.subscribers.length > 0 && !(await sendRow(row, choice.subscribers))) return false
     for (const name of choice.discarded) discarded[name] = (discarded[name] ?? 0) + 1
     if (choice.because === 'too-old') counts.tooOld += 1
     else if (choice.because === 'other-type') otherTypes.add(identityOf(row).type)
@@ -249,7 +249,7 @@ async function sendAll(system: CheckedSystem, options: ReplayOptions, sending: S
     ...(record && { save: (position) => noteProgress(system, record, position) }),
   })
   const { replayed, left, tooOld, mayRepeatEvents, notTaken, repeated, resumed } = counts
-  const details = given({
+  const details = omitUndefined({
     resumed: resumed || undefined,
     leftBecause: left > 0 ? leftBecause : undefined,
     discarded: Object.keys(discarded).length > 0 ? discarded : undefined,
@@ -265,10 +265,10 @@ async function sendAll(system: CheckedSystem, options: ReplayOptions, sending: S
 }
 
 /** If the ledger is empty or cannot be read, it may have forgotten all events that are older than a day. */
-async function readMemoryOrLeast(consumer: WiredConsumer): Promise<IsForgotten> {
-  const isForgotten = await readLedgerMemory(consumer).catch(() => undefined)
-  return isForgotten ?? ((at) => at < consumer.ledger.clock.now() - SHORTEST_MEMORY_MS)
+async function readRetentionOrMinimum(consumer: WiredConsumer): Promise<MayHaveExpired> {
+  const isForgotten = await readLedgerRetention(consumer).catch(() => undefined)
+  return isForgotten ?? ((at) => at < consumer.ledger.clock.now() - MIN_RETENTION_MS)
 }
 
 /** The least `keepDays`. */
-const SHORTEST_MEMORY_MS = 86_400_000
+const MIN_RETENTION_MS = 86_400_000

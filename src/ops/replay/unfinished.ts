@@ -1,4 +1,4 @@
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { commandLine } from '../command-line.ts'
 import type { Notice } from '../notice.ts'
 import { PER_SECOND } from '../pace.ts'
@@ -8,7 +8,7 @@ import { type ListedReplay, listReplays } from './dynamo-replay-record.ts'
 import type { ReplayOptions } from './replay-options.ts'
 
 /** So that the record stays far below the size of an item, beside its position. */
-const MOST_CHARACTERS = 2000
+const MAX_CHARACTERS = 2000
 
 /** The command that continues a replay, without `dynamodb-outbox`. Empty with `handle`, and for very long lists. */
 export function commandOf(options: ReplayOptions): string {
@@ -18,7 +18,7 @@ export function commandOf(options: ReplayOptions): string {
   const values = { source, type, group, handler: handlers, into: consumer, from: start, to: end, 'per-second': pace }
   const switches = { missing, 'with-events': withEvents, 'with-discarded': withDiscarded, yes: true }
   const command = commandLine('replay', [], { ...values, ...switches })
-  return handlers === undefined || command.length > MOST_CHARACTERS ? '' : command
+  return handlers === undefined || command.length > MAX_CHARACTERS ? '' : command
 }
 
 /** A replay that has begun and not ended. Times are in ms since 1970. */
@@ -40,5 +40,5 @@ export function unfinishedNote({ round, by, changed, command }: UnfinishedReplay
   const progress = changed === undefined ? '' : ` It last stored its position ${duration(now - changed)} ago.`
   const how = command === undefined ? 'run it with the same options.' : 'read this dry run, then add --yes:'
   const text = `The replay that ${shellWord(by)} began at ${time(round)} is not finished.${progress} If it has stopped, a handler may be left with an old state. A replay can run finished events again. To continue it, ${how}`
-  return { kind: 'unfinished-replay', text, ...given({ command: command?.replace(/ --yes$/, '') }) }
+  return { kind: 'unfinished-replay', text, ...omitUndefined({ command: command?.replace(/ --yes$/, '') }) }
 }

@@ -1,5 +1,5 @@
 import { batchRead } from '../../aws/batch-read.ts'
-import { eachAtOnce } from '../../base/pool.ts'
+import { forEachConcurrently } from '../../base/pool.ts'
 import { createDynamoRowStore } from '../../engine/dynamo-row-store.ts'
 import { formatSequence, SEQUENCE_DIGITS } from '../../event/event.ts'
 import { keyOf, numberOf, type PendingRow, type RowImage } from '../../table/read-row.ts'
@@ -37,7 +37,7 @@ export type Walk = {
 /** `readAt`: in ms. `more`: the lane may have rows after these. */
 type Rows = { readonly images: readonly RowImage[]; readonly readAt: number; readonly more: boolean }
 
-const LANES_AT_ONCE = 8
+const CONCURRENT_LANES = 8
 const GROUP_PAGE = 25
 const END_OF_GROUP = '9'.repeat(SEQUENCE_DIGITS)
 /** The position is stored this often, so a killed replay repeats at most the events of this time. */
@@ -49,7 +49,7 @@ const WAIT_SECONDS = 5
 /** A group that gets new events faster than they are replayed is left open when it has fallen behind by this much. */
 const BEHIND_MS = 60_000
 /** The replay stops when the keys of open lanes have this many bytes, because they must fit into one item. */
-const MOST_OPEN_BYTES = 100_000
+const MAX_OPEN_BYTES = 100_000
 
 /**
  * Visits the selected rows, those of a group in order. A lane stays open at a pending row, and the next walk continues
@@ -140,7 +140,7 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
     try {
       if ((await walkLane(key, scanned)) || dryRun) open.delete(laneOf(key))
       else openBytes += Buffer.byteLength(JSON.stringify(key))
-      if (openBytes > MOST_OPEN_BYTES) stop.abort()
+      if (openBytes > MAX_OPEN_BYTES) stop.abort()
     } catch (error) {
       stop.abort()
       throw error
@@ -155,7 +155,7 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
       const last = keyOf(items.at(-1))
       const selected = items.filter((item) => !hasBegun(keyIn(item)) && fitsReplay(item, options))
       const lanes = Map.groupBy(selected, (item) => laneOf(keyIn(item)))
-      await eachAtOnce(lanes.values(), LANES_AT_ONCE, (images) => {
+      await forEachConcurrently(lanes.values(), CONCURRENT_LANES, (images) => {
         const key = keyIn(images[0])
         return runLane(isOrderedKey(key) ? { ...key, leading: true } : key, {
           images,
@@ -172,7 +172,7 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
   }
 
   try {
-    await eachAtOnce([...open.values()], LANES_AT_ONCE, runLane)
+    await forEachConcurrently([...open.values()], CONCURRENT_LANES, runLane)
     if (group === undefined && !isStopped()) await scan()
   } catch (error) {
     // The first error says more. Without this position, the next run continues at the one before.

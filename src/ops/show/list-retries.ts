@@ -1,4 +1,4 @@
-import { checkOptions, given, invalidSetting, isText } from '../../base/options.ts'
+import { checkOptions, invalidSetting, isText, omitUndefined } from '../../base/options.ts'
 import { readRows } from '../../ledger/dynamo-reads.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
 import { mayHaveTurnOrPages, type OpenEntry } from '../../ledger/list-open.ts'
@@ -76,7 +76,7 @@ export async function listRetries(system: OutboxSystem, options: RetryOptions = 
     }
   const parts = tables.flatMap((ledger) => handlerRanges(handler).map((name) => retriesOf(ledger, name)))
   const page = await readPage(parts, limit, after)
-  return { ...page, items: await withRows(page.items, unchecked), ...given({ unchecked: ifAny(unchecked) }) }
+  return { ...page, items: await withRows(page.items, unchecked), ...omitUndefined({ unchecked: ifAny(unchecked) }) }
 }
 
 type Listed = { readonly ledger: LedgerTable; readonly entry: OpenEntry }
@@ -116,7 +116,7 @@ export function retryOf(entry: OpenEntry, row = entry.row): Retry {
     attempts,
     nextAt: nextRunOf(row) ?? 0,
     reason: (row && reasonOf(row)) ?? failure,
-    ...given({ planned }),
+    ...omitUndefined({ planned }),
     ...(row && planned && failureBeforeTurn(row) !== undefined && { putOff: true }),
     ...headwayOf(row),
     ...namesOf(event),

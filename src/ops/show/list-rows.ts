@@ -1,6 +1,6 @@
 import { OutboxError } from '../../base/errors.ts'
 import { checkOptions, invalidSetting } from '../../base/options.ts'
-import { eachAtOnce } from '../../base/pool.ts'
+import { forEachConcurrently } from '../../base/pool.ts'
 import {
   ALL_DEAD_SHARDS,
   ALL_PENDING_SHARDS,
@@ -44,7 +44,7 @@ export type RowList = MaybeUnchecked & {
 /** The values of `state` that help and errors offer. */
 export const LISTED_STATES = ROW_STATES.map((state) => (state === 'waiting' ? 'scheduled' : state))
 
-const AT_ONCE = 8
+const CONCURRENCY = 8
 const DEFAULT_LIMIT = 1000
 const NEEDS_SCAN =
   'No index contains these rows, so the whole table must be read. Set `onEstimate`: it gets the price and can agree. Or name ' +
@@ -104,7 +104,7 @@ async function listShards(system: CheckedSystem, list: ShardList): Promise<RowLi
     }
     cut ||= mine > limit
   }
-  await eachAtOnce(shards, AT_ONCE, readShard)
+  await forEachConcurrently(shards, CONCURRENCY, readShard)
   const wanted = found.sort((a, b) => a.due - b.due).slice(0, limit)
   const rows = await readSummaries(system, wanted)
   return {

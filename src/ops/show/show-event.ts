@@ -1,13 +1,13 @@
-import { checkOptions, given, inRange } from '../../base/options.ts'
-import type { HandlerState } from '../../ledger/handlings.ts'
+import { checkOptions, inRange, omitUndefined } from '../../base/options.ts'
+import type { HandlerState } from '../../ledger/ledger-entries.ts'
 import type { EventNames } from '../../ledger/ledger-row.ts'
 import { isDead, isDone, nextTry } from '../../ledger/state.ts'
 import { type Chain, readChain } from '../find/chain.ts'
 import { checkRef, type EventRef, type FoundEvent, findEvent } from '../find/find-event.ts'
 import { readPastedRef } from '../find/resolve-ids.ts'
 import { type Search, type SearchOptions, searchQueues } from '../find/search.ts'
+import type { Copy } from '../letters/classify-copy.ts'
 import type { DeadItem } from '../letters/dead-item.ts'
-import type { Copy } from '../letters/judge-copy.ts'
 import { storedLetter } from '../letters/stored-letters.ts'
 import { type PauseState, readPauses } from '../pause/pause.ts'
 import { shownRow } from '../planned-waits.ts'
@@ -105,9 +105,9 @@ export async function showEvent(
   const unchecked = new Set(ledgers(checked).length === 0 ? [NO_LEDGER] : [])
   const event = await findEvent(checked, await readPastedRef(checked, ref, options), { ...options, unchecked })
   if (event === undefined) return undefined
-  const { id, names, row, handlings, forgotten } = event
+  const { id, names, row, ledgerEntries, forgotten } = event
   const copies = event.copies ?? (await findCopies(checked, event, { ...options, unchecked }))
-  if (row === undefined && handlings.length === 0 && copies.length === 0 && !forgotten) return showLost(checked, id)
+  if (row === undefined && ledgerEntries.length === 0 && copies.length === 0 && !forgotten) return showLost(checked, id)
   const recipients = await readRecipients(checked)
   const findProgress = progressAmong(checked, recipients, reportIn(unchecked))
   const [chain, blockers, pauses, totals] = await Promise.all([
@@ -118,35 +118,37 @@ export async function showEvent(
       ? ifAllowed(readTotals(checked, event, { ...options, recipients, findProgress }), NO_TOTALS, unchecked)
       : undefined,
   ])
-  const letters = handlings.filter(({ parts }) => parts > 0)
+  const letters = ledgerEntries.filter(({ parts }) => parts > 0)
   const isWaitedFor = ({ name }: PauseState): boolean => {
-    const paused = handlings.filter((one) => covers(name, one.name))
+    const paused = ledgerEntries.filter((one) => covers(name, one.name))
     return paused.length === 0 || paused.some((one) => !isDone(one.row))
   }
   return {
     id,
-    ...given({ event: names, row: row?.summary }),
-    ...given({ body: options.data ? (row?.body ?? letters[0]?.letter()?.body ?? copies[0]?.message.Body) : undefined }),
+    ...omitUndefined({ event: names, row: row?.summary }),
+    ...omitUndefined({
+      body: options.data ? (row?.body ?? letters[0]?.letter()?.body ?? copies[0]?.message.Body) : undefined,
+    }),
     ...findProgress(event),
-    handlers: handlings.flatMap((one) =>
+    handlers: ledgerEntries.flatMap((one) =>
       one.row === undefined ? [] : [{ ...shownRow(one.row, options.data), ledgerTable: one.ledger.tableName }],
     ),
     deadLetters: [
       ...letters.map((one) => storedLetter(checked, one).item).filter(({ state }) => state !== 'done'),
       ...copies.flatMap(({ kind, items }) => (kind === 'only' ? items : [])),
     ],
-    ...given({ notSent: whyNotSent(event, recipients) }),
-    ...given({ waitsBehind: ifAny(blockers), pauses: ifAny(pauses.filter(isWaitedFor)), chain, totals }),
-    ...given({ forgotten: forgotten || undefined, unchecked: ifAny(unchecked) }),
+    ...omitUndefined({ notSent: whyNotSent(event, recipients) }),
+    ...omitUndefined({ waitsBehind: ifAny(blockers), pauses: ifAny(pauses.filter(isWaitedFor)), chain, totals }),
+    ...omitUndefined({ forgotten: forgotten || undefined, unchecked: ifAny(unchecked) }),
   }
 }
 
-function whyNotSent({ row, handlings }: FoundEvent, { routes, all }: Recipients): EventView['notSent'] {
+function whyNotSent({ row, ledgerEntries }: FoundEvent, { routes, all }: Recipients): EventView['notSent'] {
   if (row === undefined) return undefined
   if (lacksRoute(row.summary, routes)) return 'unrouted'
   const { type = '', forgotten } = row.summary
   // A forgotten event is also sent nowhere. And a replay can have sent an ignored one since.
-  if (row.sent?.to.length !== 0 || forgotten !== undefined || handlings.length > 0) return undefined
+  if (row.sent?.to.length !== 0 || forgotten !== undefined || ledgerEntries.length > 0) return undefined
   // The mark of a worker names no destination either. So a route or a consumer must confirm it.
   const isIgnored =
     routesOf(row.summary, routes ?? []).some(({ to }) => to.length === 0) ||
@@ -168,7 +170,7 @@ async function showLost(system: CheckedSystem, id: string): Promise<EventView | 
     handlers.map((name) => ({ name, ledgerTable, state: 'not started' as const })),
   )
   const event = source === undefined ? undefined : { source, type }
-  return { id, ...given({ event }), owedBy, handlers: [], deadLetters: [], lost: given({ sentAt }) }
+  return { id, ...omitUndefined({ event }), owedBy, handlers: [], deadLetters: [], lost: omitUndefined({ sentAt }) }
 }
 
 /** On a mere suspicion, longer dead-letter queues are not read. */
@@ -177,12 +179,12 @@ const SHORT_QUEUES = 1000
 /** Finds messages without a letter: the copies of an older version, and what SQS has moved. */
 async function findCopies(
   system: CheckedSystem,
-  { id, row, handlings }: FoundEvent,
+  { id, row, ledgerEntries }: FoundEvent,
   search: Search,
 ): Promise<readonly Copy[]> {
-  const open = handlings.flatMap((one) => (one.parts === 0 && !isDone(one.row) ? (one.row ?? []) : []))
+  const open = ledgerEntries.flatMap((one) => (one.parts === 0 && !isDone(one.row) ? (one.row ?? []) : []))
   if (!open.some(isDead)) {
-    const isUnseen = handlings.length === 0 && (row?.summary.state ?? 'relayed') === 'relayed'
+    const isUnseen = ledgerEntries.length === 0 && (row?.summary.state ?? 'relayed') === 'relayed'
     const isLate = open.some((one) => (nextTry(one) ?? Number.POSITIVE_INFINITY) < system.clock.now())
     const countOrPeek = async (queue: DeadLetterQueue): Promise<number | undefined> => {
       const counted = await countMessages(queue)
@@ -196,5 +198,5 @@ async function findCopies(
       )
     if (messages === 0 || messages > SHORT_QUEUES) return []
   }
-  return searchQueues(system, (known) => known.id === id, search, handlings)
+  return searchQueues(system, (known) => known.id === id, search, ledgerEntries)
 }

@@ -1,5 +1,5 @@
-import { checkOptions, given, inRange, invalidSetting, isText } from '../../base/options.ts'
-import { eachAtOnce } from '../../base/pool.ts'
+import { checkOptions, inRange, invalidSetting, isText, omitUndefined } from '../../base/options.ts'
+import { forEachConcurrently } from '../../base/pool.ts'
 import { formatSequence } from '../../event/event.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
 import { type EventNames, nameEvent } from '../../ledger/ledger-row.ts'
@@ -46,7 +46,7 @@ const OPTIONS = {
 
 const LIMIT = { min: 1, max: 1000, default: 50, unit: 'events' }
 const PAGE = { min: 1, max: 1_000_000, default: 1, unit: 'pages' }
-const AT_ONCE = 8
+const CONCURRENCY = 8
 
 /** An event of a group. Times are in ms since 1970. */
 export type GroupEvent = EventProgress & {
@@ -75,7 +75,7 @@ export type GroupView = MaybeUnchecked & {
 }
 
 /** An event that a ledger knows. */
-type LedgerSighting = { readonly id: string; readonly event?: EventNames | undefined }
+type EventInLedger = { readonly id: string; readonly event?: EventNames | undefined }
 
 /** What the tables have at one sequence. It can be used again after its row has expired, so there may be several events. */
 type Place = {
@@ -122,20 +122,20 @@ export async function showGroup(
   let from: number | undefined = after === undefined ? 0 : Number(after) + 1
   for (let skipped = 0; skipped < page; skipped++) {
     signal?.throwIfAborted()
-    if (from === undefined) return { ...group, events: [], ...given({ unchecked: ifAny(unchecked) }) }
+    if (from === undefined) return { ...group, events: [], ...omitUndefined({ unchecked: ifAny(unchecked) }) }
     const ahead = await readPlaces(reading, { from, limit: limit + 1 }, scanned)
     places = ahead.slice(0, limit)
     from = ahead[limit]?.sequence
   }
   const findProgress = await readProgress(checked, reportIn(unchecked))
   const described = new Map<Place, readonly GroupEvent[]>()
-  await eachAtOnce(places, AT_ONCE, async (place) => {
+  await forEachConcurrently(places, CONCURRENCY, async (place) => {
     signal?.throwIfAborted()
     described.set(place, await describePlace(reading, place, { findProgress, data }))
   })
   const next = from === undefined ? undefined : String(places.at(-1)?.sequence)
   const events = places.flatMap((place) => described.get(place) ?? [])
-  return { ...group, events, ...given({ next, unchecked: ifAny(unchecked) }) }
+  return { ...group, events, ...omitUndefined({ next, unchecked: ifAny(unchecked) }) }
 }
 
 /** Whether {@link showGroup} would list any event. */
@@ -154,9 +154,9 @@ function checkGroup(ref: GroupRef): GroupRef {
 async function scanForGroup(
   { system, group, unchecked }: GroupQuery,
   signal?: AbortSignal,
-): Promise<readonly LedgerSighting[]> {
-  const found: LedgerSighting[] = []
-  const visit = ({ id, event }: LedgerSighting): void => {
+): Promise<readonly EventInLedger[]> {
+  const found: EventInLedger[] = []
+  const visit = ({ id, event }: EventInLedger): void => {
     if (hasNames({ id, event }, group)) found.push({ id, event })
   }
   for (const ledger of ledgers(system))
@@ -169,9 +169,9 @@ async function scanForGroup(
 async function readPlaces(
   { system, group, unchecked }: GroupQuery,
   { from, limit }: { readonly from: number; readonly limit: number },
-  scanned: readonly LedgerSighting[],
+  scanned: readonly EventInLedger[],
 ): Promise<readonly Place[]> {
-  const readOpen = (ledger: LedgerTable): Promise<readonly LedgerSighting[] | undefined>[] =>
+  const readOpen = (ledger: LedgerTable): Promise<readonly EventInLedger[] | undefined>[] =>
     (['dead', 'retrying'] as const).map((list) =>
       ifListed(listOpenInGroup(ledger, { list, group, from, limit }), ledger, unchecked),
     )
@@ -199,24 +199,24 @@ async function describePlace(
   const [row] = item === undefined ? [] : foundRow(item)
   const content = eventIn(row?.body)
   const own = row && (await lookUp(reading, eventIdOf(row), content && nameEvent(content), row))
-  const isOwn = (id: string): boolean => id === own?.id || own?.handlings.some((one) => one.id === id) === true
+  const isOwn = (id: string): boolean => id === own?.id || own?.ledgerEntries.some((one) => one.id === id) === true
   const older = await Promise.all(
     [...listed].filter(([id]) => !isOwn(id)).map(([id, names]) => lookUp(reading, id, names, undefined)),
   )
   return [...older, ...(own === undefined ? [] : [own])].map((event): GroupEvent => {
-    const { id, names, handlings, forgotten, unread } = event
+    const { id, names, ledgerEntries, forgotten, unread } = event
     const { summary, body: stored } = event.row ?? {}
     const is = (state: RowState): boolean => summary?.state === state
-    const body = data ? (stored ?? handlings.find(({ parts }) => parts > 0)?.letter()?.body) : undefined
+    const body = data ? (stored ?? ledgerEntries.find(({ parts }) => parts > 0)?.letter()?.body) : undefined
     return {
       id,
       sequence,
-      ...given({ type: names?.type ?? summary?.type, key: names?.key }),
+      ...omitUndefined({ type: names?.type ?? summary?.type, key: names?.key }),
       state: summary === undefined ? (forgotten ? 'forgotten' : 'no row') : nameInOutbox(summary),
-      ...given({ created: summary?.created, due: is('waiting') ? summary?.due : undefined }),
-      ...given({ failure: is('dead') ? summary?.failure : undefined }),
+      ...omitUndefined({ created: summary?.created, due: is('waiting') ? summary?.due : undefined }),
+      ...omitUndefined({ failure: is('dead') ? summary?.failure : undefined }),
       ...findProgress(event, unread),
-      ...given({ body }),
+      ...omitUndefined({ body }),
     }
   })
 }
@@ -240,7 +240,7 @@ async function lookUp(
   return {
     ...joined,
     id: found.find((one) => one.id !== id)?.id ?? id,
-    names: names ?? joined.handlings.find(({ event }) => event)?.event,
+    names: names ?? joined.ledgerEntries.find(({ event }) => event)?.event,
     row,
     needsScan: false,
     unread,

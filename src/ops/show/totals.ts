@@ -1,4 +1,4 @@
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { hasWritten, walkAllEffects } from '../find/effects.ts'
 import type { ProgressOptions } from '../progress.ts'
 import { nameInOutbox } from '../state-names.ts'
@@ -29,7 +29,7 @@ export type EffectTotals = {
   readonly more?: true
 }
 
-const MOST_COUNTED = 50_000
+const MAX_COUNTED = 50_000
 
 const FINAL: ReadonlySet<HandlerProgress['state']> = new Set(['handled', 'discarded', 'forgotten', 'moved', 'skipped'])
 const UNSENT: ReadonlySet<string | undefined> = new Set(['scheduled', 'pending', 'dead'])
@@ -48,13 +48,13 @@ export async function readTotals(
   const counts = { unfinished: 0, dead: 0 }
   const progressOf = (one: StoredEvent): readonly HandlerProgress[] => {
     const progress = findProgress(one).handlers
-    for (const { name } of one.handlings.filter(hasWritten)) writers.add(name)
+    for (const { name } of one.ledgerEntries.filter(hasWritten)) writers.add(name)
     for (const { name, state } of progress) if (!FINAL.has(state) && state !== 'dead') busy.add(name)
     return progress
   }
   progressOf(event)
-  const walk = { ...counting, system, withOwed: true, most: MOST_COUNTED }
-  const { ids, isWhole } = await walkAllEffects(walk, event.handlings, (effects) =>
+  const walk = { ...counting, system, withOwed: true, most: MAX_COUNTED }
+  const { ids, isWhole } = await walkAllEffects(walk, event.ledgerEntries, (effects) =>
     effects.flatMap((effect) => {
       const progress = progressOf(effect)
       const where = effect.row && nameInOutbox(effect.row.summary)
@@ -66,7 +66,7 @@ export async function readTotals(
       const isOpen = progress.length === 0 ? UNSENT.has(where) : progress.some(({ state }) => !FINAL.has(state))
       if (isDead) counts.dead += 1
       if (isDead || isOpen) counts.unfinished += 1
-      return effect.handlings
+      return effect.ledgerEntries
     }),
   )
   if (ids.size === 0) return undefined
@@ -76,7 +76,7 @@ export async function readTotals(
     handlers: handlers.counts(),
     outbox: Object.fromEntries(outbox),
     types: Object.fromEntries(types),
-    ...given({ writing: ifAny([...writers].filter((name) => busy.has(name)).sort()) }),
+    ...omitUndefined({ writing: ifAny([...writers].filter((name) => busy.has(name)).sort()) }),
     ...(!isWhole && { more: true }),
   }
 }

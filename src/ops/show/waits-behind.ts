@@ -1,4 +1,4 @@
-import { given, isFifo } from '../../base/options.ts'
+import { isFifo, omitUndefined } from '../../base/options.ts'
 import { firstInHold, readRows } from '../../ledger/dynamo-reads.ts'
 import { hasWaited, isActive, isDone, isFirstClaim, openState, stateOf } from '../../ledger/state.ts'
 import { rowNames } from '../../table/row.ts'
@@ -35,9 +35,9 @@ export async function findBlockers(
   return found.length > 0 ? found : inOutbox(system, event.row?.summary)
 }
 
-async function inHolds({ id, handlings }: FoundEvent, unchecked: Unchecked): Promise<readonly Blocker[]> {
+async function inHolds({ id, ledgerEntries }: FoundEvent, unchecked: Unchecked): Promise<readonly Blocker[]> {
   const found: Blocker[] = []
-  for (const { ledger, name: handler, row: own } of handlings) {
+  for (const { ledger, name: handler, row: own } of ledgerEntries) {
     if (own?.hold === undefined || isDone(own)) continue
     const first = await ifAllowed(
       firstInHold(ledger, own.hold),
@@ -52,7 +52,7 @@ async function inHolds({ id, handlings }: FoundEvent, unchecked: Unchecked): Pro
       state: row === undefined ? 'unknown' : openState(row),
       ...(stateOf(row) === 'redriven' && { redriven: true }),
       ...namesOf(row?.event),
-      ...given({ reason: row && (failureBeforeTurn(row) ?? row.failure) }),
+      ...omitUndefined({ reason: row && (failureBeforeTurn(row) ?? row.failure) }),
       ...headwayOf(row),
     })
   }
@@ -62,7 +62,7 @@ async function inHolds({ id, handlings }: FoundEvent, unchecked: Unchecked): Pro
 /** A consumer that has a row of the event has reached it, unless that row is an early claim which a crash has left. */
 async function inQueues(
   system: CheckedSystem,
-  { names, handlings }: FoundEvent,
+  { names, ledgerEntries }: FoundEvent,
   unchecked: Unchecked,
 ): Promise<readonly Blocker[]> {
   const { source, group, sequence } = names ?? {}
@@ -71,7 +71,9 @@ async function inQueues(
   for (const ledger of ledgers(system)) {
     for await (const entry of openEntries(ledger, { list: 'retrying', group: { source, group } }, unchecked)) {
       const { id, name, event, row } = entry
-      const isReached = handlings.some((one) => !isFirstClaim(one.row) && covers(name.split('/', 1)[0] ?? '', one.name))
+      const isReached = ledgerEntries.some(
+        (one) => !isFirstClaim(one.row) && covers(name.split('/', 1)[0] ?? '', one.name),
+      )
       const queueUrl = consumerOf(system, { ledger, name })?.queueUrl
       if (isReached || (event?.sequence ?? sequence) >= sequence || (queueUrl !== undefined && !isFifo(queueUrl)))
         continue
@@ -80,7 +82,7 @@ async function inQueues(
           ? ((await ifAllowed(readRows(ledger, [row]), NEEDS_ROWS, unchecked)) ?? [])
           : []
       const { state, reason, turn, pages } = retryOf(entry, isActive(whole) ? whole : row)
-      const facts = given({ reason: row?.failure && reason, turn, pages })
+      const facts = omitUndefined({ reason: row?.failure && reason, turn, pages })
       found.push({ id, handler: name, state, ...namesOf(event), ...facts })
     }
   }
@@ -104,5 +106,5 @@ async function inOutbox(system: CheckedSystem, own: RowSummary | undefined): Pro
   const handler = own.state === 'worker' ? 'worker' : 'relay'
   return first.sk === own.sk
     ? []
-    : [{ id: first.id, handler, state: 'pending', ...rowNames(first), ...given({ type: first.type }) }]
+    : [{ id: first.id, handler, state: 'pending', ...rowNames(first), ...omitUndefined({ type: first.type }) }]
 }

@@ -1,5 +1,5 @@
 import { errorName } from '../../base/errors.ts'
-import { given, isFifo } from '../../base/options.ts'
+import { isFifo, omitUndefined } from '../../base/options.ts'
 import { commandLine } from '../command-line.ts'
 import type { HeldGroup } from '../letters/stored-letters.ts'
 import type { Concern, NotedConcern, Notice } from '../notice.ts'
@@ -180,7 +180,7 @@ function* aboutLeftovers(leftover: number): Generator<Notice> {
 function* aboutHandlers({ at, handlers, holds, pauses, consumers }: StatusFacts, leftover: number): Generator<Concern> {
   for (const pause of pauses) {
     const command = pause.operator && commandLine('resume', [pause.name])
-    yield { kind: 'paused', text: pauseText(pause), ...given({ since: pause.operator?.since, command }) }
+    yield { kind: 'paused', text: pauseText(pause), ...omitUndefined({ since: pause.operator?.since, command }) }
   }
   for (const { name, retrying, waiting, overdue, late, since, nextAt = at } of handlers) {
     const command = commandLine('list', [], { state: 'retrying', handler: name })
@@ -215,7 +215,7 @@ function* aboutHandlers({ at, handlers, holds, pauses, consumers }: StatusFacts,
       kind: 'dead',
       text: count(stored || copies, 'dead letter') + sent + more,
       command: 'dead-letters',
-      ...given({ since }),
+      ...omitUndefined({ since }),
     }
   for (const hold of holds.slice(0, NAMED_HOLDS))
     yield {

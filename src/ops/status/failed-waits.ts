@@ -1,10 +1,10 @@
-import { given } from '../../base/options.ts'
-import { stepOf } from '../../ledger/dynamo-limits.ts'
+import { omitUndefined } from '../../base/options.ts'
+import { intervalOf } from '../../ledger/dynamo-limits.ts'
 import type { Deferral, Rate } from '../../ledger/ledger-row.ts'
 import { countSince, meanGap, type Series } from '../../ledger/series.ts'
 import { deferralOf, isClaimed, lastDue } from '../../ledger/state.ts'
 import { failureKind } from '../failure-kind.ts'
-import { hasFailed, type OpenEvent, OVERDUE_ATTEMPTS, OVERDUE_MS, wasPutOff } from './open-events.ts'
+import { hasFailed, type OpenEvent, OVERDUE_ATTEMPTS, OVERDUE_MS, wasPostponed } from './open-events.ts'
 
 /*
  * Under a rate limit, a retry waits at the end of the backlog. So every call can fail for hours before any event is overdue.
@@ -43,12 +43,12 @@ export type LimitedHandler = {
   readonly isSample: boolean
 }
 
-const LEAST_FAILED_ATTEMPTS = 5
-const LEAST_CALLS = 10
+const MIN_FAILED_ATTEMPTS = 5
+const MIN_CALLS = 10
 /** How far back the rules look where one minute has too few calls. */
 const OUTAGE_MS = 600_000
 /** So many turns show how fast a slow line moves. */
-const LEAST_TURNS = 50
+const MIN_TURNS = 50
 
 /** Undefined if none of the handler's waiting events has failed. */
 export function judgeFailedWaits(handler: LimitedHandler, now: number): FailedWaits | undefined {
@@ -60,7 +60,7 @@ export function judgeFailedWaits(handler: LimitedHandler, now: number): FailedWa
   if (!mayBePolling(handler, now)) rules.push(mostCallsAreDeferred, hasFailureStreak)
   return {
     count: failed.length,
-    ...given({ putOff: failed.filter(({ row }) => wasPutOff(row, now)).length || undefined }),
+    ...omitUndefined({ putOff: failed.filter(({ row }) => wasPostponed(row, now)).length || undefined }),
     since: failed.reduce((first, one) => Math.min(first, one.row.errors?.[0]?.at ?? callsOf(one).since), now),
     failure: main.error,
     example: main.entry.id,
@@ -78,7 +78,7 @@ function mostAttemptsFail(handler: LimitedHandler, now: number): boolean {
     .map(failedAt)
     .sort((a, b) => b - a)
   return newestFirst.some(
-    (at, n) => n + 1 >= LEAST_FAILED_ATTEMPTS && n + 1 > (Math.max(OVERDUE_MS, now - at) * perMs) / 2,
+    (at, n) => n + 1 >= MIN_FAILED_ATTEMPTS && n + 1 > (Math.max(OVERDUE_MS, now - at) * perMs) / 2,
   )
 }
 
@@ -87,7 +87,7 @@ function mostCallsAreDeferred(handler: LimitedHandler, now: number): boolean {
   if (!events.some(({ row }) => deferralOf(row) !== undefined)) return false
   const failed = events.filter(({ error, row }) => error !== undefined || deferralOf(row) !== undefined).map(callsOf)
   const perMs = callsPerMs(handler, now)
-  const windowMs = Math.max(OVERDUE_MS, LEAST_CALLS / perMs)
+  const windowMs = Math.max(OVERDUE_MS, MIN_CALLS / perMs)
   const recent = failed.reduce((sum, calls) => sum + countSince(calls, now - windowMs), 0)
   return failed.some(({ since }) => now - since > OVERDUE_MS) && recent > (windowMs * perMs) / 2
 }
@@ -95,7 +95,7 @@ function mostCallsAreDeferred(handler: LimitedHandler, now: number): boolean {
 function hasFailureStreak(handler: LimitedHandler, now: number): boolean {
   const nextCallAt = handler.waits.reduce((first, { row }) => Math.min(first, lastDue(row)), Number.POSITIVE_INFINITY)
   return eventsOf(handler).some(({ row: { streak } }) => {
-    if (streak === undefined || streak.count < LEAST_CALLS) return false
+    if (streak === undefined || streak.count < MIN_CALLS) return false
     // A success ends a streak without a trace. So it counts while it grows, or while other handlers have all the turns.
     const quietMs = Math.max(OVERDUE_MS, 3 * meanGap(streak))
     const isCurrent = now - streak.at <= quietMs || (nextCallAt - now > quietMs && now - streak.at <= OUTAGE_MS)
@@ -109,7 +109,7 @@ function mostCallsCrash({ waits }: LimitedHandler, now: number): boolean {
   const turns = waits.filter(({ row }) => lastDue(row) < now + OUTAGE_MS).length
   // One crash interrupts a whole batch, so the times must be spread out.
   const minutes = new Set(recent.map((at) => Math.floor(at / OVERDUE_MS)))
-  return minutes.size >= LEAST_FAILED_ATTEMPTS && recent.length > turns / 2
+  return minutes.size >= MIN_FAILED_ATTEMPTS && recent.length > turns / 2
 }
 
 /**
@@ -137,7 +137,7 @@ const callsOf = (event: OpenEvent): Series =>
 /** Estimates the call rate from the next turns. With a `key` it is higher than the limit, and in a sample it is lower. */
 function callsPerMs({ limit, line, isSample }: LimitedHandler, now: number): number {
   const ahead = line.flatMap(({ row }) => (lastDue(row) > now ? lastDue(row) - now : [])).sort((a, b) => a - b)
-  const next = ahead.filter((ms, n) => n < LEAST_TURNS || ms < OVERDUE_MS)
+  const next = ahead.filter((ms, n) => n < MIN_TURNS || ms < OVERDUE_MS)
   const turnsPerMs = next.length / Math.max(OVERDUE_MS, next.at(-1) ?? 0)
-  return isSample && turnsPerMs > 0 ? turnsPerMs : Math.max(turnsPerMs, 1 / stepOf(limit))
+  return isSample && turnsPerMs > 0 ? turnsPerMs : Math.max(turnsPerMs, 1 / intervalOf(limit))
 }

@@ -1,4 +1,4 @@
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { failureKind } from '../failure-kind.ts'
 import type { DeadItem } from '../letters/dead-item.ts'
 import { type HeldGroup, heldGroups, readStored } from '../letters/stored-letters.ts'
@@ -73,7 +73,7 @@ export async function readFailures(
     holds: heldGroups(letters),
     explains: (source, row) => open.some(({ explains }) => explains(source, row)),
     waitingOf: (waits) => open.flatMap((one) => one.planned.get(waits) ?? []),
-    ...given({ planned: ifAny(planned) }),
+    ...omitUndefined({ planned: ifAny(planned) }),
   }
 }
 
@@ -98,12 +98,12 @@ function summarize(
     retrying: retries.length - waiting,
     waiting,
     dead: dead.length,
-    ...given({ redriven: dead.filter(({ redriven }) => redriven).length || undefined }),
+    ...omitUndefined({ redriven: dead.filter(({ redriven }) => redriven).length || undefined }),
     parked: letters.length - dead.length,
     overdue: retries.filter(({ isOverdue }) => isOverdue).length,
     late: retries.filter(({ nextAt }) => now - nextAt > LATE_MS).length,
     ...mainFailure(telling, now),
     ...(retries.length > 0 && dead.length > 0 && { ofDead: mainFailure(dead, now) }),
-    ...given({ nextAt: retries.toSorted((a, b) => a.nextAt - b.nextAt)[0]?.nextAt }),
+    ...omitUndefined({ nextAt: retries.toSorted((a, b) => a.nextAt - b.nextAt)[0]?.nextAt }),
   }
 }

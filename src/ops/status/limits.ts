@@ -1,7 +1,7 @@
-import { given, isFifo } from '../../base/options.ts'
-import { eachAtOnce } from '../../base/pool.ts'
+import { isFifo, omitUndefined } from '../../base/options.ts'
+import { forEachConcurrently } from '../../base/pool.ts'
 import { WAITING_PART } from '../../consumer/retention.ts'
-import { stepOf } from '../../ledger/dynamo-limits.ts'
+import { intervalOf } from '../../ledger/dynamo-limits.ts'
 import type { DeclaredLimit, Manifest } from '../../ledger/dynamo-manifests.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
 import type { Rate } from '../../ledger/ledger-row.ts'
@@ -71,7 +71,7 @@ function findFaster({ ledger, limit }: Line, lines: readonly Line[]): LimitStatu
   const sharing = lines.filter(
     (other) => other.ledger?.tableName === ledger.tableName && other.limit.name === limit.name,
   )
-  const faster = sharing.find((other) => stepOf(other.limit) < stepOf(limit))
+  const faster = sharing.find((other) => intervalOf(other.limit) < intervalOf(limit))
   return faster && { name: faster.name, limit: faster.limit }
 }
 
@@ -93,7 +93,7 @@ function findLines({ facts: { planned = [] }, wiring, queues }: Known): readonly
       const queue = queues.find((one) => one.queueUrl === queueUrl)
       // Several handlers may have one name, each for its own types.
       const types = [...(lines.get(keyOf(name, limit))?.types ?? []), ...declared.types]
-      lines.set(keyOf(name, limit), { name, limit, declared, types, queue, ...given({ manifest, ledger }) })
+      lines.set(keyOf(name, limit), { name, limit, declared, types, queue, ...omitUndefined({ manifest, ledger }) })
     }
   for (const waits of planned) {
     const { name, limit } = waits
@@ -115,7 +115,7 @@ async function readLine(
   const queued = countQueued(line, waiting, facts)
   const pending = countPending(line, pendingKinds)
   const backlog = waiting.length + queued + pending
-  if (backlog === 0) return { name, limit, backlog, ...given({ faster }) }
+  if (backlog === 0) return { name, limit, backlog, ...omitUndefined({ faster }) }
 
   const starvedSince = faster && ledger && (await readStarvedSince(ledger, limit, waiting))
   const isPaused = facts.pauses.some((pause) => covers(pause.name, name))
@@ -124,7 +124,7 @@ async function readLine(
   // Events that a sample has left out have their turns already.
   const endAt = Math.max(
     lastAt,
-    waits?.capped ? facts.at + (waiting.length + queued) * stepOf(limit) : lastAt + queued * stepOf(limit),
+    waits?.capped ? facts.at + (waiting.length + queued) * intervalOf(limit) : lastAt + queued * intervalOf(limit),
   )
   const givenUpAfterMs = queue?.retentionMs === undefined ? undefined : queue.retentionMs * WAITING_PART
   const tooLate =
@@ -133,14 +133,20 @@ async function readLine(
       : await countTooLate(system, line, { waiting, queued, lastAt, endAt, givenUpAfterMs })
   const bound = boundOf(line, queued, pending, facts)
   const end: Pick<Backlog, 'endAt' | 'stopped'> =
-    stopped === undefined ? { endAt: Math.round(endAt + pending * stepOf(limit)) } : { stopped }
+    stopped === undefined ? { endAt: Math.round(endAt + pending * intervalOf(limit)) } : { stopped }
   return {
     name,
     limit,
     backlog,
     ...end,
     ...(bound && { bound }),
-    ...given({ givenUpAfterMs, tooLate: tooLate || undefined, pending: pending || undefined, faster, starvedSince }),
+    ...omitUndefined({
+      givenUpAfterMs,
+      tooLate: tooLate || undefined,
+      pending: pending || undefined,
+      faster,
+      starvedSince,
+    }),
   }
 }
 
@@ -196,7 +202,7 @@ async function countTooLate(system: CheckedSystem, line: Line, plan: Plan): Prom
   // The oldest first is the best order that they can have.
   const sent = [...found.sort((a, b) => a - b).slice(-queued), ...Array<number>(others).fill(now)]
   let inTime = 0
-  for (const at of sent) if (lastAt + (inTime + 1) * stepOf(line.limit) <= at + givenUpAfterMs) inTime += 1
+  for (const at of sent) if (lastAt + (inTime + 1) * intervalOf(line.limit) <= at + givenUpAfterMs) inTime += 1
   return withTurn + sent.length - inTime
 }
 
@@ -205,9 +211,9 @@ function sentAt({ entry, row }: OpenEvent): number {
   return row.round === 0 ? Math.min(entry.since, entry.sentAt ?? entry.since) : row.changed
 }
 
-const MOST_GROUPS = 100
-const MOST_FOLLOWERS = 5000
-const GROUPS_AT_ONCE = 8
+const MAX_GROUPS = 100
+const MAX_FOLLOWERS = 5000
+const CONCURRENT_GROUPS = 8
 
 /** When the events were written that wait behind these in their groups, and that the handler takes. */
 async function readFollowers(
@@ -223,9 +229,9 @@ async function readFollowers(
   const times = new Map<string, number>()
   const ids = new Set(waiting.map(({ entry }) => entry.id))
   let read = 0
-  await eachAtOnce(heads.slice(0, MOST_GROUPS), GROUPS_AT_ONCE, async (head) => {
+  await forEachConcurrently(heads.slice(0, MAX_GROUPS), CONCURRENT_GROUPS, async (head) => {
     for await (const { id, state, type = '', created } of groupRows(system, head, { from: rowKey(head).sk })) {
-      if (++read > MOST_FOLLOWERS) return
+      if (++read > MAX_FOLLOWERS) return
       if (state === 'relayed' && created !== undefined && types.includes(type) && !ids.has(id)) times.set(id, created)
     }
   })

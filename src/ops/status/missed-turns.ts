@@ -1,4 +1,4 @@
-import { stepOf } from '../../ledger/dynamo-limits.ts'
+import { intervalOf } from '../../ledger/dynamo-limits.ts'
 import { readRows } from '../../ledger/dynamo-reads.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
 import type { Rate } from '../../ledger/ledger-row.ts'
@@ -25,7 +25,7 @@ export async function readStarvedSince(
   waiting: readonly OpenEvent[],
 ): Promise<number | undefined> {
   const now = ledger.clock.now()
-  const windowMs = Math.max(STARVED_MS, 2 * stepOf(limit))
+  const windowMs = Math.max(STARVED_MS, 2 * intervalOf(limit))
   const from = now - windowMs
   // A failure or a changed limit also gives an event a new turn. Only the full row says that it missed one.
   const requeued = waiting
@@ -42,7 +42,7 @@ export async function readStarvedSince(
   const recentMisses = every * misses.reduce((sum, one) => sum + countSince(one, from), 0)
   // In a long backlog, the turns of the next window show how many there were in the last one.
   const upcoming = waiting.filter(({ row }) => lastDue(row) <= now + windowMs).length
-  const turns = upcoming < waiting.length ? upcoming : Math.max(upcoming, windowMs / stepOf(limit))
+  const turns = upcoming < waiting.length ? upcoming : Math.max(upcoming, windowMs / intervalOf(limit))
   // A short backlog takes fewer turns than its limit allows.
   const keepsMissing = misses.some(({ count, at }) => count >= MISSES_IN_A_ROW && at >= from)
   return keepsMissing || recentMisses > MOST * turns ? since : undefined

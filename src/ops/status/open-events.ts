@@ -1,4 +1,4 @@
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { readRows } from '../../ledger/dynamo-reads.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
 import type { LedgerRow, Rate } from '../../ledger/ledger-row.ts'
@@ -33,10 +33,10 @@ export const OVERDUE_MS = 60_000
 export const OVERDUE_ATTEMPTS = 3
 
 /** For each handler. A shard is sorted by a hash, so its first entries are an even sample. */
-const MOST_PLANNED_IN_SHARD = 1000
+const MAX_PLANNED_IN_SHARD = 1000
 /** For each handler and purpose. */
-const MOST_ROWS = 500
-const ROWS_AT_ONCE = 100
+const MAX_ROWS = 500
+const CONCURRENT_ROWS = 100
 
 /** Whether `status` reports the event as part of a backlog, and not as a retry. */
 export const isPlanned = ({ plan, row }: OpenEvent): boolean => plan !== undefined && row.attempts < OVERDUE_ATTEMPTS
@@ -46,7 +46,7 @@ export const hasFailed = (row: LedgerRow, now: number): boolean =>
   row.attempts > 0 || (isClaimed(row) && lastDue(row) > now)
 
 /** Whether it has run without using up an attempt. Earlier rounds and pages count as runs too, so such rows are left out. */
-export const wasPutOff = (row: LedgerRow, now: number): boolean =>
+export const wasPostponed = (row: LedgerRow, now: number): boolean =>
   row.runs > 0 && row.round === 0 && !isKeptForever(row) && !isClaimed(row) && !hasFailed(row, now)
 
 /** Reads at most 1,000 full rows and about 8,000 planned waits for each handler. `capped`: the handlers that have more waits. */
@@ -70,7 +70,7 @@ export async function readOpenEvents(
         await sampler.flush()
         range = { end, planned: 0 }
       }
-      if (range.planned >= MOST_PLANNED_IN_SHARD) {
+      if (range.planned >= MAX_PLANNED_IN_SHARD) {
         capped.add(entry.name)
         return end
       }
@@ -142,13 +142,13 @@ function createSampler(ledger: LedgerTable, unchecked: Unchecked, report: (event
     const purpose = purposeOfRead(row, plan, since, now)
     const budget = `${name} ${purpose}`
     const used = reads.get(budget) ?? 0
-    if (purpose === undefined || used === MOST_ROWS) {
-      const hasError = purpose === 'error' && (hasFailed(row, now) || wasPutOff(row, now))
+    if (purpose === undefined || used === MAX_ROWS) {
+      const hasError = purpose === 'error' && (hasFailed(row, now) || wasPostponed(row, now))
       return report({ entry, row, plan, error: hasError ? errors.get(errorKey(row)) : undefined })
     }
     reads.set(budget, used + 1)
     queued.push(entry)
-    if (queued.length === ROWS_AT_ONCE) await flush()
+    if (queued.length === CONCURRENT_ROWS) await flush()
   }
   return { add, flush }
 }
@@ -156,5 +156,5 @@ function createSampler(ledger: LedgerTable, unchecked: Unchecked, report: (event
 function planOf(row: LedgerRow): Plan | undefined {
   const wait = plannedWait(row)
   const limit = wait === 'turn' && row.turn !== undefined ? rateOf(row.turn) : undefined
-  return wait && given({ limit, pages: headwayOf(row).pages })
+  return wait && omitUndefined({ limit, pages: headwayOf(row).pages })
 }

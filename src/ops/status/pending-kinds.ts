@@ -23,8 +23,8 @@ export function addPending(kinds: Map<string, PendingKind>, row: IndexedRow): vo
   kinds.set(key, kind)
 }
 
-const MOST_READ = 100
-const MOST_NAMED = 5
+const MAX_READ = 100
+const MAX_NAMED = 5
 
 /** Reads one event of each kind that no route takes, up to five. Empty if the routes are not known. */
 export async function readUnrouted(
@@ -35,7 +35,7 @@ export async function readUnrouted(
   const unrouted = kinds.filter((kind) => routes !== undefined && routesOf(kind, routes).length === 0)
   if (unrouted.length === 0) return []
   // Only the row itself says whether it is still pending, and not forgotten.
-  const keys = unrouted.slice(0, MOST_READ).map(({ example }) => example)
+  const keys = unrouted.slice(0, MAX_READ).map(({ example }) => example)
   const rows = (await ifAllowed(readSummaries(system, keys), '', new Set())) ?? []
-  return rows.filter((row) => lacksRoute(row, routes)).slice(0, MOST_NAMED)
+  return rows.filter((row) => lacksRoute(row, routes)).slice(0, MAX_NAMED)
 }

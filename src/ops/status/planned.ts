@@ -1,4 +1,4 @@
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
 import type { Rate } from '../../ledger/ledger-row.ts'
 import { isClaimed, lastDue } from '../../ledger/state.ts'
@@ -7,7 +7,7 @@ import { type Retry, retryOf } from '../show/list-retries.ts'
 import type { IndexedRow } from '../store/dynamo-outbox-rows.ts'
 import type { Unchecked } from '../unchecked.ts'
 import { type FailedWaits, judgeFailedWaits } from './failed-waits.ts'
-import { isPlanned, type OpenEvent, OVERDUE_ATTEMPTS, OVERDUE_MS, readOpenEvents, wasPutOff } from './open-events.ts'
+import { isPlanned, type OpenEvent, OVERDUE_ATTEMPTS, OVERDUE_MS, readOpenEvents, wasPostponed } from './open-events.ts'
 
 /** The events of one handler that wait for a turn or a page, or run after such a wait. Times are in ms since 1970. */
 export type PlannedWaits = {
@@ -72,7 +72,11 @@ export async function readRetriesAndWaits(ledger: LedgerTable, unchecked: Unchec
 }
 
 function judgeRetry(event: OpenEvent, now: number): JudgedRetry {
-  return { ...retryOf(event.entry, event.row), ...given({ reason: event.error }), isOverdue: isOverdue(event, now) }
+  return {
+    ...retryOf(event.entry, event.row),
+    ...omitUndefined({ reason: event.error }),
+    isOverdue: isOverdue(event, now),
+  }
 }
 
 function isOverdue({ entry, row }: OpenEvent, now: number): boolean {
@@ -118,9 +122,9 @@ function failuresUnder(
   const retries = listed.retries.filter(({ entry }) => entry.name === waits[0]?.entry.name)
   const line = listed.waits.filter(({ plan }) => plan?.limit?.name === limit.name)
   const isSample = line.some(({ entry }) => listed.capped.has(entry.name))
-  return given({
+  return omitUndefined({
     failed: judgeFailedWaits({ limit, waits, retries, line, isSample }, now),
-    putOff: waits.filter(({ row }) => wasPutOff(row, now)).length || undefined,
+    putOff: waits.filter(({ row }) => wasPostponed(row, now)).length || undefined,
   })
 }
 

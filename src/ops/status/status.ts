@@ -1,6 +1,6 @@
 import { errorName } from '../../base/errors.ts'
-import { given } from '../../base/options.ts'
-import { eachAtOnce } from '../../base/pool.ts'
+import { omitUndefined } from '../../base/options.ts'
+import { forEachConcurrently } from '../../base/pool.ts'
 import { ALL_DEAD_SHARDS, ALL_PENDING_SHARDS, ALL_WAITING_SHARDS, GRACE_MS, workerShards } from '../../table/row.ts'
 import { inSystem } from '../command-line.ts'
 import { noticeText } from '../notice.ts'
@@ -32,7 +32,7 @@ export type NotedStatus = Omit<OutboxStatus, keyof Verdict> & NotedVerdict
 const PAGES_PER_SHARD = 5
 /** The sweeper runs every minute, so it should have sent a row this long after its `due`. */
 const OVERDUE_MS = 90_000
-const SHARDS_AT_ONCE = 16
+const CONCURRENT_SHARDS = 16
 
 /**
  * Counts pending, scheduled and dead rows, the open failures of each handler, and the messages in each queue
@@ -86,7 +86,7 @@ export async function readNotedStatus(system: OutboxSystem): Promise<NotedStatus
     // A ledger that may not be read is named by its pauses.
     readWiring(checked, new Set()),
   ])
-  const counted = { ...pulse, pending, waiting, workers, dead, ...failures, pauses, ...given({ verified }) }
+  const counted = { ...pulse, pending, waiting, workers, dead, ...failures, pauses, ...omitUndefined({ verified }) }
   const [backlogs, leftover, wiringNotes, unrouted] = await Promise.all([
     readBacklogs(checked, counted, unchecked),
     countResolvedCopies(checked, counted),
@@ -94,7 +94,7 @@ export async function readNotedStatus(system: OutboxSystem): Promise<NotedStatus
     readUnrouted(checked, pendingKinds, wiring.routes),
   ])
   const limits = await readLimits(checked, { facts: counted, wiring, queues: backlogs, waitingOf, pendingKinds })
-  const facts = { ...counted, ...given({ limits: ifAny(limits) }) }
+  const facts = { ...counted, ...omitUndefined({ limits: ifAny(limits) }) }
   const verdict = judgeStatus(facts, backlogs, checked, leftover, unrouted)
   const unexplained = backlogs.filter(({ inFlight, isExplained }) => inFlight > 0 && !isExplained)
   const stuck = await findStuck(checked, unexplained, unchecked)
@@ -102,7 +102,7 @@ export async function readNotedStatus(system: OutboxSystem): Promise<NotedStatus
     ...facts,
     concerns: [...verdict.concerns, ...stuck],
     notes: [...verdict.notes, ...wiringNotes],
-    ...given({ unchecked: ifAny(unchecked) }),
+    ...omitUndefined({ unchecked: ifAny(unchecked) }),
   }
 }
 
@@ -179,7 +179,7 @@ async function countShards(system: CheckedSystem, shards: readonly string[], hoo
 
 async function countWaiting(system: CheckedSystem): Promise<OutboxStatus['waiting']> {
   const { first, ...counted } = await readShards(system, ALL_WAITING_SHARDS, ({ due }) => due)
-  return { ...counted, ...given({ nextAt: first }) }
+  return { ...counted, ...omitUndefined({ nextAt: first }) }
 }
 
 /** `first`: the earliest time that `timeOf` returns. */
@@ -207,7 +207,7 @@ async function readShards(
       if (rows.length > 0) first = Math.min(first ?? Number.POSITIVE_INFINITY, ...rows.map(timeOf))
     }
   }
-  await eachAtOnce(shards, SHARDS_AT_ONCE, countShard)
+  await forEachConcurrently(shards, CONCURRENT_SHARDS, countShard)
   const overdueMs = system.clock.now() - due
   return { count, capped, first, ...(overdueMs > OVERDUE_MS && { overdueMs }) }
 }

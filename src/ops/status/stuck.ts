@@ -1,5 +1,5 @@
 import { isFifo } from '../../base/options.ts'
-import { readMemory } from '../../ledger/dynamo-reads.ts'
+import { sampleRetention } from '../../ledger/dynamo-reads.ts'
 import { isDone } from '../../ledger/state.ts'
 import type { Concern } from '../notice.ts'
 import { scanItems } from '../store/dynamo-outbox-rows.ts'
@@ -49,5 +49,5 @@ const isUnfinished = ({ isExcused, traces }: Loss): boolean => !isExcused && !tr
 
 /** A released consumer stores no manifest, and no row for a type that it ignores. Any row in its ledger speaks for it. */
 async function mayIgnore({ recipient: { current, ledger } }: Loss): Promise<boolean> {
-  return current === undefined && (await readMemory(ledger.client, ledger.tableName)) !== undefined
+  return current === undefined && (await sampleRetention(ledger.client, ledger.tableName)) !== undefined
 }

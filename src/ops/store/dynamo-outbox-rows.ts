@@ -7,7 +7,7 @@ import {
 } from '@aws-sdk/client-dynamodb'
 import { batchRead } from '../../aws/batch-read.ts'
 import { plainItem } from '../../aws/marshal.ts'
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { OUTBOX_TABLE } from '../../table/definition.ts'
 import type { ExpectedRow } from '../../table/guard.ts'
 import { HEARTBEAT_PK, type Heartbeat, readHeartbeat } from '../../table/heartbeat.ts'
@@ -76,7 +76,7 @@ function indexedRow(item: Item): IndexedRow[] {
   const due = numberOf(item['due'])
   if (key === undefined || due === undefined) return []
   const id = item['id'] && identify(item, key).id
-  return [{ ...key, due, ...given({ id, created: numberOf(item['created']), type: item['type']?.S }) }]
+  return [{ ...key, due, ...omitUndefined({ id, created: numberOf(item['created']), type: item['type']?.S }) }]
 }
 
 /**

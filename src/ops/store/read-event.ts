@@ -1,5 +1,5 @@
 import { sourcedId } from '../../event/event.ts'
-import { type Handling, type LedgerEvent, readEvent } from '../../ledger/handlings.ts'
+import { type LedgerEntry, type LedgerEvent, readEvent } from '../../ledger/ledger-entries.ts'
 import type { EventNames } from '../../ledger/ledger-row.ts'
 import { type CheckedSystem, ledgers } from '../system.ts'
 import type { FoundRow } from './dynamo-outbox-rows.ts'
@@ -21,7 +21,7 @@ export async function readEverywhere(system: CheckedSystem, id: string): Promise
 /** What several ledgers have about one event. */
 export function joinLedgers(all: readonly LedgerEvent[]): LedgerEvent {
   return {
-    handlings: all.flatMap(({ handlings }) => handlings),
+    ledgerEntries: all.flatMap(({ ledgerEntries }) => ledgerEntries),
     forgotten: all.some(({ forgotten }) => forgotten),
     ...(all.length > 0 && all.every(({ isEnded }) => isEnded) && { isEnded: true }),
   }
@@ -34,10 +34,10 @@ export async function readNamed(
   names: EventNames | undefined,
 ): Promise<LedgerEvent & { readonly id: string }> {
   const found = await readEverywhere(system, id)
-  const isOwn = ({ event }: Handling): boolean => event === undefined || event.source === names?.source
-  if (names === undefined || found.handlings.every(isOwn)) return { ...found, id }
+  const isOwn = ({ event }: LedgerEntry): boolean => event === undefined || event.source === names?.source
+  if (names === undefined || found.ledgerEntries.every(isOwn)) return { ...found, id }
   const longer = sourcedId({ id, ...names })
   const beside = await readEverywhere(system, longer)
-  const handlings = [...found.handlings.filter(isOwn), ...beside.handlings]
-  return { ...beside, id: beside.handlings.length === 0 && handlings.length > 0 ? id : longer, handlings }
+  const ledgerEntries = [...found.ledgerEntries.filter(isOwn), ...beside.ledgerEntries]
+  return { ...beside, id: beside.ledgerEntries.length === 0 && ledgerEntries.length > 0 ? id : longer, ledgerEntries }
 }

@@ -1,4 +1,4 @@
-import { eachAtOnce } from '../../base/pool.ts'
+import { forEachConcurrently } from '../../base/pool.ts'
 import type { ProgressOptions } from '../progress.ts'
 import type { CheckedSystem } from '../system.ts'
 import { readTableSize } from './dynamo-outbox-rows.ts'
@@ -37,7 +37,7 @@ export async function scanTable<Row, Wanted>(
   const rows: Wanted[] = []
   let seen = 0
   let more = false
-  await eachAtOnce(Array(SEGMENTS).keys(), SEGMENTS, async (index) => {
+  await forEachConcurrently(Array(SEGMENTS).keys(), SEGMENTS, async (index) => {
     for await (const page of read(system, { index, total: SEGMENTS })) {
       more ||= rows.length > limit || signal?.aborted === true
       if (more) return

@@ -7,10 +7,10 @@ import {
   SendMessageBatchCommand,
   type SQSClient,
 } from '@aws-sdk/client-sqs'
+import { chunksOf } from '../../base/chunks.ts'
 import { type Clock, systemClock } from '../../base/clock.ts'
 import { errorName } from '../../base/errors.ts'
 import { isFifo } from '../../base/options.ts'
-import { pagesOf } from '../../base/pages.ts'
 import type { OutboxSystem } from '../system.ts'
 
 /** A queue and its dead-letter queue, both FIFO or both standard. */
@@ -95,7 +95,7 @@ export async function release(
   { client, deadLetterQueueUrl }: DeadLetterQueue,
   receiptHandles: readonly string[],
 ): Promise<void> {
-  for (const page of pagesOf(receiptHandles, MAX_ENTRIES)) {
+  for (const page of chunksOf(receiptHandles, MAX_ENTRIES)) {
     const Entries = page.map((ReceiptHandle, n) => ({ Id: String(n), ReceiptHandle, VisibilityTimeout: 0 }))
     await client
       .send(new ChangeMessageVisibilityBatchCommand({ QueueUrl: deadLetterQueueUrl, Entries }))

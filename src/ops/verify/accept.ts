@@ -1,8 +1,8 @@
-import { writeNote } from '../../ledger/dynamo-accounts.ts'
+import { writeLossResolution } from '../../ledger/dynamo-verify.ts'
 import type { HistoryEntry } from '../../table/history.ts'
 import { queueName } from '../store/sqs-queues.ts'
-import { judgeDelivery, openHandlers } from '../wiring/judge.ts'
-import { takers } from '../wiring/version-history.ts'
+import { classifyDelivery, openHandlers } from '../wiring/classify-delivery.ts'
+import { subscribedHandlers } from '../wiring/version-history.ts'
 import type { Check, Loss } from './check.ts'
 import type { KeptEvent } from './deliveries.ts'
 import type { UnaccountedEvent } from './findings.ts'
@@ -14,7 +14,12 @@ export function acceptLoss(
   act: Omit<HistoryEntry, 'action'>,
 ): Promise<void> {
   const keepUntil = Number.isFinite(event?.expires) ? (event?.expires ?? 0) : 0
-  return writeNote(recipient.ledger, 'accepted', { id: found.id, queue: queueName(recipient.queueUrl), keepUntil }, act)
+  return writeLossResolution(
+    recipient.ledger,
+    'accepted',
+    { id: found.id, queue: queueName(recipient.queueUrl), keepUntil },
+    act,
+  )
 }
 
 /** What is needed to look up a loss without its outbox row. `source` and `life` tell apart events with one id. */
@@ -35,12 +40,15 @@ export async function stillLost({ recipients, times }: Check, lost: EarlierLoss)
   if (account === undefined) return undefined
   const { traces } = account
   const unowed = traces.length === 0 && lost.unowed && { ...lost.unowed, expires: Number.POSITIVE_INFINITY }
-  if (unowed && judgeDelivery(unowed, traces, recipient, times()).status === 'finished') return undefined
+  if (unowed && classifyDelivery(unowed, traces, recipient, times()).status === 'finished') return undefined
   // A version with other handlers may have taken it since.
   const stored = traces.flatMap(({ row }) => row?.version ?? [])
   const took = recipient.manifests.filter(({ version }) => stored.includes(version))
   const type = traces.find(({ row }) => row?.event !== undefined)?.row?.event?.type
-  const open = openHandlers(took.length > 0 && type !== undefined ? takers(took, type) : lost.handlers, traces)
+  const open = openHandlers(
+    took.length > 0 && type !== undefined ? subscribedHandlers(took, type) : lost.handlers,
+    traces,
+  )
   if ((open.length === 0 && traces.length > 0) || isAccepted(account, lost, open)) return undefined
   return { ...lost, handlers: open.map(({ name }) => name).sort() }
 }

@@ -6,13 +6,13 @@ import { placeInHold } from '../../ledger/state.ts'
 import { itemKey, rowKey } from '../../table/row.ts'
 import { queueName } from '../store/sqs-queues.ts'
 import { ifAllowed } from '../unchecked.ts'
-import { judgeOpen, openHandlers } from '../wiring/judge.ts'
+import { classifyUnfinished, openHandlers } from '../wiring/classify-delivery.ts'
 import { deniedText, type Recipient } from '../wiring/recipients.ts'
 import type { Check, Loss } from './check.ts'
 import { isSettled } from './check-rows.ts'
 import { type Delivery, deliveriesOf, keptEvent } from './deliveries.ts'
 import { addUnaccounted, type Tally } from './findings.ts'
-import { createReader, glance, isAccepted, type Reader } from './look-up.ts'
+import { batchReadRecords, createReader, isAccepted, type Reader } from './look-up.ts'
 
 /** Counts one entry of the index, and returns its loss. It never waits or throws. */
 type Count = (tally: Tally) => readonly Loss[]
@@ -37,13 +37,14 @@ export function createLetterCheck(check: Check, ledger: LedgerTable): (entry: Op
     const account = (await last.reader.account({ id })) ?? { traces: [] }
     const { traces } = account
     const open = openHandlers([], traces).filter(({ hasLetter }) => hasLetter)
-    const { status, handlers } = judgeOpen(open, recipient, check.times())
+    const { status, handlers } = classifyUnfinished(open, recipient, check.times())
     // The index has an entry for each handler. The first one stands for the delivery.
     if (handlers[0] !== name) return NOTHING
     const scanned = await findScanned(check, recipient, id, event)
     if (scanned?.status === 'young') return NOTHING
     const kept = scanned?.status === 'due' ? scanned.event : undefined
-    if (kept && !isSettled(recipient, kept, (await glance(recipient, [kept])).get(kept), check.times())) return NOTHING
+    if (kept && !isSettled(recipient, kept, (await batchReadRecords(recipient, [kept])).get(kept), check.times()))
+      return NOTHING
 
     const isExcused =
       !check.wasLost?.(recipient, { id }) && (status === 'waiting' || (await check.isBehind(recipient, event)))

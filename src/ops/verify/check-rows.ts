@@ -1,32 +1,32 @@
 import { isFifo } from '../../base/options.ts'
-import { eachAtOnce } from '../../base/pool.ts'
+import { forEachConcurrently } from '../../base/pool.ts'
 import { groupHash } from '../../ledger/open-index.ts'
 import { isDone, stateOf } from '../../ledger/state.ts'
 import { keyOf, type RowImage } from '../../table/read-row.ts'
 import { isOrderedKey, type RowKey } from '../../table/row.ts'
 import { isDenied } from '../unchecked.ts'
 import {
-  isOf,
-  judgeDelivery,
+  classifyDelivery,
+  type HandlerRecord,
+  isSameEvent,
   lastChange,
-  type Standing,
+  type QueuePosition,
   type Times,
-  type Trace,
   type Verdict,
-} from '../wiring/judge.ts'
+} from '../wiring/classify-delivery.ts'
 import { deniedText, type Recipient } from '../wiring/recipients.ts'
-import { type Check, type Loss, tracesOf } from './check.ts'
+import { type Check, handlerRecordsOf, type Loss } from './check.ts'
 import { type Delivery, deliveriesOf, type KeptEvent } from './deliveries.ts'
 import { addUnaccounted, addUnknown, type Tally } from './findings.ts'
 import { createLookAhead } from './look-ahead.ts'
 import {
-  type Account,
+  batchReadRecords,
+  CONCURRENT_READS,
   createReader,
-  glance,
+  type EventRecords,
   type Handled,
   isAccepted,
-  isPassed,
-  READS_AT_ONCE,
+  isOvertaken,
   type Reader,
 } from './look-up.ts'
 
@@ -46,8 +46,8 @@ export type Lane = {
 export const newLane = (pk: string): Lane => ({ pk, blocked: [], moved: {}, handled: {}, owing: [] })
 
 type Due = Extract<Delivery, { readonly status: 'due' }>
-type Seen = Account & Pick<Standing, 'isBehind' | 'isPassed'>
-type Looked = Seen | 'forgotten' | 'denied'
+type Seen = EventRecords & Pick<QueuePosition, 'isBehind' | 'isPassed'>
+type LookupResult = Seen | 'forgotten' | 'denied'
 
 /** Counts a page, and returns its losses in order. It never waits or throws, so a page is counted whole or not at all. */
 type Count = (tally: Tally, lane: Lane) => readonly Loss[]
@@ -63,19 +63,22 @@ export function createRowCheck(check: Check): (images: readonly RowImage[]) => P
       deliveries: deliveriesOf(image, check, times),
     }))
     const due = rows.flatMap(({ deliveries }) => deliveries.filter((one) => one.status === 'due'))
-    const looked = new Map<Delivery, Looked>()
+    const looked = new Map<Delivery, LookupResult>()
     for (const [recipient, own] of Map.groupBy(due, (one) => one.recipient)) {
       const reader = createReader(recipient)
-      const glanced = await glance(
+      const prefetched = await batchReadRecords(
         recipient,
         own.map(({ event }) => event),
       )
-      const open = own.filter(({ event }) => !isSettled(recipient, event, glanced.get(event), times))
-      for (const delivery of own) looked.set(delivery, { traces: glanced.get(delivery.event) ?? [] })
+      const open = own.filter(({ event }) => !isSettled(recipient, event, prefetched.get(event), times))
+      for (const delivery of own) looked.set(delivery, { traces: prefetched.get(delivery.event) ?? [] })
       // Later events are read first. Otherwise an event and the next one could both run between the two reads.
-      const handled = await lookAhead(recipient, new Set(open.map(({ event }) => event.key.pk)), rows, glanced)
-      await eachAtOnce(open, READS_AT_ONCE, async (delivery) => {
-        looked.set(delivery, await lookClosely(check, reader, delivery, times, handled.get(delivery.event.key.pk)))
+      const handled = await lookAhead(recipient, new Set(open.map(({ event }) => event.key.pk)), rows, prefetched)
+      await forEachConcurrently(open, CONCURRENT_READS, async (delivery) => {
+        looked.set(
+          delivery,
+          await lookUpConsistently(check, reader, delivery, times, handled.get(delivery.event.key.pk)),
+        )
       })
     }
     return (tally, lane) =>
@@ -86,32 +89,32 @@ export function createRowCheck(check: Check): (images: readonly RowImage[]) => P
   }
 }
 
-/** Whether an event needs no closer look after a {@link glance}, which sees only handlers that a manifest names. */
+/** Whether an event needs no closer look after a {@link batchReadRecords}, which sees only handlers that a manifest names. */
 export function isSettled(
   recipient: Recipient,
   event: KeptEvent,
-  traces: readonly Trace[] | undefined,
+  traces: readonly HandlerRecord[] | undefined,
   times: Times,
 ): boolean {
-  if (!traces?.every(({ row }) => row !== undefined && isDone(row) && isOf(event, row))) return false
+  if (!traces?.every(({ row }) => row !== undefined && isDone(row) && isSameEvent(event, row))) return false
   // A version without manifests may have had further handlers.
   if (traces.length > 0 && traces.every(({ row }) => row?.version === undefined)) return false
-  return ['finished', 'ignored'].includes(judgeDelivery(event, traces, recipient, times).status)
+  return ['finished', 'ignored'].includes(classifyDelivery(event, traces, recipient, times).status)
 }
 
-async function lookClosely(
+async function lookUpConsistently(
   check: Check,
   reader: Reader,
   { recipient, event }: Due,
   times: Times,
   last: Handled | undefined,
-): Promise<Looked> {
+): Promise<LookupResult> {
   try {
     const account = await reader.account(event)
     if (account === undefined) return 'forgotten'
-    const seen = { ...account, isPassed: isPassed(event, account, last) }
+    const seen = { ...account, isPassed: isOvertaken(event, account, last) }
     if (seen.isPassed) return seen
-    const { status } = judgeDelivery(event, account.traces, recipient, { ...times, since: event.sentAt })
+    const { status } = classifyDelivery(event, account.traces, recipient, { ...times, since: event.sentAt })
     return status === 'unaccounted' ? { ...seen, isBehind: await check.isBehind(recipient, event, last) } : seen
   } catch (error) {
     if (!isDenied(error)) throw error
@@ -128,7 +131,7 @@ type Counting = {
   readonly key: RowKey
 }
 
-function count(counting: Counting, delivery: Delivery, looked: Looked | undefined): Loss | undefined {
+function count(counting: Counting, delivery: Delivery, looked: LookupResult | undefined): Loss | undefined {
   const { tally } = counting
   if (looked === 'forgotten') return undefined
   if (delivery.recipient !== undefined) tally.checked += 1
@@ -143,11 +146,11 @@ function count(counting: Counting, delivery: Delivery, looked: Looked | undefine
 
 function countSeen(counting: Counting, recipient: Recipient, event: KeptEvent, seen: Seen): Loss | undefined {
   const { check, tally, key } = counting
-  const { status, handlers, skipped = [], lacksManifest } = judgeInLane(counting, recipient, event, seen)
+  const { status, handlers, skipped = [], lacksManifest } = classifyInGroup(counting, recipient, event, seen)
   for (const name of skipped) tally.skipped[name] = (tally.skipped[name] ?? 0) + 1
   const isOwed = status === 'waiting' || status === 'unaccounted'
   const isExcused = status === 'waiting' && !check.wasLost?.(recipient, event)
-  const accepted = isOwed && isAccepted(seen, event, tracesOf(handlers, seen.traces))
+  const accepted = isOwed && isAccepted(seen, event, handlerRecordsOf(handlers, seen.traces))
   if (accepted && !isExcused) {
     tally.accepted += 1
     return undefined
@@ -165,13 +168,13 @@ function countSeen(counting: Counting, recipient: Recipient, event: KeptEvent, s
 }
 
 /** Judges an event, and notes what it means for the later ones of its group. */
-function judgeInLane({ times, lane, key }: Counting, recipient: Recipient, event: KeptEvent, seen: Seen): Verdict {
+function classifyInGroup({ times, lane, key }: Counting, recipient: Recipient, event: KeptEvent, seen: Seen): Verdict {
   const { queueUrl } = recipient
   const moved = lane.moved?.[queueUrl] ?? 0
   const handled = lane.handled?.[queueUrl] ?? 0
   // Under a rate limit, a long group can move on for days, and none of its events has a row that waits.
   const isMoving = times.now < handled + times.afterMs
-  const verdict = judgeDelivery(event, seen.traces, recipient, {
+  const verdict = classifyDelivery(event, seen.traces, recipient, {
     ...times,
     since: Math.max(event.sentAt, moved),
     isBehind: seen.isBehind === true || isMoving || lane.blocked.includes(queueUrl),

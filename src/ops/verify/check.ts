@@ -1,11 +1,11 @@
 import type { EventNames } from '../../ledger/ledger-row.ts'
 import type { CheckedSystem } from '../system.ts'
 import type { Unchecked } from '../unchecked.ts'
-import { OVERDUE_MS, type Times } from '../wiring/judge.ts'
+import { OVERDUE_MS, type Times } from '../wiring/classify-delivery.ts'
 import { deniedAmong, deniedText, type Recipient, readRecipients } from '../wiring/recipients.ts'
 import type { KeptEvent, Scope } from './deliveries.ts'
 import type { UnaccountedEvent } from './findings.ts'
-import { createQueueCheck, type IsBehind, type ReadTrace } from './look-up.ts'
+import { type ConsistentRecord, createQueueCheck, type IsBehind } from './look-up.ts'
 
 export const AFTER_SECONDS = { min: 0, max: 14 * 86_400, default: OVERDUE_MS / 1000, unit: 'seconds' }
 
@@ -34,7 +34,7 @@ export type Loss = {
   /** Absent if its message is no event. */
   readonly names: Pick<EventNames, 'source' | 'type' | 'group' | 'sequence'> | undefined
   /** All rows and letters of the consumer. */
-  readonly traces: readonly ReadTrace[]
+  readonly traces: readonly ConsistentRecord[]
   /** The same for events that have to stay in order. */
   readonly lane: string
 }
@@ -53,6 +53,9 @@ export async function openCheck(
 }
 
 /** Those of `traces` that belong to one of these handlers. */
-export function tracesOf(handlers: readonly string[], traces: readonly ReadTrace[]): readonly ReadTrace[] {
+export function handlerRecordsOf(
+  handlers: readonly string[],
+  traces: readonly ConsistentRecord[],
+): readonly ConsistentRecord[] {
   return traces.filter(({ name }) => handlers.includes(name))
 }

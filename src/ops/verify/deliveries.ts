@@ -1,11 +1,11 @@
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { type Event, uniqueId } from '../../event/event.ts'
 import { keyOf, numberOf, type RowImage, textOf, textsOf } from '../../table/read-row.ts'
 import { type RowKey, rowNames, rowState } from '../../table/row.ts'
 import { readSent } from '../../table/sent.ts'
 import { deliveredRow, eventIn, firstDelivery, isDiscarded } from '../store/row-event.ts'
 import type { CheckedSystem } from '../system.ts'
-import type { Identity, SentEvent, Times } from '../wiring/judge.ts'
+import type { Identity, SentEvent, Times } from '../wiring/classify-delivery.ts'
 import type { Recipient, Recipients } from '../wiring/recipients.ts'
 import { type UnknownReason, whyUnknown } from '../wiring/recipients.ts'
 
@@ -87,6 +87,6 @@ export function keptEvent(image: RowImage): KeptEvent | undefined {
     sentAt: readSent(image)?.at ?? 0,
     wasRedriven: (numberOf(image['redrives']) ?? 0) > 0,
     expires: (numberOf(image['expires']) ?? Number.POSITIVE_INFINITY) * 1000,
-    ...given({ group, sequence, life }),
+    ...omitUndefined({ group, sequence, life }),
   }
 }

@@ -1,7 +1,7 @@
 import { handlerNames } from '../../deployment/declaration.ts'
 import { isSameQueue } from '../../table/sent.ts'
 import type { Recipient } from '../wiring/recipients.ts'
-import { takers } from '../wiring/version-history.ts'
+import { subscribedHandlers } from '../wiring/version-history.ts'
 import type { Check, Loss } from './check.ts'
 
 export type Deployed = {
@@ -18,7 +18,8 @@ export type Deployed = {
  * dead letter. Only a declaration proves that: any other consumer may have been deployed since it last ran.
  */
 export function deployedFor({ recipients }: Check, { found, recipient, names, traces }: Loss): Deployed {
-  const taking = names === undefined ? recipient.handlers : declaredTakers(recipient, recipients.routes, names.type)
+  const taking =
+    names === undefined ? recipient.handlers : declaredSubscribers(recipient, recipients.routes, names.type)
   // The version that gets an event without rows decides who owes it, also under a new name.
   if (traces.length === 0) {
     const isSent = taking?.length !== 0 || (recipient.current?.ignore.includes(names?.type ?? '') ?? false)
@@ -32,7 +33,7 @@ export function deployedFor({ recipients }: Check, { found, recipient, names, tr
  * The declared handlers that may take a type. Undefined if none are declared. A declaration has only names. Its types are
  * in its routes, and in its manifest once it has run.
  */
-function declaredTakers(
+function declaredSubscribers(
   { handlers: declared, current, queueUrl }: Recipient,
   routes: Check['recipients']['routes'] = [],
   type: string,
@@ -44,5 +45,5 @@ function declaredTakers(
   if (own.some((route) => route.type?.includes(type))) return declared
   if (own.length > 0 && own.every((route) => route.type !== undefined)) return []
   const hasRun = current !== undefined && handlerNames(current).sort().join() === declared.toSorted().join()
-  return hasRun ? takers([current], type) : declared
+  return hasRun ? subscribedHandlers([current], type) : declared
 }

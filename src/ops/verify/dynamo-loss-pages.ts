@@ -1,11 +1,11 @@
 import { gzipSync } from 'node:zlib'
-import { pagesOf } from '../../base/pages.ts'
+import { chunksOf } from '../../base/chunks.ts'
 import { sha256 } from '../../event/event.ts'
 import { VERIFIER_PK } from '../../table/definition.ts'
 import { numberValue, updateItem } from '../store/dynamo-update.ts'
 import { PAGE_PREFIX, readLossPages } from '../store/dynamo-verifier-items.ts'
 import type { CheckedSystem } from '../system.ts'
-import { MOST_EVENTS } from './findings.ts'
+import { MAX_EVENTS } from './findings.ts'
 import { addCount, type CountedLosses, isSameKind, type KeptLoss, type KeptLosses } from './kept-losses.ts'
 
 /*
@@ -61,17 +61,17 @@ export function createPageWriter(
     return key.sk
   }
   return async (losses) => {
-    const further = losses.listed.slice(MOST_EVENTS)
+    const further = losses.listed.slice(MAX_EVENTS)
     if (further.length === 0) return losses
     const own: string[] = []
-    for (const page of pagesOf(further, MOST_EVENTS)) own.push(await write(page))
+    for (const page of chunksOf(further, MAX_EVENTS)) own.push(await write(page))
     pages.push(...own)
     const paged: CountedLosses[] = []
     for (const loss of further) addCount(paged, loss, 1)
     const all = paged.map((some) => ({ ...some }))
     for (const some of losses.counted) addCount(all, some, some.count)
     const counted = all.map((some) => ({ ...some, paged: paged.find((one) => isSameKind(one, some))?.count ?? 0 }))
-    return { listed: losses.listed.slice(0, MOST_EVENTS), counted, pages: own } satisfies StoredLosses as KeptLosses
+    return { listed: losses.listed.slice(0, MAX_EVENTS), counted, pages: own } satisfies StoredLosses as KeptLosses
   }
 }
 

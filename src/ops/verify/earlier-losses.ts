@@ -1,5 +1,5 @@
 import { OutboxError } from '../../base/errors.ts'
-import { eachAtOnce } from '../../base/pool.ts'
+import { forEachConcurrently } from '../../base/pool.ts'
 import type { HistoryEntry } from '../../table/history.ts'
 import { ifAllowed } from '../unchecked.ts'
 import { count } from '../words.ts'
@@ -17,7 +17,7 @@ import {
   stillOpen,
   unproven,
 } from './kept-losses.ts'
-import { READS_AT_ONCE } from './look-up.ts'
+import { CONCURRENT_READS } from './look-up.ts'
 
 /** The losses that the verifier has stored, for one call of `verify`. */
 export type EarlierLosses = {
@@ -33,7 +33,7 @@ export type EarlierLosses = {
   readonly accept: (act: Omit<HistoryEntry, 'action'>) => Promise<void>
 }
 
-const MOST_TRIES = 5
+const MAX_TRIES = 5
 
 /** Undefined if there is no verifier. */
 export async function openEarlierLosses(check: Check): Promise<EarlierLosses | undefined> {
@@ -42,7 +42,7 @@ export async function openEarlierLosses(check: Check): Promise<EarlierLosses | u
   const { state } = (await ifAllowed(readWholeState(system), what, check.unchecked)) ?? {}
   if (state === undefined) return undefined
   const [found, again] = [noLosses(), new Set<KeptLoss>()]
-  const isOwn = (loss: KeptLoss | CountedLosses): boolean => isInSight(check, state, loss)
+  const isOwn = (loss: KeptLoss | CountedLosses): boolean => isInScope(check, state, loss)
   const others = Map.groupBy(
     [...state.losses.listed, ...state.losses.counted].filter((loss) => !isOwn(loss)),
     ({ consumer }) => consumer,
@@ -71,7 +71,7 @@ export async function openEarlierLosses(check: Check): Promise<EarlierLosses | u
  * A call may leave out a consumer, and must then leave its losses alone. But if the verifier no longer knows the consumer
  * either, it was removed, and any call has to be able to accept them.
  */
-function isInSight(check: Check, { last }: VerifierState, loss: KeptLoss | CountedLosses): boolean {
+function isInScope(check: Check, { last }: VerifierState, loss: KeptLoss | CountedLosses): boolean {
   const recipient = recipientOf(check, loss)
   return recipient === undefined ? !last?.consumers.includes(loss.consumer) : recipient.unknown === undefined
 }
@@ -81,20 +81,20 @@ async function acceptStored(check: Check, shown: KeptLosses, act: Omit<HistoryEn
   const { system } = check
   const nameOf = ({ id, consumer, ledgerTable }: KeptLoss): string => `${consumer} ${ledgerTable} ${id}`
   const names = new Set(shown.listed.map(nameOf))
-  for (let tries = 0; tries < MOST_TRIES; tries++) {
+  for (let tries = 0; tries < MAX_TRIES; tries++) {
     const stored = await readWholeState(system)
     if (stored === undefined) return
     const { state } = stored
     const open = await stillOpen(check, state.losses.listed)
     // The verifier may have stored a loss since, which the operator has not seen.
     const { own = [], others = [] } = Object.groupBy(open, (loss) =>
-      isInSight(check, state, loss) && names.has(nameOf(loss)) ? 'own' : 'others',
+      isInScope(check, state, loss) && names.has(nameOf(loss)) ? 'own' : 'others',
     )
-    await eachAtOnce(own, READS_AT_ONCE, async (loss) => {
+    await forEachConcurrently(own, CONCURRENT_READS, async (loss) => {
       const recipient = recipientOf(check, loss)
       if (recipient !== undefined) await acceptLoss({ found: loss, recipient }, act)
     })
-    const losses = { listed: others, counted: state.losses.counted.filter((some) => !isInSight(check, state, some)) }
+    const losses = { listed: others, counted: state.losses.counted.filter((some) => !isInScope(check, state, some)) }
     // A pass in progress has counted what is accepted now, so it begins again.
     const next = { ...state, losses, accepted: act, running: undefined }
     const last = state.last && { last: { ...state.last, sight: undefined } }

@@ -1,4 +1,4 @@
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { ifAny, type MaybeUnchecked } from '../unchecked.ts'
 import type { UnknownReason } from '../wiring/recipients.ts'
 
@@ -83,7 +83,7 @@ export type Tally = {
   readonly notes: string[]
 }
 
-export const MOST_EVENTS = 1000
+export const MAX_EVENTS = 1000
 
 export function emptyTally(): Tally {
   const lists = { events: [], overtaken: [], unchecked: [], notes: [] }
@@ -92,7 +92,7 @@ export function emptyTally(): Tally {
 
 export function addUnaccounted(tally: Tally, event: UnaccountedEvent): void {
   tally.unaccounted += 1
-  if (tally.events.length < MOST_EVENTS) tally.events.push(event)
+  if (tally.events.length < MAX_EVENTS) tally.events.push(event)
 }
 
 export function addUnknown({ unknown }: Tally, why: UnknownReason): void {
@@ -118,7 +118,7 @@ export function findingsOf(tally: Tally): Findings {
     waiting,
     unknown,
     skipped: { ...skipped },
-    ...given({
+    ...omitUndefined({
       unknownBecause: unknown > 0 ? { ...tally.unknown } : undefined,
       accepted: accepted || undefined,
       young,

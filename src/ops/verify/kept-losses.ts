@@ -1,13 +1,13 @@
-import { given } from '../../base/options.ts'
-import { pagesOf } from '../../base/pages.ts'
-import { eachAtOnce } from '../../base/pool.ts'
-import type { Identity } from '../wiring/judge.ts'
+import { chunksOf } from '../../base/chunks.ts'
+import { omitUndefined } from '../../base/options.ts'
+import { forEachConcurrently } from '../../base/pool.ts'
+import type { Identity } from '../wiring/classify-delivery.ts'
 import type { Recipient } from '../wiring/recipients.ts'
 import { type EarlierLoss, stillLost } from './accept.ts'
 import type { Check, Loss } from './check.ts'
 import type { KeptEvent } from './deliveries.ts'
-import { MOST_EVENTS, type UnaccountedEvent } from './findings.ts'
-import { READS_AT_ONCE } from './look-up.ts'
+import { MAX_EVENTS, type UnaccountedEvent } from './findings.ts'
+import { CONCURRENT_READS } from './look-up.ts'
 
 /** A loss as the verifier remembers it. It has no key, group or data, so `forget` need not look here. */
 export type KeptLoss = EarlierLoss &
@@ -28,7 +28,7 @@ type Owner = Pick<KeptLoss, 'consumer' | 'ledgerTable'>
 
 const HOUR_MS = 3_600_000
 /** Further losses are only counted. Looking up so many takes a minute or two. */
-export const MOST_KEPT = 100_000
+export const MAX_KEPT = 100_000
 
 export const noLosses = (): KeptLosses => ({ listed: [], counted: [] })
 
@@ -38,7 +38,7 @@ export function totalOf({ listed, counted }: KeptLosses): number {
 
 export function eventOf(loss: KeptLoss, now: number): UnaccountedEvent {
   const { id, consumer, handlers, source, type, sentAt } = loss
-  return { id, consumer, handlers, ...(hasExpired(loss, now) && { expired: given({ source, type, sentAt }) }) }
+  return { id, consumer, handlers, ...(hasExpired(loss, now) && { expired: omitUndefined({ source, type, sentAt }) }) }
 }
 
 /** The consumer that has a loss, if the system still has it. Its ledger may have been restored under another name. */
@@ -77,7 +77,7 @@ export function createFinder(check: Check, { listed }: KeptLosses) {
 
 function keptOf(event: KeptEvent, { handlers }: UnaccountedEvent): Partial<KeptLoss> {
   const { source, life, type, first, sentAt, expires } = event
-  return given({
+  return omitUndefined({
     source,
     life,
     type,
@@ -88,7 +88,7 @@ function keptOf(event: KeptEvent, { handlers }: UnaccountedEvent): Partial<KeptL
 }
 
 function addLoss({ listed, counted }: KeptLosses, loss: KeptLoss): void {
-  if (listed.length < MOST_KEPT) listed.push(loss)
+  if (listed.length < MAX_KEPT) listed.push(loss)
   else addCount(counted, loss, 1)
 }
 
@@ -134,16 +134,16 @@ export function mergeLosses(check: Check, before: KeptLosses, found: KeptLosses,
  * Leaves out what was handled, closed, forgotten or accepted since. It asks only the ledgers. Once it has found `enough`
  * that are open, it keeps the rest without asking.
  */
-export async function stillOpen(check: Check, listed: readonly KeptLoss[], enough = MOST_KEPT): Promise<KeptLoss[]> {
+export async function stillOpen(check: Check, listed: readonly KeptLoss[], enough = MAX_KEPT): Promise<KeptLoss[]> {
   const open: KeptLoss[] = []
-  for (const page of pagesOf(listed, MOST_EVENTS))
+  for (const page of chunksOf(listed, MAX_EVENTS))
     open.push(...(open.length < enough ? await lookUp(check, page) : page))
   return open
 }
 
 async function lookUp(check: Check, listed: readonly KeptLoss[]): Promise<readonly KeptLoss[]> {
   const open: (KeptLoss | undefined)[] = []
-  await eachAtOnce(listed.entries(), READS_AT_ONCE, async ([n, loss]) => {
+  await forEachConcurrently(listed.entries(), CONCURRENT_READS, async ([n, loss]) => {
     const recipient = recipientOf(check, loss)
     const recipients = { ...check.recipients, all: recipient === undefined ? [] : [recipient] }
     const lost = await stillLost({ ...check, recipients }, loss)

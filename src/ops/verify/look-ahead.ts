@@ -4,23 +4,23 @@ import type { RowImage } from '../../table/read-row.ts'
 import { isOrderedKey, type RowKey, rowNames } from '../../table/row.ts'
 import { readGroupItems } from '../store/dynamo-outbox-rows.ts'
 import { ifAllowed } from '../unchecked.ts'
-import type { Trace } from '../wiring/judge.ts'
+import type { HandlerRecord } from '../wiring/classify-delivery.ts'
 import type { Recipient } from '../wiring/recipients.ts'
 import type { Check } from './check.ts'
 import { type Delivery, type KeptEvent, keptEvent } from './deliveries.ts'
-import { glance, type Handled, lastHandled } from './look-up.ts'
+import { batchReadRecords, type Handled, lastHandled } from './look-up.ts'
 
 type Row = { readonly image: RowImage; readonly key: RowKey; readonly deliveries: readonly Delivery[] }
 
 /**
  * Finds the last event that a consumer has handled in each of these partitions of the outbox table. `rows`: a page of the
- * scan. `glanced`: those of its events that were read already.
+ * scan. `prefetched`: those of its events that were read already.
  */
 type LookAhead = (
   recipient: Recipient,
   partitions: ReadonlySet<string>,
   rows: readonly Row[],
-  glanced: ReadonlyMap<KeptEvent, readonly Trace[]>,
+  prefetched: ReadonlyMap<KeptEvent, readonly HandlerRecord[]>,
 ) => Promise<ReadonlyMap<string, Handled | undefined>>
 
 const ROWS_IN_READ = 500
@@ -35,18 +35,18 @@ export function createLookAhead({ system }: Check): LookAhead {
     let last: Handled | undefined
     for (let after: number | undefined = names.sequence; after !== undefined; ) {
       const images = await readGroupItems(system, names, { from: formatSequence(after + 1), limit: ROWS_IN_READ })
-      last = lastHandled(await glance(recipient, eventsOf(images)), last)
+      last = lastHandled(await batchReadRecords(recipient, eventsOf(images)), last)
       after = images.length < ROWS_IN_READ ? undefined : Number(images.at(-1)?.['sk']?.S)
     }
     return last
   }
 
-  return async (recipient, partitions, rows, glanced) => {
+  return async (recipient, partitions, rows, prefetched) => {
     const own = rows.filter(({ key }) => partitions.has(key.pk) && isOrderedKey(key))
     if (own.length === 0 || !isFifo(recipient.queueUrl)) return new Map()
     const isYoung = (one: Delivery): boolean => one.recipient === recipient && one.status === 'young'
     const young = eventsOf(own.filter(({ deliveries }) => deliveries.some(isYoung)).map(({ image }) => image))
-    const seen = Map.groupBy([...glanced, ...(await glance(recipient, young))], ([{ key }]) => key.pk)
+    const seen = Map.groupBy([...prefetched, ...(await batchReadRecords(recipient, young))], ([{ key }]) => key.pk)
     const end = rows.at(-1)?.key
     if (end !== undefined && partitions.has(end.pk) && rests.get(recipient)?.pk !== end.pk)
       rests.set(recipient, { pk: end.pk, last: await ifAllowed(readRest(recipient, end), '', new Set()) })

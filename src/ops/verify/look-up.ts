@@ -1,41 +1,55 @@
 import { isFifo } from '../../base/options.ts'
 import { sourcedId } from '../../event/event.ts'
-import { glanceAtRows, type HoldHead, readHoldHead, readNotedEvent } from '../../ledger/dynamo-accounts.ts'
 import { readRows } from '../../ledger/dynamo-reads.ts'
-import { type Handling, readEvent } from '../../ledger/handlings.ts'
+import {
+  type HoldHead,
+  readEventWithResolutions,
+  readHoldHead,
+  readRowsEventuallyConsistent,
+} from '../../ledger/dynamo-verify.ts'
+import { type LedgerEntry, readEvent } from '../../ledger/ledger-entries.ts'
 import { groupHash } from '../../ledger/open-index.ts'
 import { isActive, isClaimed, placeInHold, stateOf } from '../../ledger/state.ts'
 import { openEntries } from '../store/open-lists.ts'
 import { queueName } from '../store/sqs-queues.ts'
 import { ifAllowed, type Unchecked } from '../unchecked.ts'
-import { type Identity, isOf, judgeOpen, lastChange, type Times, type Trace, takersSince } from '../wiring/judge.ts'
+import {
+  classifyUnfinished,
+  type HandlerRecord,
+  type Identity,
+  isSameEvent,
+  lastChange,
+  type Times,
+  takersSince,
+} from '../wiring/classify-delivery.ts'
 import type { Recipient } from '../wiring/recipients.ts'
 import type { KeptEvent } from './deliveries.ts'
 
 /* The reads of `verify` in a ledger. They reject with the errors of the AWS SDK. */
 
-export const READS_AT_ONCE = 8
+export const CONCURRENT_READS = 8
 
 /** A trace that was read consistently. */
-export type ReadTrace = Trace & { readonly handling?: Handling }
+export type ConsistentRecord = HandlerRecord & { readonly ledgerEntry?: LedgerEntry }
 
 /** Reads the rows of many events, cheaply and perhaps a moment old. It is empty if the role may not read in batches. */
-export async function glance(
+export async function batchReadRecords(
   recipient: Recipient,
   events: readonly KeptEvent[],
-): Promise<ReadonlyMap<KeptEvent, readonly Trace[]>> {
+): Promise<ReadonlyMap<KeptEvent, readonly HandlerRecord[]>> {
   const namesOf = ({ first, type }: KeptEvent): readonly string[] => takersSince(recipient, first, type)
   const keys = events.flatMap((event) => namesOf(event).map((name) => ({ id: event.id, name })))
-  const rows = recipient.current && (await ifAllowed(glanceAtRows(recipient.ledger, keys), '', new Set()))
+  const rows =
+    recipient.current && (await ifAllowed(readRowsEventuallyConsistent(recipient.ledger, keys), '', new Set()))
   if (rows === undefined) return new Map()
   const byId = Map.groupBy(rows, ({ id }) => id)
   return new Map(events.map((event) => [event, (byId.get(event.id) ?? []).map((row) => ({ name: row.name, row }))]))
 }
 
 /** What a consumer's ledger has about an event. Times are in ms since 1970. */
-export type Account = {
+export type EventRecords = {
   /** All its rows and letters. */
-  readonly traces: readonly ReadTrace[]
+  readonly traces: readonly ConsistentRecord[]
   /** When an operator has last accepted its loss. */
   readonly accepted?: number | undefined
   /** When a repair has last sent it. Only noted in FIFO groups. */
@@ -45,7 +59,7 @@ export type Account = {
 /** Reads for one consumer. What it remembers gets old, so create a new one for each page. */
 export type Reader = {
   /** Undefined if the event is forgotten. */
-  readonly account: (event: Identity) => Promise<Account | undefined>
+  readonly account: (event: Identity) => Promise<EventRecords | undefined>
   readonly head: (hold: string) => Promise<HoldHead | undefined>
 }
 
@@ -56,8 +70,8 @@ export function createReader({ ledger, owns, queueUrls }: Recipient): Reader {
     heads.set(hold, reading)
     return reading
   }
-  const traceOf = async (handling: Handling): Promise<ReadTrace> => {
-    const { id, name, row, parts, redrivenAt = 0 } = handling
+  const traceOf = async (ledgerEntry: LedgerEntry): Promise<ConsistentRecord> => {
+    const { id, name, row, parts, redrivenAt = 0 } = ledgerEntry
     const hold = isActive(row) ? placeInHold(row)?.hold : undefined
     const first = hold === undefined ? undefined : await head(hold)
     const redrives = (row?.history ?? []).filter(({ action }) => action === 'redrive').map(({ at }) => at)
@@ -66,7 +80,7 @@ export function createReader({ ledger, owns, queueUrls }: Recipient): Reader {
     return {
       name,
       row,
-      handling,
+      ledgerEntry,
       hasLetter: parts > 0,
       sentAgainAt,
       isHeld: hold !== undefined && first?.id !== id,
@@ -75,20 +89,24 @@ export function createReader({ ledger, owns, queueUrls }: Recipient): Reader {
   }
   const account: Reader['account'] = async (event) => {
     const { id, ownId = id, source } = event
-    const found = await readNotedEvent(ledger, id, queueUrls.map(queueName))
-    const isTaken = source !== undefined && found.handlings.some((one) => (one.event?.source ?? source) !== source)
+    const found = await readEventWithResolutions(ledger, id, queueUrls.map(queueName))
+    const isTaken = source !== undefined && found.ledgerEntries.some((one) => (one.event?.source ?? source) !== source)
     const beside = isTaken ? await readEvent(ledger, sourcedId({ id: ownId, source })) : undefined
     const { forgotten, forgottenAt = 0 } = beside ?? found
     if (forgotten && forgottenAt >= (event.life ?? 0)) return undefined
-    const all = [...found.handlings, ...(beside?.handlings ?? [])]
-    const own = all.filter((one) => owns(one.name) && isOf(event, one.row ?? one))
+    const all = [...found.ledgerEntries, ...(beside?.ledgerEntries ?? [])]
+    const own = all.filter((one) => owns(one.name) && isSameEvent(event, one.row ?? one))
     return { traces: await Promise.all(own.map(traceOf)), accepted: found.accepted, repaired: found.repaired }
   }
   return { account, head }
 }
 
 /** Whether an operator has accepted the loss. That ends for a letter that is sent again, or whose turn comes later. */
-export function isAccepted({ accepted }: Account, { life = 0 }: Identity, open: readonly Trace[]): boolean {
+export function isAccepted(
+  { accepted }: EventRecords,
+  { life = 0 }: Identity,
+  open: readonly HandlerRecord[],
+): boolean {
   return (
     accepted !== undefined &&
     life <= accepted &&
@@ -99,15 +117,17 @@ export function isAccepted({ accepted }: Account, { life = 0 }: Identity, open: 
 /** The last event of a FIFO group that a consumer has handled, and when, in ms since 1970. */
 export type Handled = Pick<KeptEvent, 'first'> & { readonly sequence: number; readonly at: number }
 
-/** The later one of `before`, and of the events that {@link glance} has seen handled. */
+/** The later one of `before`, and of the events that {@link batchReadRecords} has seen handled. */
 export function lastHandled(
-  seen: Iterable<readonly [KeptEvent, readonly Trace[]]>,
+  seen: Iterable<readonly [KeptEvent, readonly HandlerRecord[]]>,
   before?: Handled,
 ): Handled | undefined {
   let last = before
   for (const [event, traces] of seen) {
     const { sequence = -1, first } = event
-    const handled = traces.filter(({ row }) => row !== undefined && stateOf(row) === 'handled' && isOf(event, row))
+    const handled = traces.filter(
+      ({ row }) => row !== undefined && stateOf(row) === 'handled' && isSameEvent(event, row),
+    )
     if (handled.length > 0 && sequence > (last?.sequence ?? -1)) last = { sequence, first, at: lastChange(handled) }
   }
   return last
@@ -118,14 +138,14 @@ export function lastHandled(
  * It proves nothing for an event that was sent again, because that goes to the end of its group. Nor does it for one that
  * was written after the handled one: a group whose numbers are the versions of an item can begin again.
  */
-export function isPassed(
+export function isOvertaken(
   { sequence = Number.POSITIVE_INFINITY, first = 0, life = 0, wasRedriven }: Partial<KeptEvent>,
-  { traces, repaired }: Account,
+  { traces, repaired }: EventRecords,
   last: Handled | undefined,
 ): boolean {
   if (last === undefined || last.sequence <= sequence || last.first < first) return false
   if (wasRedriven || repaired !== undefined) return false
-  const wasSentAgain = ({ row, hasLetter, sentAgainAt = 0 }: Trace): boolean =>
+  const wasSentAgain = ({ row, hasLetter, sentAgainAt = 0 }: HandlerRecord): boolean =>
     sentAgainAt > 0 || (row?.round ?? 0) > life || (hasLetter === true && isActive(row))
   return lastChange(traces) <= last.at && !traces.some(wasSentAgain)
 }
@@ -137,7 +157,7 @@ export type IsBehind = (
   last?: Handled,
 ) => Promise<boolean>
 
-type Waiting = { readonly groupHash: string; readonly sequence: number; readonly traces: readonly Trace[] }
+type Waiting = { readonly groupHash: string; readonly sequence: number; readonly traces: readonly HandlerRecord[] }
 
 /**
  * Asks the index `open`, because the outbox row of the waiting event may have expired. It reads a consumer's retries
@@ -151,10 +171,10 @@ export function createQueueCheck(timesNow: () => Times, unchecked: Unchecked): I
       const { name, row, event: { sequence } = {} } = entry
       if (sequence === undefined || !recipient.owns(name) || !isActive(row)) continue
       // The index does not say whether a claimed row is that of a suspect which waits for its turn.
-      const mayWait = isClaimed(row) && !judgeOpen([{ name, row }], recipient, timesNow()).blocks
+      const mayWait = isClaimed(row) && !classifyUnfinished([{ name, row }], recipient, timesNow()).blocks
       const [whole = row] = (mayWait && (await ifAllowed(readRows(recipient.ledger, [entry]), '', new Set()))) || []
       const traces = [{ name, row: whole }]
-      if (judgeOpen(traces, recipient, timesNow()).blocks)
+      if (classifyUnfinished(traces, recipient, timesNow()).blocks)
         waiting.push({ groupHash: entry.groupHash, sequence, traces })
     }
     return Map.groupBy(waiting, (one) => one.groupHash)
@@ -165,6 +185,6 @@ export function createQueueCheck(timesNow: () => Times, unchecked: Unchecked): I
     const reading = known.get(recipient) ?? readWaiting(recipient)
     known.set(recipient, reading)
     const waiting = (await reading).get(groupHash({ source, group })) ?? []
-    return waiting.some((one) => one.sequence < sequence && !isPassed(one, one, last))
+    return waiting.some((one) => one.sequence < sequence && !isOvertaken(one, one, last))
   }
 }

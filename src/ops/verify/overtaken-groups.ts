@@ -1,4 +1,4 @@
-import { given, isFifo } from '../../base/options.ts'
+import { isFifo, omitUndefined } from '../../base/options.ts'
 import type { OpenEntry } from '../../ledger/list-open.ts'
 import { groupHash } from '../../ledger/open-index.ts'
 import { placeInHold } from '../../ledger/state.ts'
@@ -6,9 +6,9 @@ import { keyOf, numberOf, type RowImage, textOf } from '../../table/read-row.ts'
 import { groupKey, rowNames } from '../../table/row.ts'
 import { readSent } from '../../table/sent.ts'
 import { openEntries } from '../store/open-lists.ts'
-import { currentOf } from '../wiring/judge.ts'
+import { currentOf } from '../wiring/classify-delivery.ts'
 import type { Recipient } from '../wiring/recipients.ts'
-import { takers } from '../wiring/version-history.ts'
+import { subscribedHandlers } from '../wiring/version-history.ts'
 import type { Check, Loss } from './check.ts'
 import type { OvertakenGroup } from './findings.ts'
 
@@ -52,14 +52,16 @@ export function createOrderWatch({ recipients }: Check): OrderWatch {
     if (one === fresh) watched.set(pk, [...all, one])
     one.first = Math.min(one.first, sequence)
     one.lateTypes.add(type)
-    const own = handlers.flatMap((name) => (name.endsWith('/-') ? takers(currentOf(recipient), type) : name))
+    const own = handlers.flatMap((name) =>
+      name.endsWith('/-') ? subscribedHandlers(currentOf(recipient), type) : name,
+    )
     for (const name of own) one.late.add(name)
   }
 
   /** Without `sent`, the row is still pending, or an older relay has sent it. */
   const goesTo = (recipient: Recipient, image: RowImage): boolean =>
     readSent(image)?.to.some((hash) => recipients.of(hash, textOf(image['region'])).includes(recipient)) ??
-    (recipient.current === undefined || takers([recipient.current], textOf(image['type'])).length > 0)
+    (recipient.current === undefined || subscribedHandlers([recipient.current], textOf(image['type'])).length > 0)
 
   const noteRow = (one: Watched, image: RowImage, sequence: number): void => {
     if (sequence < one.first) return
@@ -89,7 +91,7 @@ export function createOrderWatch({ recipients }: Check): OrderWatch {
 
 function describe(one: Watched, blockedBy: OvertakenGroup['blockedBy']): OvertakenGroup {
   const { recipient, source, group, late, lateTypes, laterTypes = [], from, isKept } = one
-  const takersOf = (type: string): readonly string[] => takers(currentOf(recipient), type)
+  const takersOf = (type: string): readonly string[] => subscribedHandlers(currentOf(recipient), type)
   const others = [...laterTypes]
     .flatMap(takersOf)
     .filter((name) => ![...lateTypes].every((type) => takersOf(type).includes(name)))
@@ -99,7 +101,7 @@ function describe(one: Watched, blockedBy: OvertakenGroup['blockedBy']): Overtak
     group,
     handlers: [...new Set([...late, ...others])].sort(),
     late: [...late].sort(),
-    ...given({ from: (isKept && from) || undefined, blockedBy }),
+    ...omitUndefined({ from: (isKept && from) || undefined, blockedBy }),
   }
 }
 

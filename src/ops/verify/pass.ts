@@ -1,4 +1,4 @@
-import { pagesOf } from '../../base/pages.ts'
+import { chunksOf } from '../../base/chunks.ts'
 import { handlerNames } from '../../deployment/declaration.ts'
 import { keyOf, type RowImage } from '../../table/read-row.ts'
 import type { RowKey } from '../../table/row.ts'
@@ -115,5 +115,5 @@ function removedHandlers({ found, isExcused, recipient, event }: Loss): readonly
 
 async function* stepsOf(system: CheckedSystem, after: RowKey | undefined): AsyncGenerator<readonly RowImage[]> {
   if (system.outboxTable === undefined) return
-  for await (const page of scanItems(system, { index: 0, total: 1, after })) yield* pagesOf(page, ROWS_IN_STEP)
+  for await (const page of scanItems(system, { index: 0, total: 1, after })) yield* chunksOf(page, ROWS_IN_STEP)
 }

@@ -1,10 +1,10 @@
 import { batchRead } from '../../aws/batch-read.ts'
 import { OutboxError } from '../../base/errors.ts'
-import { given, isFifo } from '../../base/options.ts'
-import { eachAtOnce } from '../../base/pool.ts'
+import { isFifo, omitUndefined } from '../../base/options.ts'
+import { forEachConcurrently } from '../../base/pool.ts'
 import { encodeRerun } from '../../event/codec.ts'
 import { sha256 } from '../../event/event.ts'
-import { writeNote } from '../../ledger/dynamo-accounts.ts'
+import { writeLossResolution } from '../../ledger/dynamo-verify.ts'
 import { nextRound, stateOf } from '../../ledger/state.ts'
 import { type OutgoingMessage, outgoingMessage } from '../../relay/destinations.ts'
 import { createSqsPublisher } from '../../relay/publishers/sqs-publisher.ts'
@@ -17,9 +17,9 @@ import { deliveredRow, identityOf } from '../store/row-event.ts'
 import { queueName } from '../store/sqs-queues.ts'
 import type { CheckedSystem } from '../system.ts'
 import { ifAllowed } from '../unchecked.ts'
-import { type Check, type Loss, tracesOf } from './check.ts'
+import { type Check, handlerRecordsOf, type Loss } from './check.ts'
 import { deployedFor } from './deployed.ts'
-import { READS_AT_ONCE } from './look-up.ts'
+import { CONCURRENT_READS } from './look-up.ts'
 
 /**
  * Why a repair has not sent an event to all handlers that owe it. `removed`: the deployment no longer declares one of
@@ -56,7 +56,7 @@ export function createOutcomes() {
     },
     counts: (): RepairCounts => {
       const [{ sent: repaired = 0, ...unrepaired }, { sent: resent, ...notResent }] = [lost, excused]
-      return { repaired, ...given({ unrepaired: ifSome(unrepaired), resent, notResent: ifSome(notResent) }) }
+      return { repaired, ...omitUndefined({ unrepaired: ifSome(unrepaired), resent, notResent: ifSome(notResent) }) }
     },
   }
 }
@@ -84,9 +84,9 @@ export function createRepair(
   const stuck = new Set<string>()
 
   const sendLetters = async ({ recipient, traces }: Loss, handlers: readonly string[]): Promise<Outcome> => {
-    for (const { handling } of tracesOf(handlers, traces)) {
-      if (handling === undefined) continue
-      const stored = storedLetter(system, handling)
+    for (const { ledgerEntry } of handlerRecordsOf(handlers, traces)) {
+      if (ledgerEntry === undefined) continue
+      const stored = storedLetter(system, ledgerEntry)
       // As a repeated redrive, it gets a deduplication id of its own.
       const letter = { ...stored, consumer: recipient, item: { ...stored.item, redriven: true as const } }
       if ((await redrive([{ letter }]))[0]?.outcome === 'kept') return 'refused'
@@ -108,7 +108,7 @@ export function createRepair(
     // Its message now stands behind later ones of its group, so those no longer prove that it is lost.
     if (event.group !== undefined && isFifo(recipient.queueUrl)) {
       const noted = { id: event.id, queue: queueName(recipient.queueUrl) }
-      await ifAllowed(writeNote(recipient.ledger, 'repaired', noted, act), '', new Set())
+      await ifAllowed(writeLossResolution(recipient.ledger, 'repaired', noted, act), '', new Set())
     }
     return 'sent'
   }
@@ -119,7 +119,7 @@ export function createRepair(
     if (!isSent) return 'removed'
     if (traces.length === 0) return sendRow(loss, [])
     const { letters = [], rows = [] } = Object.groupBy(deployed, (name) =>
-      tracesOf([name], traces)[0]?.hasLetter ? 'letters' : 'rows',
+      handlerRecordsOf([name], traces)[0]?.hasLetter ? 'letters' : 'rows',
     )
     const outcomes = [await sendLetters(loss, letters), rows.length === 0 ? 'sent' : await sendRow(loss, rows)]
     return outcomes.find((one) => one !== 'sent') ?? (isWhole ? 'sent' : 'removed')
@@ -127,7 +127,7 @@ export function createRepair(
 
   return async (losses) => {
     const lanes = Map.groupBy(losses, ({ recipient, lane }) => `${recipient.queueUrl} ${lane}`)
-    await eachAtOnce(lanes, READS_AT_ONCE, async ([lane, some]) => {
+    await forEachConcurrently(lanes, CONCURRENT_READS, async ([lane, some]) => {
       for (const loss of some) {
         if (!signal?.aborted) await pace()
         const outcome = signal?.aborted ? 'stopped' : stuck.has(lane) ? 'refused' : await repair(loss)
@@ -158,7 +158,7 @@ function rerunsOf({ traces }: Loss, handlers: readonly string[]): readonly (stri
 
   /** An older version stored no letter, so the redrive of its dead letter had the only copy. */
   function roundOf(name: string): number {
-    const row = tracesOf([name], traces)[0]?.row
+    const row = handlerRecordsOf([name], traces)[0]?.row
     return row !== undefined && stateOf(row) === 'redriven' ? nextRound(row) : 0
   }
 }

@@ -8,7 +8,7 @@ import {
   type VerifierState,
   writeVerifierState,
 } from './dynamo-verifier-state.ts'
-import { findingsOf, MOST_EVENTS } from './findings.ts'
+import { findingsOf, MAX_EVENTS } from './findings.ts'
 import { collectLosses, hasExpired, mergeLosses, noLosses, stillOpen, totalOf } from './kept-losses.ts'
 import { beginPass, continuePass } from './pass.ts'
 import { lookedUp } from './words.ts'
@@ -69,16 +69,16 @@ async function review(check: Check, state: VerifierState): Promise<VerifierState
   const { now } = check.times()
   const isNewDay = last === undefined || now - last.began >= DAY_MS
   // A long list is looked up whole once a day. In between, its first open losses keep the alarm on anyway.
-  const listed = await stillOpen(check, losses.listed, isNewDay && !state.running ? undefined : MOST_EVENTS)
+  const listed = await stillOpen(check, losses.listed, isNewDay && !state.running ? undefined : MAX_EVENTS)
   // Only a pass can tell that the losses without an id were repaired too, or that a missing permission was granted.
   const wasRepaired = listed.length < losses.listed.length && losses.counted.some((some) => !hasExpired(some, now))
-  const seesMore = last !== undefined && last.unchecked.length > 0 && last.sight !== sightOf(check)
+  const seesMore = last !== undefined && last.unchecked.length > 0 && last.sight !== accessFingerprint(check)
   const isDue = isNewDay || wasRepaired || seesMore
   const running = state.running ?? (isDue ? { pass: beginPass(now), found: noLosses() } : undefined)
   return { ...state, losses: { ...losses, listed }, running }
 }
 
-function sightOf({ recipients }: Check): string {
+function accessFingerprint({ recipients }: Check): string {
   return recipients.all
     .map(({ name, unknown, manifests }) => `${name} ${unknown ?? manifests.length}`)
     .sort()
@@ -123,7 +123,7 @@ async function conclude(
   const times = { began: pass.began, ended: check.times().now }
   return {
     ...state,
-    losses: { listed: await stillOpen(check, listed, MOST_EVENTS), counted },
+    losses: { listed: await stillOpen(check, listed, MAX_EVENTS), counted },
     last: {
       ...times,
       checked,
@@ -132,7 +132,7 @@ async function conclude(
       unknown,
       unchecked,
       consumers,
-      sight: sightOf(check),
+      sight: accessFingerprint(check),
     },
     running: undefined,
   }

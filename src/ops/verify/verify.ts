@@ -1,6 +1,6 @@
 import { OutboxError } from '../../base/errors.ts'
-import { checkOptions, given, inRange, invalidSetting } from '../../base/options.ts'
-import { eachAtOnce } from '../../base/pool.ts'
+import { checkOptions, inRange, invalidSetting, omitUndefined } from '../../base/options.ts'
+import { forEachConcurrently } from '../../base/pool.ts'
 import { PER_SECOND } from '../pace.ts'
 import { warnBeforeRepair } from '../pause/in-flight.ts'
 import type { ProgressOptions } from '../progress.ts'
@@ -17,9 +17,9 @@ import { acceptLoss } from './accept.ts'
 import { AFTER_SECONDS, type Check, type CheckOptions, type Loss, openCheck } from './check.ts'
 import { deployedFor } from './deployed.ts'
 import { type EarlierLosses, openEarlierLosses } from './earlier-losses.ts'
-import { addNote, addUnchecked, type Findings, findingsOf, MOST_EVENTS, type UnaccountedEvent } from './findings.ts'
+import { addNote, addUnchecked, type Findings, findingsOf, MAX_EVENTS, type UnaccountedEvent } from './findings.ts'
 import { eventOf, hasExpired, type KeptLosses, noLosses, totalOf } from './kept-losses.ts'
-import { READS_AT_ONCE } from './look-up.ts'
+import { CONCURRENT_READS } from './look-up.ts'
 import { createOrderWatch } from './overtaken-groups.ts'
 import { beginPass, continuePass, type Pass, type Visit } from './pass.ts'
 import { createOutcomes, createRepair, type RepairCounts } from './repair.ts'
@@ -103,7 +103,7 @@ export async function verify(outbox: OutboxSystem, options: VerifyOptions): Prom
 
   const opened = await openCheck(system, options)
   const earlier = await openEarlierLosses(opened)
-  const run = { check: { ...opened, ...given({ wasLost: earlier?.wasLost }) }, pass, earlier, options }
+  const run = { check: { ...opened, ...omitUndefined({ wasLost: earlier?.wasLost }) }, pass, earlier, options }
   return accept === undefined ? findAndRepair(run) : acceptAll(run, accept)
 }
 
@@ -122,14 +122,14 @@ async function findLosses({ check, pass, earlier, options }: Run, visit: Visit):
     earlier?.note(losses)
     return visit.onLosses?.(losses)
   }
-  await continuePass(check, pass, { ...visit, ...given({ signal, onProgress }), onLosses })
+  await continuePass(check, pass, { ...visit, ...omitUndefined({ signal, onProgress }), onLosses })
   if (!pass.whole) addUnchecked(tally, 'the rest of the table: the call was stopped')
   if (!pass.whole || earlier === undefined) return noLosses()
   const rest = await earlier.rest()
   const { now } = check.times()
   tally.checked += countGone(rest, now)
   tally.unaccounted += totalOf(rest)
-  tally.events.push(...rest.listed.slice(0, MOST_EVENTS - tally.events.length).map((loss) => eventOf(loss, now)))
+  tally.events.push(...rest.listed.slice(0, MAX_EVENTS - tally.events.length).map((loss) => eventOf(loss, now)))
   for (const note of earlier.notes) addNote(tally, note)
   return rest
 }
@@ -162,7 +162,7 @@ async function findAndRepair(run: Run): Promise<VerifyResult> {
   outcomes.add('unknown', { amount: totalOf(rest) - gone })
   if (gone > 0 && repair === undefined)
     addNote(pass.tally, `A repair cannot send ${gone} of these events, because the outbox table no longer has them.`)
-  const findings = { ...findingsOf(pass.tally), ...given({ overtaken: ifAny(await order.groups()) }) }
+  const findings = { ...findingsOf(pass.tally), ...omitUndefined({ overtaken: ifAny(await order.groups()) }) }
   if (repair === undefined) return findings
   if (!dryRun) return { ...findings, ...outcomes.counts() }
   const warnings = await Promise.all(
@@ -174,7 +174,7 @@ async function findAndRepair(run: Run): Promise<VerifyResult> {
   return {
     ...findings,
     planned: outcomes.counts(),
-    ...given({ warnings: ifAny(warnings.flatMap((one) => one ?? [])) }),
+    ...omitUndefined({ warnings: ifAny(warnings.flatMap((one) => one ?? [])) }),
   }
 }
 
@@ -182,9 +182,9 @@ async function acceptAll(run: Run, who: Signed): Promise<VerifyResult> {
   const { check, pass, earlier } = run
   const sign = () => signature({ ...who, at: check.times().now })
   const onLosses = (losses: readonly Loss[]): Promise<void> =>
-    eachAtOnce(
+    forEachConcurrently(
       losses.filter(({ isExcused }) => !isExcused),
-      READS_AT_ONCE,
+      CONCURRENT_READS,
       (loss) => acceptLoss(loss, sign()),
     )
   await findLosses(run, { onLosses })

@@ -31,7 +31,7 @@ export function matchConsumer<Consumer extends ConsumerResources | WiredConsumer
     (one) => queueName(one.queueUrl) === queue,
     (one) => covers(one.name, name),
     () => ledger !== undefined && queue === undefined && sharing.length === 1,
-    (one) => 'manifests' in one && answersTo(one, name),
+    (one) => 'manifests' in one && hasOrHadName(one, name),
   ]
   const consumers = sharing.filter(rules.find((rule) => sharing.some(rule)) ?? (() => false))
   const queues = new Set(consumers.map(({ queueUrl }) => queueUrl)).size
@@ -45,11 +45,11 @@ export function consumerOf({ consumers }: OutboxSystem, clue: HandlerClue): Cons
 
 /** Each consumer that has this name in the system or in its code. For what must reach all of them, such as a pause. */
 export function consumersNamed(consumers: readonly WiredConsumer[], name: string): readonly WiredConsumer[] {
-  return consumers.filter((one) => covers(one.name, name) || answersTo(one, name))
+  return consumers.filter((one) => covers(one.name, name) || hasOrHadName(one, name))
 }
 
 /** Whether the consumer has, or had, the name in `createConsumer` with which `name` begins. */
-function answersTo({ handlers = [], manifests = [] }: WiredConsumer, name: string): boolean {
+function hasOrHadName({ handlers = [], manifests = [] }: WiredConsumer, name: string): boolean {
   const wanted = consumerPart(name)
   return handlers.some((handler) => covers(wanted, handler)) || manifests.some((one) => one.name === wanted)
 }

@@ -67,12 +67,12 @@ export function undeclaredError(name: string, known: readonly string[], outcome:
   return new OutboxError('INVALID_SETTING', `The deployment has no handler ${name}.${suggest(name, known)} ${outcome}`)
 }
 
-const MOST_LISTED = 20
+const MAX_LISTED = 20
 
 /** Names the closest handler, or else all of them. It begins with a space, and is empty if none is known. */
 export function suggest(name: string, known: readonly string[]): string {
   const names = [...new Set(known)].sort()
-  const listed = names.slice(0, MOST_LISTED).join(', ') + (names.length > MOST_LISTED ? ', …' : '')
+  const listed = names.slice(0, MAX_LISTED).join(', ') + (names.length > MAX_LISTED ? ', …' : '')
   return didYouMean(name, names) || (names.length === 0 ? '' : ` Known handlers: ${listed}.`)
 }
 

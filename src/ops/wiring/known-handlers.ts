@@ -1,8 +1,8 @@
 import type { LedgerTable } from '../../ledger/items.ts'
-import { currentOf } from './judge.ts'
+import { currentOf } from './classify-delivery.ts'
 import type { Recipient, Recipients } from './recipients.ts'
 import { routesInto } from './unrouted.ts'
-import { takers } from './version-history.ts'
+import { subscribedHandlers } from './version-history.ts'
 
 /** A handler that takes a type, or may take it. */
 export type KnownHandler = {
@@ -37,9 +37,11 @@ function findHandlers({ all, others, routes }: Recipients, type: string): readon
   ): KnownHandler[] =>
     all.flatMap((one) => namesOf(one).map((name) => ({ name, kind, ledger: one.ledger, queueUrl: one.queueUrl })))
   const ofOthers = (kind: KnownHandler['kind'], manifests: Recipients['others']): KnownHandler[] =>
-    manifests.flatMap((one) => takers([one], type).map((name) => ({ name, kind, ledger: one.ledger })))
+    manifests.flatMap((one) => subscribedHandlers([one], type).map((name) => ({ name, kind, ledger: one.ledger })))
   const current = [
-    ...ofConsumers('current', (one) => takers([...currentOf(one), ...(one.declared ? [one.declared] : [])], type)),
+    ...ofConsumers('current', (one) =>
+      subscribedHandlers([...currentOf(one), ...(one.declared ? [one.declared] : [])], type),
+    ),
     ...ofOthers('current', firstOfEach(others)),
   ]
   // The stored routes can be a minute old. So if no handler takes the type, any consumer may have gained it.
@@ -52,7 +54,7 @@ function findHandlers({ all, others, routes }: Recipients, type: string): readon
   return firstOfEach([
     ...current,
     ...ofConsumers('possible', (one) => (isPossible(one) ? (one.handlers ?? []) : [])),
-    ...ofConsumers('former', ({ manifests }) => takers(manifests, type)),
+    ...ofConsumers('former', ({ manifests }) => subscribedHandlers(manifests, type)),
     ...ofOthers('former', others),
   ])
 }

@@ -1,5 +1,5 @@
-import { given } from '../../base/options.ts'
-import type { Handling } from '../../ledger/handlings.ts'
+import { omitUndefined } from '../../base/options.ts'
+import type { LedgerEntry } from '../../ledger/ledger-entries.ts'
 import { isDone } from '../../ledger/state.ts'
 import { type Headway, headwayOf, headwayText, nameOfRow, reasonOf } from '../planned-waits.ts'
 import type { NameInHandler } from '../state-names.ts'
@@ -7,14 +7,21 @@ import type { StoredEvent } from '../store/read-event.ts'
 import { eventIn } from '../store/row-event.ts'
 import { type CheckedSystem, covers } from '../system.ts'
 import { ifAny } from '../unchecked.ts'
+import { classifyDelivery, type HandlerRecord, isSameEvent, openHandlers, type Verdict } from './classify-delivery.ts'
 import type { Doubt, OnDoubt } from './doubts.ts'
+import {
+  type EventFacts,
+  type ExpectedDelivery,
+  expectedDeliveries,
+  NOT_SENT,
+  ownLedgerEntries,
+  type Subscriber,
+} from './expected-deliveries.ts'
 import { consumerPart } from './handler-names.ts'
-import { isOf, judgeDelivery, openHandlers, type Trace, type Verdict } from './judge.ts'
 import { type Recipients, readRecipients } from './recipients.ts'
-import { type EventFacts, NOT_SENT, ownHandlings, type Taker, type Way, waysOf } from './ways.ts'
 
 /*
- * Says which handlers still have to run one event. `ways.ts` finds its consumers and workers, and `judge.ts` decides for
+ * Says which handlers still have to run one event. `expected-deliveries.ts` finds its consumers and workers, and `classify-delivery.ts` decides for
  * each of them, as in `verify`. Unlike `verify`, this also covers events that are young, not sent yet, or for workers.
  */
 
@@ -65,7 +72,9 @@ export function progressAmong(
   return (event, unread = new Set()) => {
     const { id, names, row } = event
     const content = row?.body === undefined ? undefined : eventIn(row.body)
-    const handlings = event.handlings.filter((one) => isOf({ id, ...given({ life: content?.life }) }, one.row ?? {}))
+    const ledgerEntries = event.ledgerEntries.filter((one) =>
+      isSameEvent({ id, ...omitUndefined({ life: content?.life }) }, one.row ?? {}),
+    )
     const { source = row?.summary.source ?? '', type = row?.summary.type ?? '' } = content ?? names ?? {}
     const facts: EventFacts = {
       system,
@@ -75,19 +84,19 @@ export function progressAmong(
       sentTo: row?.sent?.to,
       source,
       type,
-      handlings,
+      ledgerEntries,
     }
-    const ways = isStoppedByForget(event, content?.life) ? [] : waysOf(facts)
+    const ways = isStoppedByForget(event, content?.life) ? [] : expectedDeliveries(facts)
     const missing = ways
-      .filter(({ taker }) => !unread.has(taker.ledgerTable))
+      .filter(({ subscriber }) => !unread.has(subscriber.ledgerTable))
       .flatMap((way) => missingHandlers(way, facts))
     return {
-      handlers: byName([...handlings.map(progressOf), ...missing]),
+      handlers: byName([...ledgerEntries.map(progressOf), ...missing]),
       owedBy: byName([
-        ...unfinished(handlings).map(progressOf),
+        ...unfinished(ledgerEntries).map(progressOf),
         ...missing.filter(({ state }) => state === 'not started'),
       ]),
-      ...given({ skippedBy: ifAny(byName(missing.filter(({ state }) => state === 'skipped'))) }),
+      ...omitUndefined({ skippedBy: ifAny(byName(missing.filter(({ state }) => state === 'skipped'))) }),
     }
   }
 }
@@ -100,10 +109,10 @@ function isStoppedByForget({ row, forgotten, isEnded }: StoredEvent, life: numbe
 }
 
 /** The ledger rows whose handlers will run the event again. */
-function unfinished(handlings: readonly Handling[]): readonly Handling[] {
-  const byConsumer = Map.groupBy(handlings, ({ ledger, name }) => `${ledger.tableName} ${consumerPart(name)}`)
+function unfinished(ledgerEntries: readonly LedgerEntry[]): readonly LedgerEntry[] {
+  const byConsumer = Map.groupBy(ledgerEntries, ({ ledger, name }) => `${ledger.tableName} ${consumerPart(name)}`)
   return [...byConsumer.values()].flatMap((own) => {
-    const open = openHandlers([], own.map(traceOf))
+    const open = openHandlers([], own.map(handlerRecordOf))
     return own.filter(({ name }) => open.some((one) => one.name === name))
   })
 }
@@ -124,33 +133,33 @@ function byName(handlers: readonly HandlerProgress[]): readonly HandlerProgress[
   return [...distinct].sort(([one], [other]) => (one < other ? -1 : 1)).map(([, handler]) => handler)
 }
 
-function traceOf({ name, row, parts, redrivenAt }: Handling): Trace {
+function handlerRecordOf({ name, row, parts, redrivenAt }: LedgerEntry): HandlerRecord {
   return { name, row, hasLetter: parts > 0, sentAgainAt: redrivenAt }
 }
 
-function progressOf({ name, ledger, row, redrivenAt }: Handling): HandlerProgress {
+function progressOf({ name, ledger, row, redrivenAt }: LedgerEntry): HandlerProgress {
   const withoutRow = redrivenAt === undefined ? 'unknown' : 'redriven'
   const state = row === undefined ? withoutRow : nameOfRow(row)
   const reason = row === undefined || isDone(row) || state === 'parked' ? undefined : reasonOf(row)
-  return { name, ledgerTable: ledger.tableName, state, ...given({ reason }), ...headwayOf(row) }
+  return { name, ledgerTable: ledger.tableName, state, ...omitUndefined({ reason }), ...headwayOf(row) }
 }
 
 /** The handlers of one consumer or worker that have no ledger row of the event, and should have one. */
-function missingHandlers({ taker, first }: Way, facts: EventFacts): readonly HandlerProgress[] {
+function missingHandlers({ subscriber, first }: ExpectedDelivery, facts: EventFacts): readonly HandlerProgress[] {
   const { system, type, row, onDoubt } = facts
   const now = system.clock.now()
-  const traces = ownHandlings(taker, facts).map(traceOf)
+  const traces = ownLedgerEntries(subscriber, facts).map(handlerRecordOf)
   // The next message meets the declared version, even if that has not run yet.
-  const versions = { ...taker, current: taker.declared ?? taker.current }
-  const verdict = judgeDelivery({ type, first, expires: Number.POSITIVE_INFINITY }, traces, versions, {
+  const versions = { ...subscriber, current: subscriber.declared ?? subscriber.current }
+  const verdict = classifyDelivery({ type, first, expires: Number.POSITIVE_INFINITY }, traces, versions, {
     now,
     afterMs: 0,
   })
-  const doubt = doubtAbout(taker, verdict, traces)
+  const doubt = doubtAbout(subscriber, verdict, traces)
   if (doubt !== undefined) onDoubt(doubt)
   // The row of a worker's event names the finished handlers, because it can outlive their ledger rows.
   const isMissing = (name: string): boolean => !traces.some((one) => one.name === name) && !row?.accepted.includes(name)
-  const { ledgerTable, pauseEnds } = taker
+  const { ledgerTable, pauseEnds } = subscriber
   const isPaused = (name: string): boolean => pauseEnds.some((pause) => covers(pause.name, name) && now < pause.end)
   // While the event is still on its way, a version with that handler may get it.
   const skipped = verdict.handlers.length === 0 && first !== NOT_SENT ? (verdict.skipped ?? []) : []
@@ -167,8 +176,8 @@ function missingHandlers({ taker, first }: Way, facts: EventFacts): readonly Han
   ]
 }
 
-function doubtAbout(taker: Taker, verdict: Verdict, traces: readonly Trace[]): Doubt | undefined {
-  const { name: consumer, current, declared, hasUnknownTypes } = taker
+function doubtAbout(subscriber: Subscriber, verdict: Verdict, traces: readonly HandlerRecord[]): Doubt | undefined {
+  const { name: consumer, current, declared, hasUnknownTypes } = subscriber
   if (verdict.status === 'ignored') return { kind: 'sometimes-ignored', consumer }
   if (hasUnknownTypes && (traces.length === 0 || current === undefined)) return { kind: 'types-unknown', consumer }
   if (verdict.lacksManifest) return { kind: (declared ?? current) ? 'version-unknown' : 'no-manifest', consumer }

@@ -48,7 +48,7 @@ function summarize(manifests: readonly Manifest[]): VersionHistory {
 }
 
 function summarizeType(manifests: readonly Manifest[], type: string | undefined): TypeHistory {
-  const uses = manifests.flatMap((manifest) => takers([manifest], type).map((name) => ({ name, manifest })))
+  const uses = manifests.flatMap((manifest) => subscribedHandlers([manifest], type).map((name) => ({ name, manifest })))
   const handlers = [...Map.groupBy(uses, ({ name }) => name)].map(([name, own]): HandlerLifetime => {
     const versions = own.map(({ manifest }) => manifest)
     return { name, from: Math.min(...versions.map(({ firstSeen }) => firstSeen)), until: ranUntil(versions) }
@@ -63,11 +63,11 @@ function ranUntil(manifests: readonly Manifest[]): number {
 
 /** Whether this version drops events of the type. A handler for the type takes precedence over `ignore`. */
 export function ignores(manifest: Manifest | undefined, type: string): boolean {
-  return manifest?.ignore.includes(type) === true && takers([manifest], type).length === 0
+  return manifest?.ignore.includes(type) === true && subscribedHandlers([manifest], type).length === 0
 }
 
 /** The handlers of these versions that take a type, as `consumer/handler`. Without a type: all. */
-export function takers(manifests: readonly Manifest[], type?: string): readonly string[] {
+export function subscribedHandlers(manifests: readonly Manifest[], type?: string): readonly string[] {
   const names = manifests.flatMap(({ name, handlers }) =>
     handlers.filter(({ types }) => type === undefined || types.includes(type)).map((one) => `${name}/${one.name}`),
   )

@@ -1,15 +1,15 @@
 import { plainItem } from '../../aws/marshal.ts'
-import { memberOf, OutboxError } from '../../base/errors.ts'
-import { given } from '../../base/options.ts'
+import { OutboxError, propertyOf } from '../../base/errors.ts'
+import { omitUndefined } from '../../base/options.ts'
 import type { Call } from '../call.ts'
 import type { CommitOutcome, CommitResult, Session } from '../commit.ts'
 import type { Findings, WriteAttempt } from '../plan-attempt.ts'
 import { committed, duplicate } from '../result.ts'
 import type { RowAction } from '../row-action.ts'
 import { classifyError, type SendFailure } from './classify-error.ts'
+import { classifyRow, type Seen } from './classify-row.ts'
 import { type Decision, decideCancellation } from './decide-cancellation.ts'
 import { explainInvalid } from './explain-refusal.ts'
-import { judgeRow, type Seen } from './judge-row.ts'
 
 /** A try that ended with an error, or without an answer. */
 export type Failed = {
@@ -49,11 +49,11 @@ export async function afterFailure(session: Session, given: Failed): Promise<Com
     case 'invalid':
       throw invalid(failed, reason)
     case 'unavailable':
-      return maybeApplied ? prove(session, failed) : explainUnavailable(session, failed, reason)
+      return maybeApplied ? resolveUnknownOutcome(session, failed) : explainUnavailable(session, failed, reason)
     // DynamoDB knows this token with other content. So the caller's `send` has changed the request, and only the rows
     // show whether it was applied.
     case 'mismatch':
-      return prove(session, failed)
+      return resolveUnknownOutcome(session, failed)
     case 'busy':
     case 'refused':
       return { pace: kind, reason, maybeApplied }
@@ -65,7 +65,7 @@ export async function afterFailure(session: Session, given: Failed): Promise<Com
 
 /** The outcome when there are no tries left. */
 export async function giveUp(session: Session, failed: Failed, { pace, reason }: Resend): Promise<CommitOutcome> {
-  if (failed.maybeApplied) return prove(session, failed)
+  if (failed.maybeApplied) return resolveUnknownOutcome(session, failed)
   return pace === 'refused'
     ? explainUnavailable(session, failed, reason)
     : { status: 'busy', reason, cause: failed.error }
@@ -84,11 +84,11 @@ async function explainUnavailable(session: Session, failed: Failed, reason: stri
  * - A row of another call at one of the keys: it was not applied.
  * - No row, or no answer to the read: the outcome stays unknown.
  */
-async function prove(session: Session, failed: Failed): Promise<CommitOutcome> {
+async function resolveUnknownOutcome(session: Session, failed: Failed): Promise<CommitOutcome> {
   const { call, error: cause } = failed
   try {
     const cancellation = describe(failed)
-    const rows = await lookAt(session, call, cancellation.rows)
+    const rows = await readStoredRows(session, call, cancellation.rows)
     const decision = decideCancellation({ ...cancellation, rows })
     const outcome = outcomeOf(decision, failed, rows)
     if (outcome !== undefined) return outcome
@@ -124,7 +124,7 @@ async function afterCancellation(
   let decision = decideCancellation(cancellation)
   if (decision.kind === 'look') {
     try {
-      rows = await lookAt(session, call, rows)
+      rows = await readStoredRows(session, call, rows)
     } catch (error) {
       const { kind, name: reason } = classifyError(error, attempt.actions.length)
       // Another transaction is writing one of the rows. It may write the same events.
@@ -179,7 +179,7 @@ function describe({ call, attempt, maybeApplied }: Failed, failure?: SendFailure
   const codeAt = (n: number) => reasons?.[n]?.code ?? 'None'
   const rows = attempt.actions.map((action, n): SeenRow => {
     const { code = failure === undefined ? 'None' : FAILED, item } = reasons?.[writes.length + guards.length + n] ?? {}
-    return { ...action, code, ...(item && judgeRow(call, action, item)) }
+    return { ...action, code, ...(item && classifyRow(call, action, item)) }
   })
   return {
     writes: writes.map((_, n) => codeAt(n)),
@@ -191,10 +191,10 @@ function describe({ call, attempt, maybeApplied }: Failed, failure?: SendFailure
 }
 
 /** Reads what is stored at the keys of the rows, in one snapshot. Rejects if the read fails. */
-async function lookAt(session: Session, call: Call, rows: readonly SeenRow[]): Promise<SeenRow[]> {
+async function readStoredRows(session: Session, call: Call, rows: readonly SeenRow[]): Promise<SeenRow[]> {
   const keys = rows.map(({ key }) => key)
   const items = keys.length === 0 ? [] : await session.readRows(call.tableName, keys)
-  return rows.map((row, n) => ({ ...row, ...judgeRow(call, row, items[n]) }))
+  return rows.map((row, n) => ({ ...row, ...classifyRow(call, row, items[n]) }))
 }
 
 function outcomeOf(decision: Decision, { call, attempt }: Failed, rows: readonly SeenRow[]) {
@@ -220,15 +220,15 @@ function addFindings(before: Findings, rows: readonly SeenRow[]): Findings {
 
 /** DynamoDB's own text may contain data. Then the message only says where to find it. */
 function invalid({ call, attempt, error: cause }: Failed, reason: string, index?: number): OutboxError {
-  const reasons = memberOf(cause, 'CancellationReasons')
+  const reasons = propertyOf(cause, 'CancellationReasons')
   const hasReasons = index !== undefined && Array.isArray(reasons)
   const place = hasReasons ? `error.cause.CancellationReasons[${index}].Message` : 'error.cause'
-  const said = hasReasons ? memberOf(reasons[index], 'Message') : memberOf(cause, 'message')
+  const said = hasReasons ? propertyOf(reasons[index], 'Message') : propertyOf(cause, 'message')
   const advice = explainInvalid(said) ?? `For the reason, see ${place}.`
   return new OutboxError(
     'INVALID_TRANSACTION',
     `DynamoDB refused ${actionPath(call, attempt, index)} (${reason}). Nothing was written. ${advice}`,
-    { details: { reason, ...given({ index }) }, cause },
+    { details: { reason, ...omitUndefined({ index }) }, cause },
   )
 }
 

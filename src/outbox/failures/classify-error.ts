@@ -1,7 +1,7 @@
 import { THROTTLING } from '../../aws/throttling.ts'
-import { errorName, memberOf } from '../../base/errors.ts'
+import { errorName, propertyOf } from '../../base/errors.ts'
 import { isObject } from '../../base/members.ts'
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 
 /** What a canceled transaction says about one of its actions. */
 type CancellationReason = { readonly code: string; readonly item?: Readonly<Record<string, unknown>> }
@@ -57,26 +57,26 @@ export function classifyError(error: unknown, count: number): SendFailure {
   const known = findKnown(error)
   const name = errorName(known)
   const kind = kindOf(known, name)
-  const attempts = memberOf(memberOf(known, '$metadata'), 'attempts')
+  const attempts = propertyOf(propertyOf(known, '$metadata'), 'attempts')
   const sentBefore = typeof attempts === 'number' && attempts > 1
   if (kind !== 'cancelled') return { kind, name, sentBefore }
   const reasons = readReasons(known, count)
-  return { kind, name, sentBefore, ...given({ reasons }) }
+  return { kind, name, sentBefore, ...omitUndefined({ reasons }) }
 }
 
-const NOBODY_THERE: ReadonlySet<unknown> = new Set(['ECONNREFUSED', 'ENOTFOUND'])
+const UNREACHABLE_CODES: ReadonlySet<unknown> = new Set(['ECONNREFUSED', 'ENOTFOUND'])
 
 function kindOf(error: unknown, name: string): SendFailure['kind'] {
   const named = KINDS.get(name)
   if (named !== undefined) return named
-  if (memberOf(memberOf(error, '$retryable'), 'throttling') === true) return 'busy'
-  if (NOBODY_THERE.has(memberOf(error, 'code'))) return 'refused'
+  if (propertyOf(propertyOf(error, '$retryable'), 'throttling') === true) return 'busy'
+  if (UNREACHABLE_CODES.has(propertyOf(error, 'code'))) return 'refused'
   const status = statusOf(error)
   return status !== undefined && status >= 400 && status < 500 ? 'unavailable' : 'unanswered'
 }
 
 function statusOf(error: unknown): number | undefined {
-  const status = memberOf(memberOf(error, '$metadata'), 'httpStatusCode')
+  const status = propertyOf(propertyOf(error, '$metadata'), 'httpStatusCode')
   return typeof status === 'number' ? status : undefined
 }
 
@@ -87,9 +87,9 @@ function statusOf(error: unknown): number | undefined {
 function findKnown(error: unknown): unknown {
   let current = error
   for (let depth = 0; depth < 5 && isObject(current); depth++) {
-    if (KINDS.has(errorName(current)) || statusOf(current) !== undefined || memberOf(current, 'code') !== undefined)
+    if (KINDS.has(errorName(current)) || statusOf(current) !== undefined || propertyOf(current, 'code') !== undefined)
       return current
-    current = memberOf(current, 'cause')
+    current = propertyOf(current, 'cause')
   }
   return error
 }
@@ -98,16 +98,16 @@ function findKnown(error: unknown): unknown {
  * The reasons as the SDK gives them. Otherwise the codes from the message: `… reasons [None, ConditionalCheckFailed]`.
  */
 function readReasons(error: unknown, count: number): CancellationReason[] | undefined {
-  const given = memberOf(error, 'CancellationReasons')
+  const given = propertyOf(error, 'CancellationReasons')
   if (Array.isArray(given) && given.length === count) return given.map(readReason)
-  const message = memberOf(error, 'message')
+  const message = propertyOf(error, 'message')
   const codes = typeof message === 'string' ? /\[([\w, ]+)\]/.exec(message)?.[1]?.split(', ') : undefined
   return codes?.length === count ? codes.map((code) => ({ code })) : undefined
 }
 
 function readReason(reason: unknown): CancellationReason {
-  const code = memberOf(reason, 'Code')
-  const item = memberOf(reason, 'Item')
+  const code = propertyOf(reason, 'Code')
+  const item = propertyOf(reason, 'Item')
   return {
     code: typeof code === 'string' ? code : 'None',
     ...(isObject(item) ? { item: { ...item } } : {}),

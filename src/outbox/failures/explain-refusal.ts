@@ -1,4 +1,4 @@
-import { errorName, memberOf } from '../../base/errors.ts'
+import { errorName, propertyOf } from '../../base/errors.ts'
 import { DEV_VARIABLE } from '../../deployment/settings.ts'
 import type { Call } from '../call.ts'
 import type { Session } from '../commit.ts'
@@ -29,7 +29,7 @@ export async function explainRefusal(error: unknown, { session, tables, checksNu
 
 /** The permission that AWS has denied, such as `dynamodb:PutItem`, if its error names one. */
 export function deniedAction(error: unknown): string | undefined {
-  const message = memberOf(error, 'message')
+  const message = propertyOf(error, 'message')
   return typeof message === 'string' ? /\bperform: ((?:dynamodb|kms):\w{1,64})\b/.exec(message)?.[1] : undefined
 }
 
@@ -99,7 +99,7 @@ const CREDENTIALS: ReadonlySet<string> = new Set([
 ])
 
 /** Says why there was no answer, if that is known. */
-export function explainSilence(error: unknown): string {
+export function explainNoResponse(error: unknown): string {
   const address = addressOf(error)
   return address === undefined ? 'DynamoDB did not answer.' : noConnection(address)
 }
@@ -113,9 +113,9 @@ function noConnection(address: string): string {
  * first one is enough.
  */
 function addressOf(error: unknown): string | undefined {
-  const errors = memberOf(error, 'errors')
+  const errors = propertyOf(error, 'errors')
   const first = Array.isArray(errors) ? errors[0] : error
-  const [address, port, hostname] = ['address', 'port', 'hostname'].map((name) => memberOf(first, name))
+  const [address, port, hostname] = ['address', 'port', 'hostname'].map((name) => propertyOf(first, name))
   if (typeof address === 'string') return address.includes(':') ? `[${address}]:${port}` : `${address}:${port}`
   return typeof hostname === 'string' ? hostname : undefined
 }
@@ -123,7 +123,7 @@ function addressOf(error: unknown): string | undefined {
 /** The tables that a call writes to. */
 function tablesOf({ request, tableName }: Pick<Call, 'request' | 'tableName'>): string[] {
   const actions: unknown[] = [...request.writes, ...(request.guards ?? [])].flatMap((write) => Object.values(write))
-  const names = actions.map((action) => memberOf(action, 'TableName')).filter((name) => typeof name === 'string')
+  const names = actions.map((action) => propertyOf(action, 'TableName')).filter((name) => typeof name === 'string')
   return [...new Set([...names, ...(request.events.length + (request.cancels ?? []).length > 0 ? [tableName] : [])])]
 }
 
@@ -136,6 +136,6 @@ export function withAdvice(session: Session): Session {
       const checksNumber = attempt.actions.some(({ holds, write }) => holds === 'number' && 'ConditionCheck' in write)
       return explainRefusal(error, { session, tables: tablesOf(call), checksNumber })
     },
-    explainSilence,
+    explainSilence: explainNoResponse,
   }
 }

@@ -2,7 +2,7 @@ import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { type Clock, systemClock } from '../../base/clock.ts'
 import { OutboxError } from '../../base/errors.ts'
 import { keepAlive } from '../../base/keep-alive.ts'
-import { checkOptions, given, invalidSetting, isText } from '../../base/options.ts'
+import { checkOptions, invalidSetting, isText, omitUndefined } from '../../base/options.ts'
 import type { Logger } from '../../base/telemetry.ts'
 import { withVariable } from '../../deployment/first-use.ts'
 import { VARIABLES } from '../../deployment/settings.ts'
@@ -176,7 +176,7 @@ export function createOutbox(options: OutboxOptions = {}): Outbox {
     pull: (pullOptions) => {
       if (delivery !== 'worker') throw invalidSetting('delivery', 'must be "worker" in createOutbox to use pull')
       return createPuller(
-        { client: chosen.client as DynamoDBClient, tableName, clock, ...given({ region }) },
+        { client: chosen.client as DynamoDBClient, tableName, clock, ...omitUndefined({ region }) },
         pullOptions,
       )
     },

@@ -1,6 +1,6 @@
+import { chunksOf } from '../../base/chunks.ts'
 import { errorName } from '../../base/errors.ts'
-import { pagesOf } from '../../base/pages.ts'
-import { eachAtOnce } from '../../base/pool.ts'
+import { forEachConcurrently } from '../../base/pool.ts'
 import type { TimeBudget } from '../../base/time-budget.ts'
 import type { Run } from '../../engine/run.ts'
 import { sha256 } from '../../event/event.ts'
@@ -36,9 +36,9 @@ export async function sendWakeUps(run: HintingRun, timers: readonly IndexEntry[]
     timers.toSorted((a, b) => a.due - b.due),
     ({ due }) => Math.ceil((due - now) / 1000),
   )
-  const pages = [...seconds.values()].flatMap((some) => pagesOf(some, WAKE_UP_KEYS))
+  const pages = [...seconds.values()].flatMap((some) => chunksOf(some, WAKE_UP_KEYS))
   const left: IndexEntry[] = []
-  await eachAtOnce(pages, CONCURRENT_REQUESTS, async (page) => {
+  await forEachConcurrently(pages, CONCURRENT_REQUESTS, async (page) => {
     const delaySeconds = Math.max(0, Math.ceil(((page.at(-1)?.due ?? 0) - run.clock.now()) / 1000))
     const hint = { kind: 'wake-up', keys: page.map(({ pk, sk }) => ({ pk, sk })) } as const
     if (!(await sendHint(run, hint, (body, signal) => send({ body, delaySeconds }, signal)))) left.push(...page)

@@ -6,8 +6,8 @@ import {
   type PutEventsRequestEntry,
 } from '@aws-sdk/client-eventbridge'
 import { type Clock, systemClock } from '../../base/clock.ts'
-import { errorName, memberOf } from '../../base/errors.ts'
-import { checkClient, checkOptions, given, invalidSetting, isText } from '../../base/options.ts'
+import { errorName, propertyOf } from '../../base/errors.ts'
+import { checkClient, checkOptions, invalidSetting, isText, omitUndefined } from '../../base/options.ts'
 import { base64Text } from '../../event/base64-data.ts'
 import { decodeBody, escapeNoncharacters } from '../../event/codec.ts'
 import { memberTexts, withoutByteOrderMark } from '../../event/read-json.ts'
@@ -75,13 +75,13 @@ export function createEventBridgePublisher(options: EventBridgePublisherOptions)
   if (detail !== 'event' && detail !== 'data') throw invalidSetting('detail', 'must be "event" or "data"')
   const { name = busName.slice(busName.lastIndexOf('/') + 1) } = options
   checkDestinationName('name', name)
-  const lookAtBus = createBusLook(client, busName, clock)
+  const lookAtBus = createBusCheck(client, busName, clock)
   const put = async (entries: readonly Entry[], abortSignal?: AbortSignal): Promise<readonly PublishOutcome[]> => {
     if (entries.length === 0) return []
     const send = async (some: readonly Entry[]): Promise<PublishOutcome[]> => {
       const answer = await client.send(
         new PutEventsCommand({ Entries: some.map((entry) => ({ EventBusName: busName, ...entry })) }),
-        given({ abortSignal }),
+        omitUndefined({ abortSignal }),
       )
       return some.map((_, index) => entryOutcome(answer, index))
     }
@@ -162,7 +162,7 @@ function entrySize({ Source = '', DetailType = '', Detail = '', Resources = [] }
  */
 function entryOutcome({ Entries }: PutEventsCommandOutput, index: number): PublishOutcome {
   const entry = Entries?.[index]
-  if (entry?.ErrorCode) return judge(entry.ErrorCode, entry.ErrorMessage ?? '')
+  if (entry?.ErrorCode) return classifyFailure(entry.ErrorCode, entry.ErrorMessage ?? '')
   if (entry?.EventId) return { status: 'accepted' }
   return { status: 'failed', reason: 'the entry is missing in the answer' }
 }
@@ -170,7 +170,7 @@ function entryOutcome({ Entries }: PutEventsCommandOutput, index: number): Publi
 /** Returns the outcome of an entry whose request failed with this error. */
 function requestOutcome(error: unknown): PublishOutcome {
   if (isTooLarge(error)) return { status: 'refused', reason: 'the event is larger than EventBridge accepts' }
-  return judge(errorName(error), messageOf(error))
+  return classifyFailure(errorName(error), messageOf(error))
 }
 
 /** Whether to send the entries one by one, so that only the bad one is refused. */
@@ -203,7 +203,7 @@ const ABOUT_CONTENT: ReadonlyMap<string, RegExp> = new Map([
  * Every other error counts as an outage: throttling, internal failures, a missing permission (for the bus, the source
  * or the type), a failing redaction, and unknown codes.
  */
-function judge(code: string, message: string): PublishOutcome {
+function classifyFailure(code: string, message: string): PublishOutcome {
   const fault = ABOUT_CONTENT.get(code)?.exec(message)
   if (!fault) return { status: 'failed', reason: code }
   // Keep only the name of the field. The message also repeats its value, and reasons are logged.
@@ -215,19 +215,19 @@ function judge(code: string, message: string): PublishOutcome {
 }
 
 function messageOf(error: unknown): string {
-  const message = memberOf(error, 'message')
+  const message = propertyOf(error, 'message')
   return typeof message === 'string' ? message : ''
 }
 
 function httpStatus(error: unknown): unknown {
-  return memberOf(memberOf(error, '$metadata'), 'httpStatusCode')
+  return propertyOf(propertyOf(error, '$metadata'), 'httpStatusCode')
 }
 
 /** How long a successful check of the bus is valid, in ms. */
-const LOOK_AGE_MS = 60_000
+const BUS_CHECK_TTL_MS = 60_000
 
 /** Returns undefined if the bus exists, otherwise why nothing can be sent. Never rejects. */
-type BusLook = () => Promise<string | undefined>
+type BusCheck = () => Promise<string | undefined>
 
 /**
  * Checks that the bus exists before anything is sent, at most once a minute. EventBridge also accepts events for a
@@ -239,7 +239,7 @@ type BusLook = () => Promise<string | undefined>
  *
  * A bus of another account may allow us to send, but not to check. Then we assume that it exists.
  */
-function createBusLook(client: EventBridgeClient, busName: string, clock: Clock): BusLook {
+function createBusCheck(client: EventBridgeClient, busName: string, clock: Clock): BusCheck {
   const mayBeForeign = busName.startsWith('arn:')
   let last: { readonly at: number; readonly answer: Promise<string | undefined> } | undefined
   const look = async (): Promise<string | undefined> => {
@@ -254,7 +254,7 @@ function createBusLook(client: EventBridgeClient, busName: string, clock: Clock)
   }
   return () => {
     const now = clock.now()
-    if (last === undefined || now - last.at >= LOOK_AGE_MS) last = { at: now, answer: look() }
+    if (last === undefined || now - last.at >= BUS_CHECK_TTL_MS) last = { at: now, answer: look() }
     return last.answer
   }
 }

@@ -4,8 +4,8 @@ import {
   type SendMessageBatchRequestEntry,
   type SQSClient,
 } from '@aws-sdk/client-sqs'
-import { errorName, memberOf } from '../../base/errors.ts'
-import { checkClient, checkOptions, checkQueueUrl, given, isFifo } from '../../base/options.ts'
+import { errorName, propertyOf } from '../../base/errors.ts'
+import { checkClient, checkOptions, checkQueueUrl, isFifo, omitUndefined } from '../../base/options.ts'
 import { RERUN_ATTRIBUTE } from '../../event/codec.ts'
 import { sha256 } from '../../event/event.ts'
 import { isName } from '../../event/validate.ts'
@@ -57,7 +57,7 @@ export function createSqsPublisher(options: SqsPublisherOptions): Publisher {
         // Use the index as the entry id. SQS would refuse some event ids here.
         const Entries = some.map((message, index) => ({ Id: String(index), ...createEntry(message, isFifo(queueUrl)) }))
         const command = new SendMessageBatchCommand({ QueueUrl: queueUrl, Entries })
-        const answer = await client.send(command, given({ abortSignal }))
+        const answer = await client.send(command, omitUndefined({ abortSignal }))
         return some.map((_, index) => entryOutcome(answer, index))
       }
       return sendTogether(messages, { send, isAboutOneEntry, judge: requestOutcome })
@@ -90,15 +90,15 @@ function createEntry(message: OutgoingMessage, isOrdered: boolean): Omit<SendMes
 function entryOutcome(answer: SendMessageBatchCommandOutput, index: number): PublishOutcome {
   const id = String(index)
   const failed = answer.Failed?.find((entry) => entry.Id === id)
-  if (failed !== undefined) return judge(failed.Code ?? 'unknown', failed.Message ?? '')
+  if (failed !== undefined) return classifyFailure(failed.Code ?? 'unknown', failed.Message ?? '')
   const sent = answer.Successful?.some((entry) => entry.Id === id) ?? false
   return sent ? { status: 'accepted' } : { status: 'failed', reason: 'the entry is missing in the answer' }
 }
 
 /** Judges an entry by the error of its request. */
 function requestOutcome(error: unknown): PublishOutcome {
-  const message = memberOf(error, 'message')
-  return judge(errorName(error), typeof message === 'string' ? message : '')
+  const message = propertyOf(error, 'message')
+  return classifyFailure(errorName(error), typeof message === 'string' ? message : '')
 }
 
 /** Errors of a whole request that one of its entries may have caused. */
@@ -124,7 +124,7 @@ const TOO_LONG = /must be shorter than|cannot be longer than|too long/i
  * missing queue, a missing permission, wrong keys, throttling, and unknown codes. `SenderFault` does not help, because
  * it is also true for a revoked permission or a disabled key.
  */
-function judge(name: string, message: string): PublishOutcome {
+function classifyFailure(name: string, message: string): PublishOutcome {
   const code = plainCode(name)
   const content = code === 'InvalidMessageContents' || code === 'BatchRequestTooLong'
   const tooLong = (code === 'InvalidParameterValue' || code === 'ValidationError') && TOO_LONG.test(message)

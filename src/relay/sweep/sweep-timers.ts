@@ -13,7 +13,7 @@ const CONCURRENT_MOMENTS = 3
 const WAKING_MS = 2_000
 const PAGE_ENTRIES = 500
 /** For how many timers a run waits at most. Their keys take about 50 MB. The next run finds the others. */
-const MOST_AWAITED = 200_000
+const MAX_AWAITED = 200_000
 
 /** `unread`: shards that could not be read. `overdueMs`: how late the most overdue timer was. */
 type SweptTimers = { readonly unread: number; readonly overdueMs: number }
@@ -33,7 +33,7 @@ export async function sweepTimers(run: RelayRun): Promise<SweptTimers> {
     const [late, left] = await Promise.all([fireTimers(run, due), sendWakeUps(run, later)])
     overdueMs = Math.max(overdueMs, late)
     awaited.push(...left.filter((entry) => entry.due <= run.end))
-    if (run.timeIsUp() || awaited.length >= MOST_AWAITED) break
+    if (run.timeIsUp() || awaited.length >= MAX_AWAITED) break
   }
   await fireWhenDue(run, awaited)
   await run.marker.flush()

@@ -1,16 +1,16 @@
 import { errorName, OutboxError } from '../../base/errors.ts'
 import { timeLeftIn } from '../../base/lambda-context.ts'
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { createPool } from '../../base/pool.ts'
 import { ACTIVE_MS, mayRead, relayGroup } from '../../engine/groups/relay-group.ts'
 import { openLane, relayRows } from '../../engine/relay-rows.ts'
 import {
   ALL_CURSORS,
+  areDestinationsPaused,
   type IndexPage,
-  isHeldUp,
-  lookAtShards,
   oldestAge,
   planSweep,
+  queryShards,
   type ShardCursor,
   type SweepWork,
 } from '../../engine/sweep-index.ts'
@@ -20,9 +20,9 @@ import type { RowKey } from '../../table/row.ts'
 import { createRowPages } from '../row-pages.ts'
 import { beginRun, type RelayOptions, type RelayRun, wireRelay } from '../run.ts'
 import type { InvocationContext } from '../stream-record.ts'
-import { beat } from './beat.ts'
 import { createHeartbeatStore, type HeartbeatStore } from './dynamo-heartbeats.ts'
 import { sweepTimers } from './sweep-timers.ts'
+import { writeHeartbeat } from './write-heartbeat.ts'
 
 /**
  * How long a run outside Lambda lasts, in ms. It is a little more than a minute, so that the next run has started when
@@ -90,7 +90,7 @@ export async function sweep(run: RelayRun, region: string, heartbeats: Heartbeat
   const sendingEnd = run.hints.handOver === undefined ? run.end : run.clock.now() + SENDING_MS
   run.marker.outlastThrottling()
   const sweptTimers = sweepTimers(run)
-  const first = await lookAtShards(run, rotated(run.clock.now()))
+  const first = await queryShards(run, rotated(run.clock.now()))
   const now = run.clock.now()
   const gauges = { pending: first.entries.length, oldestPendingMs: oldestAge(first.entries, now) }
   if (first.unread === 0) run.telemetry.count('pendingRows', gauges.pending)
@@ -101,7 +101,7 @@ export async function sweep(run: RelayRun, region: string, heartbeats: Heartbeat
   // So one alarm watches all events that should have been sent.
   if (first.unread === 0) run.telemetry.count('oldestPendingMs', Math.max(gauges.oldestPendingMs, overdueTimerMs ?? 0))
   const unread = first.unread + drained.failed + timers.unread
-  const dead = unread === 0 ? await beat(run, heartbeats, region, gauges) : undefined
+  const dead = unread === 0 ? await writeHeartbeat(run, heartbeats, region, gauges) : undefined
   run.telemetry.count('swept', run.counted('relayed'))
   if (unread > 0) {
     throw new OutboxError(
@@ -113,7 +113,7 @@ export async function sweep(run: RelayRun, region: string, heartbeats: Heartbeat
     ...gauges,
     relayed: run.counted('relayed'),
     dead: run.counted('deadRows'),
-    ...given({ deadTotal: dead, overdueTimerMs }),
+    ...omitUndefined({ deadTotal: dead, overdueTimerMs }),
     timeIsUp: run.timeIsUp() || drained.stopped,
     paused: run.senders.filter((sender) => sender.paused()).map(({ name }) => name),
   }
@@ -150,7 +150,7 @@ async function drain(
   const begun = new Set<string>()
   const startGroups = async (groups: SweepWork['groups']): Promise<void> => {
     for (const [pk, entries] of groups) {
-      if (begun.has(pk) || entries.every((entry) => isHeldUp(run, entry))) continue
+      if (begun.has(pk) || entries.every((entry) => areDestinationsPaused(run, entry))) continue
       if (over()) return
       begun.add(pk)
       await lanes.start(async () => {
@@ -159,7 +159,7 @@ async function drain(
     }
   }
   const seen = new Set<string>()
-  for (let look = first; ; look = await lookAtShards(run, look.next)) {
+  for (let look = first; ; look = await queryShards(run, look.next)) {
     if (look !== first) result.failed += look.unread
     const { unordered, groups } = planSweep(look.entries, run.clock.now(), seen)
     await Promise.all([pages.add(sendable({ ...run, over }, unordered)), startGroups(groups)])
@@ -174,7 +174,7 @@ async function drain(
 function* sendable(run: RelayRun, entries: readonly IndexEntry[]): Generator<IndexEntry> {
   for (const entry of entries) {
     if (run.over()) return
-    if (!isHeldUp(run, entry)) yield entry
+    if (!areDestinationsPaused(run, entry)) yield entry
   }
 }
 

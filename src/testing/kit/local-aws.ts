@@ -2,7 +2,7 @@ import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import type { SQSClient } from '@aws-sdk/client-sqs'
 import { type Clock, systemClock } from '../../base/clock.ts'
 import { OutboxError } from '../../base/errors.ts'
-import { checkOptions, given, invalidSetting } from '../../base/options.ts'
+import { checkOptions, invalidSetting, omitUndefined } from '../../base/options.ts'
 import type { Event } from '../../event/event.ts'
 import { beginRun, type RelayOptions, wireRelay } from '../../relay/run.ts'
 import { sweepTimers } from '../../relay/sweep/sweep-timers.ts'
@@ -184,7 +184,10 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
       const run = { ...beginRun(deps, SENDING_MS * scale.speed), end: next }
       return (await sweepTimers(run)).unread === 0 && (await nextDue()) > next
     }
-    await waitFor(isSent, { ...given({ timeoutMs: wait?.timeoutMs }), describe: () => 'the next event to be sent' })
+    await waitFor(isSent, {
+      ...omitUndefined({ timeoutMs: wait?.timeoutMs }),
+      describe: () => 'the next event to be sent',
+    })
     await idle(wait)
     return true
   }

@@ -3,7 +3,7 @@ import { marshalItem } from '../../aws/marshal.ts'
 import type { Clock } from '../../base/clock.ts'
 import { errorName, OutboxError } from '../../base/errors.ts'
 import { isObject } from '../../base/members.ts'
-import { checkOptions, given, inRange, invalidSetting } from '../../base/options.ts'
+import { checkOptions, inRange, invalidSetting, omitUndefined } from '../../base/options.ts'
 import { createConsumer } from '../../consumer/consumer.ts'
 import { EXIT } from '../../consumer/exit.ts'
 import type { ConsumerQueue } from '../../consumer/queue.ts'
@@ -105,7 +105,7 @@ export async function runOneHandler(
       throw error
     }
   }
-  const run: Handler['run'] = (own, context) => handler.run(own, { ...context, ...given({ lambdaContext }) })
+  const run: Handler['run'] = (own, context) => handler.run(own, { ...context, ...omitUndefined({ lambdaContext }) })
   const handlers = [handler.when || lambdaContext ? { ...handler, run, ...(handler.when && { when }) } : handler]
   // A new name for each run, so that a pause or a hold of one run does not stop the next.
   const name = `test-${id}`
@@ -142,7 +142,10 @@ export async function runOneHandler(
 /** Every turn and slot of a rate limit is now. Its `key` is still called. */
 function withoutWaits(ledger: Ledger, clock: Clock): Ledger {
   const now = async (): Promise<number> => clock.now()
-  return { ...ledger, ...given({ limits: ledger.limits && { ...ledger.limits, takeTurn: now, takeSlot: now } }) }
+  return {
+    ...ledger,
+    ...omitUndefined({ limits: ledger.limits && { ...ledger.limits, takeTurn: now, takeSlot: now } }),
+  }
 }
 
 /** Jumps to the time limit, and then past the two seconds in which a handler may still end. Rejects when `ended` aborts. */
@@ -158,6 +161,6 @@ function bodyOf(id: string, event: unknown, { name, types }: Handler, now: numbe
   const { data, sequence, time = new Date(now).toISOString(), ...names } = validateEvent(event, 'event')
   if (!types.includes(names.type))
     throw invalidSetting('event.type', `must be a type that the handler ${name} takes: ${types.join(', ')}`)
-  const order = given({ sequence: sequence === 'auto' ? 1 : sequence })
+  const order = omitUndefined({ sequence: sequence === 'auto' ? 1 : sequence })
   return encodeBody({ ...names, ...order, id, time, dataText: jsonText(data, 'event.data') })
 }

@@ -1,5 +1,5 @@
 import type { Clock } from '../../base/clock.ts'
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { createWaker } from '../clocks.ts'
 import { LOCAL_REGION, type SqsEvent, type SqsMessageAttribute, type SqsRecord } from '../lambda-events.ts'
 import type { LocalQueue } from '../sqs/local-queue.ts'
@@ -150,7 +150,7 @@ function toSqsRecord(message: StoredMessage, arn: string): SqsRecord {
 function toAttribute({ DataType, StringValue, BinaryValue }: WireAttribute): SqsMessageAttribute {
   return {
     dataType: DataType,
-    ...given({ stringValue: StringValue, binaryValue: BinaryValue }),
+    ...omitUndefined({ stringValue: StringValue, binaryValue: BinaryValue }),
     stringListValues: [],
     binaryListValues: [],
   }

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto'
 import { performance } from 'node:perf_hooks'
 import type { Clock } from '../../base/clock.ts'
 import { OutboxError } from '../../base/errors.ts'
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { httpRequest } from '../http-request.ts'
 import { LOCAL_REGION, type StreamEvent, type StreamImage, type StreamRecord, streamRecord } from '../lambda-events.ts'
 import type { Source } from '../wait.ts'
@@ -128,7 +128,7 @@ function toLambda(raw: RawStreamRecord, { clock, speed, streamArn }: StreamSourc
     sequence: SequenceNumber,
     createdAt: clock.now() - (realAge < 2000 ? 0 : realAge * speed),
     streamArn,
-    ...given({ newImage: NewImage, oldImage: OldImage }),
+    ...omitUndefined({ newImage: NewImage, oldImage: OldImage }),
     ttl: raw.userIdentity?.PrincipalId === 'dynamodb.amazonaws.com',
   })
   return StreamViewType === undefined ? record : { ...record, dynamodb: { ...record.dynamodb, StreamViewType } }

@@ -1,4 +1,4 @@
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import type { StoredMessage } from './queue-state.ts'
 import type { WireEntry } from './sqs-rules.ts'
 
@@ -13,6 +13,6 @@ export function toEntry(message: PlainMessage): Omit<WireEntry, 'Id'> {
     MessageAttributes: message.attributes,
     MessageGroupId: message.groupId,
     MessageDeduplicationId: message.deduplicationId ?? message.messageId,
-    ...given({ DelaySeconds: message.delaySeconds }),
+    ...omitUndefined({ DelaySeconds: message.delaySeconds }),
   }
 }

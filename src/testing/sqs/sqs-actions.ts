@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import type { Clock } from '../../base/clock.ts'
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { LOCAL_ACCOUNT } from '../lambda-events.ts'
 import type { LocalQueue, QueueRegistry } from './local-queue.ts'
 import type { HandleResult, StoredMessage } from './queue-state.ts'
@@ -218,7 +218,7 @@ export function systemAttributes(message: StoredMessage): Record<string, string>
     SentTimestamp: String(message.sentAt),
     ApproximateReceiveCount: String(message.receiveCount),
     ApproximateFirstReceiveTimestamp: String(message.firstReceivedAt ?? message.sentAt),
-    ...given({
+    ...omitUndefined({
       MessageGroupId: groupId,
       MessageDeduplicationId: deduplicationId,
       SequenceNumber: sequenceNumber,

@@ -7,7 +7,7 @@ import {
   PutFunctionConcurrencyCommand,
 } from '@aws-sdk/client-lambda'
 import { paginateScan } from '@aws-sdk/lib-dynamodb'
-import { pagesOf } from '../../../src/base/pages.ts'
+import { chunksOf } from '../../../src/base/chunks.ts'
 import { createOutbox, type NewEvent } from '../../../src/index.ts'
 import type { OutboxStatus } from '../../../src/ops/index.ts'
 import { outbox } from './outbox-command.ts'
@@ -126,7 +126,7 @@ async function writeBacklog(events: readonly NewEvent[]): Promise<void> {
 
 async function write(all: readonly NewEvent[]): Promise<void> {
   const writer = createOutbox({ documentClient: dynamo, tableName: await resourceId('OutboxTable', STACK) })
-  for (const events of pagesOf(all, 100)) await writer.transact({ events })
+  for (const events of chunksOf(all, 100)) await writer.transact({ events })
 }
 
 /** Waits for the effects whose keys begin like this. Each must have been committed once. */

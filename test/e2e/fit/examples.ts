@@ -3,7 +3,7 @@ import { cp, mkdtemp, readdir, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { delimiter, dirname, join } from 'node:path'
 import { parseArgs } from 'node:util'
-import { eachAtOnce } from '../../../src/base/pool.ts'
+import { forEachConcurrently } from '../../../src/base/pool.ts'
 import { checkCycles } from '../../support/cycles.ts'
 import { freePort } from '../../support/free-port.ts'
 import { gapsIn } from '../../support/gaps.ts'
@@ -42,7 +42,7 @@ try {
   // The longest one starts first.
   examples.sort((a, b) => Number(b.name === 'three-services') - Number(a.name === 'three-services'))
   await installOnce(examples.map(({ name }) => join(folder, name)))
-  await eachAtOnce(examples, 2, async ({ name }) => {
+  await forEachConcurrently(examples, 2, async ({ name }) => {
     for (const line of await readCommands(`examples/${name}/README.md`))
       assert.deepEqual(gapsIn([await type(line, join(folder, name))]), [], `${name}: ${line}`)
     checkCycles(join(folder, name, 'cdk.out'))

@@ -3,7 +3,7 @@ import { mkdir, mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
 import { parseArgs } from 'node:util'
-import { eachAtOnce } from '../../../src/base/pool.ts'
+import { forEachConcurrently } from '../../../src/base/pool.ts'
 import { readCommands } from '../../support/pages.ts'
 import { pinVersions } from '../../support/pinned.ts'
 import { follow } from '../deploy/pages.ts'
@@ -35,7 +35,7 @@ try {
   assert(trials.length > 0, `No title contains ${only}`)
   await useOldSystem()
   const packages = await choosePackages()
-  await eachAtOnce(trials, 3, (trial) =>
+  await forEachConcurrently(trials, 3, (trial) =>
     tryOut(trial, packages[trial.from]).catch((error) => {
       console.error(`${titleOf(trial)}: FAILED`, error)
       process.exitCode = 1

@@ -3,7 +3,7 @@ import { cp, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { delimiter, dirname, join } from 'node:path'
 import { parseArgs } from 'node:util'
-import { eachAtOnce } from '../../../src/base/pool.ts'
+import { forEachConcurrently } from '../../../src/base/pool.ts'
 import { renderTable } from '../../../src/cli/render.ts'
 import { on } from '../../../src/handler/handler.ts'
 import { startLocalAws } from '../../../src/testing/index.ts'
@@ -47,7 +47,7 @@ async function main(): Promise<void> {
 
   const total = installations.reduce((sum, { projects }) => sum + projects.length, 0)
   const rows: Row[] = []
-  await eachAtOnce(installations, AT_ONCE, async (installation) => {
+  await forEachConcurrently(installations, AT_ONCE, async (installation) => {
     const home = await mkdtemp(join(folder, 'installation-'))
     await writeFile(join(home, 'package.json'), '{ "private": true }')
     const packages = [tarball, ...installation.packages].join(' ')

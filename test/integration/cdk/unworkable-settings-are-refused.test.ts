@@ -20,7 +20,7 @@ import {
   ROUTES_RULES,
   type RoutesFacts,
 } from '../../../cdk/rules.ts'
-import { given } from '../../../src/base/options.ts'
+import { omitUndefined } from '../../../src/base/options.ts'
 import { proves } from '../../support/cases.ts'
 import { createApp, someFunction } from '../../support/cdk.ts'
 
@@ -218,7 +218,7 @@ describe('TransactionalOutbox refuses', () => {
   })
 
   it('two destinations with one name, and a queue in another Region', () => {
-    const to = (queue: IQueue, name?: string) => ({ to: new SqsDestination(queue, given({ name })) })
+    const to = (queue: IQueue, name?: string) => ({ to: new SqsDestination(queue, omitUndefined({ name })) })
     const stack = newStack(ENV)
     const [a, b] = [newQueue(stack, 'A'), newQueue(stack, 'B')]
     expect(problemsOf(stack, to(a), to(b, 'A'))).toEqual([expect.stringMatching(/Two destinations have the same name/)])

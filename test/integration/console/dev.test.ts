@@ -75,10 +75,10 @@ it('does not load changed code after the end', async () => {
 })
 
 it.each([
-  ['src/base/pool.ts src/base/pages.ts', ['src/base/pool.ts', 'src/base/pages.ts'], []],
+  ['src/base/pool.ts src/base/chunks.ts', ['src/base/pool.ts', 'src/base/chunks.ts'], []],
   ['src/base/pool.ts ./src/base/pool.ts', ['./src/base/pool.ts'], []],
-  ['src/base/pool.ts -- src/base/pages.ts', ['src/base/pool.ts'], ['src/base/pages.ts']],
-  ['src/base/pool.ts src/base/pages.ts node app.js', ['src/base/pool.ts', 'src/base/pages.ts'], ['node', 'app.js']],
+  ['src/base/pool.ts -- src/base/chunks.ts', ['src/base/pool.ts'], ['src/base/chunks.ts']],
+  ['src/base/pool.ts src/base/chunks.ts node app.js', ['src/base/pool.ts', 'src/base/chunks.ts'], ['node', 'app.js']],
   ['src/base/pool.ts -- npm start -- x.ts', ['src/base/pool.ts'], ['npm', 'start', '--', 'x.ts']],
 ])('dev %s tells files from the command', (line, files, command) => {
   expect(splitArguments(line.replace(' --', '').split(' '), ['dev', ...line.split(' ')])).toEqual({ files, command })

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import { describe, expect, it, vi } from 'vitest'
 import { type HandleFunction, on, permanentError, retryLater } from '../../../src/consumer/index.ts'
-import { tidy } from '../../../src/ledger/change-handling.ts'
+import { deleteStaleLetter } from '../../../src/ledger/change-ledger-entry.ts'
 import { firstInHold } from '../../../src/ledger/dynamo-reads.ts'
 import { tombstone, transact } from '../../../src/ledger/dynamo-transactions.ts'
 import { FOREVER } from '../../../src/ledger/ledger-row.ts'
@@ -90,7 +90,7 @@ describe('the second turn of a replayed event', () => {
     await replay(1, 2)
     kit.wire.around = (_, send) =>
       send().finally(async () => {
-        for (const handling of await kit.letters(key(2))) await tidy(handling)
+        for (const handling of await kit.letters(key(2))) await deleteStaleLetter(handling)
       })
     broken.delete(2)
     broken.add(1)

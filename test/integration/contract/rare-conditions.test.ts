@@ -5,7 +5,7 @@ import { executeStatements } from '../../../src/aws/execute-statements.ts'
 import { type HandleFunction, on, permanentError } from '../../../src/consumer/index.ts'
 import { createLimits } from '../../../src/ledger/dynamo-limits.ts'
 import { transact } from '../../../src/ledger/dynamo-transactions.ts'
-import { readHandling } from '../../../src/ledger/handlings.ts'
+import { readLedgerEntry } from '../../../src/ledger/ledger-entries.ts'
 import { toDiscarded, toRedriven, toUnsent } from '../../../src/ledger/transitions.ts'
 import { createTables } from '../../../src/table/dynamo-create-tables.ts'
 import { type ExpectedRow, guardedStatement, guardedUpdate } from '../../../src/table/guard.ts'
@@ -75,7 +75,7 @@ describe('on an engine', () => {
   async function open(handle: HandleFunction) {
     const world = await openOnCall(engine.client, { c: { handlers: [on('order.placed', 'pay', handle)] } })
     onTestFinished(world.stop)
-    const read = async (id: string) => (await readHandling(world.ledger, { id, name: 'c/pay' })) ?? expect.fail(id)
+    const read = async (id: string) => (await readLedgerEntry(world.ledger, { id, name: 'c/pay' })) ?? expect.fail(id)
     return { ...world, read }
   }
 

@@ -6,7 +6,7 @@ import { type Block, render } from '../../../src/cli/report.ts'
 import { readEventDetails } from '../../../src/console/views/event-details.ts'
 import { readHealth } from '../../../src/console/views/health.ts'
 import { retryLater } from '../../../src/consumer/index.ts'
-import { openKeys, placeOf } from '../../../src/ledger/open-index.ts'
+import { indexSortKey, openKeys } from '../../../src/ledger/open-index.ts'
 import { listRetries, pause, readStatus, showEvent, showGroup } from '../../../src/ops/index.ts'
 import { readNotedStatus } from '../../../src/ops/status/status.ts'
 import { checkSystem } from '../../../src/ops/system.ts'
@@ -115,7 +115,7 @@ describe('a backlog under a rate limit', () => {
     const row = shop.rows.items().find((item) => item['turn'] !== undefined && item['openShard'] !== undefined)
     // All in one shard: the other seven would each cost the same.
     for (const n of upTo(1700)) {
-      const place = placeOf({ id: `e${n}`, name: 'c/pay' }).replace(/ ../, ' 00')
+      const place = indexSortKey({ id: `e${n}`, name: 'c/pay' }).replace(/ ../, ' 00')
       const { openShard, openKey } = openKeys('retrying', place)
       shop.rows.put({ ...row, pk: { S: `e${n}` }, openShard: { S: openShard }, openKey: { S: openKey } } as never)
     }

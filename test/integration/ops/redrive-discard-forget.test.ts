@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { recordAct } from '../../../src/ledger/change-handling.ts'
-import { readHandling } from '../../../src/ledger/handlings.ts'
+import { recordOperatorAction } from '../../../src/ledger/change-ledger-entry.ts'
+import { readLedgerEntry } from '../../../src/ledger/ledger-entries.ts'
 import { discard, redrive } from '../../../src/ops/dead-letters/redrive.ts'
 import { forget } from '../../../src/ops/forget/forget.ts'
 import { showEvent } from '../../../src/ops/show/show-event.ts'
@@ -94,9 +94,9 @@ describe('redrive', () => {
     const { dynamo: client, ledgerTable: tableName, clock } = world.aws
     const act = (at: number) => ({ at, action: 'redrive', by: 'ann' }) as const
     const found =
-      (await readHandling({ client, tableName, clock }, { id: idOf(1), name: 'shop/mail' })) ?? expect.fail()
+      (await readLedgerEntry({ client, tableName, clock }, { id: idOf(1), name: 'shop/mail' })) ?? expect.fail()
     const record = (at: number, id = idOf(1)) =>
-      recordAct({ ...found, id, row: found.row && { ...found.row, id } }, act(at))
+      recordOperatorAction({ ...found, id, row: found.row && { ...found.row, id } }, act(at))
     for (const at of [1, 2, 3, 4, 5, 6]) await record(at)
     await Promise.all([7, 8].map((at) => record(at)))
     const { history } = (await world.entry({ n: 1 }, 'shop/mail')) ?? {}

@@ -1,6 +1,6 @@
 import { type AttributeValue, PutItemCommand, ScanCommand } from '@aws-sdk/client-dynamodb'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { eachAtOnce } from '../../../src/base/pool.ts'
+import { forEachConcurrently } from '../../../src/base/pool.ts'
 import { createSqsPublisher } from '../../../src/relay/publishers/sqs-publisher.ts'
 import { createSweeper } from '../../../src/relay/sweep/sweeper.ts'
 import { createTables } from '../../../src/table/dynamo-create-tables.ts'
@@ -25,7 +25,7 @@ async function given(tableName: string, images: readonly RowImage[]) {
   const { url: queueUrl } = await aws.createQueue(tableName)
   const routes = [{ to: createSqsPublisher({ client: aws.sqs, queueUrl }) }]
   const put = (all: readonly RowImage[]) =>
-    eachAtOnce(all, 8, (image) =>
+    forEachConcurrently(all, 8, (image) =>
       aws.dynamo.send(new PutItemCommand({ TableName: tableName, Item: image as Record<string, AttributeValue> })),
     )
   await put(images)

@@ -54,7 +54,7 @@ it('stop succeeds after a test has deleted one of its tables', async () => {
 
 it('dev deletes the ledger of each consumer when it stops', async () => {
   vi.stubEnv('DYNAMODB_ENDPOINT', dynamoEndpoint)
-  const files = ['src/base/pool.ts', 'src/base/pages.ts']
+  const files = ['src/base/pool.ts', 'src/base/chunks.ts']
   const options = { port: 0, command: [], print: () => {}, page: new URL('file:///'), explain: String }
   await (await startDev({ ...options, files, tables: { fresh: ['pk'] } })).stop()
   expect(await listTables()).toEqual(before)

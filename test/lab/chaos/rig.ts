@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { appendFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { spoil } from '../../../src/cli/demo/chance.ts'
+import { injectStreamFaults } from '../../../src/cli/demo/chance.ts'
 import { decodeBody } from '../../../src/index.ts'
 import { type SqsEvent, startLocalAws } from '../../../src/testing/index.ts'
 import { connectHints, createHintQueues } from '../../../src/testing/kit/local-hints.ts'
@@ -82,7 +82,7 @@ export async function openRig({ spares, counts, seed, speed, folder }: RigOption
       filter: relayFilter(true),
       timeoutMs: FUNCTION_MS,
       parallelization,
-      faults: (records) => spoil(records, random),
+      faults: (records) => injectStreamFaults(records, random),
     })
   const stream = await connectRelay(3)
   const hinted = connectHints(aws, hints, crewFunction(crew, 'relay'), FUNCTION_MS)

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { createPool, eachAtOnce } from '../../../src/base/pool.ts'
+import { createPool, forEachConcurrently } from '../../../src/base/pool.ts'
 
 const ITEMS = [1, 2, 3, 4, 5, 6, 7]
 const turn = () => new Promise((resolve) => setImmediate(resolve))
@@ -49,16 +49,16 @@ describe('createPool', () => {
   })
 })
 
-describe('eachAtOnce', () => {
+describe('forEachConcurrently', () => {
   it('begins the items in order, and never more than the limit at a time', async () => {
     const { seen, run } = observed()
-    await eachAtOnce([], 3, run)
-    await eachAtOnce(ITEMS, 3, run)
+    await forEachConcurrently([], 3, run)
+    await forEachConcurrently(ITEMS, 3, run)
     expect(seen).toEqual({ begun: ITEMS, most: 3 })
   })
 
   it('rejects with the first error', async () => {
     const failing = (n: number) => turn().then(() => Promise.reject(new Error(`broken ${n}`)))
-    await expect(eachAtOnce([1, 2], 2, failing)).rejects.toThrow('broken 1')
+    await expect(forEachConcurrently([1, 2], 2, failing)).rejects.toThrow('broken 1')
   })
 })

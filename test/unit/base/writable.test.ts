@@ -1,6 +1,6 @@
 import { PassThrough } from 'node:stream'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { type Logger, unfailing } from '../../../src/base/telemetry.ts'
+import { type Logger, safeInstruments } from '../../../src/base/telemetry.ts'
 
 const toJson = (message: string, fields: object) => console.warn(JSON.stringify({ message, ...fields }))
 const OWN = { info: toJson, warn: toJson, error: toJson }
@@ -8,7 +8,7 @@ const OWN = { info: toJson, warn: toJson, error: toJson }
 function logged(fields: Record<string, unknown>, logger?: Logger) {
   const warn = vi.spyOn(console, 'warn').mockReturnValue()
   onTestFinished(() => warn.mockRestore())
-  unfailing({ logger }).logger.warn('failed', fields)
+  safeInstruments({ logger }).logger.warn('failed', fields)
   expect(warn).toHaveBeenCalledOnce()
   return String(warn.mock.lastCall?.[0])
 }

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { readMessage } from '../../../src/consumer/message.ts'
 import type { ConsumerQueue } from '../../../src/consumer/queue.ts'
-import { giveBack, holdMessages, secondsUntil } from '../../../src/consumer/visibility.ts'
+import { hideUntilLeaseEnds, returnToQueue, secondsUntil } from '../../../src/consumer/visibility.ts'
 import { beginInvocation } from '../../../src/handler/invocation.ts'
 import { createManualClock } from '../../../src/testing/clocks.ts'
 import { sqsRecord } from '../../../src/testing/lambda-events.ts'
@@ -59,7 +59,7 @@ describe('a batch', () => {
       requests.push(entries)
       return entries.map(({ receiptHandle }) => (receiptHandle === 'h12' ? 'lost' : 'changed'))
     })
-    expect([...(await holdMessages(queue, messages, 30_000))]).toEqual([messages[12]])
+    expect([...(await hideUntilLeaseEnds(queue, messages, 30_000))]).toEqual([messages[12]])
     expect(requests.map((entries) => entries.length)).toEqual([10, 10, 5])
     expect(requests.flat()).toEqual(messages.map(({ receiptHandle }) => ({ receiptHandle, seconds: 32 })))
   })
@@ -70,7 +70,7 @@ describe('a batch', () => {
     ['rejects', () => Promise.reject(new Error('down'))],
   ])('can be handled if the queue %s, except a message without an id', async (_, setVisibility) => {
     const nameless = readMessage(sqsRecord({ body: '{}', messageId: '', receiptHandle: 'h' }))
-    expect([...(await holdMessages(queueOf(setVisibility), [...messages, nameless], 1000))]).toEqual([nameless])
+    expect([...(await hideUntilLeaseEnds(queueOf(setVisibility), [...messages, nameless], 1000))]).toEqual([nameless])
   })
 
   it('is given back with a time in whole seconds for each message', async () => {
@@ -80,7 +80,7 @@ describe('a batch', () => {
       return entries.map(() => 'changed')
     })
     const kept = messages.slice(0, 2).map((message, n) => ({ message, due: n === 0 ? 5000 : 500 }))
-    await giveBack({ queue, clock: testClock(1000) }, kept, 1000)
+    await returnToQueue({ queue, clock: testClock(1000) }, kept, 1000)
     expect(set).toEqual([
       { receiptHandle: 'h0', seconds: 4 },
       { receiptHandle: 'h1', seconds: 0 },
@@ -99,9 +99,9 @@ describe('a batch', () => {
         )
       })
     const kept = messages.slice(0, 3).map((message) => ({ message, due: 5000 }))
-    expect(await giveBack({ queue: failing(2), clock }, kept, 30_000)).toBe(0)
+    expect(await returnToQueue({ queue: failing(2), clock }, kept, 30_000)).toBe(0)
     expect(tried.splice(0)).toEqual([3, 2, 2])
-    expect(await giveBack({ queue: failing(99), clock }, kept, clock.now() + 30_000)).toBe(2)
+    expect(await returnToQueue({ queue: failing(99), clock }, kept, clock.now() + 30_000)).toBe(2)
     expect([tried.length > 5, clock.now() <= 31_000]).toEqual([true, true])
   })
 })

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
-import { stopHandlings } from '../../../src/ledger/change-handling.ts'
-import { noHandling, readHandlings } from '../../../src/ledger/handlings.ts'
+import { stopLedgerEntries } from '../../../src/ledger/change-ledger-entry.ts'
+import { emptyLedgerEntry, readLedgerEntries } from '../../../src/ledger/ledger-entries.ts'
 import { messageDue, stateOf } from '../../../src/ledger/state.ts'
 import { asks, precededBy, refused } from '../../support/wire.ts'
 import { DAY, openWiredShop } from '../../support/wired-shop.ts'
@@ -9,11 +9,15 @@ function open(ids: readonly string[], shop = openWiredShop(), { inMs = 0, keepDa
   const ledger = { client: shop.system.dynamo, tableName: shop.ledgerTable, clock: shop.clock }
   const keys = ids.map((id) => ({ id, name: 'c/pay' }))
   const now = shop.clock.now()
-  const rows = keys.map((key) => ({ ...noHandling(ledger, key), dueAt: now + inMs, keepSeconds: keepDays * 86_400 }))
+  const rows = keys.map((key) => ({
+    ...emptyLedgerEntry(ledger, key),
+    dueAt: now + inMs,
+    keepSeconds: keepDays * 86_400,
+  }))
   return {
     now,
-    stop: () => stopHandlings(rows, { action: 'discard', by: 'ann', at: now }, () => takes),
-    read: async () => (await readHandlings(ledger, keys)).flatMap(({ row }) => row ?? []),
+    stop: () => stopLedgerEntries(rows, { action: 'discard', by: 'ann', at: now }, () => takes),
+    read: async () => (await readLedgerEntries(ledger, keys)).flatMap(({ row }) => row ?? []),
     transactions: () => shop.operator.requests.filter(asks('TransactWrite')).length,
   }
 }

@@ -19,7 +19,7 @@ type Row = {
 }
 
 /** So many handlers without trouble are shown for each consumer. In a large map, none are. */
-const MOST_QUIET = 6
+const MAX_QUIET = 6
 const LARGE_MAP = 40
 
 /** Shows sources, consumers and handlers, with an arrow for each route, and wherever events have gone. */
@@ -32,7 +32,7 @@ export function MapView({ map }: { readonly map: SystemMap }) {
   const isLarge = consumers.flatMap(({ handlers }) => handlers).length > LARGE_MAP
   const handlerRows = (consumer: MapConsumer): readonly Row[] => {
     const all = [...consumer.handlers, ...onlyFailing(consumer, status)]
-    const quiet = all.filter((handler) => isQuiet(handler, status)).slice(isLarge ? 0 : MOST_QUIET)
+    const quiet = all.filter((handler) => isQuiet(handler, status)).slice(isLarge ? 0 : MAX_QUIET)
     const rowOf = (handler: MapHandler): Row => ({
       kind: 'handler',
       name: handler.name,
@@ -151,11 +151,11 @@ function ConsumerRow({ consumer: { name, detail, note }, pulse }: ConsumerProps)
   )
 }
 
-const MOST_TYPES = 6
+const MAX_TYPES = 6
 
 /** The rows of the consumers name them all. */
 function typesText(types: readonly string[]): string {
-  return types.length > MOST_TYPES ? `${types.length} types` : types.join(', ') || 'all types'
+  return types.length > MAX_TYPES ? `${types.length} types` : types.join(', ') || 'all types'
 }
 
 function queueText(pulse: Answers['pulse'] | undefined, consumer: string): string {

@@ -3,7 +3,7 @@ import { useEffect, useRef } from 'preact/hooks'
 import type { CommitResult } from '../../../outbox/commit.ts'
 import type { Answers } from '../../views/api.ts'
 import { Bounded } from '../folds.tsx'
-import { Act, eventAddress } from '../parts.tsx'
+import { ActionButton, eventAddress } from '../parts.tsx'
 import { act, read, useAnswer } from '../server.ts'
 import { type Draft, draftOf, typedFields } from './draft.ts'
 
@@ -81,9 +81,9 @@ export function SendEvent({ types }: { readonly types: readonly string[] }) {
         {(shown) => (
           <fieldset class="types" aria-label="Start from the last event of a type">
             {shown.map((type) => (
-              <Act key={type} run={() => pick(type)}>
+              <ActionButton key={type} run={() => pick(type)}>
                 {type}
-              </Act>
+              </ActionButton>
             ))}
           </fieldset>
         )}
@@ -112,12 +112,12 @@ export function SendEvent({ types }: { readonly types: readonly string[] }) {
           {origin.value?.isFound && origin.value.kept.length > 0 && (
             <>
               {` Your own ${origin.value.kept.join(' and ')} stayed. `}
-              <Act run={() => pick(field('type').value, current())}>Replace</Act>
+              <ActionButton run={() => pick(field('type').value, current())}>Replace</ActionButton>
             </>
           )}
         </div>
         <div class="whole primary">
-          <Act run={send}>Send</Act>{' '}
+          <ActionButton run={send}>Send</ActionButton>{' '}
           <output>
             {sent.value && (
               <>

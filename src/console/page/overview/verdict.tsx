@@ -14,8 +14,8 @@ const STEPS = {
 } satisfies Record<Screen, string>
 
 /** More lines are folded, so that the rest of the page stays in sight. */
-const MOST_CAUSES = 8
-const MOST_NOTES = 2
+const MAX_CAUSES = 8
+const MAX_NOTES = 2
 
 /** Answers "is anything wrong, and since when?". It is green only if everything was read, and nothing fails. */
 export function Verdict() {
@@ -38,7 +38,7 @@ export function Verdict() {
           checked <Time at={at} />
         </small>
       </div>
-      <Bounded items={causes} noun="problems" most={MOST_CAUSES} isUrgent={({ mood }) => mood === 'bad'}>
+      <Bounded items={causes} noun="problems" most={MAX_CAUSES} isUrgent={({ mood }) => mood === 'bad'}>
         {(shown) => <Causes causes={shown} />}
       </Bounded>
       <Remarks notes={notes} summary={count(notes.length, 'note')} />
@@ -87,7 +87,7 @@ function Causes({ causes }: { readonly causes: readonly Cause[] }) {
 
 function Remarks({ notes, summary }: { readonly notes: readonly string[]; readonly summary: string }) {
   const lines = <Notes notes={notes} />
-  return notes.length > MOST_NOTES ? <Folded summary={summary}>{lines}</Folded> : lines
+  return notes.length > MAX_NOTES ? <Folded summary={summary}>{lines}</Folded> : lines
 }
 
 function judge(status: Answers['status']): readonly [mood: string, headline: string] {

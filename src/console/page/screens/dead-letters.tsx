@@ -5,7 +5,7 @@ import { nameInListing } from '../../../ops/state-names.ts'
 import { count } from '../../../ops/words.ts'
 import { Bounded } from '../folds.tsx'
 import {
-  Act,
+  ActionButton,
   EventLink,
   eventAddress,
   Failure,
@@ -37,7 +37,7 @@ function DeadLetters() {
     <>
       <div class="line">
         <h1>Dead letters</h1>
-        <Act run={again}>Refresh</Act>
+        <ActionButton run={again}>Refresh</ActionButton>
       </div>
       <Failure text={error.value} />
       {(after ?? next) !== undefined && <p class="note">There are several pages. The numbers count this one.</p>}

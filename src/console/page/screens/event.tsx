@@ -10,7 +10,7 @@ import { FanOut } from '../fan-out.tsx'
 import { Lines } from '../folds.tsx'
 import { Kinds } from '../kinds.tsx'
 import {
-  Act,
+  ActionButton,
   Command,
   EventLink,
   eventAddress,
@@ -61,7 +61,7 @@ function EventOf() {
         <h1>
           <Name text={event?.event?.type ?? event?.row?.type ?? 'Event'} /> {event && <ChainState event={event} />}
         </h1>
-        {!isDev && <Act run={refresh}>Refresh</Act>}
+        {!isDev && <ActionButton run={refresh}>Refresh</ActionButton>}
       </div>
       <Failure text={error.value} />
       {event === undefined && error.value === undefined && <p class="empty">Loading …</p>}

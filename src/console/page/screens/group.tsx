@@ -2,7 +2,18 @@ import { useLocation } from 'preact-iso/router'
 import type { GroupEvent } from '../../../ops/show/show-group.ts'
 import { needsAttention } from '../../views/fold.ts'
 import { Bounded } from '../folds.tsx'
-import { Act, EventLink, Failure, groupAddress, Name, State, Table, Time, Unchecked, useAbout } from '../parts.tsx'
+import {
+  ActionButton,
+  EventLink,
+  Failure,
+  groupAddress,
+  Name,
+  State,
+  Table,
+  Time,
+  Unchecked,
+  useAbout,
+} from '../parts.tsx'
 import { useAnswer } from '../server.ts'
 
 export function GroupScreen() {
@@ -25,7 +36,7 @@ function GroupOf() {
         <h1>
           Group {group} <small>of {source}</small>
         </h1>
-        {!isDev && <Act run={again}>Refresh</Act>}
+        {!isDev && <ActionButton run={again}>Refresh</ActionButton>}
       </div>
       <Failure text={error.value} />
       <section>

@@ -7,7 +7,7 @@ import { foldRetries, isPaging } from '../../views/fold.ts'
 import { limitText } from '../../views/limit-text.ts'
 import { Bounded } from '../folds.tsx'
 import {
-  Act,
+  ActionButton,
   Command,
   Due,
   EventLink,
@@ -150,7 +150,7 @@ function Alike({ first, all }: { readonly first: Retry; readonly all: readonly R
             ) : (
               <>
                 <Due at={nextAt} />{' '}
-                {isDev && !isPlanned && !turn && <Act run={() => act('retry', { id })}>Try now</Act>}
+                {isDev && !isPlanned && !turn && <ActionButton run={() => act('retry', { id })}>Try now</ActionButton>}
               </>
             ),
         }}

@@ -3,7 +3,7 @@ import { useContext, useEffect } from 'preact/hooks'
 import type { ScanEstimate } from '../../../ops/store/scan.ts'
 import { count, duration, scanText } from '../../../ops/words.ts'
 import type { VerifyRun } from '../../views/verify-runs.ts'
-import { Act, Failure, useAbout } from '../parts.tsx'
+import { ActionButton, Failure, useAbout } from '../parts.tsx'
 import { act, useAnswer } from '../server.ts'
 import { StatusContext } from '../status.ts'
 import { RunResult, StoredResult } from '../verify/results.tsx'
@@ -48,7 +48,9 @@ export function VerifyScreen() {
                 ))}
               </select>
             </label>{' '}
-            {price.data.value && <Act run={() => act('verify', { afterSeconds }).then(again)}>Check now</Act>}
+            {price.data.value && (
+              <ActionButton run={() => act('verify', { afterSeconds }).then(again)}>Check now</ActionButton>
+            )}
           </div>
         )}
       </section>
@@ -79,7 +81,7 @@ function Progress({ run: { seen }, estimate, again }: ProgressProps) {
   return (
     <div class="buttons">
       <progress aria-label="Rows read" {...(seen < rows && { max: rows, value: seen })} /> {count(seen, 'row')} read{' '}
-      <Act run={() => act('verify-stop', {})}>Stop</Act>
+      <ActionButton run={() => act('verify-stop', {})}>Stop</ActionButton>
     </div>
   )
 }

@@ -11,7 +11,7 @@ import {
   worstFirst,
 } from '../../../ops/verify/words.ts'
 import { Bounded } from '../folds.tsx'
-import { Act, Command, useAbout } from '../parts.tsx'
+import { ActionButton, Command, useAbout } from '../parts.tsx'
 import { act } from '../server.ts'
 
 type Action = 'repair' | 'accept'
@@ -57,8 +57,8 @@ export function Settle({ afterSeconds, again, isOnlyExcused }: SettleProps) {
   return (
     <div class="buttons">
       {why}
-      <Act run={() => dryRun('repair')}>Repair …</Act>{' '}
-      {!isOnlyExcused && <Act run={() => dryRun('accept')}>Accept …</Act>}
+      <ActionButton run={() => dryRun('repair')}>Repair …</ActionButton>{' '}
+      {!isOnlyExcused && <ActionButton run={() => dryRun('accept')}>Accept …</ActionButton>}
       {plan.value && <Confirm plan={plan.value} afterSeconds={afterSeconds} close={close} />}
     </div>
   )
@@ -104,7 +104,7 @@ function Confirm({ plan: { action, found }, afterSeconds, close }: ConfirmProps)
         Reason <input ref={reason} required={action === 'accept'} />
       </label>
       <div class="buttons">
-        <Act run={confirm}>{action === 'repair' ? 'Repair' : 'Accept'}</Act>{' '}
+        <ActionButton run={confirm}>{action === 'repair' ? 'Repair' : 'Accept'}</ActionButton>{' '}
         <button type="button" onClick={() => dialog.current?.close()}>
           Cancel
         </button>
@@ -113,7 +113,7 @@ function Confirm({ plan: { action, found }, afterSeconds, close }: ConfirmProps)
   )
 }
 
-const MOST_GROUPS = 5
+const MAX_GROUPS = 5
 
 /** The groups in which a repair can change the order, each with the dry run of its replay. */
 export function Overtaken({ groups = [] }: { readonly groups: VerifyResult['overtaken'] }) {
@@ -130,7 +130,7 @@ export function Overtaken({ groups = [] }: { readonly groups: VerifyResult['over
     <>
       <p class="failure">{orderWarning(groups.length)}</p>
       <p class="failure">{REPLAY_WARNING}</p>
-      <Bounded items={lines} noun="groups" most={MOST_GROUPS}>
+      <Bounded items={lines} noun="groups" most={MAX_GROUPS}>
         {(shown) => shown}
       </Bounded>
     </>

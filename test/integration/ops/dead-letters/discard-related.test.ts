@@ -446,8 +446,8 @@ it('the walk of effects says that it has stopped counting', async () => {
   const id = await world.start()
   const system = checkSystem('test', world.shop.system)
   const walk = { system, recipients: await readRecipients(system), withOwed: false }
-  const { handlings } = await readEverywhere(system, id)
-  const walked = await Promise.all([19, 20].map((most) => walkAllEffects({ ...walk, most }, handlings, () => [])))
+  const { ledgerEntries } = await readEverywhere(system, id)
+  const walked = await Promise.all([19, 20].map((most) => walkAllEffects({ ...walk, most }, ledgerEntries, () => [])))
   expect(walked.map(({ ids, isWhole }) => `${ids.size} ${isWhole}`)).toEqual(['19 false', '20 true'])
 })
 

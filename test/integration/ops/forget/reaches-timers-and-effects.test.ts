@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { NewEvent } from '../../../../src/event/event.ts'
-import { readMemory } from '../../../../src/ledger/dynamo-reads.ts'
+import { sampleRetention } from '../../../../src/ledger/dynamo-reads.ts'
 import { FOREVER } from '../../../../src/ledger/ledger-row.ts'
 import { type ForgetReport, forget, redrive, replay } from '../../../../src/ops/index.ts'
 import { createSqsPublisher } from '../../../../src/relay/publishers/sqs-publisher.ts'
@@ -74,7 +74,7 @@ describe('a handler has set a timer for day 90', () => {
     shop.handle = handle
     await redrive(shop.system, EVERY)
     await shop.run()
-    expect(await readMemory(shop.direct.dynamo, 'ledger-c')).toBeLessThanOrEqual(30 * DAY)
+    expect(await sampleRetention(shop.direct.dynamo, 'ledger-c')).toBeLessThanOrEqual(30 * DAY)
     await forgetsReminder(shop)
   })
 
@@ -111,7 +111,7 @@ describe('a handler has set a timer for day 90', () => {
     const [id] = await shop.order([1], 'zoë')
     const expires = Math.floor((shop.clock.now() + 120 * DAY) / 1000)
     expect(shop.rows.get(id, 'c/pay')).toMatchObject({ expires: { N: String(expires) } })
-    expect(await readMemory(shop.direct.dynamo, 'ledger-c')).toBe(30 * DAY)
+    expect(await sampleRetention(shop.direct.dynamo, 'ledger-c')).toBe(30 * DAY)
   })
 })
 

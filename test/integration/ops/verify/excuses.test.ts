@@ -2,7 +2,7 @@ import type { SQSClient } from '@aws-sdk/client-sqs'
 import { describe, expect, it } from 'vitest'
 import { on, retryLater } from '../../../../src/consumer/index.ts'
 import { discard, pause, redrive, resume } from '../../../../src/ops/index.ts'
-import { isPassed } from '../../../../src/ops/verify/look-up.ts'
+import { isOvertaken } from '../../../../src/ops/verify/look-up.ts'
 import { awsError } from '../../../support/faults.ts'
 import { DAY, MINUTE } from '../../../support/on-call.ts'
 import { deny, through } from '../../../support/through.ts'
@@ -146,7 +146,7 @@ describe('a later handled event', () => {
     ['it is being replayed', {}, { round: 3 }, false],
   ] as const)('and a retrying one, if %s', ([, event, change, expected]) => {
     const traces = [{ name: 'shop/pay', row: { status: 'failed', due: 9, round: 0, changed: 4, ...change } as never }]
-    expect(isPassed({ sequence: 1, ...event }, { traces }, { sequence: 2, first: 1, at: 5 })).toBe(expected)
+    expect(isOvertaken({ sequence: 1, ...event }, { traces }, { sequence: 2, first: 1, at: 5 })).toBe(expected)
   })
 
   it('does not disprove a redrive', async () => {

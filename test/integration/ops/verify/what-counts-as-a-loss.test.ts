@@ -3,8 +3,8 @@ import { PutItemCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import type { SQSClient } from '@aws-sdk/client-sqs'
 import { describe, expect, it } from 'vitest'
 import { describeRunning } from '../../../../src/handler/manifest.ts'
-import { writeNote } from '../../../../src/ledger/dynamo-accounts.ts'
 import { createLedger } from '../../../../src/ledger/dynamo-ledger.ts'
+import { writeLossResolution } from '../../../../src/ledger/dynamo-verify.ts'
 import { discard, pause, redrive, replay } from '../../../../src/ops/index.ts'
 import { createFailureKit } from '../../../support/failure-kit.ts'
 import { awsError } from '../../../support/faults.ts'
@@ -80,7 +80,7 @@ describe('what does not account for an event', () => {
     const done = (await world.scan(TableName)).find(({ sk }) => sk?.S === 'shop/pay')
     const Item = { ...done, pk: { S: id }, sk: { S: 'other/count' }, version: { S: running.version } }
     await dynamo.send(new PutItemCommand({ TableName, Item }))
-    await writeNote(world.ledger, 'accepted', { id, queue: 'other.fifo' }, { ...ANN, at: world.clock.now() })
+    await writeLossResolution(world.ledger, 'accepted', { id, queue: 'other.fifo' }, { ...ANN, at: world.clock.now() })
     world.skip(LATER)
     expect(await world.check()).toMatchObject({ events: [lost(id, 'shop/pay')] })
   })

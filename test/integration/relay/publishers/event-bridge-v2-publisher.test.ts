@@ -9,7 +9,7 @@ import type {
   PutRawEventsResultEntry,
 } from '@aws-sdk/client-eventbridgev2'
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest'
-import { openBody } from '../../../../src/consumer/formats.ts'
+import { unwrapBody } from '../../../../src/consumer/formats.ts'
 import { createEventBridgeV2Publisher } from '../../../../src/relay/publishers/event-bridge-v2-publisher.ts'
 
 /** The codec of the client's own protocol. */
@@ -94,8 +94,8 @@ it.each([
   ['PutEvents with a CloudEvent', { id: 'other', source: 's', 'detail-type': 't', detail: EVENT }],
   ['PutEvents', { id: 'e-1', source: 'shop', 'detail-type': 'order.placed', detail: EVENT.data }],
 ])('a consumer reads the same event of %s with and without metadata', (_, Data) => {
-  const { content } = openBody(JSON.stringify(Data))
+  const { content } = unwrapBody(JSON.stringify(Data))
   expect(content).toMatchObject({ ok: true, event: { id: 'e-1', type: 'order.placed', data: EVENT.data } })
   const metadata = { Metadata: { tenant: 'a' }, SystemMetadata: { 'aws:EventId': '1', 'aws:DeliveryType': 'REPLAY' } }
-  expect(openBody(JSON.stringify({ Data, ...metadata }))).toMatchObject({ content, subscriber: metadata })
+  expect(unwrapBody(JSON.stringify({ Data, ...metadata }))).toMatchObject({ content, subscriber: metadata })
 })

@@ -1,4 +1,4 @@
-import { given } from '../../../../src/base/options.ts'
+import { omitUndefined } from '../../../../src/base/options.ts'
 import { peakOf, useOf } from '../../../support/starts.ts'
 import { upTo } from '../../../support/up-to.ts'
 import type { Bound, Figure, Part } from '../figure.ts'
@@ -72,7 +72,7 @@ export const measureRateLimit: Part = async (say) => {
     const peer = row.isAlone ? undefined : await measure({ ...row, withoutOption: true })
     const add = (name: keyof typeof ours, label: string, bound?: Bound): void => {
       const sides = peer && { unit: '', ours: ours[name], peer: peer[name] }
-      figures.push({ key: `${row.key}Limit.${name}`, label, value: ours[name], ...given({ sides, bound }) })
+      figures.push({ key: `${row.key}Limit.${name}`, label, value: ours[name], ...omitUndefined({ sides, bound }) })
     }
     add('peak', `${row.label}: most calls in a period`, { atMost: row.limit.runs })
     add('refused', '  refused calls', { atMost: 0 })

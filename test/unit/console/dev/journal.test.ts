@@ -6,7 +6,7 @@ import { storyOf } from '../../../../src/console/views/event-story.ts'
 import { on } from '../../../../src/consumer/index.ts'
 import { REPORT } from '../../../../src/handler/local-report.ts'
 import type { Claim } from '../../../../src/ledger/decide-claim.ts'
-import { readEvent } from '../../../../src/ledger/handlings.ts'
+import { readEvent } from '../../../../src/ledger/ledger-entries.ts'
 import type { Run } from '../../../../src/testing/lambda/function.ts'
 import { type SqsEvent, sqsRecord } from '../../../../src/testing/lambda-events.ts'
 import { bodyOf } from '../../../support/consumer-kit.ts'
@@ -86,7 +86,7 @@ it('terminal and page give each handler its own time, also beside a crash', asyn
   ])
 
   const { id } = key({ n: 1 })
-  const handlers = (await readEvent(table, id)).handlings.flatMap(({ row }) => row ?? [])
+  const handlers = (await readEvent(table, id)).ledgerEntries.flatMap(({ row }) => row ?? [])
   const story = storyOf({ id, handlers, owedBy: [] } as never, [], { runs: journal.runs, unhandled: () => [] } as never)
   expect(story.handlers.map(({ steps }) => steps.map(({ ms }) => ms))).toEqual([[700], [0], [5000]])
 })
@@ -101,7 +101,7 @@ it.for([
     on('order.placed', name, async (_, ctx) => {
       if (name === 'first') await ctx.commit([])
       if (name !== culprit) return
-      await expect.poll(async () => (await readEvent(table, key({ n: 1 }).id)).handlings).toHaveLength(2)
+      await expect.poll(async () => (await readEvent(table, key({ n: 1 }).id)).ledgerEntries).toHaveLength(2)
       crashed.reject(new Error('SIGKILL'))
       await new Promise(() => {})
     }),

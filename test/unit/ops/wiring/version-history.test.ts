@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import type { Manifest } from '../../../../src/ledger/dynamo-manifests.ts'
-import { judgeDelivery, takersSince } from '../../../../src/ops/wiring/judge.ts'
+import { classifyDelivery, takersSince } from '../../../../src/ops/wiring/classify-delivery.ts'
 import { type Recipient, whyUnknown } from '../../../../src/ops/wiring/recipients.ts'
 
 const NOW = 1_800_000_000_000
@@ -24,7 +24,7 @@ function countReads(versions: number): number {
   const handled = { name: 'c/h7', row: { status: 'done', version: 'v0', round: 0, changed: NOW } as never }
   const check = (): void => {
     const statuses = [[], [handled]].map(
-      (rows) => judgeDelivery(event, rows, consumer, { now: NOW, afterMs: 0 }).status,
+      (rows) => classifyDelivery(event, rows, consumer, { now: NOW, afterMs: 0 }).status,
     )
     expect(statuses).toEqual(['unaccounted', 'finished'])
     expect([whyUnknown(event, consumer, NOW), takersSince(consumer, NOW, 't7')]).toEqual([undefined, ['c/h7']])
@@ -53,5 +53,5 @@ it.each([
   const stopped = { name: 'c/send', row: { status: 'done', closed: 'discarded', round: 0, changed: 2 } as never }
   const consumer = { manifests, current: manifests[0], names: ['c'], pauseEnds: [] }
   const event = { type: 't', first, expires: Number.POSITIVE_INFINITY }
-  expect(judgeDelivery(event, [stopped], consumer, { now: NOW, afterMs: 0 }).handlers).toEqual(owed)
+  expect(classifyDelivery(event, [stopped], consumer, { now: NOW, afterMs: 0 }).handlers).toEqual(owed)
 })

@@ -1,5 +1,5 @@
 import { afterEach, expect, it, vi } from 'vitest'
-import { explainInvalid, explainRefusal, explainSilence } from '../../../../src/outbox/failures/explain-refusal.ts'
+import { explainInvalid, explainNoResponse, explainRefusal } from '../../../../src/outbox/failures/explain-refusal.ts'
 import { awsError, networkError } from '../../../support/faults.ts'
 
 afterEach(() => vi.unstubAllEnvs())
@@ -32,8 +32,8 @@ it.each([
 })
 
 it('a refused connection names the endpoint', async () => {
-  expect(explainSilence(refused({ address: '127.0.0.1', port: 8000 }))).toBe(noConnection('127.0.0.1:8000'))
-  expect(explainSilence(refused({ hostname: 'dynamo.invalid' }))).toBe(noConnection('dynamo.invalid'))
+  expect(explainNoResponse(refused({ address: '127.0.0.1', port: 8000 }))).toBe(noConnection('127.0.0.1:8000'))
+  expect(explainNoResponse(refused({ hostname: 'dynamo.invalid' }))).toBe(noConnection('dynamo.invalid'))
   // `localhost` has two addresses, and Node reports both.
   const both = refused({
     errors: [
@@ -42,7 +42,7 @@ it('a refused connection names the endpoint', async () => {
     ],
   })
   expect(await explainRefusal(both, { session, tables: [] })).toBe(noConnection('[::1]:8000'))
-  expect(explainSilence(networkError())).toBe('DynamoDB did not answer.')
+  expect(explainNoResponse(networkError())).toBe('DynamoDB did not answer.')
 })
 
 it('names the table that is missing, and in `dev` the option that creates it', async () => {

@@ -13,7 +13,7 @@ export type Seen = { readonly found: RowAtKey; readonly stored?: StoredEvent; re
 type Item = Readonly<Record<string, unknown>>
 
 /** Says what the stored item at the key of a row means for this call. It may be in either client's form. */
-export function judgeRow(call: Call, action: RowAction, item: Item | undefined): Seen {
+export function classifyRow(call: Call, action: RowAction, item: Item | undefined): Seen {
   const { holds, expected } = action
   const row = item && plainItem(item)
   if (row?.['canceled'] === call.id || row?.['call'] === call.id) return { found: 'own' }
@@ -27,11 +27,11 @@ export function judgeRow(call: Call, action: RowAction, item: Item | undefined):
     case 'cancel':
       return { found: free(cancel !== 'too-late' && (cancel === 'unknown') === (expected === 'unknown')), cancel }
     default:
-      return row === undefined ? { found: 'absent' } : judgeEventRow(call, action, row)
+      return row === undefined ? { found: 'absent' } : classifyEventRow(call, action, row)
   }
 }
 
-function judgeEventRow({ drafts }: Call, { holds, event }: RowAction, row: Item): Seen {
+function classifyEventRow({ drafts }: Call, { holds, event }: RowAction, row: Item): Seen {
   const { id, hash, canceled } = row
   const draft = event === undefined ? undefined : drafts[event]
   if (draft !== undefined && id === draft.id) return { found: 'own' }

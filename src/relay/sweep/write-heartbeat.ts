@@ -1,5 +1,5 @@
 import { errorName } from '../../base/errors.ts'
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { PACKAGE_VERSION } from '../../base/version.ts'
 import { ALL_DEAD_SHARDS } from '../../table/row.ts'
 import { routesHash } from '../../table/stored-routes.ts'
@@ -16,7 +16,7 @@ const COUNT_DEAD_EVERY_MS = 14.5 * 60_000
  * Writes the heartbeat, and counts dead rows if it is time. Returns their number if they were counted. If the heartbeat
  * cannot be written, this is only logged, because its age will show the problem.
  */
-export async function beat(
+export async function writeHeartbeat(
   run: RelayRun,
   store: HeartbeatStore,
   region: string,
@@ -27,7 +27,7 @@ export async function beat(
     const at = run.clock.now()
     const dead = at - (last?.deadCountedAt ?? 0) >= COUNT_DEAD_EVERY_MS ? await countDead(run, store) : undefined
     const counted = dead === undefined ? {} : { dead, deadCountedAt: at }
-    const routes = given({ routesHash: await storeRoutes(run, store, last?.routesHash) })
+    const routes = omitUndefined({ routesHash: await storeRoutes(run, store, last?.routesHash) })
     const own = { keepSeconds: run.keepSeconds, packageVersion: PACKAGE_VERSION, ...routes }
     await run.ask((_, signal) => store.writeHeartbeat(region, { at, ...own, ...gauges, ...counted }, signal))
     return dead

@@ -4,12 +4,12 @@ import type { LedgerRow } from '../../ledger/ledger-row.ts'
 import { timeOutside } from '../../ledger/pause-spans.ts'
 import { isActive, isBetweenPages, isDone, nextTry, stateOf, turnOf } from '../../ledger/state.ts'
 import { covers } from '../system.ts'
-import { historyOf, takers } from './version-history.ts'
+import { historyOf, subscribedHandlers } from './version-history.ts'
 
 /* Decides whether one event has reached the handlers of one consumer. It reads nothing. docs/internals/verify.md has the reasons. */
 
 /** What a ledger has about one event and handler. Times are in ms since 1970. */
-export type Trace = {
+export type HandlerRecord = {
   readonly name: string
   readonly row: LedgerRow | undefined
   readonly hasLetter?: boolean
@@ -33,7 +33,7 @@ export type Versions = {
 export type Times = { readonly now: number; readonly afterMs: number }
 
 /** What is known about the message of an event, beside its rows. */
-export type Standing = {
+export type QueuePosition = {
   /** When it was sent, or when the event before it in its FIFO group last ran, in ms since 1970. */
   readonly since?: number
   /** An earlier event of its FIFO group waits in the queue, or has only just left it. */
@@ -68,13 +68,13 @@ export type Verdict = {
 }
 
 /** An operator needs time to repair an event, and after that its row is gone. */
-const LAST_CALL_MS = 2 * 86_400_000
+const REPAIR_WINDOW_MS = 2 * 86_400_000
 
-export function judgeDelivery(
+export function classifyDelivery(
   event: SentEvent,
-  traces: readonly Trace[],
+  traces: readonly HandlerRecord[],
   versions: Versions,
-  times: Times & Standing,
+  times: Times & QueuePosition,
 ): Verdict {
   const history = historyOf(versions)
   const { handlers: everTook, ignoredUntil } = history.ofType(event.type)
@@ -84,7 +84,7 @@ export function judgeDelivery(
   }
   const stored = new Set(traces.flatMap(({ row }) => row?.version ?? []))
   const took = [...stored].flatMap((version) => history.byVersion.get(version) ?? [])
-  const owed = stored.size === 0 ? owedWithoutVersion(event, traces, versions) : takers(took, event.type)
+  const owed = stored.size === 0 ? owedWithoutVersion(event, traces, versions) : subscribedHandlers(took, event.type)
   const lacksManifest = versions.current === undefined || [...stored].some((one) => !history.byVersion.has(one))
   const open = openHandlers(owed, traces)
   const more = { lacksManifest, skipped: findSkipped(event, traces, took, versions) }
@@ -95,13 +95,13 @@ export function judgeDelivery(
   if (open.length === 0 && traces.length > 0) return { status: 'finished', handlers: [], blocks, ...more }
 
   const verdict = {
-    ...judgeOpen(open, versions, standing),
+    ...classifyUnfinished(open, versions, standing),
     ...(blocks && { status: 'waiting' as const, blocks }),
     ...more,
   }
   // A letter does not expire, so it can wait as long as it takes.
   const needsRow = open.length === 0 || open.some(({ hasLetter }) => !hasLetter)
-  return needsRow && times.now >= event.expires - LAST_CALL_MS ? { ...verdict, status: 'unaccounted' } : verdict
+  return needsRow && times.now >= event.expires - REPAIR_WINDOW_MS ? { ...verdict, status: 'unaccounted' } : verdict
 }
 
 /**
@@ -110,10 +110,10 @@ export function judgeDelivery(
  */
 function owedWithoutVersion(
   { type, first }: SentEvent,
-  traces: readonly Trace[],
+  traces: readonly HandlerRecord[],
   versions: Versions,
 ): readonly string[] {
-  const current = takers(currentOf(versions), type)
+  const current = subscribedHandlers(currentOf(versions), type)
   const stopped = traces.filter(({ row }) => stateOf(row) === 'discarded')
   if (stopped.length === 0) return current
   const { handlers } = historyOf(versions).ofType(type)
@@ -124,7 +124,11 @@ function owedWithoutVersion(
 }
 
 /** For handlers that have not finished an event. They share one message, so if one of them waits, all do. */
-export function judgeOpen(open: readonly Trace[], versions: Versions, times: Times & Standing): Verdict {
+export function classifyUnfinished(
+  open: readonly HandlerRecord[],
+  versions: Versions,
+  times: Times & QueuePosition,
+): Verdict {
   const handlers = open.map(({ name }) => name).sort()
   if (times.isPassed) return { status: 'unaccounted', handlers, blocks: false }
   const onTime = open.filter((trace) => times.now < (expectedAt(trace) ?? 0) + times.afterMs)
@@ -135,7 +139,7 @@ export function judgeOpen(open: readonly Trace[], versions: Versions, times: Tim
 }
 
 /** Those of `owed` that have no row, and each handler whose row is not finished. */
-export function openHandlers(owed: readonly string[], traces: readonly Trace[]): readonly Trace[] {
+export function openHandlers(owed: readonly string[], traces: readonly HandlerRecord[]): readonly HandlerRecord[] {
   // "No handler" stands for the whole message. Its redrive runs all handlers, and its discard gives up all.
   const whole = traces.find(({ name, row }) => name.endsWith('/-') && stateOf(row) !== 'moved')
   const rowless = owed.filter((name) => !traces.some((trace) => trace.name === name))
@@ -150,7 +154,13 @@ export function openHandlers(owed: readonly string[], traces: readonly Trace[]):
 const POLLING_MS = 60_000
 
 /** When its message should reach the handler. Undefined if none is expected: it is done, closed, dead or parked. */
-export function expectedAt({ row, hasLetter, sentAgainAt = 0, isHeld, headSince = 0 }: Trace): number | undefined {
+export function expectedAt({
+  row,
+  hasLetter,
+  sentAgainAt = 0,
+  isHeld,
+  headSince = 0,
+}: HandlerRecord): number | undefined {
   if (isDone(row) || isHeld) return undefined
   if (row === undefined) return hasLetter && sentAgainAt === 0 ? undefined : sentAgainAt
   switch (stateOf(row)) {
@@ -171,7 +181,7 @@ export function expectedAt({ row, hasLetter, sentAgainAt = 0, isHeld, headSince 
 }
 
 /** When one of these rows last changed, in ms since 1970. 0 if there is none. */
-export function lastChange(traces: readonly Trace[]): number {
+export function lastChange(traces: readonly HandlerRecord[]): number {
   return Math.max(0, ...traces.map(({ row }) => row?.changed ?? 0))
 }
 
@@ -181,9 +191,9 @@ export function lastChange(traces: readonly Trace[]): number {
  */
 function waitsForPause(
   names: readonly string[],
-  open: readonly Trace[],
+  open: readonly HandlerRecord[],
   versions: Versions,
-  { now, afterMs, since = 0 }: Times & Standing,
+  { now, afterMs, since = 0 }: Times & QueuePosition,
 ): boolean {
   if (versions.pauseEnds.length === 0) return false
   // The pause of a handler that was removed keeps no message in the queue.
@@ -199,7 +209,7 @@ function waitsForPause(
 /** The current handlers that a version without them has passed by, although they had run before. */
 function findSkipped(
   { type, first }: SentEvent,
-  traces: readonly Trace[],
+  traces: readonly HandlerRecord[],
   took: readonly Manifest[],
   versions: Versions,
 ): readonly string[] {
@@ -209,17 +219,19 @@ function findSkipped(
   const { handlers } = historyOf(versions).ofType(type)
   const wasKnown = (name: string): boolean => handlers.some((one) => one.name === name && one.from <= takenAt)
   const had = (name: string): boolean => traces.some((one) => one.name === name || one.name.endsWith('/-'))
-  const owed = takers(took, type)
+  const owed = subscribedHandlers(took, type)
   return took.length === 0
     ? []
-    : takers(currentOf(versions), type).filter((name) => !owed.includes(name) && !had(name) && wasKnown(name))
+    : subscribedHandlers(currentOf(versions), type).filter(
+        (name) => !owed.includes(name) && !had(name) && wasKnown(name),
+      )
 }
 
 /** The handlers that take a type in the current version, or in one that may have run since `time`. Without a type: all. */
 export function takersSince(versions: Versions, time: number, type?: string): readonly string[] {
   const { handlers } = historyOf(versions).ofType(type)
   const recent = handlers.filter(({ until }) => until >= time).map(({ name }) => name)
-  return [...new Set([...recent, ...takers(currentOf(versions), type)])]
+  return [...new Set([...recent, ...subscribedHandlers(currentOf(versions), type)])]
 }
 
 export function currentOf({ current }: Pick<Versions, 'current'>): readonly Manifest[] {
@@ -234,7 +246,7 @@ export type Identity = {
 }
 
 /** An event of another source may have the same id, and an earlier event may have had the same hashed id. */
-export function isOf({ source, life }: Identity, row: Partial<Pick<LedgerRow, 'event' | 'round'>>): boolean {
+export function isSameEvent({ source, life }: Identity, row: Partial<Pick<LedgerRow, 'event' | 'round'>>): boolean {
   const isSameSource = source === undefined || (row.event?.source ?? source) === source
   return isSameSource && (life === undefined || (row.round ?? life) >= life)
 }

@@ -6,11 +6,11 @@ import type { WiredConsumer } from '../wiring/wiring.ts'
 import { count, duration, shellWord, time } from '../words.ts'
 import type { Horizon } from './dynamo-horizon.ts'
 import type { FormerName } from './former-names.ts'
-import { knownSince } from './ledger-memory.ts'
+import { knownSince } from './ledger-retention.ts'
 import type { HandlerRow } from './read-handlers.ts'
 
 /** What a replay of missing events has seen, and cannot repair. */
-export type Doubts = { readonly warnings: readonly string[]; readonly mayBeLost: boolean }
+export type LossWarnings = { readonly warnings: readonly string[]; readonly mayBeLost: boolean }
 
 /** An event whose ledger rows were read. `at`: its first delivery, in ms since 1970. */
 type Seen = {
@@ -26,11 +26,11 @@ type Seen = {
 const REDRIVEN_LATE_MS = 300_000
 
 /** Collects the signs that "nothing is missing" would be a wrong answer. */
-export function watchDoubts(
+export function collectLossWarnings(
   consumer: WiredConsumer,
   horizon: Horizon,
   unchecked: Unchecked,
-): { readonly notice: (event: Seen) => void; readonly doubts: () => Doubts } {
+): { readonly notice: (event: Seen) => void; readonly doubts: () => LossWarnings } {
   const { clock } = consumer.ledger
   const since = knownSince(consumer)
   const redriven = { events: 0, example: '', isLate: false }
@@ -52,7 +52,7 @@ export function watchDoubts(
     redriven.example = event.id
     redriven.isLate ||= event.redriven.some((row) => (redrivenAt(row) ?? 0) + REDRIVEN_LATE_MS < clock.now())
   }
-  const doubts = (): Doubts => {
+  const doubts = (): LossWarnings => {
     const waited = oldest === undefined ? 0 : waitOf(consumer, oldest)
     // SQS keeps a message longer than the outbox keeps its row. So an outage shows only in the oldest rows.
     const wasBehind = horizon.hidesEvents && waited > (clock.now() - horizon.at) / 2

@@ -4,7 +4,7 @@ import type { Clock } from '../base/clock.ts'
 const counts = new WeakMap<Clock, { running: number; started: number }>()
 
 /** Call it when a handler starts, and the result when it has ended. That says whether another one has run beside it. */
-export function watchNeighbors(clock: Clock): () => boolean {
+export function trackConcurrentHandlers(clock: Clock): () => boolean {
   const count = counts.get(clock) ?? { running: 0, started: 0 }
   counts.set(clock, count)
   const hadOthers = count.running > 0

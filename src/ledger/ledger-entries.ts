@@ -22,7 +22,7 @@ export type HandlerState = LedgerRow & {
 }
 
 /** What a ledger has about one event and handler: a row, a letter, or both. */
-export type Handling = LedgerKey &
+export type LedgerEntry = LedgerKey &
   Pick<LedgerRow, 'event' | 'queue' | 'since' | 'openKey'> & {
     readonly ledger: LedgerTable
     readonly row: HandlerState | undefined
@@ -37,7 +37,7 @@ export type Handling = LedgerKey &
   }
 
 export type LedgerEvent = {
-  readonly handlings: readonly Handling[]
+  readonly ledgerEntries: readonly LedgerEntry[]
   readonly forgotten: boolean
   /** When, in ms since 1970. A later life of a hashed id is not forgotten. */
   readonly forgottenAt?: number
@@ -58,7 +58,7 @@ export function eventFrom(ledger: LedgerTable, id: string, items: readonly Item[
   const rows = new Map(items.flatMap(handlerState).map((row) => [row.name, row]))
   const filled = items.filter((item) => item['data'] !== undefined && parsePartKey(item) !== undefined)
   const letters = Map.groupBy(filled, (item) => parsePartKey(item)?.name ?? '')
-  const handlings = [...new Set([...rows.keys(), ...letters.keys()])].map((name): Handling => {
+  const ledgerEntries = [...new Set([...rows.keys(), ...letters.keys()])].map((name): LedgerEntry => {
     const row = rows.get(name)
     const parts = letters.get(name) ?? []
     const letter = (): Letter | undefined => (parts.length === 0 ? undefined : unpack(ledger, parts))
@@ -81,22 +81,25 @@ export function eventFrom(ledger: LedgerTable, id: string, items: readonly Item[
   )
   const times = [...cleared, ...items.filter(isTombstone).map((item) => Number(item['forgotten']))]
   return {
-    handlings,
+    ledgerEntries,
     forgotten: times.length > 0,
     ...(times.length > 0 && { forgottenAt: Math.max(...times) }),
     ...(items.some((item) => isTombstone(item) && item['undelivered'] === true) && { isEnded: true }),
   }
 }
 
-export async function readHandling(ledger: LedgerTable, { id, name }: LedgerKey): Promise<Handling | undefined> {
-  return (await readEvent(ledger, id)).handlings.find((one) => one.name === name)
+export async function readLedgerEntry(ledger: LedgerTable, { id, name }: LedgerKey): Promise<LedgerEntry | undefined> {
+  return (await readEvent(ledger, id)).ledgerEntries.find((one) => one.name === name)
 }
 
 /** Reads those of these rows that exist, 100 in a request. It reads no letters, so `letter` returns nothing. */
-export async function readHandlings(ledger: LedgerTable, keys: readonly LedgerKey[]): Promise<readonly Handling[]> {
+export async function readLedgerEntries(
+  ledger: LedgerTable,
+  keys: readonly LedgerKey[],
+): Promise<readonly LedgerEntry[]> {
   const items = (await readItems(ledger, keys.map(rowKey))).filter((item) => item !== undefined)
   return items
-    .flatMap((item) => eventFrom(ledger, String(item['pk']), [item]).handlings)
+    .flatMap((item) => eventFrom(ledger, String(item['pk']), [item]).ledgerEntries)
     .map((found) => ({ ...found, parts: found.row?.letter ?? 0 }))
 }
 
@@ -124,6 +127,6 @@ function unpack({ tableName }: LedgerTable, parts: readonly Item[]): Letter {
 }
 
 /** Stands for a handler that has neither a row nor a letter. */
-export function noHandling(ledger: LedgerTable, { id, name }: LedgerKey): Handling {
+export function emptyLedgerEntry(ledger: LedgerTable, { id, name }: LedgerKey): LedgerEntry {
   return { id, name, ledger, row: undefined, parts: 0, letter: () => undefined }
 }

@@ -1,9 +1,9 @@
 import type { Message } from '@aws-sdk/client-sqs'
-import { given } from '../../base/options.ts'
-import { addLetter } from '../../ledger/change-handling.ts'
-import type { Handling } from '../../ledger/handlings.ts'
+import { omitUndefined } from '../../base/options.ts'
+import { addLetter } from '../../ledger/change-ledger-entry.ts'
+import type { LedgerEntry } from '../../ledger/ledger-entries.ts'
 import type { LedgerRow } from '../../ledger/ledger-row.ts'
-import { groupAt, placeOf } from '../../ledger/open-index.ts'
+import { groupAt, indexSortKey } from '../../ledger/open-index.ts'
 import { hasLetter, isDead, isDone } from '../../ledger/state.ts'
 import { readNamed } from '../store/read-event.ts'
 import { queueName } from '../store/sqs-queues.ts'
@@ -26,11 +26,11 @@ export type Copy = {
   /** One for each handler that the message names. */
   readonly items: readonly DeadItem[]
   /** The ledger rows that the message is for, if they were read. */
-  readonly handlings: readonly Handling[]
+  readonly ledgerEntries: readonly LedgerEntry[]
 }
 
 /** Asks the ledger about a message. `system` has only the consumers that use its dead-letter queue. */
-export async function judgeCopy(
+export async function classifyCopy(
   system: CheckedSystem,
   message: Message,
   facts: CopyFacts,
@@ -38,18 +38,18 @@ export async function judgeCopy(
 ): Promise<Copy> {
   const denied = 'whether messages in the dead-letter queues are resolved: that needs dynamodb:Query on the ledger'
   const read = readNamed(system, facts.id, facts.hasId ? undefined : facts.event)
-  const { id = facts.id, handlings: all = [], forgotten = false } = (await ifAllowed(read, denied, unchecked)) ?? {}
+  const { id = facts.id, ledgerEntries: all = [], forgotten = false } = (await ifAllowed(read, denied, unchecked)) ?? {}
   const { handlers, attempts, round = 0, since = 0, event } = facts
   const [name = 'sqs'] = handlers
-  const handlings = all.filter((one) => handlers.length === 0 || handlers.includes(one.name))
+  const ledgerEntries = all.filter((one) => handlers.length === 0 || handlers.includes(one.name))
   // Only a consumer's copy has a number of attempts.
-  const own = attempts === undefined ? undefined : handlings[0]
+  const own = attempts === undefined ? undefined : ledgerEntries[0]
   const isResolved = forgotten || (own?.row !== undefined && isOutdated(round, own.row))
   const consumer = consumerOf(system, { name }) ?? (system.consumers.at(-1) as ConsumerResources)
   if (own !== undefined && own.parts > 0 && !isResolved) {
     const stored = storedLetter(system, own)
     const letter = { ...stored, consumer: stored.consumer ?? consumer }
-    return { kind: 'stored', message, letter, items: [letter.item], handlings }
+    return { kind: 'stored', message, letter, items: [letter.item], ledgerEntries }
   }
   const item: DeadItem = {
     where: 'message',
@@ -59,11 +59,11 @@ export async function judgeCopy(
     since,
     queueUrl: consumer.deadLetterQueueUrl,
     ...namesOf(event),
-    ...given({ attempts }),
+    ...omitUndefined({ attempts }),
     ...(own?.redrivenAt !== undefined && { redriven: true }),
   }
   const ledger = own?.ledger ?? ledgerNamed(system, consumer.ledgerTable)
-  const groupHash = groupAt(placeOf({ id, name, event: own?.event ?? event, groupId: groupOf(message) }))
+  const groupHash = groupAt(indexSortKey({ id, name, event: own?.event ?? event, groupId: groupOf(message) }))
   const letter = {
     id,
     name,
@@ -76,7 +76,7 @@ export async function judgeCopy(
     order: '',
   }
   const items = [item, ...handlers.slice(1).map((handler) => ({ ...item, handler }))]
-  return { kind: isResolved ? 'resolved' : 'only', message, letter, items, handlings }
+  return { kind: isResolved ? 'resolved' : 'only', message, letter, items, ledgerEntries }
 }
 
 /** A copy has the round after the one in which its event died. */
@@ -90,7 +90,7 @@ function isOutdated(round: number, row: LedgerRow): boolean {
  * Stores a copy of an older version as a letter, so that it outlives the queue. Does nothing unless its row is dead. The
  * transaction fails if the row has changed, or if the event was forgotten in the meantime.
  */
-export async function storeCopy({ kind, message, letter, handlings: [found] }: Copy): Promise<void> {
+export async function storeCopy({ kind, message, letter, ledgerEntries: [found] }: Copy): Promise<void> {
   const { event, attempts, since = 0 } = readDeadLetter(message)
   if (kind !== 'only' || attempts === undefined || found === undefined) return
   const { Body: body = '', MessageId: messageId = '' } = message

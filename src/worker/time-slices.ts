@@ -6,17 +6,17 @@ import { keyOf, type PendingRow, type RowImage } from '../table/read-row.ts'
 import { isOrderedKey, type RowKey } from '../table/row.ts'
 
 /** If other events wait, a group or an event with pages gives up its place after this time, in ms. */
-export const SHARE_MS = 1000
+export const SLICE_MS = 1000
 /** A group also does after this many events. */
-const SHARE_EVENTS = 25
+const SLICE_EVENTS = 25
 /** For how many groups the next row is remembered. */
-const MOST_GROUPS = 10_000
+const MAX_GROUPS = 10_000
 
 /** Handles a group from its lowest pending row upward, for one share of a place. Throws if the table does not answer. */
-export type TakeShare = (run: Run, pk: string, entries: readonly RowKey[]) => Promise<void>
+export type RunTimeSlice = (run: Run, pk: string, entries: readonly RowKey[]) => Promise<void>
 
 /** `isWanted`: whether another event waits for a place. */
-export function createShares(isWanted: () => boolean): TakeShare {
+export function createTimeSlices(isWanted: () => boolean): RunTimeSlice {
   /** Where the last share of a group has stopped. The index may show only rows deep in its backlog. */
   const heads = new Map<string, number>()
 
@@ -25,7 +25,7 @@ export function createShares(isWanted: () => boolean): TakeShare {
     let events = 0
     let isOver = false
     let earlier: number | undefined
-    const hasHadShare = (): boolean => events >= SHARE_EVENTS || (events > 0 && run.clock.now() - begun >= SHARE_MS)
+    const hasHadShare = (): boolean => events >= SLICE_EVENTS || (events > 0 && run.clock.now() - begun >= SLICE_MS)
     const inShare = (destination: Destination): Destination => ({
       ...destination,
       send: async (row, notAfter) => {
@@ -45,14 +45,14 @@ export function createShares(isWanted: () => boolean): TakeShare {
 
     const sequences = entries.map(({ sk }) => Number(sk)).concat(heads.get(pk) ?? [])
     heads.delete(pk)
-    if (heads.size > MOST_GROUPS) heads.clear()
+    if (heads.size > MAX_GROUPS) heads.clear()
     await relayGroup(share, { pk, sequences: sequences.sort((a, b) => a - b), bounded: false })
     if (earlier !== undefined) await relayGroup(share, { pk, sequences: [earlier], bounded: false })
   }
 }
 
 const FIRST_ROWS = 4
-const MOST_ROWS = 256
+const MAX_ROWS = 256
 
 /**
  * Returns the sequence of the lowest pending row below a redriven one. After a redrive, a settled row no longer means
@@ -66,7 +66,7 @@ async function findEarlier(run: Run, { pk, sk }: PendingRow): Promise<number | u
   await run.marker.flush()
   let redrive: string | undefined
   let lowest: number | undefined
-  for (let to = Number(sk), limit = FIRST_ROWS; to >= 0; limit = Math.min(MOST_ROWS, limit * 4)) {
+  for (let to = Number(sk), limit = FIRST_ROWS; to >= 0; limit = Math.min(MAX_ROWS, limit * 4)) {
     const range = { pk, to: formatSequence(to), limit, descending: true }
     const { images, more } = await run.ask((store, signal) => store.readGroup(range, signal))
     for (const image of images) {

@@ -1,19 +1,19 @@
-import type { Handling } from '../../ledger/handlings.ts'
+import type { LedgerEntry } from '../../ledger/ledger-entries.ts'
 import type { LedgerRow } from '../../ledger/ledger-row.ts'
 import { destinationHash, queueHash } from '../../table/sent.ts'
 import type { RowSummary } from '../row-summary.ts'
 import { firstDelivery } from '../store/row-event.ts'
 import type { CheckedSystem } from '../system.ts'
+import type { Versions } from './classify-delivery.ts'
 import type { OnDoubt } from './doubts.ts'
-import type { Versions } from './judge.ts'
 import { type Recipient, type Recipients, whyUnknown } from './recipients.ts'
 import { routesOf } from './unrouted.ts'
-import { takers } from './version-history.ts'
+import { subscribedHandlers } from './version-history.ts'
 
 /* Finds the consumers and workers that have received an event, or will receive it. It sends no request. */
 
 /** A consumer or a worker. */
-export type Taker = Versions &
+export type Subscriber = Versions &
   Pick<Recipient, 'name' | 'ledgerTable' | 'owns'> &
   Partial<Pick<Recipient, 'declared' | 'hasUnknownTypes'>>
 
@@ -27,11 +27,11 @@ export type EventFacts = {
   readonly sentTo: readonly string[] | undefined
   readonly source: string
   readonly type: string
-  readonly handlings: readonly Handling[]
+  readonly ledgerEntries: readonly LedgerEntry[]
 }
 
 /** A taker, and the earliest time at which it can have received the event, in epoch milliseconds. */
-export type Way<Who = Taker> = { readonly taker: Who; readonly first: number }
+export type ExpectedDelivery<Who = Subscriber> = { readonly subscriber: Who; readonly first: number }
 
 /** `first` of an event that is still in the outbox table. */
 export const NOT_SENT = Number.POSITIVE_INFINITY
@@ -39,40 +39,40 @@ export const NOT_SENT = Number.POSITIVE_INFINITY
 const LONGEST_IN_QUEUE_MS = 14 * 86_400_000
 
 /** The consumers or workers that get the event, and whose ledger can say what happened to it. */
-export function waysOf(facts: EventFacts): readonly Way[] {
+export function expectedDeliveries(facts: EventFacts): readonly ExpectedDelivery[] {
   const { row } = facts
-  if (row === undefined) return waysWithoutRow(facts).filter((way) => canFollow(way, facts))
+  if (row === undefined) return deliveriesWithoutRow(facts).filter((way) => canFollow(way, facts))
   if (row.state === 'canceled') return []
   if (row.state === 'relayed' && row.history.at(-1)?.action === 'discard') return []
-  if (row.state === 'worker' || row.origin !== undefined) return waysOfWorkers(facts)
+  if (row.state === 'worker' || row.origin !== undefined) return deliveriesToWorkers(facts)
   if (isFinishedByWorkers(facts)) return []
-  return waysOfRow(row, facts).filter((way) => canFollow(way, facts))
+  return deliveriesOfRow(row, facts).filter((way) => canFollow(way, facts))
 }
 
 /** The ledger rows of the event that belong to this consumer or worker. */
-export function ownHandlings(
-  { ledgerTable, owns }: Taker,
-  { handlings }: Pick<EventFacts, 'handlings'>,
-): readonly Handling[] {
-  return handlings.filter(({ ledger, name }) => ledger.tableName === ledgerTable && owns(name))
+export function ownLedgerEntries(
+  { ledgerTable, owns }: Subscriber,
+  { ledgerEntries }: Pick<EventFacts, 'ledgerEntries'>,
+): readonly LedgerEntry[] {
+  return ledgerEntries.filter(({ ledger, name }) => ledger.tableName === ledgerTable && owns(name))
 }
 
-function canFollow({ taker, first }: Way<Recipient>, { system, onDoubt }: EventFacts): boolean {
-  const { name: consumer, ledgerTable, unknown, decodeFirst } = taker
-  const why = unknown ?? (decodeFirst ? 'decoded' : whyUnknown({ first }, taker, system.clock.now()))
+function canFollow({ subscriber, first }: ExpectedDelivery<Recipient>, { system, onDoubt }: EventFacts): boolean {
+  const { name: consumer, ledgerTable, unknown, decodeFirst } = subscriber
+  const why = unknown ?? (decodeFirst ? 'decoded' : whyUnknown({ first }, subscriber, system.clock.now()))
   if (why === 'denied') onDoubt({ kind: 'ledger-denied', consumer, ledgerTable })
   if (why === 'decoded') onDoubt({ kind: 'decode-first', consumer })
   if (why === 'too-old') onDoubt({ kind: 'ledger-expired', consumer })
   return why === undefined
 }
 
-function waysOfRow(row: RowSummary, facts: EventFacts): readonly Way<Recipient>[] {
+function deliveriesOfRow(row: RowSummary, facts: EventFacts): readonly ExpectedDelivery<Recipient>[] {
   const isSent = row.state === 'relayed'
   const first =
     isSent || row.accepted.length > 0 ? firstDelivery({ ...row, accepted: new Set(row.accepted) }) : NOT_SENT
   const addressed = isSent ? sentConsumers(facts) : routedConsumers(row, facts)
   const reached = facts.recipients.all.filter((one) => versionedRows(one, facts).length > 0)
-  return Array.from(new Set([...addressed, ...reached]), (taker) => ({ taker, first }))
+  return Array.from(new Set([...addressed, ...reached]), (subscriber) => ({ subscriber, first }))
 }
 
 function sentConsumers(facts: EventFacts): readonly Recipient[] {
@@ -105,25 +105,25 @@ function consumersAt(hash: string, facts: EventFacts): readonly Recipient[] {
 }
 
 /** Without the outbox row, only a ledger row of the first round shows that a consumer has received the event, and when. */
-function waysWithoutRow(facts: EventFacts): readonly Way<Recipient>[] {
-  return facts.recipients.all.flatMap((taker) => {
-    const firstRound = versionedRows(taker, facts).filter(({ round }) => round === 0)
+function deliveriesWithoutRow(facts: EventFacts): readonly ExpectedDelivery<Recipient>[] {
+  return facts.recipients.all.flatMap((subscriber) => {
+    const firstRound = versionedRows(subscriber, facts).filter(({ round }) => round === 0)
     const times = firstRound.map(({ since, changed }) => since ?? changed)
-    if (times.length > 0) return [{ taker, first: Math.min(...times) - LONGEST_IN_QUEUE_MS }]
-    if (mayTake(taker, facts)) facts.onDoubt({ kind: 'no-outbox-row', consumer: taker.name })
+    if (times.length > 0) return [{ subscriber, first: Math.min(...times) - LONGEST_IN_QUEUE_MS }]
+    if (mayTake(subscriber, facts)) facts.onDoubt({ kind: 'no-outbox-row', consumer: subscriber.name })
     return []
   })
 }
 
 /** The rows that the consumer has created itself. A row that an operator has created has no version. */
-function versionedRows(taker: Taker, facts: EventFacts): readonly LedgerRow[] {
-  return ownHandlings(taker, facts).flatMap(({ row }) => (row?.version === undefined ? [] : [row]))
+function versionedRows(subscriber: Subscriber, facts: EventFacts): readonly LedgerRow[] {
+  return ownLedgerEntries(subscriber, facts).flatMap(({ row }) => (row?.version === undefined ? [] : [row]))
 }
 
-function mayTake({ declared, current, hasUnknownTypes }: Taker, { type }: EventFacts): boolean {
+function mayTake({ declared, current, hasUnknownTypes }: Subscriber, { type }: EventFacts): boolean {
   const version = declared ?? current
   if (version === undefined || version.decodeFirst || hasUnknownTypes) return true
-  return takers([version], type).length > 0
+  return subscribedHandlers([version], type).length > 0
 }
 
 /** Workers mark a row as relayed when all their handlers have finished it, and store no destination. */
@@ -134,20 +134,20 @@ function isFinishedByWorkers(facts: EventFacts): boolean {
 }
 
 /** A manifest does not name the source of its worker. So until a worker has started an event, only the type can select one. */
-function waysOfWorkers(facts: EventFacts): readonly Way[] {
+function deliveriesToWorkers(facts: EventFacts): readonly ExpectedDelivery[] {
   const started = startedWorkers(facts)
   const fitting = started.length > 0 ? started : workersOf(facts).filter((one) => mayTake(one, facts))
   if (fitting.length === 0) facts.onDoubt({ kind: 'no-worker' })
   if (started.length === 0 && fitting.length > 1)
     facts.onDoubt({ kind: 'several-workers', workers: fitting.map(({ name }) => name) })
-  return fitting.map((taker) => ({ taker, first: NOT_SENT }))
+  return fitting.map((subscriber) => ({ subscriber, first: NOT_SENT }))
 }
 
-function startedWorkers(facts: EventFacts): readonly Taker[] {
-  return workersOf(facts).filter((one) => ownHandlings(one, facts).length > 0)
+function startedWorkers(facts: EventFacts): readonly Subscriber[] {
+  return workersOf(facts).filter((one) => ownLedgerEntries(one, facts).length > 0)
 }
 
-function workersOf({ recipients }: EventFacts): readonly Taker[] {
+function workersOf({ recipients }: EventFacts): readonly Subscriber[] {
   const stored = recipients.others.filter(({ queueUrl }) => queueUrl === undefined)
   const grouped = Map.groupBy(stored, ({ ledger, name }) => `${ledger.tableName} ${name}`)
   return [...grouped.values()].flatMap((manifests) => {

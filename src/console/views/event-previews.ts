@@ -1,4 +1,4 @@
-import { given } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import type { Effect } from '../../ledger/dynamo-pages.ts'
 import type { LedgerTable } from '../../ledger/items.ts'
 import type { EventNames } from '../../ledger/ledger-row.ts'
@@ -15,28 +15,31 @@ import { localLines, readLocalTables } from './local-events.ts'
 
 type Written = Pick<Effect, 'names' | 'writtenBy'>
 
-export type Glance = Pick<CountedEvent, 'stateName' | 'failure'> & {
+export type EventPreview = Pick<CountedEvent, 'stateName' | 'failure'> & {
   readonly effects: Iterable<Written> | AsyncIterable<Written>
 }
 
 /** All events of `dev`, by their id. */
-export async function glanceLocally(system: CheckedSystem, dev: DevTools): Promise<ReadonlyMap<string, Glance>> {
+export async function readLocalPreviews(
+  system: CheckedSystem,
+  dev: DevTools,
+): Promise<ReadonlyMap<string, EventPreview>> {
   const tables = await readLocalTables(system)
-  const handlings = Map.groupBy(tables.ledgerRows, ({ id }) => id)
+  const ledgerEntries = Map.groupBy(tables.ledgerRows, ({ id }) => id)
   const effectsOf = (id: string): readonly Written[] =>
-    (handlings.get(id) ?? []).flatMap(({ name, wrote = [] }) => wrote.map((names) => ({ names, writtenBy: name })))
+    (ledgerEntries.get(id) ?? []).flatMap(({ name, wrote = [] }) => wrote.map((names) => ({ names, writtenBy: name })))
   return new Map(
     localLines(tables, dev).map(({ id, stateName, failure }) => [
       id,
-      { stateName, ...given({ failure }), effects: effectsOf(id) },
+      { stateName, ...omitUndefined({ failure }), effects: effectsOf(id) },
     ]),
   )
 }
 
-type OpenEvent = Omit<Glance, 'effects'> & { readonly id: string; readonly names: EventNames | undefined }
+type OpenEvent = Omit<EventPreview, 'effects'> & { readonly id: string; readonly names: EventNames | undefined }
 
 /** Of each list of each ledger. */
-const MOST_OPEN = 5000
+const MAX_OPEN = 5000
 
 /** The events that are dead, parked, retrying or waiting in a handler, the worst first. `isWhole`: there are no others. */
 export async function readOpenEvents(
@@ -48,13 +51,18 @@ export async function readOpenEvents(
   const read = async (ledger: LedgerTable, list: 'dead' | 'retrying'): Promise<void> => {
     let seen = 0
     for await (const { id, event, state, redrivenAt, row } of openEntries(ledger, { list }, unchecked)) {
-      if (++seen > MOST_OPEN) {
+      if (++seen > MAX_OPEN) {
         isCut = true
         return
       }
       if (state === 'done' || state === 'unknown') continue
       const stateName = nameInListing({ state, redriven: redrivenAt })
-      open.push({ id, names: event, stateName, ...given({ failure: isFailed(stateName) ? row?.failure : undefined }) })
+      open.push({
+        id,
+        names: event,
+        stateName,
+        ...omitUndefined({ failure: isFailed(stateName) ? row?.failure : undefined }),
+      })
     }
   }
   await Promise.all(ledgers(system).flatMap((ledger) => [read(ledger, 'dead'), read(ledger, 'retrying')]))
