@@ -6,8 +6,9 @@ import type { Construct } from 'constructs'
 import type { TableDefinition } from '../src/table/definition.ts'
 
 /**
- * The IAM actions that the code needs, and no others. A transaction needs the actions of its parts, such as `PutItem`.
- * PartiQL statements need their own actions, which `grantWriteData` does not include.
+ * The least-privilege IAM actions for each purpose. A DynamoDB transaction is authorized by the actions that it
+ * contains, such as `PutItem`. PartiQL statements need separate actions, which the CDK's `grantWriteData` does not
+ * include.
  */
 export const ACTIONS = {
   enqueue: [
@@ -63,7 +64,8 @@ export const ACTIONS = {
   schedule: ['scheduler:GetSchedule'],
   stream: ['dynamodb:DescribeStream', 'dynamodb:GetRecords', 'dynamodb:GetShardIterator'],
   streams: ['dynamodb:ListStreams'],
-  // GetItem raises the alarm for a dead letter that has no copy.
+  // `GetItem` authorizes `TransactGetItems`, which the consumer calls to trigger the `NewDeadLetters` alarm if it
+  // cannot send a dead letter to the DLQ.
   ledger: [
     'dynamodb:BatchGetItem',
     'dynamodb:GetItem',
@@ -83,7 +85,7 @@ export const ACTIONS = {
     'kms:ReEncryptFrom',
     'kms:ReEncryptTo',
   ],
-  // AWS's pages disagree on whether a sender needs `Decrypt`.
+  // `kms:Decrypt` is included to be safe: the AWS documentation is inconsistent about whether an SQS sender needs it.
   sendKey: ['kms:Decrypt', 'kms:GenerateDataKey'],
   receiveKey: ['kms:Decrypt'],
 } as const satisfies Record<string, readonly string[]>

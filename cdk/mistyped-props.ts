@@ -4,15 +4,19 @@ import { checkOptionsLeniently } from '../src/base/lenient-options.ts'
 
 type Allowed = Readonly<Record<string, true>>
 
-/** Warns of unknown props, which a released version accepted. `owner` names them in the warning. */
+/**
+ * Warns about unknown props. It does not throw, because an earlier release accepted them. `owner` is the construct or
+ * option name to show in the warning.
+ */
 export function checkProps(scope: IConstruct, owner: string, props: object, allowed: Allowed): void {
   checkOptionsLeniently(owner, props, allowed)
   warnOfTypos(scope, props, allowed)
 }
 
 /**
- * A mistyped prop can cost a key, a retention or the filter of a route. So it gets a warning of CDK, which fails
- * `cdk synth --strict`. Other members, as in `{ ...config, handler }`, do not.
+ * Adds a CDK warning, which fails `cdk synth --strict`, for each prop whose name looks like a typo of an allowed prop.
+ * A typo would silently drop a setting such as a KMS key, a retention period or a route filter. Unrelated extra
+ * properties, as in `{ ...config, handler }`, get no CDK warning.
  */
 export function warnOfTypos(scope: IConstruct, props: object, allowed: Allowed): void {
   const values = new Map(Object.entries(props).filter(([, value]) => value !== undefined))
@@ -25,7 +29,10 @@ export function warnOfTypos(scope: IConstruct, props: object, allowed: Allowed):
   }
 }
 
-/** Whether two names differ only in case, and in one letter or two swapped ones. */
+/**
+ * Returns true if two names differ by at most one typo, ignoring case: a missing, extra or wrong letter, or two
+ * adjacent letters swapped.
+ */
 function isNear(first: string, second: string): boolean {
   const [a, b] = [first.toLowerCase(), second.toLowerCase()]
   let same = 0

@@ -2,9 +2,9 @@ import { Annotations, CfnResource, Stack } from 'aws-cdk-lib'
 import type { Construct, IConstruct } from 'constructs'
 
 /**
- * Warns at synthesis if a moved construct has kept the logical ids of `kept`, but not that of their event source mapping.
- * CloudFormation would create the new mapping before it deletes the old one. Lambda refuses a second mapping of the same
- * source and function.
+ * Warns at synthesis if the user has overridden the logical ids of the resources in `kept`, as when moving a construct,
+ * but not the id of their event source mapping. Such a deployment would fail: CloudFormation creates the new mapping
+ * before it deletes the old one, and Lambda rejects a second mapping for the same source and function.
  */
 export function warnIfMappingMoves(mapping: Construct, ...kept: readonly IConstruct[]): void {
   mapping.node.addValidation({
@@ -24,10 +24,14 @@ function isRenamed(construct: IConstruct): boolean {
   return ids !== undefined && ids.used !== ids.generated
 }
 
-/** Undefined for an imported resource. */
+/**
+ * Returns a resource's actual logical id, and the id that the CDK would generate for it. Returns undefined for an
+ * imported resource.
+ */
 function logicalIds({ node: { defaultChild } }: IConstruct): { used: string; generated: string } | undefined {
   if (!CfnResource.isCfnResource(defaultChild)) return undefined
   const stack = Stack.of(defaultChild)
-  // The method is protected, so that a stack can have its own scheme.
+  // Bracket notation gives access to the protected `allocateLogicalId`, which a stack may override with its own naming
+  // scheme.
   return { used: stack.resolve(defaultChild.logicalId), generated: stack['allocateLogicalId'](defaultChild) }
 }

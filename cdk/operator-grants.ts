@@ -6,33 +6,44 @@ import { SYSTEMS_PATH } from '../src/deployment/deployed-names.ts'
 import { ACTIONS, allow } from './grants.ts'
 import { withinPolicyLimits } from './operator-policies.ts'
 
-/** Lets the grantee read the names that the constructs have written to SSM. */
+/**
+ * Lets the grantee read the SSM parameters in which the constructs publish the names of their tables, queues and
+ * functions.
+ */
 export function grantParameters(scope: Construct, grantee: IGrantable): Grant {
   const path = Stack.of(scope).formatArn({ service: 'ssm', resource: `parameter${SYSTEMS_PATH}` })
-  // AWS does not document whether the last slash of a path counts.
+  // Allow the path both with and without its trailing slash, because AWS does not document which form IAM checks.
   return allow(grantee, ACTIONS.parameters, path.slice(0, -1), path)
 }
 
-/** Lets the command find what is deployed, and lets `doctor` read mappings, alarms and their topics. */
+/**
+ * Grants the read permissions that the CLI needs to discover deployed resources, and that its `doctor` command needs to
+ * inspect event source mappings, alarms and SNS topics.
+ */
 export function grantDiscovery(scope: Construct, grantee: IGrantable): Grant {
   const stack = Stack.of(scope)
   return (
     grantParameters(scope, grantee)
-      // AWS has no narrower resource for metrics, for Lambda's quotas, and for lists of mappings and of composite alarms.
+      // These actions need the resource `*`: reading metrics and Lambda's account quotas, and listing event source
+      // mappings and composite alarms.
       .combine(allow(grantee, ACTIONS.lists, '*'))
-      // Anyone can give an alarm another topic later.
+      // Allow all topics in the account and Region, because an alarm's topic can be changed after deployment.
       .combine(allow(grantee, ACTIONS.topics, stack.formatArn({ service: 'sns', resource: '*' })))
   )
 }
 
-/** Adds to a grant what the runbook needs of functions: their settings and logs, and their event source mappings. */
+/**
+ * Extends `grant` so that an operator can read the Lambda functions' configuration and logs, and can read and update
+ * their event source mappings.
+ */
 export function withFunctions(
   grant: Grant,
   grantee: IGrantable,
   functions: readonly IFunction[],
   mappings: readonly IEventSourceMapping[],
 ): Grant {
-  // A function depends on the policy of its role, so this policy cannot refer to the function.
+  // Skip these permissions if the grantee is the role of one of the functions. A function depends on its role's policy,
+  // so referencing the function in that policy would be a circular dependency.
   if (
     functions.some(
       (handler) => withinPolicyLimits(handler).grantPrincipal === withinPolicyLimits(grantee).grantPrincipal,
@@ -45,9 +56,12 @@ export function withFunctions(
     .combine(allow(grantee, ACTIONS.operateMapping, ...mappings.map((mapping) => mapping.eventSourceMappingArn)))
 }
 
-/** `handler.logGroup` would add a custom resource to a function that has no log group of its own. */
+/**
+ * Returns the ARN of the function's log group. Avoids `handler.logGroup`, because that getter creates a custom resource
+ * if the function has no explicit log group.
+ */
 function logGroupArn(handler: IFunction): string {
-  // A version or an alias has its function in `lambda`.
+  // A version or alias stores its underlying function in the `lambda` property.
   const { lambda = handler } = handler as { readonly lambda?: IFunction }
   const config = (lambda.node.defaultChild as CfnFunction | undefined)?.loggingConfig
   const { logGroup = `/aws/lambda/${lambda.functionName}` } = (config ?? {}) as CfnFunction.LoggingConfigProperty

@@ -15,24 +15,42 @@ import { Construct, DependencyGroup, type IConstruct } from 'constructs'
 
 /** IAM's limits for all inline policies of one identity together, in characters. */
 export const INLINE_LIMITS = { role: 10_240, group: 5_120, user: 2_048 }
-/** The rest stays free for the identity's other policies. */
+/**
+ * The fraction of IAM's inline policy size limit that our grants may use. The rest is left for the other policies of
+ * the role, group or user.
+ */
 const INLINE_SHARE = 0.6
-/** IAM allows 6,144 characters. The rest is a margin, because the lengths of most ARNs are estimated. */
+/**
+ * The maximum size of a managed policy that we create. IAM allows 6,144 characters, but we leave a margin because most
+ * ARN lengths are estimates.
+ */
 export const MANAGED_CHARACTERS = 5_600
-/** So many managed policies can be attached to one identity. For a group, AWS cannot raise this quota. */
+/**
+ * The number of managed policies that IAM lets you attach to one role, group or user. For a group, this quota cannot be
+ * raised.
+ */
 export const MAX_MANAGED = 10
-/** `{"Effect":"Allow","Action":[],"Resource":[]},` */
+/** The JSON overhead of one policy statement, in characters: `{"Effect":"Allow","Action":[],"Resource":[]},` */
 const STATEMENT_CHARACTERS = 46
-/** For an ARN or name that is known only at deployment. The ARN of a queue with the longest name has about 125. */
+/**
+ * The estimated length of an ARN or name that is only resolved at deployment. For comparison, the longest SQS queue ARN
+ * has about 125 characters.
+ */
 const REFERENCE_CHARACTERS = 140
-/** For a partition, Region or account. */
+/** The estimated length of a CloudFormation pseudo parameter's value, such as the partition, Region or account id. */
 const PSEUDO_CHARACTERS = 16
 
 type Kind = keyof typeof INLINE_LIMITS
-/** What the grants have used of an identity. An identity can be imported several times. */
+/**
+ * How many inline policy characters and managed policies our grants use for one IAM role, group or user. If that
+ * identity is imported several times, all imports share one `Usage`.
+ */
 type Usage = { readonly inline: { characters: number }; managed: number }
 
-/** A policy, with one statement for each list of actions with its conditions. */
+/**
+ * An IAM policy to which grants are added until its size reaches `room` characters. Grants with the same actions and
+ * conditions share one statement.
+ */
 type FilledPolicy = {
   readonly room: number
   readonly used: { characters: number }
@@ -44,15 +62,16 @@ const operators = new WeakMap<IPrincipal, IPrincipal>()
 const usages = new WeakMap<IConstruct, Map<string, Usage>>()
 
 /**
- * Returns the grantee in a form that keeps its policies within IAM's limits. Grants fill a part of what it may have
- * inline, and then managed policies. The CDK does that by itself only for a role that it creates.
+ * Wraps the grantee so that grants stay within IAM's policy size limits. Statements go into the inline policy first,
+ * and overflow into managed policies. The CDK does this automatically only for roles that it creates, not for imported
+ * roles, groups or users.
  */
 export function withinPolicyLimits(grantee: IGrantable): IGrantable {
   const principal = grantee.grantPrincipal
   if (!('attachInlinePolicy' in principal) || Role.isRole(principal)) return grantee
   const known = operators.get(principal)
   if (known !== undefined) return known
-  // It inherits everything else, because the grants of keys and queues look at the principal's stack and account.
+  // The wrapper inherits from the real principal, because KMS and SQS grants read the principal's stack and account.
   const operator: IPrincipal = Object.create(principal)
   Object.defineProperties(operator, {
     grantPrincipal: { value: operator },
@@ -73,7 +92,8 @@ function createFiller(identity: IIdentity): IPrincipal['addToPrincipalPolicy'] {
     statements: new Map(),
     add: (statement) => identity.addToPrincipalPolicy(statement),
   }
-  // An immutable role takes no policy. That shows only in its answer to the first statement.
+  // Whether policies can be attached to this identity, which is false for an immutable role. We only find out from the
+  // result of adding the first statement.
   let takesPolicies = false
 
   const grant = ({ actions, conditions }: PolicyStatement, arn: string): AddToPrincipalPolicyResult => {
@@ -91,7 +111,8 @@ function createFiller(identity: IIdentity): IPrincipal['addToPrincipalPolicy'] {
     const earlier = policy.statements.get(list)
     earlier?.statement.addResources(arn)
     if (earlier !== undefined) return earlier.added
-    // A key that was imported by its alias is granted as `key/*`. Only the condition narrows that.
+    // Keep the conditions. For a KMS key that was imported by alias, the resource is `key/*`, and only a condition
+    // restricts the grant to that key.
     const statement = new PolicyStatement({ actions, conditions, resources: [arn] })
     const added = policy.add(statement)
     policy.statements.set(list, { statement, added })
@@ -101,7 +122,8 @@ function createFiller(identity: IIdentity): IPrincipal['addToPrincipalPolicy'] {
 
   return (statement) => {
     const results = statement.resources.map((arn) => {
-      // Logical ids are unique only within a stack, so references count as equal only if they are the same token.
+      // Deduplicate by the unresolved ARN token. Resolved references could collide, because logical ids are unique only
+      // within a stack.
       const key = JSON.stringify([statement.actions, statement.conditions, arn])
       const added = granted.get(key) ?? grant(statement, arn)
       granted.set(key, added)
@@ -132,11 +154,15 @@ function createManagedPolicy(identity: IIdentity, kind: Kind, count: number): Fi
 
 type Intrinsic = { Ref?: string; 'Fn::GetAtt'?: [string, string]; 'Fn::Join'?: [string, unknown] }
 
-/** The length of a value of a template. `arnLength` estimates an attribute of a resource from its logical id. */
+/**
+ * Estimates the length that a CloudFormation value will have after deployment. `arnLength` provides the estimate for an
+ * `Fn::GetAtt`, given the resource's logical id.
+ */
 export function estimatedLength(resolved: unknown, arnLength = (_id: string): number => REFERENCE_CHARACTERS): number {
   if (typeof resolved === 'string') return resolved.length
   const { Ref = '', 'Fn::GetAtt': attribute, 'Fn::Join': join } = resolved as Intrinsic
-  // The list of a `Fn::Join` can itself be a function, such as `Fn::Split`.
+  // Check for an array, because the second argument of `Fn::Join` can also be an intrinsic function, such as
+  // `Fn::Split`.
   if (Array.isArray(join?.[1])) return join[1].reduce((sum: number, part) => sum + estimatedLength(part, arnLength), 0)
   if (attribute !== undefined) return arnLength(attribute[0])
   return Ref.startsWith('AWS::') ? PSEUDO_CHARACTERS : REFERENCE_CHARACTERS

@@ -8,11 +8,14 @@ import { estimatedLength, INLINE_LIMITS, MAX_MANAGED } from './operator-policies
  * of a role that it creates. It has no public way to list a role's policies, or the statements of a document.
  */
 
-/** `{"Statement":[],"Version":"2012-10-17"}` */
+/** The length of an empty policy document: `{"Statement":[],"Version":"2012-10-17"}` */
 const DOCUMENT_CHARACTERS = 39
-/** The ARN of a table without its stack's name and logical id, in the Region with the longest name. */
+/**
+ * The fixed part of the length of a table ARN whose table name CloudFormation generates. It excludes the stack name and
+ * the logical id, and assumes the longest Region name.
+ */
 const GENERATED_ARN_CHARACTERS = 66
-/** CloudFormation generates the name of a nested stack. */
+/** The estimated length of a nested stack's name, which CloudFormation generates at deployment. */
 const NESTED_NAME_CHARACTERS = 100
 
 /** The estimated length of a policy with these statements, in the stack of `scope`. */
@@ -39,7 +42,10 @@ export function statementsOf(document: PolicyDocument): readonly PolicyStatement
 
 type AttachedPolicy = IConstruct & { readonly document: PolicyDocument }
 
-/** The characters of the role's inline policies, and the number of its managed ones, as far as this app knows them. */
+/**
+ * Returns the total size of the role's inline policies in characters, and the number of its managed policies. Only
+ * policies known to this CDK app are counted.
+ */
 export function policyUse(role: IRole): { readonly inline: number; readonly managed: number } {
   const attached = role.node.root.node
     .findAll()
@@ -56,7 +62,10 @@ export function policyUse(role: IRole): { readonly inline: number; readonly mana
   }
 }
 
-/** Only warns, because the lengths are estimated, and an account can have a higher quota. Returns no errors. */
+/**
+ * Warns if the role seems to exceed IAM's policy limits. It returns no validation errors, because the sizes are
+ * estimates, and the account may have a higher quota.
+ */
 export function warnIfRoleIsFull(outbox: IConstruct, role: IRole): string[] {
   const { inline, managed } = policyUse(role)
   const warn = (what: string): void =>

@@ -22,7 +22,7 @@ export function brokenRules<Facts>(facts: Facts, rules: readonly Rule<Facts>[]):
   return rules.filter(({ broken }) => broken(facts)).map(({ message }) => message(facts))
 }
 
-/** `TableV2` of the CDK needs to know the Region of its key. */
+/** The CDK's `TableV2` supports a customer-managed KMS key only in a stack with an explicit Region. */
 const KEY_NEEDS_REGION: Rule<{
   readonly tableGiven: boolean
   readonly keyGiven: boolean
@@ -44,7 +44,7 @@ export type OutboxFacts = {
   readonly verify?: unknown
   readonly batchingSeconds: number | undefined
   readonly reservedConcurrency: number | undefined
-  /** Undefined if it is known only at deployment. */
+  /** The stack's Region, or undefined if the stack is environment-agnostic. */
   readonly region: string | undefined
   readonly takeOverRegions: readonly string[]
   /** Whether the existing table is in another account or Region. */
@@ -135,9 +135,12 @@ function allDestinations(routes: readonly RouteSetting[]) {
   return routes.flatMap(({ to }) => to)
 }
 
-/** What the rules need to know about a consumer. Undefined: not set, or known only at deployment. */
+/**
+ * The inputs of the validation rules for a consumer. A field is undefined if its prop is not set, or is only resolved
+ * at deployment.
+ */
 export type ConsumerFacts = {
-  /** Whether it uses an existing ledger table. */
+  /** Whether the user has passed an existing ledger table. */
   readonly tableGiven: boolean
   readonly keyGiven: boolean
   readonly region: string | undefined
@@ -153,9 +156,9 @@ export type ConsumerFacts = {
   readonly ledgerDays: number
   readonly maxConcurrency: number | undefined
   readonly batchSize: number
-  /** The path of another consumer that this function already serves. */
+  /** The construct path of another consumer that already uses the same Lambda function. */
   readonly otherConsumer: string | undefined
-  /** Those of `outbox` and `ledgerTable` that are in another account or Region. */
+  /** The names of the props (`outbox`, `ledgerTable`) whose table is in another account or Region than the consumer. */
   readonly elsewhere: readonly string[]
 }
 

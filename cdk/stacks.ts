@@ -2,8 +2,8 @@ import { Stack } from 'aws-cdk-lib'
 import type { IConstruct } from 'constructs'
 
 /**
- * Two stacks cannot refer to each other, and the CDK notices that only at synthesis. So the constructs note which
- * stacks use an outbox, and the stack of the outbox does not refer to these.
+ * Maps each stack to the outbox stacks that it references. The constructs use this map to avoid adding a reference in
+ * the opposite direction. That would be a circular dependency, which the CDK only detects later, at synthesis.
  */
 const used = new WeakMap<Stack, Set<Stack>>()
 
@@ -19,7 +19,11 @@ export function usesStackOf(user: IConstruct, resource: IConstruct): boolean {
   return used.get(from)?.has(to) ?? false
 }
 
-/** A nested stack that refers to another deployed stack makes its whole deployed stack depend on that one. */
+/**
+ * Returns the two stacks between which a reference from `user` to `resource` creates a dependency. If the constructs
+ * belong to different top-level stacks, the dependency is between those top-level stacks, not between their nested
+ * stacks.
+ */
 function sidesOf(user: IConstruct, resource: IConstruct): readonly [Stack, Stack] {
   const [from, to] = [Stack.of(user), Stack.of(resource)]
   return deployedStack(from) === deployedStack(to) ? [from, to] : [deployedStack(from), deployedStack(to)]
@@ -30,7 +34,10 @@ export function isWithin(stack: Stack | undefined, parent: Stack): boolean {
   return stack !== undefined && (stack === parent || isWithin(stack.nestedStackParent, parent))
 }
 
-/** The root of nested stacks. CloudFormation generates the names of the others. */
+/**
+ * Returns the top-level stack that contains `stack`, or `stack` itself if it is not nested. Unlike a nested stack's
+ * name, its name is known at synthesis.
+ */
 export function deployedStack(stack: Stack): Stack {
   return stack.nestedStackParent === undefined ? stack : deployedStack(stack.nestedStackParent)
 }

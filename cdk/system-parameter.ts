@@ -20,17 +20,19 @@ export function writeSystemParameter(scope: Construct, content: OutboxParameter 
 }
 
 /**
- * The name of that parameter, which `--system` takes. It is text, not a reference: the parameter refers to the user's
- * function, which may refer to an alarm that has this name in its description.
+ * Returns the name of the construct's SSM parameter, which is also the value for the CLI's `--system` flag. The name is
+ * computed instead of using a `Ref`, because alarm descriptions contain it, and a `Ref` could form a cycle: alarm →
+ * parameter → user's function → alarm.
  */
 export function systemName(scope: Construct): string {
   const root = deployedStack(Stack.of(scope))
-  // Separated by dots, because a name can have at most 15 levels.
+  // Join the construct ids with dots instead of slashes, because an SSM parameter name can have at most 15 hierarchy
+  // levels.
   const path = scope.node.scopes
     .slice(root.node.scopes.length)
     .map(({ node }) => node.id.replace(/[^\w-]/g, '-'))
     .join('.')
-  // Uses the stack's name at deployment, because a template can be deployed twice.
+  // Use `AWS::StackName`, because the same template can be deployed under several stack names.
   return `${SYSTEMS_PATH}${new ScopedAws(root).stackName}/${path}`
 }
 

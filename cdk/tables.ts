@@ -40,23 +40,29 @@ export function createTable(
       encryptionKey === undefined
         ? TableEncryptionV2.dynamoOwnedKey()
         : TableEncryptionV2.customerManagedKey(encryptionKey),
-    // `TableV2` passes it on to the template, where it may be a token.
+    // Casting the lazy token to `boolean` is safe, because `TableV2` passes this value straight to the template.
     deletionProtection: deletionProtection ?? (protectionOf(() => table) as boolean),
-    // CloudFormation takes no snapshot of a table.
+    // CloudFormation does not support the SNAPSHOT policy for DynamoDB tables, so use RETAIN instead.
     removalPolicy: removalPolicy === RemovalPolicy.SNAPSHOT ? RemovalPolicy.RETAIN : removalPolicy,
     ...omitUndefined({ tableName }),
   })
   if (deletionProtection === undefined) table.node.addValidation({ validate: () => warnIfKeptUnprotected(table) })
-  // The types differ only in how they declare the optional stream.
+  // The cast is safe: `TableV2` and `ITable` differ only in how they declare the optional stream ARN.
   return table as ITable
 }
 
-/** Decided at synthesis, because `RemovalPolicies` and `applyRemovalPolicy` change the policy later. */
+/**
+ * Returns a token that enables deletion protection unless the removal policy allows deleting the table. It is resolved
+ * at synthesis, because `RemovalPolicies` and `applyRemovalPolicy` can change the policy after construction.
+ */
 function protectionOf(table: () => TableV2): boolean | IResolvable {
   return Lazy.uncachedAny({ produce: () => !mayBeDeleted(table()) })
 }
 
-/** CloudFormation cannot delete a protected table, not even to roll back the deployment that has created it. */
+/**
+ * Returns true if the table's deletion policy lets CloudFormation delete it. Deletion protection would block that, even
+ * during the rollback of the deployment that created the table.
+ */
 function mayBeDeleted(table: TableV2): boolean {
   const policy = deletionPolicyOf(table)
   return policy === CfnDeletionPolicy.DELETE || policy === CfnDeletionPolicy.RETAIN_EXCEPT_ON_CREATE
@@ -64,11 +70,14 @@ function mayBeDeleted(table: TableV2): boolean {
 
 function deletionPolicyOf(table: TableV2): unknown {
   const resource = table.node.defaultChild as CfnResource
-  // `addOverride` writes to `rawOverrides`.
+  // A policy that was set with `addOverride` takes precedence. The CDK stores it in the private field `rawOverrides`.
   return Reflect.get(resource, 'rawOverrides')?.DeletionPolicy ?? resource.cfnOptions.deletionPolicy
 }
 
-/** This policy asks to keep the data, and released versions protected such a table. Returns no errors. */
+/**
+ * Warns that a table with RETAIN_ON_UPDATE_OR_DELETE has no deletion protection. Users may expect protection, because
+ * this policy retains data, and earlier releases enabled it. Never returns a validation error.
+ */
 function warnIfKeptUnprotected(table: TableV2): string[] {
   if (deletionPolicyOf(table) === CfnDeletionPolicy.RETAIN_EXCEPT_ON_CREATE)
     Annotations.of(table).addWarningV2(
@@ -79,15 +88,19 @@ function warnIfKeptUnprotected(table: TableV2): string[] {
 }
 
 /**
- * Keeps queues and logs, except after a failed deployment. Otherwise the next deployment would find their names taken.
- * CloudFormation takes no snapshot of them.
+ * Maps RETAIN and SNAPSHOT to RETAIN_ON_UPDATE_OR_DELETE, for queues and log groups. If a failed first deployment
+ * retained these resources, the next deployment would find their names taken. CloudFormation does not support SNAPSHOT
+ * for them.
  */
 export function keepOnceCreated(policy: RemovalPolicy): RemovalPolicy {
   const keeps = policy === RemovalPolicy.RETAIN || policy === RemovalPolicy.SNAPSHOT
   return keeps ? RemovalPolicy.RETAIN_ON_UPDATE_OR_DELETE : policy
 }
 
-/** CloudFormation cannot change what an index contains. So a table whose index has no `id` keeps that index. */
+/**
+ * Returns the outbox table's definition. If the context key `INDEX_WITHOUT_ID` is set, the GSI does not project `id`.
+ * Tables that were created that way need this, because CloudFormation cannot change an existing GSI's projection.
+ */
 export function outboxDefinition(scope: Construct): TableDefinition {
   const { index } = OUTBOX_TABLE
   if (index === undefined || String(scope.node.tryGetContext(INDEX_WITHOUT_ID)) !== 'true') return OUTBOX_TABLE

@@ -7,15 +7,15 @@ import { BUDGETS, describeSize, kilobytes } from './sizes.ts'
 /**
  * `node functions/build.ts [--out dist/functions] [--quiet]`
  *
- * Bundles the functions into `<out>/<name>/index.mjs`, together with the AWS SDK. So a deployment needs no other
- * file. Prints the sizes, and fails if the relay is over its budget. `--quiet` does neither, because an
- * installation from a git URL builds with it.
+ * Bundles each Lambda function, including the AWS SDK, into a self-contained `<out>/<name>/index.mjs`. Prints the
+ * bundle sizes, and fails if the relay exceeds its size budget. `--quiet` skips both the output and the size check, and
+ * is used when the package is installed from a git URL.
  */
 
 const ROOT = join(import.meta.dirname, '..')
 const FUNCTIONS = ['relay', 'sweeper', 'event-bus-v2', 'verifier'] as const
 
-/** Returns the files whose code is in the bundles. */
+/** Bundles the Lambda functions, and returns the paths of the source files that the bundles include. */
 export async function buildFunctions(values: { readonly out?: string; readonly quiet?: boolean }): Promise<string[]> {
   const out = values.out === undefined ? join(ROOT, 'dist/functions') : resolve(values.out)
   const say = values.quiet === true ? () => {} : (line: string) => void process.stdout.write(`${line}\n`)
@@ -40,7 +40,7 @@ async function checkBudget(relay: Bundle, say: (line: string) => void): Promise<
     )
 }
 
-/** Writes the file in one step, because a `cdk synth` may be reading it. */
+/** Writes the bundle atomically by renaming a temporary file, because a concurrent `cdk synth` may be reading it. */
 async function emit(folder: string, code: Uint8Array): Promise<void> {
   await mkdir(folder, { recursive: true })
   const unfinished = join(folder, `${process.pid}.tmp`)

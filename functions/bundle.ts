@@ -1,13 +1,14 @@
 import { gzipSync } from 'node:zlib'
 import { build, type Plugin } from 'esbuild'
 
-/** A file, or the text of one. */
+/** The input for esbuild: either entry files, or source code as a string. */
 export type Source =
   | { readonly entryPoints: string[] }
   | { readonly stdin: { readonly contents: string; readonly resolveDir: string } }
 /**
- * `gzip` is the compressed size in bytes. `clients` is a program that contains only the AWS clients and commands of
- * this bundle. `files` are the files whose code is in it.
+ * A built bundle. `gzip` is its compressed size in bytes, and `files` lists the source files that it includes.
+ * `clients` is a baseline program for size comparisons, which imports only the AWS SDK clients and commands that the
+ * bundle uses.
  */
 export type Bundle = {
   readonly code: Uint8Array
@@ -17,8 +18,8 @@ export type Bundle = {
 }
 
 /**
- * Loads Node's own modules as `require` does: only when the code that needs them runs. An `import` would load all at the
- * start, and read each of their exports. For `node:http`, that loads a second HTTP client.
+ * An esbuild plugin that loads Node's built-in modules lazily, to shorten cold starts. Static imports would load them
+ * all at startup and evaluate every export, which for `node:http` loads a second HTTP client.
  */
 const REQUIRE_BUILTINS: Plugin = {
   name: 'require-builtins',
@@ -30,7 +31,10 @@ const REQUIRE_BUILTINS: Plugin = {
   },
 }
 
-/** Bundles one of the functions in this folder as it is shipped, or the `clients` of such a bundle. */
+/**
+ * Builds a bundle with the settings of the published package. `what` is the name of a Lambda function in this folder,
+ * or a `Source` such as `Bundle.clients`.
+ */
 export function bundleFunction(what: string | Source): Promise<Bundle> {
   const source = typeof what === 'string' ? { entryPoints: [`${import.meta.dirname}/${what}.ts`] } : what
   return bundle(source, [REQUIRE_BUILTINS])
@@ -48,8 +52,8 @@ export async function bundle(source: Source, plugins: Plugin[] = []): Promise<Bu
     format: 'esm',
     platform: 'node',
     target: 'node24',
-    // Take the ES modules of the SDK, because esbuild can leave out their unused parts. By default, it would take
-    // CommonJS.
+    // Prefer the AWS SDK's ES modules to its CommonJS build, which is esbuild's default, so that unused code can be
+    // tree-shaken.
     mainFields: ['module', 'main'],
     legalComments: 'none',
     // CommonJS dependencies load Node's own modules with `require`.
@@ -70,8 +74,8 @@ export async function bundle(source: Source, plugins: Plugin[] = []): Promise<Bu
 }
 
 /**
- * Finds files such as `…/@aws-sdk/client-sqs/dist-es/commands/SendMessageBatchCommand.js`. Returns a program that
- * contains only these.
+ * Returns a program that re-exports only the AWS SDK clients and commands among `files`. They are recognized by paths
+ * such as `…/@aws-sdk/client-sqs/dist-es/commands/SendMessageBatchCommand.js`.
  */
 function clientsAmong(files: readonly string[]): Source {
   const parts = files.flatMap((file) => {

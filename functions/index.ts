@@ -5,10 +5,10 @@ import { relayFromEnvironment } from './runtime/relay-options.ts'
 export type { Destinations }
 
 /**
- * Creates the relay and the sweeper of the construct, with destinations of your own. Export both from the file that you
- * pass to the construct as `entry`.
+ * Creates the relay and sweeper Lambda handlers with support for your custom destinations. Export both handlers from
+ * the file that you pass to `TransactionalOutbox` as `entry`.
  *
- * Throws `INVALID_SETTING` if an environment variable of the construct is missing or wrong.
+ * Throws `INVALID_SETTING` if an environment variable that the construct sets is missing or invalid.
  */
 export function createFunctions(destinations: Destinations): { readonly relay: Relay; readonly sweeper: Sweeper } {
   const { options, onMiddy } = relayFromEnvironment(destinations)

@@ -9,10 +9,11 @@ export type Middleware = Readonly<
 >
 
 /**
- * Creates a middleware for a consumer on middy. It adds Lambda's context to each log line, and writes the metrics that
- * the dashboard shows. It includes Powertools, so you need not install that.
+ * Creates a middy middleware for a consumer. It adds the Lambda context to each log line, and emits the metrics that
+ * the dashboard shows. Powertools is bundled, so you do not need to install it.
  *
- * If your consumer has its own `logger`, it keeps it. Its own `telemetry` gets all counts too.
+ * If you passed a `logger` to `createConsumer`, the consumer keeps using that logger. If you passed `telemetry`, it
+ * still receives all metrics.
  *
  * @example
  * export const handler = middy(consumer, { timeoutEarlyInMillis: 0 }).use(instrumentConsumer())
@@ -27,7 +28,8 @@ export function instrumentConsumer(options: object = {}): Middleware {
   }
   return {
     before: (request) => {
-      // The consumer calls this with its name and ledger table. So the dimensions always match those of the dashboard.
+      // The consumer finds this callback on the Lambda context, and passes its own name and ledger table. These become
+      // the metric dimensions, so they always match what the dashboard queries.
       const instrument: Instrument = (name, ledgerTable) => {
         const key = `${name}/${ledgerTable}`
         const powertools = byConsumer.get(key) ?? createPowertools(name, ledgerTable)

@@ -5,5 +5,8 @@ import { relayFromEnvironment } from './runtime/relay-options.ts'
 
 const { options, onMiddy } = relayFromEnvironment()
 
-/** Runs on the stream of the outbox table and on its own two queues, and sends new events. */
+/**
+ * The relay's Lambda handler, which sends new events to their destinations. It is triggered by the outbox table's
+ * stream, and by the relay's two internal SQS queues.
+ */
 export const handler = onMiddy(relayOn(wireRelayWith('createRelay', options, () => neverThrowing(options))))

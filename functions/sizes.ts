@@ -8,10 +8,13 @@ const RELEASED = {
   consumerAboveClients: 162_827,
 }
 
-/** How many bytes this package may add to the AWS clients: gzipped in the relay, and minified in the smallest consumer. */
+/**
+ * Bundle size budgets: how many bytes this package may add on top of the AWS SDK clients. The relay's budget is for the
+ * gzipped bundle, and the consumer's is for the minified bundle of a minimal consumer.
+ */
 export const BUDGETS = { relayAboveClients: 46_000, consumerAboveClients: 169_500 }
 
-/** `155.1 kB (+1.2 kB since the last release)` */
+/** Formats a bundle's size and its change, such as `155.1 kB (+1.2 kB since the last release)`. */
 export function describeSize(name: keyof typeof RELEASED, bytes: number): string {
   const change = bytes - RELEASED[name]
   return `${kilobytes(bytes)} (${change < 0 ? '-' : '+'}${kilobytes(Math.abs(change))} since the last release)`

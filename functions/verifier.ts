@@ -5,7 +5,10 @@ import { createSqsClient } from '../src/aws/sqs-client.ts'
 import { required, VARIABLES } from '../src/deployment/settings.ts'
 import { createVerifier } from './runtime/create-verifier.ts'
 
-/** Runs every 15 minutes. Checks once a day that each event has reached each handler that owes it. */
+/**
+ * The verifier's Lambda handler. Once a day, it checks that every event has reached all handlers that should have
+ * received it. It is invoked every 15 minutes, so that a long check can span several invocations.
+ */
 export const handler = createVerifier({
   outboxTable: required(process.env, VARIABLES.outboxTable),
   dynamo: createDynamoClient(),

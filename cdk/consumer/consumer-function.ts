@@ -5,7 +5,10 @@ import { invalidSetting } from '../../src/base/options.ts'
 import { ON_MANAGED_INSTANCES } from '../../src/deployment/declaration.ts'
 import { VARIABLES } from '../../src/deployment/settings.ts'
 
-/** A function that is defined in this app. `instanceof` would fail if the app contains two copies of the CDK. */
+/**
+ * A Lambda function that is defined in this CDK app, not imported. It is recognized by its `addEnvironment` method,
+ * because `instanceof` would fail if the app contains two copies of the CDK.
+ */
 type OwnFunction = IFunction & {
   readonly addEnvironment: (key: string, value: string) => unknown
   readonly timeout?: Duration
@@ -17,23 +20,35 @@ function isOwn(handler: IFunction): handler is OwnFunction {
 
 /** Lambda's default timeout. */
 const DEFAULT_TIMEOUT = Duration.seconds(3)
-/** For a timeout that is not known. Six times this covers the longest one: 1,800 s, or 5,400 s on Managed Instances. */
+/**
+ * The function timeout to assume if the real value is unknown at synthesis. The resulting visibility timeout (6 × 15
+ * minutes) covers the longest possible function timeout: 1,800 s, or 5,400 s on Lambda Managed Instances.
+ */
 const ASSUMED_TIMEOUT = Duration.minutes(15)
 /**
- * With 30 minutes, a function that cannot start for 14 days uses up 672 receives. After 1,000, SQS gives a message up.
+ * The minimum for the default visibility timeout. At 30 minutes, a message is received only 672 times in 14 days if the
+ * function cannot start. That is below the `maxReceiveCount` of 1,000, so SQS does not move healthy messages to the
+ * DLQ.
  */
 const SHORTEST_VISIBILITY_SECONDS = 1800
 
-/** Undefined for an imported function, a version or an alias. */
+/**
+ * Returns the Lambda function's timeout. Returns undefined if the timeout is an unresolved token, or if `handler` is an
+ * imported function, a version or an alias.
+ */
 export function timeoutOf(handler: IFunction): Duration | undefined {
   if (!isOwn(handler)) return undefined
   const timeout = handler.timeout ?? DEFAULT_TIMEOUT
   return timeout.isUnresolved() ? undefined : timeout
 }
 
-/** Whether the function has Lambda's default timeout. False if that is not known. An aspect may set it until synthesis. */
+/**
+ * Returns true if the function has no `timeout`, so that Lambda's default applies. Returns false if this cannot be
+ * determined. Call it at synthesis, because a CDK aspect may still set the timeout before then.
+ */
 export function lacksTimeout(handler: IFunction): boolean {
-  // A version or an alias has its function in `lambda`, and a `SingletonFunction` in `lambdaFunction`.
+  // Unwrap the underlying function: a version or alias stores it in `lambda`, and a `SingletonFunction` in
+  // `lambdaFunction`.
   const own: IFunction = Reflect.get(handler, 'lambda') ?? Reflect.get(handler, 'lambdaFunction') ?? handler
   const resource = own.node.defaultChild as CfnFunction | undefined
   return resource?.cfnResourceType === 'AWS::Lambda::Function' && resource.timeout === undefined
@@ -49,11 +64,14 @@ export function visibilityFor(handler: IFunction): Duration {
 }
 
 /**
- * Returns an error if several invocations share a process, as on Lambda Managed Instances. After a crash, it would
- * not be clear which event caused it. With one invocation, it says what still differs there. This runs at synthesis, because a function can get its capacity provider later.
+ * Validates a consumer function that runs on Lambda Managed Instances. Returns an error if concurrent invocations share
+ * a process, because the consumer could not tell which event caused a crash. Also adds an info message on how Managed
+ * Instances differ from standard Lambda.
+ *
+ * This check runs at synthesis, because the capacity provider can be attached after the consumer is created.
  */
 export function sharedProcess(scope: Construct, handler: IFunction): readonly string[] {
-  // A version or an alias has its function in `lambda`.
+  // A version or alias stores its underlying function in the `lambda` property.
   const { lambda = handler } = handler as { readonly lambda?: IFunction }
   const { capacityProviderConfig: config } = (lambda.node.defaultChild ?? {}) as ManagedFunction
   const instances = config?.lambdaManagedInstancesCapacityProviderConfig
@@ -69,7 +87,7 @@ type ManagedFunction = {
   }
 }
 
-/** The outbox table in the environment of each function. */
+/** Maps each Lambda function to the table name in its `OUTBOX_TABLE` environment variable. */
 const outboxTables = new WeakMap<IFunction, string>()
 
 /** The name of the outbox table to which the constructs let this function write. */
@@ -77,13 +95,16 @@ export function outboxTableOf(handler: IFunction): string | undefined {
   return outboxTables.get(handler)
 }
 
-/** Sets the variables of a function. If the CDK cannot change the function, adds a warning that lists them. */
+/**
+ * Sets environment variables on a Lambda function. The CDK cannot do that for an imported function, a version or an
+ * alias, so in that case a warning lists the variables to set by hand.
+ */
 export function setEnvironment(scope: Construct, handler: IFunction, environment: Record<string, string>): void {
   const earlier = outboxTables.get(handler)
   const table = environment[VARIABLES.outboxTable] ?? earlier
   if (table !== undefined) outboxTables.set(handler, table)
   if (isOwn(handler)) {
-    // Otherwise the events of one outbox would go to the other.
+    // Overwriting `OUTBOX_TABLE` would make the function write the first outbox's events to the second outbox.
     if (earlier !== undefined && earlier !== table)
       throw invalidSetting(
         `${scope.node.path}: the function`,
@@ -100,7 +121,10 @@ export function setEnvironment(scope: Construct, handler: IFunction, environment
 
 const CONSUMER = 'dynamodb-outbox:consumer'
 
-/** Remembers that the function serves this consumer. Returns the path of the consumer that it served before. */
+/**
+ * Records in the Lambda function's construct metadata that it belongs to the consumer `scope`. If another consumer
+ * already uses the function, returns that consumer's construct path.
+ */
 export function registerConsumer(scope: Construct, handler: IFunction): string | undefined {
   const earlier = handler.node.metadata.find(({ type }) => type === CONSUMER)?.data
   handler.node.addMetadata(CONSUMER, scope.node.path)

@@ -28,8 +28,9 @@ type ConsumerQueueProps = {
 export const LONGEST_RETENTION = Duration.days(14)
 
 /**
- * The highest value that SQS allows. The consumer gives up an event after its handler has failed. The queue must not
- * give it up only because the function was throttled, or because the ledger did not answer.
+ * The highest `maxReceiveCount` that SQS allows. The consumer dead-letters an event itself when the handler keeps
+ * failing. A low value would let SQS move healthy messages to the DLQ just because the function was throttled or the
+ * ledger table was unavailable.
  */
 const MAX_RECEIVE_COUNT = 1000
 
@@ -49,7 +50,10 @@ export function createQueues(scope: Construct, props: ConsumerQueueProps): { que
   return { queue, deadLetterQueue }
 }
 
-/** What every queue of this package has. */
+/**
+ * Returns the props that all queues of this package share: TLS, encryption, the removal policy, and high throughput for
+ * FIFO queues.
+ */
 export function commonProps({
   fifo,
   encryptionKey,

@@ -28,12 +28,16 @@ type DeclaredProps = {
   readonly queue?: IQueue
 }
 
-/** Returns the outline of `consumer`, if it is set. Throws `INVALID_SETTING` if the other settings do not fit it. */
+/**
+ * Returns the handler names and event types from the `consumer` prop, or undefined if that prop is not set. Throws
+ * `INVALID_SETTING` if other props conflict with `consumer`.
+ */
 export function readDeclaration(scope: Construct, props: DeclaredProps): ConsumerOutline | undefined {
   const { consumer, consumerName, queue, fifo = true } = props
   const { path } = scope.node
   if (consumer === undefined) {
-    // A wrong import gives undefined. Without types, the consumer would get every event.
+    // An explicit `consumer: undefined` usually comes from a wrong import. Warn about it, because without the handlers'
+    // event types to filter by, the queue would receive every event.
     if ('consumer' in props) warn(scope, 'consumer-undefined', '`consumer` is undefined. Check its import.')
     return undefined
   }
@@ -56,7 +60,10 @@ export function readDeclaration(scope: Construct, props: DeclaredProps): Consume
   return outlineOf(consumer)
 }
 
-/** Throws `INVALID_SETTING` if `type` leaves out a handled type. Warns if it has one that the consumer would refuse. */
+/**
+ * Checks the route's `type` filter against the consumer's handlers. Throws `INVALID_SETTING` if the filter omits an
+ * event type that has a handler. Warns if it includes a type that the consumer neither handles nor ignores.
+ */
 export function checkTypes(scope: Construct, outline: ConsumerOutline, type: Selection['type']): void {
   const handled = handledTypes(outline)
   if (type === undefined || handled === undefined) return
@@ -86,7 +93,7 @@ type RoutedConsumer = Construct & {
   readonly outline: ConsumerOutline | undefined
 }
 
-/** Those routes of an outbox that send to the queue of this consumer. */
+/** Returns the outbox's routes that send to this consumer's queue. */
 export function routesTo(
   consumer: RoutedConsumer,
   outbox: Construct,
@@ -94,16 +101,21 @@ export function routesTo(
 ): readonly RouteSetting[] {
   const { queue } = consumer
   const isNear = deployedStack(Stack.of(consumer)) === deployedStack(Stack.of(outbox)) || usesStackOf(consumer, outbox)
-  // Another stage of the app may have a queue with the same fixed name or address.
+  // Do not match an imported queue in an unrelated stack. It may belong to another CDK stage that uses the same queue
+  // name or URL.
   if (!isNear && !Resource.isOwnedResource(queue)) return []
-  // An outbox knows a queue only by its name if the queue's stack uses the outbox.
+  // Also match by queue name. If the queue's stack depends on the outbox's stack, the route's URL is built from that
+  // name to avoid a circular reference.
   const name: unknown = isNear && Stack.of(queue).resolve((queue.node.defaultChild as CfnQueue | undefined)?.queueName)
   const isQueue = (url = ''): boolean =>
     url === queue.queueUrl || (typeof name === 'string' && url.endsWith(`/${name}`))
   return routes.filter(({ to }) => to.some(({ queueUrl }) => isQueue(queueUrl)))
 }
 
-/** Warns of handled types that these routes do not send. It is no error, because a bus or another outbox may send them. */
+/**
+ * Warns if the consumer has a handler for an event type that none of `routes` sends. This is not an error, because an
+ * event bus or another outbox may deliver that type.
+ */
 export function warnOfUnrouted(consumer: RoutedConsumer, routes: readonly RouteSetting[]): void {
   const isSent = (one: string): boolean => routes.some(({ type = one }) => [type].flat().includes(one))
   const missing = (consumer.outline && handledTypes(consumer.outline))?.filter((one) => !isSent(one)) ?? []
@@ -115,7 +127,10 @@ export function warnOfUnrouted(consumer: RoutedConsumer, routes: readonly RouteS
     )
 }
 
-/** Returns an error for two consumers of one outbox that have one name. If neither has `consumer`, it is only a warning. */
+/**
+ * Returns a validation error for each name that several consumers of an outbox share. If none of those consumers was
+ * given the `consumer` prop, the duplicate name causes at most a warning.
+ */
 export function findSameNames(consumers: readonly RoutedConsumer[]): string[] {
   const byName = Map.groupBy(consumers, ({ consumerName, node }) => consumerName ?? node.id)
   return [...byName].flatMap(([name, same]) => {

@@ -40,25 +40,26 @@ import { reportConsumerGaps } from './report-gaps.ts'
 
 export type OutboxConsumerProps = {
   /**
-   * The function that runs your handlers (`createConsumer`). It can serve only one consumer, and must be in this stack
-   * unless you use `addConsumer`. It gets the variables of `environment`, such as `LEDGER_TABLE`. For an imported
-   * function, a version or an alias, set them yourself.
+   * The Lambda function that runs your handlers (`createConsumer`). It can serve only one consumer, and must be in this
+   * stack unless you use `addConsumer`. The construct sets its environment variables, such as `LEDGER_TABLE`. For an
+   * imported function, a version or an alias, set them yourself from the construct's `environment` property.
    */
   readonly handler: IFunction
   /**
-   * The options that this function passes to `createConsumer`. They give the consumer its name, and in `addConsumer` its
-   * types. Synthesis refuses settings that do not fit the handlers.
+   * The options object that your function passes to `createConsumer`. The construct reads the consumer's name from it,
+   * and `addConsumer` also reads which event types to route. `cdk synth` fails if other props conflict with the
+   * handlers.
    * @default - nothing is known about the handlers, so nothing is checked
    */
   readonly consumer?: ConsumerDeclaration
   /**
-   * The outbox to which the handlers can write follow-up events, in this account and Region.
-   * @default - they write none
+   * The outbox to which the handlers can write follow-up events. It must be in this account and Region.
+   * @default - the handlers cannot write events
    */
   readonly outbox?: ITransactionalOutbox
   /**
-   * Whether events of a group arrive in order. `false` creates a standard queue. Use that if a rule of EventBridge
-   * fills the queue.
+   * Whether to create a FIFO queue, which delivers the events of a group in order. Set `false` for a standard queue,
+   * for example if an EventBridge rule sends to the queue.
    * @default - true, or the type of `queue`
    */
   readonly fifo?: boolean
@@ -75,23 +76,28 @@ export type OutboxConsumerProps = {
    */
   readonly deadLetterQueue?: IQueue
   /**
-   * An existing table with the keys of `LEDGER_TABLE`, in this account and Region. No other code may read it with
-   * `TransactGetItems`: the alarm `NewDeadLetters` counts that request, and would stay on.
+   * An existing DynamoDB table to use as the ledger, with the key schema of `LEDGER_TABLE`, in this account and Region.
+   * No other code may read it with `TransactGetItems`: the consumer uses that request to trigger the `NewDeadLetters`
+   * alarm, so the alarm would keep firing.
    * @default - a table is created, with point-in-time recovery and deletion protection
    */
   readonly ledgerTable?: ITable
   /**
-   * How long the ledger remembers a handled event, in whole days. Your function gets it as `LEDGER_KEEP_DAYS`.
+   * How long the ledger keeps the record of a handled event, in whole days. It is passed to your function in the
+   * environment variable `LEDGER_KEEP_DAYS`.
    * @default - 30 days
    */
   readonly ledgerRetention?: Duration
   /** How long the queue keeps a message that is not handled. @default - 14 days, the longest that SQS allows */
   readonly retentionPeriod?: Duration
   /**
-   * How long a batch stays hidden if the function fails before its first request to SQS. The causes are an init error, an
-   * unhandled rejection left by an earlier invocation, and possibly Lambda throttling. After a later crash, the batch returns
-   * a few seconds after the function's timeout. A lower value shortens the delay, but a broken function uses up the queue's
-   * 1,000 receives sooner: in 17 hours with 1 minute. SQS then moves healthy events to the dead-letter queue, out of order.
+   * The queue's visibility timeout. The consumer normally sets the visibility of its messages itself, so that after a
+   * crash they are redelivered a few seconds after the function's timeout. This prop applies only if the function fails
+   * before it can do so: on an init error, on an unhandled rejection from an earlier invocation, and possibly on Lambda
+   * throttling.
+   *
+   * With a lower value, those messages are redelivered sooner, but they also reach the `maxReceiveCount` of 1,000
+   * sooner: after 17 hours if you set 1 minute. SQS then moves healthy events to the dead-letter queue, out of order.
    * @default - six times the function's timeout, and at least 30 minutes
    */
   readonly visibilityTimeout?: Duration
@@ -103,8 +109,9 @@ export type OutboxConsumerProps = {
   /** How many messages the function gets at a time, 1–10. @default - 10 */
   readonly batchSize?: number
   /**
-   * Your own key for queue, dead-letter queue and ledger. The stack must have a known Region.
-   * @default - keys of SQS and DynamoDB
+   * A customer-managed KMS key for the queue, the dead-letter queue and the ledger table. The stack must have an
+   * explicit Region.
+   * @default - the default encryption of SQS and DynamoDB
    */
   readonly encryptionKey?: IKey
   /**
@@ -118,8 +125,8 @@ export type OutboxConsumerProps = {
    */
   readonly deletionProtection?: boolean
   /**
-   * The `name` in `createConsumer`. With it, the dashboard also shows the metrics of your handlers.
-   * @default - the name in `consumer`. Without both, only metrics of AWS are shown
+   * The `name` that you pass to `createConsumer`. The dashboard needs it to show your handlers' metrics.
+   * @default - the name in `consumer`. If neither prop is set, the dashboard shows only AWS service metrics
    */
   readonly consumerName?: string
   /**
@@ -163,12 +170,12 @@ export class OutboxConsumer extends Construct {
   readonly ledgerTable: ITable
   readonly handler: IFunction
   readonly mapping: EventSourceMapping
-  /** The variables that the function needs. */
+  /** The environment variables that the consumer's Lambda function needs. */
   readonly environment: Readonly<Record<string, string>>
   readonly consumerName: string | undefined
-  /** The handlers of `consumer`, as plain data. @hidden */
+  /** The handler names and event types from the `consumer` prop, as plain data. @hidden */
   readonly outline: ConsumerOutline | undefined
-  /** Whether `consumer` has a ledger or an outbox of its own. @hidden */
+  /** Whether the options in the `consumer` prop include a custom `ledger` or `outbox`. @hidden */
   readonly ownParts?: OwnParts
 
   constructor(scope: Construct, id: string, props: OutboxConsumerProps) {
@@ -226,17 +233,18 @@ export class OutboxConsumer extends Construct {
     this.node.addValidation({ validate })
     const { alarms = {} } = props
     if (alarms === false) return
-    // A warning of the CDK would fail `cdk synth --strict` for a table that nothing else reads.
+    // Use an info message, because a warning would fail `cdk synth --strict` even if the user's table is not shared
+    // with other code.
     if (props.ledgerTable !== undefined) Annotations.of(this).addInfo(SHARED_LEDGER)
-    // Only where the reference to the topic cannot close a cycle of stacks.
+    // Inherit the outbox's alarm topic only if referencing it cannot create a circular dependency between stacks.
     const inherits = outbox !== undefined && (Stack.of(outbox) === Stack.of(this) || usesStackOf(this, outbox))
     const topic = alarms.topic ?? (inherits ? outbox.alarmTopic : undefined)
     createAlarms(this, consumerAlarms(this, alarms), { ...alarms, ...omitUndefined({ topic }) })
   }
 
   /**
-   * The types that `consumer` handles, for a route or a rule of your own. Throws `INVALID_SETTING` without `consumer`, or
-   * with its `decodeFirst`.
+   * Returns the event types that the consumer handles, for use in your own route or EventBridge rule. Throws
+   * `INVALID_SETTING` if the types are unknown, because the `consumer` prop is missing or has the `decodeFirst` option.
    */
   handledTypes(): string[] {
     const types = this.outline && handledTypes(this.outline)
@@ -250,8 +258,9 @@ export class OutboxConsumer extends Construct {
   }
 
   /**
-   * Lets the grantee use the command and follow the runbook for this consumer, including `doctor --fix`. The grantee can
-   * read the data of dead letters and the function's variables and logs, and can change the settings of the queues.
+   * Lets the grantee use the CLI and follow the runbook for this consumer, including `doctor --fix`. The grantee can
+   * read the payloads of dead letters and the function's environment variables and logs, and can change the queues'
+   * settings.
    */
   grantOperate(grantee: IGrantable): Grant {
     const operator = withinPolicyLimits(grantee)
@@ -270,15 +279,19 @@ export class OutboxConsumer extends Construct {
   }
 
   /**
-   * Lets the role of a verifier read the ledger: `dynamodb:BatchGetItem`, `DescribeTable` and `Query`, and `Query` on its
-   * index. An outbox does this itself for the consumers of its app that it sends to.
+   * Lets a verifier (the function that checks for lost events) read the ledger table. Grants `dynamodb:BatchGetItem`,
+   * `DescribeTable` and `Query` on the table, and `Query` on its index. An outbox grants this automatically for its
+   * consumers in the same CDK app.
    */
   grantVerify(grantee: IGrantable): Grant {
     const use = { actions: ACTIONS.verifyLedger, index: LEDGER_TABLE.index, key: ACTIONS.receiveKey }
     return grantOnTable(this.ledgerTable, grantee, use)
   }
 
-  /** Returns a metric of `createConsumer`. Undefined without `consumer` and `consumerName`. */
+  /**
+   * Returns one of the CloudWatch metrics that the consumer emits. Returns undefined if neither the `consumer` nor the
+   * `consumerName` prop is set.
+   */
   metric(key: MetricKey, options?: MetricOptions): Metric | undefined {
     if (this.consumerName === undefined) return undefined
     return ownMetric({ service: this.consumerName, tableName: this.ledgerTable.tableName }, key, options)

@@ -9,8 +9,9 @@ import type { OutboxConsumerProps } from './outbox-consumer.ts'
 const PARENT = 'OutboxConsumers'
 
 /**
- * Says where `addConsumer` creates a consumer: in the outbox, or in the stack of its function if that is another one.
- * There the queue gets a fixed name, so that the outbox can send to it without referring to that stack.
+ * Chooses the construct scope in which `addConsumer` creates a consumer. Normally that is the outbox construct. If the
+ * Lambda function is in another stack, the consumer is created in that stack, and its queue gets a fixed name so that
+ * the relay can send to it without a cross-stack reference.
  */
 export function placeConsumer(
   outbox: Construct,
@@ -18,7 +19,8 @@ export function placeConsumer(
   { handler, queue, queueName, fifo = true }: OutboxConsumerProps,
 ): { readonly scope: Construct; readonly queueName?: string } {
   const stack = Stack.of(handler)
-  // A nested stack can use what its parent creates. Moving such a consumer would replace its queues and its ledger.
+  // A function in a nested stack can reference the parent stack's resources, so its consumer stays under the outbox.
+  // Changing this scope would replace the deployed queues and ledger table.
   if (isWithin(stack, Stack.of(outbox)) || !Resource.isOwnedResource(handler)) return { scope: outbox }
   if (isElsewhere(handler, Stack.of(outbox)))
     throw invalidSetting(
@@ -29,7 +31,8 @@ export function placeConsumer(
   const scope = stack.node.tryFindChild(PARENT) ?? new Construct(stack, PARENT)
   if (queue !== undefined || queueName !== undefined) return { scope }
   const root = deployedStack(stack)
-  // A change of this name would replace the queue. SQS allows 80 characters.
+  // Do not change this naming scheme, because CloudFormation would replace deployed queues. The name is truncated to
+  // SQS's limit of 80 characters.
   const nameAt = (stackPath: string): string => {
     const name = `${root.stackName}-${id}`
     const hash = sha256(`${stackPath}/${name}`).slice(0, 8)
@@ -47,7 +50,10 @@ export function placeConsumer(
   return { scope, queueName: name }
 }
 
-/** If so, a move in the app makes it another stack. The CDK adds a hash to the name of a stack inside a construct. */
+/**
+ * Returns true if the stack's name is derived from its construct path, so that moving it in the app creates a new
+ * CloudFormation stack. Ignores the hash suffix that the CDK adds for a stack inside another construct.
+ */
 function isNamedAfterPath({ stackName, node }: Stack): boolean {
   const letters = (text: string): string => text.replace(/[^A-Za-z0-9]/g, '')
   return [stackName, stackName.replace(/[0-9A-F]{8}$/, '')].map(letters).includes(letters(node.path))

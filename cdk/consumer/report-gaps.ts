@@ -19,12 +19,15 @@ type Consumer = Construct & {
 
 const DENIED = 'dynamodb-outbox:emits-no-events'
 
-/** Remembers that `addConsumer` had `emitsEvents: false`. */
+/** Records in the construct's metadata that `addConsumer` was called with `emitsEvents: false`. */
 export function noteDenied(consumer: Construct): void {
   consumer.node.addMetadata(DENIED, true)
 }
 
-/** Reports the gaps of a consumer's function and ledger. `all`: the consumers of the app. */
+/**
+ * Adds CDK annotations for misconfigurations of a consumer's function or ledger table, such as a missing grant or
+ * timeout. `all` lists every consumer in the app.
+ */
 export function reportConsumerGaps(consumer: Consumer, all: readonly Consumer[]): void {
   const peers = peersOf(consumer, all)
   const isGranted = outboxTableOf(consumer.handler) !== undefined
@@ -44,7 +47,10 @@ export function reportConsumerGaps(consumer: Consumer, all: readonly Consumer[])
   annotate(consumer, findGaps({ tool: 'cdk', consumers }), consumers[peers.indexOf(consumer)])
 }
 
-/** Reports the gaps in the routes of an outbox. `all`: the consumers of the app. */
+/**
+ * Adds CDK annotations for misconfigured routes, such as an emitted event type that matches no route. `all` lists every
+ * consumer in the app.
+ */
 export function reportRouteGaps<Routed extends Consumer>(
   { tableName }: ITable,
   routes: readonly Selection[],
@@ -59,7 +65,7 @@ export function reportRouteGaps<Routed extends Consumer>(
       routes: routesTo(consumer),
     }),
   )
-  // A type that is known only at deployment may be any type.
+  // An unresolved token could resolve to any event type, so treat a route with such a `type` as matching all events.
   const taking = routes.map((route) =>
     Token.isUnresolved(route.type) || [route.type].flat().some(Token.isUnresolved) ? {} : route,
   )
@@ -71,7 +77,11 @@ function toKnownConsumer({ consumerName, node, outline }: Consumer): KnownConsum
   return { name: consumerName ?? node.id, outline }
 }
 
-/** The consumers that run beside this one. If a name repeats, the app has copies of a system, one in each stack. */
+/**
+ * Returns the consumers that are deployed together with `consumer`: normally all consumers in its CDK stage. Duplicate
+ * consumer names mean that each stack is a separate copy of the system, so then only the consumers in the same stack
+ * are returned.
+ */
 function peersOf(consumer: Consumer, all: readonly Consumer[]): readonly Consumer[] {
   const inStage = all.filter((one) => Stage.of(one) === Stage.of(consumer))
   const names = inStage.flatMap(({ outline }) => outline?.name ?? [])
@@ -79,13 +89,19 @@ function peersOf(consumer: Consumer, all: readonly Consumer[]): readonly Consume
   return new Set(names).size === names.length ? inStage : inStage.filter((one) => stackOf(one) === stackOf(consumer))
 }
 
-/** A table may be imported again, by its ARN, its generated name or its fixed name. */
+/**
+ * Returns the table's ARN, its name token and its explicit name. They are used to recognize the same table when another
+ * construct has imported it by one of these values.
+ */
 function namesOf(table: ITable): readonly string[] {
   const fixed: unknown = Stack.of(table).resolve(Object(table.node.defaultChild).tableName)
   return [table.tableArn, table.tableName, ...(typeof fixed === 'string' ? [fixed] : [])]
 }
 
-/** Shows those gaps that are about `own`. A warning fails `cdk synth --strict`, and info does not. */
+/**
+ * Adds a CDK annotation for each misconfiguration in `gaps` that concerns the consumer `own`. Warnings fail `cdk synth
+ * --strict`, but info messages do not.
+ */
 function annotate(scope: Construct, gaps: readonly Gap[], own: KnownConsumer | undefined): void {
   for (const { id, level, text } of gaps.filter(({ consumer }) => consumer === own)) {
     if (level === 'info') Annotations.of(scope).addInfo(text)

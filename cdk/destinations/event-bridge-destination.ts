@@ -6,8 +6,8 @@ import { type DestinationProps, ResourceDestination } from './routes.ts'
 
 export type EventBridgeDestinationProps = DestinationProps & {
   /**
-   * The content of `detail`: the whole `event` as CloudEvents JSON, or only its `data`, which must be a JSON object
-   * then. Consumers of this package understand both.
+   * What to send in EventBridge's `detail` field. `event` sends the whole event as CloudEvents JSON. `data` sends only
+   * the payload, which must be a JSON object. This package's consumers accept both formats.
    * @default - event
    */
   readonly detail?: 'event' | 'data'

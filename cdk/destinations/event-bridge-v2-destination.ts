@@ -11,12 +11,16 @@ import type { DestinationProps, OutboxDestination } from './routes.ts'
 const KIND = 'event-bus-v2'
 const OPTIONS = { name: true } satisfies Record<keyof DestinationProps, true>
 
-/** `CfnEventBus` of `aws-cdk-lib/aws-eventsv2`, which older versions of the CDK do not have. */
+/**
+ * A structural type for `CfnEventBus` from `aws-cdk-lib/aws-eventsv2`. The class is not imported, because older CDK
+ * versions lack that module.
+ */
 type EventBusV2 = IConstruct & { readonly attrEventBusArn: string }
 
 /**
- * Sends events to a custom event bus of EventBridge V2: a `CfnEventBus` of `aws-eventsv2`, or its ARN. Its FIFO
- * subscribers keep the order of groups. A bus in another account must allow `events:PutRawEvents`.
+ * Sends events to an EventBridge V2 custom event bus, given as a `CfnEventBus` from `aws-eventsv2` or as an ARN. The
+ * bus's FIFO subscribers receive each group's events in order. A bus in another account must allow
+ * `events:PutRawEvents`.
  */
 export class EventBridgeV2Destination implements OutboxDestination {
   private readonly busArn: string

@@ -9,9 +9,9 @@ import type { DestinationSetting, RouteSetting } from '../../src/deployment/sett
 /** Where events are sent: a destination of this package, such as `SqsDestination`, or your own. */
 export type OutboxDestination = {
   /**
-   * Called once for the relay and once for the sweeper. It grants the function the permissions to send, and returns the
-   * settings for its code: the `kind` of destination; a `name` of 1–64 characters; and any other texts, such as an
-   * address. The name is stored in rows, so never change it.
+   * Grants `sender` permission to send to this destination. It is called once for the relay function and once for the
+   * sweeper function. Returns the destination's runtime settings: its `kind`, a `name` of 1–64 characters, and any
+   * other strings, such as a URL. Never change the name, because outbox rows use it to record delivery.
    */
   readonly bind: (sender: IFunction) => DestinationSetting
 }
@@ -24,15 +24,18 @@ export type PlainDestination = { readonly name: string } & (
 
 export type DestinationProps = {
   /**
-   * The name of this destination, 1–64 characters. It is stored in rows, so never change it.
-   * @default - the id of the construct that gets the events
+   * The name of this destination, 1–64 characters. Never change it, because outbox rows use it to record delivery.
+   * @default - the construct id of the queue or bus
    */
   readonly name?: string
 }
 
 const NAME = { name: true } satisfies Record<keyof DestinationProps, true>
 
-/** A destination in this package: a queue, or another resource in the Region of the outbox. */
+/**
+ * The base class of the built-in destinations that wrap a CDK resource, such as a queue. The resource must be in the
+ * outbox's Region.
+ */
 export abstract class ResourceDestination<Resource extends IResource> implements OutboxDestination {
   private readonly resource: Resource
   private readonly name: string
@@ -50,17 +53,23 @@ export abstract class ResourceDestination<Resource extends IResource> implements
     return { kind, name: this.name, ...options }
   }
 
-  /** Grants the permissions. Returns the `kind`, and the options of the publisher without `client` and `name`. */
+  /**
+   * Grants `sender` permission to send to the resource. Returns the destination's `kind` and the runtime options for
+   * its publisher, such as `queueUrl`. The options `client` and `name` are added later.
+   */
   protected abstract connect(resource: Resource, sender: IFunction): Readonly<Record<string, string>> & { kind: string }
 }
 
 /** Selects events and their destinations. If several routes match an event, it goes to all their destinations. */
 export type OutboxRoute = {
-  /** Only events of these sources. @default - all sources, and rows of other programs, which have no source */
+  /**
+   * Matches only events from these sources. @default - all sources, and also rows without a source, which other
+   * programs may write to the outbox table
+   */
   readonly source?: string | readonly string[]
   /** Only events of these types. @default - all types, and rows without a type */
   readonly type?: string | readonly string[]
-  /** `[]`: these events are not sent. */
+  /** The destinations of matching events. Pass `[]` to match events without sending them anywhere. */
   readonly to: OutboxDestination | PlainDestination | readonly (OutboxDestination | PlainDestination)[]
 }
 
@@ -84,7 +93,7 @@ function checkRegion(resource: IResource, sender: IFunction): void {
   )
 }
 
-/** Undefined if the value is known only at deployment. */
+/** Returns `text`, or undefined if it contains a CDK token that is only resolved at deployment. */
 export function ifResolved(text: string): string | undefined {
   return Token.isUnresolved(text) ? undefined : text
 }

@@ -8,12 +8,12 @@ import { isWithin, usesStackOf } from '../stacks.ts'
 import { type DestinationProps, ResourceDestination } from './routes.ts'
 
 /**
- * Sends events to a queue. A FIFO queue keeps the order of groups. In a standard queue, a busy group does not delay
- * the others.
+ * Sends events to an SQS queue. A FIFO queue delivers each group's events in order. A standard queue does not, but
+ * there a busy group does not delay other groups.
  */
 export class SqsDestination extends ResourceDestination<IQueue> {
   constructor(queue: IQueue, props?: DestinationProps)
-  /** @deprecated In a subclass, pass on only `name`, and leave out `allowed`. */
+  /** @deprecated In a subclass, call `super(queue, { name })` without the `allowed` parameter. */
   constructor(queue: IQueue, props?: DestinationProps, allowed?: Readonly<Record<string, true>>)
   constructor(queue: IQueue, props?: DestinationProps, allowed?: Readonly<Record<string, true>>) {
     super(queue, props, allowed)
@@ -26,10 +26,14 @@ export class SqsDestination extends ResourceDestination<IQueue> {
   }
 }
 
-/** Whether the sender must not refer to the queue, because the queue's stack refers to that of the sender. */
+/**
+ * Returns true if the sender must address the queue by its physical name. The queue's stack then already depends on the
+ * sender's stack, so a CloudFormation reference would be circular.
+ */
 function mustReferenceByName(queue: IQueue, sender: IFunction): boolean {
   if (!Resource.isOwnedResource(queue) || !usesStackOf(queue, sender)) return false
-  // A nested stack and its parent can refer to each other, with parameters and outputs. So they need no name.
+  // A nested stack and its parent can reference each other through parameters and outputs, so in that case the queue
+  // does not need a fixed name.
   const [there, here] = [Stack.of(queue), Stack.of(sender)]
   return fixedName(queue) !== undefined || !(isWithin(there, here) || isWithin(here, there))
 }
@@ -39,7 +43,10 @@ function fixedName(queue: IQueue): string | undefined {
   return typeof name === 'string' ? name : undefined
 }
 
-/** Grants sending to a queue without referring to its stack. Returns its URL. */
+/**
+ * Grants `sender` permission to send to the queue, and returns the queue URL. The ARN and URL are built from the
+ * queue's fixed name to avoid a cross-stack reference.
+ */
 function connectByName(queue: IQueue, sender: IFunction): string {
   const name = fixedName(queue)
   if (name === undefined)
@@ -53,7 +60,10 @@ function connectByName(queue: IQueue, sender: IFunction): string {
   return `https://sqs.${stack.region}.${stack.urlSuffix}/${stack.account}/${name}`
 }
 
-/** A key has no fixed name. If it is in the queue's stack, that stack adds the permission to the sender's role. */
+/**
+ * Lets the sender use the queue's KMS key. A key's ARN cannot be built from a name. So if referencing the key would
+ * create a circular stack dependency, the policy is created in the queue's stack and attached to the sender's role.
+ */
 function grantKey(queue: IQueue, sender: IFunction): void {
   const key = queue.encryptionMasterKey
   if (key === undefined) return
@@ -64,7 +74,8 @@ function grantKey(queue: IQueue, sender: IFunction): void {
   const id = `Key${Names.uniqueId(sender)}`
   if (queue.node.tryFindChild(id) !== undefined) return
   const statements = [new PolicyStatement({ actions: [...ACTIONS.sendKey], resources: [key.keyArn] })]
-  // The default name is unique only within one stack, but the role gets policies from several.
+  // Set an explicit policy name. The CDK's default is unique only within one stack, but several stacks attach policies
+  // to this role.
   const policyName = Names.uniqueResourceName(queue, { maxLength: 100 }) + sender.node.addr.slice(-8)
   sender.role?.attachInlinePolicy(new Policy(queue, id, { policyName, statements }))
 }

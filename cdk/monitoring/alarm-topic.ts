@@ -6,15 +6,18 @@ import type { Construct, IConstruct } from 'constructs'
 
 const CLOUDWATCH = 'cloudwatch.amazonaws.com'
 
-/** The apps in which some alarms of this package have a topic. */
+/** The CDK apps in which at least one of this package's alarms notifies an SNS topic. */
 const notifyingApps = new WeakSet<IConstruct>()
 
-/** Lets the alarms of `scope` publish to a topic. Adds a warning where the CDK cannot allow that. */
+/**
+ * Lets CloudWatch publish alarms to the SNS topic. Adds a warning if the CDK cannot change the topic policy or key
+ * policy.
+ */
 export function allowAlarms(scope: Construct, topic: ITopic): void {
   notifyingApps.add(scope.node.root)
   allowKey(scope, topic)
-  // The default policy of a topic allows alarms, and any policy replaces it. So this creates none. It only adds to a
-  // policy that the topic has at synthesis, such as that of `enforceSSL`.
+  // SNS's default topic policy lets alarms publish, but an explicit policy replaces that default. So never create a
+  // policy here. Add a statement only if the topic already has a policy at synthesis, for example from `enforceSSL`.
   Aspects.of(Stack.of(topic)).add({
     visit: (node: IConstruct): void => {
       if (!isPolicyOf(topic, node)) return
@@ -61,7 +64,10 @@ function warn(scope: Construct, advice: string): void {
   Annotations.of(scope).addWarningV2('dynamodb-outbox:alarm-topic', `Alarms may not reach their topic. ${advice}`)
 }
 
-/** Adds a warning at synthesis if these alarms have no action, although others in the app have a topic. */
+/**
+ * Adds a warning at synthesis if none of these alarms has an action, although other alarms in the app notify an SNS
+ * topic.
+ */
 export function warnIfSilent(scope: Construct, alarms: readonly Alarm[]): void {
   const isSilent = ({ node, stack }: Alarm): boolean =>
     !stack.resolve((node.defaultChild as CfnAlarm).alarmActions)?.length

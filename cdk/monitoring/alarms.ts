@@ -6,39 +6,45 @@ import { Construct } from 'constructs'
 import { systemName } from '../system-parameter.ts'
 import { allowAlarms, warnIfSilent } from './alarm-topic.ts'
 
-/** An alarm as data. It goes off if the metric reaches `threshold`, or with `below`, if it falls below it. */
+/**
+ * Describes a CloudWatch alarm. It fires when the metric is at or above `threshold`. If `below` is true, it fires when
+ * the metric is less than `threshold`.
+ */
 export type AlarmSpec = {
   readonly id: string
   readonly metric: IMetric
   readonly threshold: number
   readonly below?: boolean
-  /** In how many of the last periods the threshold must be breached. Default: in the last one. */
+  /** CloudWatch's "M out of N" setting, as `[datapointsToAlarm, evaluationPeriods]`. Default: `[1, 1]`. */
   readonly datapoints?: readonly [breaching: number, of: number]
   readonly missing: TreatMissingData
   /** What the alarm means, in whole sentences. */
   readonly meaning: string
-  /** The commands to run next, with `; ` between them. Each gets the flags that name the system. */
+  /**
+   * The troubleshooting commands for the alarm description, separated by `; `. The flags `--region` and, for this
+   * package's CLI, `--system` are appended automatically.
+   */
   readonly next: string
 }
 
 export type AlarmOptions = {
   /**
-   * Gets a message when an alarm goes off, and when it is over. CloudWatch is added to the policies of the topic
-   * and of its key, unless they are imported.
+   * The SNS topic to notify when an alarm fires, and when it returns to OK. CloudWatch is granted access in the topic
+   * policy and in the policy of the topic's KMS key, unless they are imported.
    * @default - you are not notified
    */
   readonly topic?: ITopic
   /**
-   * Also creates alarms for likely causes: a function fails, a mapping has stopped, or a table is throttled. The
-   * dashboard always shows these.
-   * @default - false: an alarm goes off only if events are late or dead
+   * Also creates alarms for likely root causes: Lambda errors, a stopped event source mapping, or a throttled table.
+   * The dashboard shows these metrics either way.
+   * @default - false: an alarm fires only if events are late or become dead letters
    */
   readonly causes?: boolean
 }
 
 type Alarms = { readonly effects: readonly AlarmSpec[]; readonly causes: readonly AlarmSpec[] }
 
-/** The description of each alarm says what it means, and which command to run next. */
+/** Creates the CloudWatch alarms. Each alarm's description explains what it means, and which command to run next. */
 export function createAlarms(scope: Construct, { effects, causes }: Alarms, options: AlarmOptions): void {
   const parent = new Construct(scope, 'Alarms')
   const { topic } = options
@@ -49,7 +55,10 @@ export function createAlarms(scope: Construct, { effects, causes }: Alarms, opti
   else allowAlarms(scope, topic)
 }
 
-/** Whoever gets an alarm may be in a shell for another outbox or Region. */
+/**
+ * Appends `--region` to each command, and `--system` to this package's commands. The operator who pastes them from an
+ * alarm may have a shell that is configured for another outbox or Region.
+ */
 function inSystem(scope: Construct, commands: string): string {
   const system = (command: string): string => (command.startsWith('aws ') ? '' : ` --system ${systemName(scope)}`)
   return commands
@@ -78,9 +87,9 @@ function createAlarm(scope: Construct, spec: AlarmSpec, topic: ITopic | undefine
 }
 
 /**
- * Creates two alarms for dead letters. An alarm notifies you only when it goes off. So an alarm on their number would
- * say nothing about new ones while an old one is there. And an alarm on new ones would be over while they are still
- * there.
+ * Defines two alarms: one for new dead letters, and one for unresolved dead letters. Both are needed, because
+ * CloudWatch notifies only on a state change. While an old dead letter keeps the second alarm firing, only the first
+ * can report new ones. And the first alone would return to OK while dead letters remain unresolved.
  */
 export function deadLetterAlarms(
   id: 'DeadLetters' | 'DeadRows',
@@ -91,7 +100,7 @@ export function deadLetterAlarms(
       id: `New${id}`,
       metric: added,
       threshold: 1,
-      // The alarm is over after an hour without a new dead letter.
+      // The alarm returns to OK after an hour (12 periods of 5 minutes) without a new dead letter.
       datapoints: [1, 12],
       missing: TreatMissingData.NOT_BREACHING,
       meaning,
@@ -102,7 +111,7 @@ export function deadLetterAlarms(
       metric: there,
       threshold: 1,
       datapoints: [4, 4],
-      // These metrics have gaps. The alarm must not change in between.
+      // The number of dead letters is not reported in every period. Keep the alarm's state while data is missing.
       missing: TreatMissingData.IGNORE,
       meaning: `There have been dead letters for an hour. ${meaning}`,
       next,
@@ -110,5 +119,5 @@ export function deadLetterAlarms(
   ]
 }
 
-/** Four of these periods make the hour of the second alarm. */
+/** A metric period of a quarter of an hour. The alarm on unresolved dead letters fires after four such periods. */
 export const QUARTER = Duration.minutes(15)

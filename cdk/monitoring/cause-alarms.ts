@@ -5,18 +5,24 @@ import type { AlarmSpec } from './alarms.ts'
 import { mappingMetric, sumOf, throttlesOf } from './metrics.ts'
 
 export type Watched = {
-  /** The start of the alarm's id. */
+  /** The prefix of the alarm's construct id, such as `Relay` in `RelayErrors`. */
   readonly id: string
-  /** The name in the description. */
+  /** What the alarm description calls the monitored resource, such as "relay". */
   readonly name: string
-  /** What happens to events, in a whole sentence. */
+  /** A sentence for the alarm description that explains how the problem affects events. */
   readonly effect: string
 }
 
-/** In two of three periods of 5 minutes, so that a short problem raises no alarm. */
+/**
+ * Alarm settings that require a breach in two out of three 5-minute periods, so that a brief problem does not fire the
+ * alarm.
+ */
 const SUSTAINED = { threshold: 1, datapoints: [2, 3], missing: TreatMissingData.NOT_BREACHING } as const
 
-/** AWS does not count throttled invocations as errors, so they are added. */
+/**
+ * Defines an alarm on a function's errors plus throttles. Lambda's `Errors` metric alone does not count throttled
+ * invocations.
+ */
 export function errorsAlarm(handler: IFunction, { id, name, effect }: Watched): AlarmSpec {
   return {
     ...SUSTAINED,
@@ -28,8 +34,9 @@ export function errorsAlarm(handler: IFunction, { id, name, effect }: Watched): 
 }
 
 /**
- * A working mapping sends a datapoint for each poll, even if it finds nothing. After 15 minutes without one, it is
- * disabled or cannot read its source. The function's metrics do not show that.
+ * Defines an alarm for a stopped event source mapping, which the function's own metrics do not reveal. A working
+ * mapping emits a datapoint for every poll, even an empty poll. So 15 minutes without a datapoint mean that the mapping
+ * is disabled or cannot read its source.
  */
 export function mappingAlarm(mapping: IEventSourceMapping, { id, name, effect }: Watched): AlarmSpec {
   return {
@@ -54,7 +61,10 @@ export function throttledAlarm(tableName: string, indexName: string | undefined,
   }
 }
 
-/** The command that shows a function's log. Lambda knows the name of the log group. */
+/**
+ * Returns an AWS CLI command that prints the function's recent logs. The command looks up the log group in the
+ * function's configuration.
+ */
 export function tailLogs(handler: IFunction): string {
   const name = handler.functionName
   return `aws logs tail "$(aws lambda get-function-configuration --function-name ${name} --query LoggingConfig.LogGroup --output text --region ${Stack.of(handler).region})" --since 30m`

@@ -14,7 +14,10 @@ const IGNORED_LIMIT = 'But a handler that ignores its timeoutSeconds ends the pr
 
 /** Settings for the alarms on dead letters and on messages that wait too long. */
 export type ConsumerAlarmOptions = AlarmOptions & {
-  /** The alarm goes off if a message has waited this long. @default - 20 minutes. All retries take about 10 */
+  /**
+   * The `OldestMessage` alarm fires if a message has been in the queue this long. @default - 20 minutes, about twice as
+   * long as all retries of an event take
+   */
   readonly oldestMessage?: Duration
 }
 
@@ -35,7 +38,8 @@ export function consumerAlarms(watched: WatchedConsumer, options: ConsumerAlarmO
   const oldest = options.oldestMessage ?? Duration.minutes(20)
   const effects: readonly AlarmSpec[] = [
     ...deadLetterAlarms('DeadLetters', {
-      // The copies that the consumer sends or cannot send. SQS does not count those that it moves itself.
+      // Count the consumer's successful and failed sends to the DLQ. `NumberOfMessagesSent` does not include messages
+      // that SQS moves there through the redrive policy.
       added: sumOf([
         deadLetterQueue.metricNumberOfMessagesSent({ period: Duration.minutes(5) }),
         failedDlqSendsOf(watched.ledgerTable.tableName),
@@ -66,10 +70,16 @@ export function consumerAlarms(watched: WatchedConsumer, options: ConsumerAlarmO
 }
 
 const PERIOD = Duration.minutes(STUCK.periodMinutes)
-/** An alarm with such periods can look back for one day. */
+/**
+ * The maximum number of evaluation periods. For periods this short, CloudWatch limits an alarm's evaluation range to
+ * one day.
+ */
 const MAX_PERIODS = 1440 / STUCK.periodMinutes
 
-/** The age of a standard queue leaves out messages that were received three times. So this stands in for it. */
+/**
+ * Defines an alarm for messages that stay in flight while few or none are deleted. Standard queues need it, because
+ * their `ApproximateAgeOfOldestMessage` excludes messages that were received three or more times.
+ */
 function stuckAlarm({ handler, queue }: WatchedConsumer, oldest: Duration): AlarmSpec {
   const wanted = oldest.isUnresolved() ? STUCK.periods : Math.ceil(oldest.toSeconds() / PERIOD.toSeconds())
   const periods = Math.min(Math.max(1, wanted), MAX_PERIODS - 1)
@@ -84,7 +94,8 @@ function stuckAlarm({ handler, queue }: WatchedConsumer, oldest: Duration): Alar
       period: PERIOD,
     }),
     threshold: 1,
-    // One more, because the first and the last period may have only a moment of the wait.
+    // Add one period so that the alarm does not fire early: a message may be in flight for only a moment of the first
+    // and last periods.
     datapoints: [periods + 1, periods + 1],
     missing: TreatMissingData.NOT_BREACHING,
     meaning: `Messages have been in flight for about ${periods * STUCK.periodMinutes} minutes, and the consumer finishes few or none. It cannot use its ledger table, does not start, or its events are waiting or paused.`,

@@ -5,7 +5,9 @@ import { omitUndefined } from '../../src/base/options.ts'
 import { isGauge, METRICS, METRICS_NAMESPACE, type MetricKey, metricDimensions } from '../../src/base/telemetry.ts'
 import { ALARM_OPERATION } from '../../src/table/definition.ts'
 
-/** The dimensions of a metric: the service that counts, and its table. */
+/**
+ * The CloudWatch dimensions of a metric: the name of the service that emits it, and the name of that service's table.
+ */
 type MetricOwner = { readonly service: string; readonly tableName: string }
 
 /** A metric of this package. Default: the sum over 5 minutes, or the maximum if it is a gauge. */
@@ -44,12 +46,15 @@ export function throttlesOf(tableName: string, indexName?: string): readonly Met
   ]
 }
 
-/** Writes that were throttled because one key is too busy. */
+/** Returns the metric for writes that DynamoDB throttled because of a hot partition. */
 export function hotKeyThrottlesOf(tableName: string): Metric {
   return tableMetric('WriteKeyRangeThroughputThrottleEvents', { tableName, label: 'writes to a busy key' })
 }
 
-/** Counts the dead letters that a consumer could not copy to its dead-letter queue. */
+/**
+ * Returns a metric for the dead letters that a consumer could not send to its DLQ. The consumer signals such a failure
+ * with a `TransactGetItems` request to its ledger table, so this metric counts those requests.
+ */
 export function failedDlqSendsOf(ledgerTable: string): Metric {
   return new Metric({
     namespace: 'AWS/DynamoDB',
@@ -73,7 +78,10 @@ function tableMetric(metricName: string, { tableName, indexName, label }: TableM
   })
 }
 
-/** Alarms on DynamoDB metrics always ignore missing data. So this replaces missing data with 0. */
+/**
+ * Sums the metrics, treating missing data as 0. Alarms on DynamoDB metrics ignore missing data, so without `FILL` they
+ * would not return to OK.
+ */
 export function sumOf(metrics: readonly IMetric[]): MathExpression {
   const using = Object.fromEntries(metrics.map((metric, index) => [`m${index}`, metric]))
   const expression = Object.keys(using).map((id) => `FILL(${id}, 0)`)

@@ -8,11 +8,12 @@ import type { Verifier } from '../outbox/verifier.ts'
 import { type AlarmOptions, type AlarmSpec, deadLetterAlarms, QUARTER } from './alarms.ts'
 import { errorsAlarm, mappingAlarm, tailLogs, throttledAlarm } from './cause-alarms.ts'
 
-/** Settings for the alarms on events that wait too long or are dead, and on the sweeper. */
+/** Settings for the outbox's alarms, which report delayed events, dead letters, and a sweeper that is not running. */
 export type OutboxAlarmOptions = AlarmOptions & {
   /**
-   * The alarm goes off if an event has waited this long in the table, or this long after its `deliverAt`.
-   * @default - 10 minutes. The sweeper delivers within 3
+   * The `OldestPending` alarm fires if an event is still unsent this long after it was written, or after its
+   * `deliverAt`.
+   * @default - 10 minutes. The sweeper normally sends missed events within 3 minutes
    */
   readonly oldestPending?: Duration
 }
@@ -43,7 +44,8 @@ export function outboxAlarms(watched: WatchedOutbox, options: OutboxAlarmOptions
       metric: outbox.metricOldestPending({ period: Duration.minutes(1) }),
       threshold: oldest.toMilliseconds(),
       datapoints: [3, 3],
-      // Only the sweeper measures the age. If it stops, SweeperNotRun goes off, and this alarm must not change.
+      // Only the sweeper emits this metric. If the sweeper stops, this alarm keeps its state, and the `SweeperNotRun`
+      // alarm fires.
       missing: TreatMissingData.IGNORE,
       meaning: `An event has been pending for ${oldest.toMinutes()} minutes, or a scheduled one is that late. It is not lost. Perhaps a destination is down, the table is throttled, the relay has stopped, or a permission or route is missing.`,
       next: `dynamodb-outbox doctor; ${tailLogs(relay)}`,
@@ -73,14 +75,19 @@ export function outboxAlarms(watched: WatchedOutbox, options: OutboxAlarmOptions
   return { effects, causes: outboxCauses(watched) }
 }
 
-/** The first two watch one metric: the verifier stops sending it after two days without a whole pass. */
+/**
+ * Defines the alarms for the verifier, which checks for lost events. `Unverified` watches the value of the `unverified`
+ * metric. `VerifierLate` fires if that metric is missing: the verifier stops emitting it after two days without a
+ * complete scan.
+ */
 function verifierAlarms({ outbox, relay }: WatchedOutbox, { handler, schedule }: Verifier): readonly AlarmSpec[] {
   return [
     {
       id: 'Unverified',
       metric: outbox.metric('unverified', { period: QUARTER }),
       threshold: 1,
-      // If the verifier stops, VerifierLate goes off, and this alarm must not end.
+      // Missing data means that the verifier has stopped, which `VerifierLate` reports. It must not reset this alarm to
+      // OK.
       missing: TreatMissingData.IGNORE,
       meaning:
         'Events have not reached a handler that owes them, or the verifier could not check a consumer. You can repair a loss until its row expires.',
@@ -131,7 +138,8 @@ function outboxCauses({ outbox, relay, sweeper, mapping }: WatchedOutbox): reado
       id: 'IteratorAge',
       metric: relay.metric('IteratorAge', { statistic: Stats.MAXIMUM, period: Duration.minutes(5) }),
       threshold: ITERATOR_AGE_MS,
-      // Without events, the relay does not run. If it has stopped, OldestPending goes off.
+      // Missing data is normal, because the relay is only invoked when there are events. The `OldestPending` alarm
+      // detects a relay that has stopped.
       missing: TreatMissingData.NOT_BREACHING,
       meaning: `The relay is more than 14 minutes behind its stream. ${effect}`,
       next: tailLogs(relay),

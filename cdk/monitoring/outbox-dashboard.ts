@@ -9,17 +9,17 @@ import type { OutboxBase } from '../outbox/outbox-base.ts'
 import { usesStackOf } from '../stacks.ts'
 import { hotKeyThrottlesOf, mappingMetric, throttlesOf } from './metrics.ts'
 
-/** An `OutboxConsumer`. The dashboard needs nothing of its declaration. @opaque */
+/** An `OutboxConsumer`, without the properties and methods that the dashboard does not need. @opaque */
 type ShownConsumer = Omit<OutboxConsumer, 'outline' | 'handledTypes' | 'grantVerify'>
 
 type OutboxDashboardProps = {
   /** The outbox to show. */
   readonly outbox: OutboxBase
-  /** Its relay. */
+  /** The outbox's relay function. */
   readonly relay: IFunction
-  /** Its sweeper. */
+  /** The outbox's sweeper function. */
   readonly sweeper: IFunction
-  /** The mapping from its stream to the relay. */
+  /** The event source mapping from the outbox table's stream to the relay. */
   readonly mapping: IEventSourceMapping
 }
 
@@ -28,10 +28,13 @@ const OPTIONS = { outbox: true, relay: true, sweeper: true, mapping: true } sati
   true
 >
 
-/** A quarter of the dashboard. */
+/** The width of each widget: a quarter of the dashboard's 24 columns. */
 const WIDTH = 6
 
-/** Shows the way of events from left to right: rows, relay, queues, consumers. Errors are below. */
+/**
+ * A CloudWatch dashboard whose columns follow the flow of events from left to right: outbox table, relay, queues,
+ * consumers. Error graphs are lower in each column.
+ */
 export class OutboxDashboard extends Construct {
   readonly dashboard: Dashboard
   private readonly queues: Column
@@ -49,8 +52,9 @@ export class OutboxDashboard extends Construct {
   }
 
   /**
-   * Adds a consumer. Only needed for a consumer that you did not create with `outbox.addConsumer`. If its stack uses the
-   * outbox, it gets a dashboard in that stack, because two stacks cannot refer to each other.
+   * Adds a consumer's graphs to the dashboard. You only need this for a consumer that you did not create with
+   * `outbox.addConsumer`. If the consumer's stack depends on the outbox's stack, a separate dashboard is created in the
+   * consumer's stack, to avoid a circular dependency.
    */
   addConsumer(consumer: ShownConsumer): void {
     if (this.shown.has(consumer)) return
@@ -155,7 +159,10 @@ function functionWidget(title: string, { handler, mapping }: ShownConsumer) {
   ])
 }
 
-/** The graph ends if the mapping stops. */
+/**
+ * Returns the number of polls by an event source mapping. A stopped mapping emits no datapoints, so its line in the
+ * graph ends.
+ */
 function pollsOf(mapping: IEventSourceMapping) {
   return mappingMetric(mapping, 'PolledEventCount', { statistic: Stats.SAMPLE_COUNT, label: 'polls' })
 }

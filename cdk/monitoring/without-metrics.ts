@@ -1,12 +1,15 @@
 import type { CfnEventSourceMapping, EventSourceMapping, Function as LambdaFunction } from 'aws-cdk-lib/aws-lambda'
 import { NO_METRICS_VARIABLE } from '../../src/deployment/settings.ts'
 
-/** Only for the functions of this package. In a user's function, the variable would also turn off the user's metrics. */
+/**
+ * Disables custom metrics by setting an environment variable. Use it only on this package's functions: in a user's
+ * function, the variable would also disable the user's own metrics.
+ */
 export function turnOffMetrics(...functions: readonly (LambdaFunction | undefined)[]): void {
   for (const one of functions) one?.addEnvironment(NO_METRICS_VARIABLE, 'true')
 }
 
-/** AWS does not say whether these metrics cost extra. */
+/** Disables the event source mapping's `EventCount` metrics, because AWS does not document whether they cost extra. */
 export function turnOffEventCounts(mapping: EventSourceMapping): void {
   ;(mapping.node.defaultChild as CfnEventSourceMapping).metricsConfig = { metrics: [] }
 }

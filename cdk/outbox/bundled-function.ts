@@ -22,15 +22,20 @@ import { invalidSetting, omitUndefined } from '../../src/base/options.ts'
 import { ACTIONS, acknowledge } from '../grants.ts'
 import { keepOnceCreated } from '../tables.ts'
 
-/** Settings for the functions relay and sweeper. All but `entry` also apply to the verifier. */
+/**
+ * Settings for the relay and sweeper Lambda functions. All settings except `entry` also apply to the verifier function.
+ */
 export type FunctionOptions = {
   /**
-   * For destinations with your own code: your file that exports `relay` and `sweeper`, created with `createFunctions`.
-   * The CDK bundles it with the `esbuild` that your app has installed.
+   * The path of your own Lambda entry file, which you need for custom destinations. It must export the `relay` and
+   * `sweeper` handlers that `createFunctions` returns. The CDK bundles it with your app's `esbuild`.
    * @default - the functions in this package
    */
   readonly entry?: string
-  /** Memory of each function, in MB. More memory also means more CPU. @default - 512; with `hints`, 1,769 for the sweeper */
+  /**
+   * Memory of each function, in MB. More memory also means more CPU. @default - 512, or 1,769 for the sweeper if the
+   * `hints` prop is enabled
+   */
   readonly memorySize?: number
   /** Tracing with AWS X-Ray. @default - no traces */
   readonly tracing?: Tracing
@@ -38,14 +43,18 @@ export type FunctionOptions = {
   readonly logLevel?: 'INFO' | 'WARN' | 'ERROR'
   /** How long logs are kept. @default - three months */
   readonly logRetention?: RetentionDays
-  /** A VPC for both functions. It needs endpoints for DynamoDB and all destinations, and with `verify` for SSM. @default - no VPC */
+  /**
+   * A VPC for the relay and the sweeper. It needs VPC endpoints for DynamoDB and all destinations, and also for SSM if
+   * you enable `verify`. @default - no VPC
+   */
   readonly vpc?: IVpc
   /** The subnets in `vpc`. @default - the private ones */
   readonly vpcSubnets?: SubnetSelection
   /** The security groups in `vpc`. @default - one is created for each function */
   readonly securityGroups?: ISecurityGroup[]
   /**
-   * A role for both functions. Permissions are added, unless it was imported as immutable.
+   * An execution role that the relay and the sweeper share. The construct adds the permissions that they need, unless
+   * the role was imported as immutable.
    * @default - one is created for each function
    */
   readonly role?: IRole
@@ -64,7 +73,10 @@ export const FUNCTION_OPTIONS = {
 } satisfies Record<keyof FunctionOptions, true>
 
 type BundledFunctionProps = {
-  /** The folder in `functions` with the bundle, or the export of the user's `entry`. */
+  /**
+   * Selects the function's code. This is the name of a prebuilt bundle in the `functions` folder or, if the user sets
+   * `entry`, the name of the handler exported by that file.
+   */
   readonly code: 'relay' | 'sweeper' | 'verifier'
   readonly description: string
   readonly timeout: Duration
@@ -112,7 +124,10 @@ export function createBundledFunction(scope: Construct, id: string, props: Bundl
 /** The functions that run the default bundles of this package. */
 const plainFunctions = new WeakMap<IFunction, BundledFunctionProps['code']>()
 
-/** Gives a function another bundle of this package, which exports `relay` and `sweeper`. A user's `entry` stays. */
+/**
+ * Switches the relay or sweeper function to the prebuilt bundle `name`, for a destination that the default bundle does
+ * not include. Does nothing if the function uses a custom `entry` file.
+ */
 export function useBundle(sender: IFunction, name: string): void {
   const exported = plainFunctions.get(sender)
   if (!plainFunctions.delete(sender)) return
@@ -147,14 +162,14 @@ function createLogGroup(scope: Construct, id: string, props: BundledFunctionProp
 }
 
 /**
- * CloudWatch Logs uses the key itself, so the key's policy must allow it. The CDK cannot change the policy of an
- * imported key.
+ * Adds CloudWatch Logs to the KMS key's policy, which the service needs to encrypt a log group. This has no effect on
+ * an imported key, whose policy the CDK cannot change.
  */
 function allowLogs(scope: Construct, key: IKey): void {
   const { region, urlSuffix, partition, account } = Stack.of(scope)
   key.addToResourcePolicy(
     new PolicyStatement({
-      // In China it ends in amazonaws.com.cn.
+      // Use `urlSuffix`, because in the China Regions this service principal ends in amazonaws.com.cn.
       principals: [new ServicePrincipal(`logs.${region}.${urlSuffix}`)],
       actions: [...ACTIONS.writeKey],
       resources: ['*'],
@@ -173,7 +188,10 @@ function createRole(scope: Construct, id: string, { description, options }: Bund
   return role
 }
 
-/** The statement cannot name the network interfaces, because Lambda creates them later. */
+/**
+ * Returns the EC2 permissions that a function needs to run in a VPC. The resource is `*`, because Lambda creates the
+ * network interfaces later.
+ */
 function networkStatement(): PolicyStatement {
   return new PolicyStatement({
     actions: [
@@ -188,7 +206,10 @@ function networkStatement(): PolicyStatement {
   })
 }
 
-/** The package has its bundles beside this code. In the repository, `npm run build` creates them. */
+/**
+ * Finds the folder of a prebuilt Lambda bundle. In the published package, the bundles are next to this file. In the
+ * repository, `npm run build` writes them to `dist`.
+ */
 function bundleFolder(name: string): string {
   // `import.meta.dirname` is undefined in a CommonJS bundle.
   const roots = [import.meta.dirname, join(process.cwd(), 'dist')].filter((root) => root !== undefined)

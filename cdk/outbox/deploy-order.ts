@@ -4,25 +4,28 @@ import type { IFunction } from 'aws-cdk-lib/aws-lambda'
 import { Construct, type IConstruct } from 'constructs'
 
 /**
- * Lets CloudFormation deploy a function that writes events after the functions that have the routes. Otherwise new code
- * could write a new type while the old routes still send it only to other destinations.
+ * Makes CloudFormation deploy a producer function (`writer`) after the relay and the sweeper (`senders`), which contain
+ * the routes. Otherwise the producer could write a new event type before its route is live, and the consumer would miss
+ * those events.
  *
- * `senders` is called at the end of synthesis. Only then all references are known, and with them the cycles.
+ * `senders` is called at the end of synthesis, when all references are known and dependency cycles can be detected.
  */
 export function deployAfterRoutes(outbox: Construct, writer: IGrantable, senders: () => readonly IFunction[]): void {
-  // A version or an alias has its function in `lambda`, and a `SingletonFunction` in `lambdaFunction`.
+  // Unwrap the underlying function: a version or alias stores it in `lambda`, and a `SingletonFunction` in
+  // `lambdaFunction`.
   const own: unknown = Reflect.get(writer, 'lambda') ?? Reflect.get(writer, 'lambdaFunction') ?? writer
   if (!Construct.isConstruct(own) || !Resource.isOwnedResource(own)) return
   const id = `AfterRoutes${outbox.node.addr}`
   if (own.node.tryFindChild(id) !== undefined) return
-  // A role stands for the functions of its stack that have it.
+  // If the grantee is an IAM role, the producers are all functions in its stack that use the role.
   const writers = (): readonly IConstruct[] =>
     Role.isRole(own)
       ? Stack.of(own)
           .node.findAll()
           .filter((one) => (one as IFunction).role === (own as IRole))
       : [own]
-  // It runs before the stack of the writer is written, in any order of the stacks.
+  // Attach the hook to the producer, so that it runs before the producer's stack template is written, regardless of the
+  // order in which stacks are synthesized.
   attachCustomSynthesis(new Construct(own, id), {
     onSynthesize: () => {
       const first = senders().map(({ node }) => node.defaultChild as CfnResource)
@@ -47,7 +50,10 @@ function warn(writer: Construct, outbox: Construct): void {
   )
 }
 
-/** The CDK has renamed this method. */
+/**
+ * Adds a `DependsOn` in any supported CDK version. Newer versions have renamed `addDependency` to
+ * `addResourceDependency`.
+ */
 function addDependency(resource: CfnResource, target: CfnResource): void {
   if (typeof resource.addResourceDependency === 'function') resource.addResourceDependency(target)
   else resource.addDependency(target)
@@ -64,7 +70,10 @@ function waitsFor(resource: CfnResource, other: CfnResource): boolean {
   return reaches(rootOf(own), rootOf(others), ({ dependencies }) => dependencies)
 }
 
-/** The resource, then the resources of the nested stacks around it. */
+/**
+ * Returns the resource, followed by the `AWS::CloudFormation::Stack` resource of each nested stack that contains it,
+ * innermost first.
+ */
 function withNestedStacks(resource: CfnResource): readonly CfnResource[] {
   const { nestedStackResource } = resource.stack
   return nestedStackResource === undefined ? [resource] : [resource, ...withNestedStacks(nestedStackResource)]
@@ -80,12 +89,15 @@ function reaches<Node>(start: Node, end: Node, next: (node: Node) => readonly No
 function usedResources(stack: Stack): (resource: CfnResource) => readonly CfnResource[] {
   const resources = stack.node.findAll().filter((one) => CfnResource.isCfnResource(one) && Stack.of(one) === stack)
   const byId = new Map((resources as CfnResource[]).map((one) => [stack.resolve(one.logicalId) as string, one]))
-  // No public member has the properties together with their overrides.
+  // Use the CDK's internal `_toCloudFormation`, because no public API returns a resource's properties with overrides
+  // applied.
   const render = (resource: CfnResource): unknown => Reflect.get(resource, '_toCloudFormation').call(resource)
   return (resource) => idsIn(stack.resolve(render(resource))).flatMap((id) => byId.get(id) ?? [])
 }
 
-/** The logical ids that a part of a template names. */
+/**
+ * Returns the logical ids that a template fragment references through `Ref`, `DependsOn`, `Fn::GetAtt` or `Fn::Sub`.
+ */
 function idsIn(part: unknown): string[] {
   if (typeof part !== 'object' || part === null) return []
   return Object.entries(part).flatMap(([key, value]) => {

@@ -22,10 +22,16 @@ type HintQueuesProps = {
   readonly reservedConcurrency: number | undefined
 }
 
-/** `variable`: the environment variable in which relay and sweeper expect its URL. */
+/**
+ * One of the relay's two internal SQS queues. `variable` is the environment variable that passes the queue URL to the
+ * relay and the sweeper.
+ */
 export type HintQueue = { readonly variable: string; readonly queue: Queue; readonly mapping: EventSourceMapping }
 
-/** Creates the queues for hand-overs and wake-ups, and lets both invoke the relay. */
+/**
+ * Creates two internal SQS queues that trigger the relay. The hand-over queue passes a busy event group to another
+ * relay invocation. The wake-up queue invokes the relay when a timer is due.
+ */
 export function createHintQueues(scope: Construct, props: HintQueuesProps): readonly HintQueue[] {
   const wakeUps = createHintQueue(scope, 'WakeUps', 'wakeUpQueueUrl', props)
   grantSend(wakeUps.queue, props.sweeper)
@@ -35,7 +41,8 @@ export function createHintQueues(scope: Construct, props: HintQueuesProps): read
 function createHintQueue(scope: Construct, id: string, setting: HintSetting, props: HintQueuesProps): HintQueue {
   const { relay, encryptionKey, reservedConcurrency } = props
   const { fifo } = HINT_QUEUES[setting]
-  // A consumer of the outbox may have any id, so these begin like the relay's other parts.
+  // The `Relay` prefix keeps this construct id from colliding with the ids that users choose for consumers in the same
+  // scope.
   const queue = new Queue(scope, `Relay${id}`, {
     ...commonProps({ fifo, encryptionKey, removalPolicy: RemovalPolicy.DESTROY }),
     visibilityTimeout: Duration.seconds(HINT_VISIBILITY_SECONDS),
@@ -46,7 +53,8 @@ function createHintQueue(scope: Construct, id: string, setting: HintSetting, pro
     'AwsSolutions-SQS3',
     'Its messages only name rows. If one is lost, the sweeper finds the rows.',
   )
-  // Half of a reserved concurrency stays free for the stream. Lambda allows limits from 2 to 1,000.
+  // Limit each of the two queues to a quarter of the relay's reserved concurrency, leaving half for DynamoDB Streams.
+  // Lambda accepts values from 2 to 1,000.
   const maxConcurrency = reservedConcurrency
     ? Math.min(1000, Math.max(2, Math.floor(reservedConcurrency / 4)))
     : undefined

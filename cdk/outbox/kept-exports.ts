@@ -6,21 +6,23 @@ import type { ITopic } from 'aws-cdk-lib/aws-sns'
 import type { Construct, IConstruct } from 'constructs'
 import { deployedStack } from '../stacks.ts'
 
-/** What `addConsumer` lets another stack refer to. */
+/** The outbox's resources that a consumer in another stack may reference. */
 type Shared = {
   readonly table: ITable
   readonly topic: ITopic | undefined
   readonly key: IKey | undefined
-  /** That of the verifier. */
+  /** The verifier function's execution role. */
   readonly role: IRole | undefined
 }
 
 const REFERENCES = '@aws-cdk/core:defaultCrossStackReferences'
 
 /**
- * Exports what a consumer in another stack uses, whether or not there is one. The CDK would drop these exports together
- * with the last such consumer. CloudFormation refuses that, because the consumer's stack is updated later and still
- * imports them. Weak references use no exports.
+ * Keeps CloudFormation exports for the resources that consumers in other stacks use, even if there is no such consumer.
+ * Otherwise removing the last such consumer would make the CDK remove the exports, and the deployment would fail: the
+ * consumer's stack is updated later, so it still imports them.
+ *
+ * Does nothing if the app uses the CDK's weak cross-stack references, which need no exports.
  */
 export function keepExports(outbox: Construct, { table, topic, key, role }: Shared): void {
   const stack = deployedStack(Stack.of(outbox))
@@ -38,11 +40,12 @@ export function keepExports(outbox: Construct, { table, topic, key, role }: Shar
     ...(key && isHere(key) ? [key.keyArn] : []),
     ...(role && isHere(role) ? [role.roleName] : []),
   ]
-  // Only references can be exported. The ARN of a key's alias is a text that contains one.
+  // `exportValue` needs a plain resource reference. Extract the references from each value, because the ARN of a KMS
+  // alias is a string with a reference embedded in it.
   for (const reference of values.flatMap((value) => Tokenization.reverseString(value).tokens)) {
     if (!Reference.isReference(reference) || !CfnResource.isCfnResource(reference.target)) continue
     const resource = reference.target
-    // Only at synthesis are all stacks, logical ids and conditions known.
+    // Use an aspect to defer the export until synthesis, when all stacks, logical ids and conditions are known.
     Aspects.of(resource).add({
       visit: (): void => {
         if (!isConditional(resource) && Stage.of(stack)?.node.findAll().some(isNeighbor)) stack.exportValue(reference)
@@ -51,7 +54,10 @@ export function keepExports(outbox: Construct, { table, topic, key, role }: Shar
   }
 }
 
-/** CloudFormation refuses an output of a resource that it does not create. */
+/**
+ * Returns true if the resource, or a nested stack that contains it, has a CloudFormation condition. Such a resource
+ * must not be exported, because the output would fail if the resource is not created.
+ */
 function isConditional({ cfnOptions, stack: { nestedStackResource } }: CfnResource): boolean {
   return cfnOptions.condition !== undefined || (nestedStackResource !== undefined && isConditional(nestedStackResource))
 }

@@ -18,7 +18,7 @@ import { noteUse } from '../stacks.ts'
 /** A `TransactionalOutbox` in this app, or a deployed one from `fromOutboxAttributes`. @opaque */
 export type ITransactionalOutbox = Construct & {
   readonly table: ITable
-  /** The topic that its alarms notify, if that is known. */
+  /** The SNS topic that the outbox's alarms notify, if known. */
   readonly alarmTopic?: ITopic | undefined
   /**
    * Lets a Lambda function write events with `createOutbox()`. Grants the same as `grantEnqueue`, and sets
@@ -35,14 +35,15 @@ export type ITransactionalOutbox = Construct & {
    * `Scan` on the index.
    */
   readonly grantRead: (grantee: IGrantable) => Grant
-  /** Lets the grantee use the command and follow the runbook for this outbox. Each consumer has its own grant. */
+  /** Lets the grantee use the CLI and follow the runbook for this outbox. Also call `grantOperate` on each consumer. */
   readonly grantOperate: (grantee: IGrantable) => Grant
-  /** Returns a metric of relay and sweeper. */
+  /** Returns one of the CloudWatch metrics that the relay and the sweeper emit. */
   readonly metric: (key: MetricKey, options?: MetricOptions) => Metric
 }
 
 /**
- * Grants and metrics. They need only the table. Each grant includes the table's customer-managed key, if it has one.
+ * The grant and metric methods that new and imported outboxes share. They depend only on the outbox table. Each grant
+ * also covers the table's customer-managed KMS key, if it has one.
  */
 export abstract class OutboxBase extends Construct implements ITransactionalOutbox {
   abstract readonly table: ITable
@@ -71,7 +72,7 @@ export abstract class OutboxBase extends Construct implements ITransactionalOutb
     })
   }
 
-  /** Lets the grantee use the command on the outbox table. */
+  /** Lets the grantee use the CLI on the outbox table. */
   grantOperate(grantee: IGrantable): Grant {
     const operator = withinPolicyLimits(grantee)
     const onTable = { actions: ACTIONS.operate, index: OUTBOX_TABLE.index, scansIndex: true, key: ACTIONS.writeKey }
@@ -88,17 +89,20 @@ export abstract class OutboxBase extends Construct implements ITransactionalOutb
     return this.metric('oldestPendingMs', options)
   }
 
-  /** Number of pending rows. Counts at most 500 in each partition of the index. Updated every minute. */
+  /**
+   * Number of events that are not yet sent. The count is capped at 500 for each partition of the `pending` GSI. Updated
+   * every minute.
+   */
   metricPending(options?: MetricOptions): Metric {
     return this.metric('pendingRows', options)
   }
 
-  /** Number of dead rows. Updated every 15 minutes. */
+  /** Number of dead letters in the outbox table. Updated every 15 minutes. */
   metricDead(options?: MetricOptions): Metric {
     return this.metric('deadRowsTotal', options)
   }
 
-  /** Number of rows that all their destinations have accepted. */
+  /** Number of events that were sent to all their destinations. */
   metricRelayed(options?: MetricOptions): Metric {
     return this.metric('relayed', options)
   }

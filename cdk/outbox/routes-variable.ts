@@ -8,12 +8,13 @@ import { environmentBytes, estimatedBytes, MAX_ENVIRONMENT_BYTES } from '../../s
 import { type RoutesFile, splitRoutes } from '../../src/deployment/routes-file.ts'
 import { type RouteSetting, VARIABLES } from '../../src/deployment/settings.ts'
 
-/** How the CDK writes a value of the deployment into a text. */
+/** Matches a string-encoded CDK token, which is a placeholder for a value that is resolved at deployment. */
 const TOKEN = /(\$\{Token\[[^\]]+\]\})/
 
 /**
- * The value of `OUTBOX_ROUTES` for relay and sweeper. It contains the routes while they fit beside all other variables.
- * Otherwise their fixed part moves into a layer.
+ * Builds the `OUTBOX_ROUTES` environment variable for the relay and the sweeper. Normally it contains the routes as
+ * JSON. If that would exceed Lambda's 4 KB limit for all variables, the part of the routes that is known at synthesis
+ * moves to a file in a Lambda layer.
  */
 export class RoutesVariable {
   private readonly outbox: Construct
@@ -21,7 +22,7 @@ export class RoutesVariable {
   private readonly functions: () => readonly LambdaFunction[]
   private file: RoutesFile | undefined
 
-  /** `routes` may grow until synthesis. */
+  /** Keeps a reference to the `routes` array, because the caller can add routes to it until synthesis. */
   constructor(outbox: Construct, routes: readonly RouteSetting[], functions: () => readonly LambdaFunction[]) {
     this.outbox = outbox
     this.routes = routes
@@ -33,7 +34,10 @@ export class RoutesVariable {
     return this.file?.variable ?? JSON.stringify(this.routes)
   }
 
-  /** Returns what would fail the deployment. */
+  /**
+   * Returns validation errors if the routes exceed Lambda's size limit for environment variables, or have changed since
+   * they were written to the layer.
+   */
   validate(): string[] {
     this.makeRoom()
     if (this.file !== undefined && this.file.text !== this.split().text)
@@ -46,7 +50,8 @@ export class RoutesVariable {
       'variables, send the events to one event bus and filter them with its rules, or create a second outbox.'
     if (estimatedBytes(Stack.of(this.outbox).resolve(JSON.stringify(this.routes))) > MAX_ENVIRONMENT_BYTES)
       return [message]
-    // The routes alone would fit. The other variables may be much shorter than their estimate.
+    // Only warn, because the deployment may still succeed: the routes alone fit, and the other environment variables
+    // may be much shorter than estimated.
     Annotations.of(this.outbox).addWarningV2('dynamodb-outbox:environment-size', message)
     return []
   }
@@ -57,7 +62,8 @@ export class RoutesVariable {
     const folder = join(Stage.of(this.outbox)?.outdir ?? 'cdk.out', this.file.name.replace('.json', ''))
     mkdirSync(folder, { recursive: true })
     writeFileSync(join(folder, this.file.name), this.file.text)
-    // A consumer of the outbox may have any id, so this one begins like the relay's other parts.
+    // The `Relay` prefix keeps this construct id from colliding with the ids that users choose for consumers in the
+    // same scope.
     const layer = new LayerVersion(this.outbox, 'RelayRoutesLayer', {
       code: Code.fromAsset(folder),
       description: 'The routes of an outbox',
@@ -76,7 +82,10 @@ export class RoutesVariable {
     return splitRoutes(routes, TOKEN)
   }
 
-  /** The larger environment of the two functions, with the variables that the user has added. */
+  /**
+   * Estimates the size of all environment variables, including the user's, for the relay and for the sweeper. Returns
+   * the larger size.
+   */
   private bytes(): number {
     const stack = Stack.of(this.outbox)
     const sizes = this.functions().map(({ node }) => {
@@ -88,8 +97,8 @@ export class RoutesVariable {
 }
 
 /**
- * Builds the URL of a queue from its name, which is shorter. Not for a queue of another stack: its export would change
- * while it is in use.
+ * Rebuilds a queue URL from the queue's name, so that the environment variable only has to hold the name, which is
+ * shorter. A queue in another stack keeps its URL, because CloudFormation cannot change an export that is in use.
  */
 function byName(stack: Stack, queueUrl: string): string {
   const { firstToken: token, length } = Tokenization.reverseString(queueUrl)

@@ -27,7 +27,8 @@ export function createSchedule(
   const schedule = new Schedule(scope, id, {
     description,
     schedule: ScheduleExpression.rate(Duration.minutes(minutes)),
-    // The target class of the CDK would also allow all versions and aliases (`:*`).
+    // Define the target inline, because the CDK's `LambdaInvoke` target would also grant permission to invoke all
+    // versions and aliases (`:*`).
     target: {
       bind: () => ({
         arn: target.functionArn,
@@ -36,7 +37,8 @@ export function createSchedule(
       }),
     },
   })
-  // A schedule fires as soon as it exists. By then, its role needs its policy, and the function its retry settings.
+  // A schedule fires as soon as it is created, so deploy the role's policy and the function's async retry settings
+  // first.
   schedule.node.addDependency(role, target)
   return schedule
 }

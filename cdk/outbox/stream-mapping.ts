@@ -23,8 +23,8 @@ type StreamMappingProps = {
 }
 
 /**
- * Connects the relay to the stream of the outbox table. The mapping may drop records after these limits. No event is
- * lost, because the sweeper finds it in the table.
+ * Creates the event source mapping from the outbox table's stream to the relay. Lambda drops stream records that exceed
+ * `retryAttempts` or `maxRecordAge`. That loses no event, because the sweeper finds unsent events in the table.
  */
 export function createStreamMapping(scope: Construct, id: string, props: StreamMappingProps): EventSourceMapping {
   const { table, streamArn, target, takeOverRegions, wakeUps, globalTable, maxBatchingWindow } = props
@@ -34,15 +34,17 @@ export function createStreamMapping(scope: Construct, id: string, props: StreamM
     eventSourceArn: streamArn,
     // LATEST would skip records that are written while the mapping is created or updated.
     startingPosition: StartingPosition.TRIM_HORIZON,
-    // Large batches fill the requests to SQS during a backlog. A batch does not wait until it is full.
+    // A large batch size lets the relay send full SQS batches during a backlog. It adds no latency, because Lambda does
+    // not wait for a batch to fill.
     batchSize: 1000,
-    // One batch of a shard at a time. Lambda keeps only the order of single items, so with more, several invocations would
-    // send events of the same group. One is enough: a shard has about 333 events per second.
+    // Process one batch per shard at a time. With a higher factor, Lambda preserves order only per item, so concurrent
+    // invocations would send events of the same group. One invocation keeps up with a shard's roughly 333 events per
+    // second.
     parallelizationFactor: 1,
     reportBatchItemFailures: true,
     bisectBatchOnError: true,
-    // The relay fails only if it can do nothing at all. After ten retries, the sweeper sends these rows, and the relay
-    // continues with newer ones.
+    // The relay fails a batch only if it can make no progress at all. After ten retries, Lambda moves on to newer
+    // records, and the sweeper sends the skipped events.
     retryAttempts: 10,
     // Less than the stream's 24 hours, so that dropped records are counted as DroppedEventCount.
     maxRecordAge: Duration.hours(23),
@@ -57,7 +59,7 @@ export function createStreamMapping(scope: Construct, id: string, props: StreamM
   return mapping
 }
 
-/** Writes a resolved ARN as cdk-nag does, such as `<Table.Arn>` or `arn:<AWS::Partition>:…`. */
+/** Formats a resolved ARN the way it appears in cdk-nag findings, such as `<Table.Arn>` or `arn:<AWS::Partition>:…`. */
 function flat(value: unknown): string {
   if (typeof value === 'string') return value
   const intrinsic = (value ?? {}) as {

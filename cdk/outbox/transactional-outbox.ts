@@ -51,11 +51,11 @@ export class TransactionalOutbox extends OutboxBase {
   readonly table: ITable
   readonly relay: LambdaFunction
   readonly sweeper: LambdaFunction
-  /** Only with `verify`. */
+  /** The Lambda function that checks for lost events. Undefined unless the `verify` prop is true. */
   readonly verifier: LambdaFunction | undefined
   readonly mapping: EventSourceMapping
   readonly dashboard: OutboxDashboard | undefined
-  /** The topic that its alarms notify. */
+  /** The SNS topic that the outbox's alarms notify. */
   readonly alarmTopic: ITopic | undefined
   private readonly hintQueues: readonly HintQueue[]
   private readonly scheduleArns: readonly string[]
@@ -123,7 +123,7 @@ export class TransactionalOutbox extends OutboxBase {
       sweeper: sweeper.functionName,
       queues: Lazy.list({ produce: () => this.queueUrls() }),
     })
-    // The first run reads it.
+    // The verifier reads this SSM parameter, so the parameter must exist before the schedule first fires.
     verifier?.schedule.node.addDependency(parameter)
     const crowded = props.role ?? this.verifier?.role
     if (crowded !== undefined) this.node.addValidation({ validate: () => warnIfRoleIsFull(this, crowded) })
@@ -141,15 +141,17 @@ export class TransactionalOutbox extends OutboxBase {
   }
 
   /**
-   * Creates a consumer and a route to it. With `consumer`, the route has the types of its handlers, and `emits` lets the
-   * function write events. Never change the `id`, because it is stored in rows. The consumer uses the outbox's encryption key, removal policy and alarm
-   * settings, unless you set others. If `handler` is in another stack that is not nested in this one, the consumer is
-   * created there.
+   * Creates a consumer and a route to its queue. If you pass the `consumer` prop, the route matches the handlers' event
+   * types, and the function gets write access to the outbox if a handler declares `emits`. Never change `id`, because
+   * outbox rows use it to record delivery. The consumer inherits the outbox's encryption key, removal policy and alarm
+   * settings, unless you override them. If `handler` is in another stack that is not nested in this one, the consumer
+   * is created in that stack.
    */
   addConsumer(id: string, { source, type, emitsEvents, handler, ...props }: AddConsumerProps): OutboxConsumer {
     const { encryptionKey, removalPolicy, deletionProtection } = this.props
     const { scope, queueName } = placeConsumer(this, id, { handler, ...props })
-    // The constructor explains a `consumer` that has another form.
+    // Tolerate a malformed `consumer` prop here. The `OutboxConsumer` constructor validates it and throws a helpful
+    // error.
     const handlers = Array.isArray(props.consumer?.handlers) ? props.consumer.handlers.filter(Boolean) : []
     const emits = emitsEvents ?? emittedTypes(handlers) !== undefined
     const consumer = new OutboxConsumer(scope, id, {
@@ -167,12 +169,17 @@ export class TransactionalOutbox extends OutboxBase {
     if (outline !== undefined) checkTypes(consumer, outline, type)
     for (const route of outline ? deriveRoutes(outline, to, selection) : [{ ...selection, to }]) this.addRoute(route)
     this.dashboard?.addConsumer(consumer)
-    // An alarm of the consumer may watch them.
+    // Keep the mapping's `EventCount` metrics if the consumer has its own `alarms` prop, because an alarm may depend on
+    // them.
     if (this.props.metrics === false && !props.alarms) turnOffEventCounts(consumer.mapping)
     return consumer
   }
 
-  /** Lets the grantee write events. If a consumer has `consumer`, a function is deployed after the routes. */
+  /**
+   * Lets the grantee write events. If any consumer was created with the `consumer` prop, a grantee that is a Lambda
+   * function is also deployed after the relay and the sweeper, so that new routes are live before it writes new event
+   * types.
+   */
   override grantEnqueue(grantee: IGrantable): Grant {
     const hasDeclared = (): boolean => this.consumers().some(({ outline }) => outline !== undefined)
     deployAfterRoutes(this, grantee, () => (hasDeclared() ? [this.relay, this.sweeper] : []))
@@ -180,8 +187,8 @@ export class TransactionalOutbox extends OutboxBase {
   }
 
   /**
-   * Lets the grantee use the command and follow the runbook for table, relay and sweeper, including `doctor --fix`. Each
-   * consumer has its own grant.
+   * Lets the grantee use the CLI and follow the runbook for the outbox table, the relay and the sweeper, including
+   * `doctor --fix`. Also call `grantOperate` on each consumer.
    */
   override grantOperate(grantee: IGrantable): Grant {
     const operator = withinPolicyLimits(grantee)

@@ -10,13 +10,16 @@ import { INLINE_LIMITS, MANAGED_CHARACTERS, MAX_MANAGED } from '../operator-poli
 import { policyLength, policyUse, statementsOf } from '../role-policies.ts'
 import { usesStackOf } from '../stacks.ts'
 
-/** Stacks deploy one by one. So a new consumer's policy can arrive before another one has become a managed policy. */
+/**
+ * Headroom below IAM's size limit for a role's inline policies. Stacks deploy one at a time, so a new consumer's inline
+ * policy can be added before another stack has freed space by switching to a managed policy.
+ */
 const SPARE_CHARACTERS = 600
 
 /**
- * Returns a function that lets the verifier read the ledgers of consumers. The grants fill the inline policies of its
- * role, and then managed policies. A consumer whose stack uses the outbox has its policy there, because two stacks cannot
- * refer to each other.
+ * Returns a function that grants the verifier read access to consumers' ledger tables. The grants use inline policies
+ * up to IAM's size limit, and then managed policies. If a consumer's stack depends on the outbox's stack, its policy is
+ * created in the consumer's stack, to avoid a circular dependency.
  */
 export function createLedgerGrants(
   verifier: LambdaFunction,
@@ -27,7 +30,10 @@ export function createLedgerGrants(
   const granted = new Set<OutboxConsumer>()
   const newest = new Map<Stack, ManagedPolicy>()
 
-  /** One statement, because each further one takes room from other consumers. */
+  /**
+   * Grants read access to a ledger table and its index in a single statement, to save space: all consumers share the
+   * policy size limit of the verifier's role.
+   */
   const grant = ({ ledgerTable: { tableArn, encryptionKey } }: OutboxConsumer, grantee: IGrantable): void => {
     allow(grantee, ACTIONS.verifyLedger, tableArn, `${tableArn}/index/${LEDGER_TABLE.index?.name}`)
     if (encryptionKey !== outboxTable.encryptionKey) encryptionKey?.grant(grantee, ...ACTIONS.receiveKey)
@@ -38,7 +44,8 @@ export function createLedgerGrants(
     const earlier = newest.get(stack)
     if (earlier && policyLength(earlier, [...statementsOf(earlier.document), ...added]) <= MANAGED_CHARACTERS)
       return earlier
-    // Not in the function: it would then wait for this policy, and so for the consumer.
+    // Do not make the policy a child of the verifier function. The function would then depend on the policy, and
+    // through it on the consumer.
     const [scope, id] = isApart ? [consumer, suffix] : [verifier.node.scope ?? stack, consumer.node.addr.slice(-8)]
     const policy = new ManagedPolicy(scope, `VerifierLedgers${id}`, { roles: [role] })
     newest.set(stack, policy)
@@ -47,7 +54,8 @@ export function createLedgerGrants(
 
   const add = (consumer: OutboxConsumer): void => {
     const isApart = usesStackOf(consumer, verifier)
-    // The default name is unique only within one stack, but the role gets policies from several.
+    // Set an explicit policy name. The CDK's default is unique only within one stack, but several stacks attach
+    // policies to this role.
     const policyName = Names.uniqueResourceName(consumer, { maxLength: 100 }) + suffix
     const policy = new Policy(consumer, `Verifier${suffix}`, { policyName })
     if (isApart) grant(consumer, policy)
@@ -66,9 +74,11 @@ export function createLedgerGrants(
   }
 
   return (consumers) => {
-    // SSM does not list a consumer of another account or Region here.
+    // Skip consumers in another account or Region. The verifier discovers consumers through SSM parameters, so it would
+    // never find them.
     const open = consumers.filter((one) => !granted.has(one) && !isElsewhere(one.queue, Stack.of(verifier)))
-    // Those in other stacks come first, because the others can share a managed policy.
+    // Give the limited inline policy space to consumers in other stacks first. Consumers in the verifier's own stack
+    // can share one managed policy if that space runs out.
     const rank = (one: OutboxConsumer): number => (usesStackOf(one, verifier) ? 0 : 1)
     for (const consumer of open.toSorted((a, b) => rank(a) - rank(b))) {
       granted.add(consumer)

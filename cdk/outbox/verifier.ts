@@ -26,8 +26,9 @@ export type Verifier = { readonly handler: LambdaFunction; readonly schedule: Sc
 const DESCRIPTION = 'Checks that each event of an outbox has reached its handlers'
 
 /**
- * Creates the function of `verify: true`, and its schedule. It may read the outbox table and the ledgers of `consumers`,
- * which is called at synthesis. It may write only its own item.
+ * Creates the verifier, a scheduled Lambda function that checks for lost events (`verify: true`). It can read the
+ * outbox table and the consumers' ledger tables, and can write only its own result item. The `consumers` callback is
+ * called at synthesis.
  */
 export function createVerifier(
   outbox: Construct,
@@ -45,7 +46,7 @@ export function createVerifier(
     encryptionKey: props.encryptionKey,
     options: props,
   })
-  // A failed run is not repeated, because the next one goes on where it has stopped.
+  // Do not retry a failed run, because the next scheduled run resumes from the last checkpoint.
   handler.configureAsyncInvoke({ retryAttempts: 0, maxEventAge: Duration.minutes(1) })
   grantParameters(outbox, handler)
   grantOnTable(table, handler, { actions: ACTIONS.verify, key: ACTIONS.writeKey })

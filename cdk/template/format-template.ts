@@ -1,4 +1,4 @@
-/** CloudFormation accepts a larger template only from a bucket. */
+/** CloudFormation's size limit for an inline template body. A larger template must be uploaded to S3. */
 export const MAX_BODY_BYTES = 51_200
 
 /** A template as JSON. Each property of a resource is on one line, which keeps it small. */

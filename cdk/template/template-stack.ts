@@ -71,7 +71,7 @@ export class TemplateStack extends Stack {
     logGroup.grantWrite(role)
     return new LambdaFunction(this, 'ConsumerFunction', {
       description: 'Runs your handlers',
-      // `takeCodeFromBucket` replaces this.
+      // Placeholder code, which `takeCodeFromBucket` replaces with an S3 location.
       code: Code.fromInline(' '),
       handler: 'index.handler',
       runtime: Runtime.NODEJS_24_X,

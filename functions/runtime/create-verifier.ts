@@ -17,7 +17,10 @@ type VerifierOptions = Pick<OutboxSystem, 'dynamo' | 'sqs' | 'clock'> & {
   readonly ssm: SSMClient
 }
 
-/** The function of `verify: true`. It reads the consumers anew each time, because other stacks add them. */
+/**
+ * Creates the Lambda handler that checks for lost events, which the CDK prop `verify: true` deploys. It reads the list
+ * of consumers from SSM on every run, because other stacks can add consumers at any time.
+ */
 export function createVerifier({
   ssm,
   ...system
@@ -28,7 +31,8 @@ export function createVerifier({
     const until = clock.now() + context.getRemainingTimeInMillis() - RESERVE_SECONDS * 1000
     const parameters = await readSystemParameters(ssm)
     const outbox = readDeployedOutboxes(parameters).find((one) => one.outboxTable === outboxTable)
-    // Without consumers, every pass would be `ok`.
+    // Fail if the outbox's SSM parameter is missing. The verifier would otherwise have no consumers to check, and would
+    // always report success.
     if (outbox === undefined)
       throw new OutboxError(
         'INVALID_SETTING',
@@ -42,7 +46,7 @@ export function createVerifier({
       { until, queueUrls: queuesOf(parameters, outbox) },
     )
     const findings = report.unaccounted + report.unchecked.length
-    // The alarm VerifierLate goes off when this metric stops.
+    // Stop emitting the metric if a complete check is overdue. The missing data triggers the `VerifierLate` alarm.
     if (!report.isLate) telemetry.count('unverified', findings)
     if (report.isLate) logger.error('no pass was whole for two days', report)
     else if (findings > 0)

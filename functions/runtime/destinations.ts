@@ -7,14 +7,15 @@ import { createSqsPublisher, type Publisher, type Route } from '../../src/relay/
 import { createEventBridgePublisher } from '../../src/relay/publishers/event-bridge-publisher.ts'
 
 /**
- * For each kind of destination, a function that creates its publisher. It gets what `bind` of the destination in the
- * construct has returned, without the `kind`.
+ * Maps each `kind` of destination to a factory for its publisher. The factory receives the settings that the CDK
+ * destination's `bind` method returned, except `kind`.
  */
 export type Destinations = Readonly<Record<string, (setting: never) => Publisher>>
 
-// All queues are in this Region. So a configured endpoint also holds for a URL that was made from a queue's name.
+// Always use the client's endpoint, which is safe because all queues are in this Region. A custom endpoint then also
+// applies to queue URLs that were built with the default AWS hostname.
 export const sqs = createSqsClient({ useQueueUrlAsEndpoint: false })
-/** Created only for a bus, because each client delays a cold start. */
+/** Created lazily when a route targets an event bus, because each SDK client adds to the cold start time. */
 let eventBridge: EventBridgeClient | undefined
 
 const DESTINATIONS = {

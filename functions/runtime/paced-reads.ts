@@ -6,30 +6,40 @@ type PaceOptions = {
   readonly outboxTable: string
   readonly ledgerTables: readonly string[]
   readonly clock: Clock
-  /** No request waits beyond this time, in ms since 1970. */
+  /** The deadline in epoch milliseconds. Rate limiting never delays a request beyond it. */
   readonly until: number
 }
 
 type Command = Parameters<DynamoDBClient['send']>[0]
 type ReadInput = { TableName?: string; RequestItems?: object; UpdateExpression?: string; Segment?: number }
-/** `paidAt`: when the units that were used so far are made up for, in ms since 1970. */
+/**
+ * The read rate limit for one table, in read units per second. `paidAt` is the earliest time for the next read, in
+ * epoch milliseconds, given the units consumed so far.
+ */
 type Pace = { readonly unitsASecond: number; paidAt: number }
 
-/** For each unit a second, a page of the scan has so many rows. Looking them up then takes about four seconds. */
+/**
+ * Sets the Scan page size: this many rows for each read unit per second that the rate limit allows. Looking up one
+ * page's events in the ledger then takes about four seconds.
+ */
 const ROWS_FOR_UNIT = 8
-/** At 20 pages a second, these take half of a day's runs. So a small, slow ledger cannot keep a large pass from ending. */
+/**
+ * The maximum number of Scan pages for the whole outbox table. Without this cap, a low-capacity ledger table could make
+ * the pages so small that the scan never finishes. At 20 pages per second, this many pages take half of the verifier's
+ * daily run time.
+ */
 const MAX_PAGES = 500_000
 
 /**
- * Returns a client whose reads leave most of a table's read capacity to the app. It does not slow down a table that has no
- * limit, or that it may not describe.
+ * Wraps the DynamoDB client to rate-limit its reads, so that most of each table's read capacity is left for the app. A
+ * table's reads are not limited if it has no throughput limit, or if `DescribeTable` fails.
  */
 export async function pacedReads(dynamo: DynamoDBClient, options: PaceOptions): Promise<DynamoDBClient> {
   const { outboxTable, ledgerTables, clock, until } = options
   const paces = new Map<string, Pace>()
   let outboxRows = 0
   for (const TableName of new Set([outboxTable, ...ledgerTables])) {
-    // An error that matters comes again with the first read.
+    // Ignore errors from `DescribeTable`. A real problem, such as a missing table, also makes the first read fail.
     const { Table = {} } = await dynamo.send(new DescribeTableCommand({ TableName })).catch(() => ({ Table: {} }))
     const load = loadOf(Table)
     if (TableName === outboxTable) outboxRows = load.rows

@@ -27,17 +27,20 @@ export function createPowertools(service: string, tableName: string): Powertools
   const logger = new Logger({ serviceName: service })
   const { service: serviceName, ...defaultDimensions } = metricDimensions(service, tableName)
   const metrics = new Metrics({ namespace: METRICS_NAMESPACE, serviceName, defaultDimensions, logger })
-  // Overrides POWERTOOLS_LOGGER_LOG_EVENT, because a batch contains the data of its events.
+  // Never log the Lambda event, even if POWERTOOLS_LOGGER_LOG_EVENT is set, because it contains event payloads.
   const logging = injectLambdaContext(logger, { logEvent: false })
   const publishing = logMetrics(metrics)
-  /** The counts of one invocation, so that each metric is written once. Of a gauge, the largest value counts. */
+  /**
+   * Aggregates metrics during an invocation, so that each is emitted only once. Counters are summed, and gauges keep
+   * their maximum.
+   */
   const totals = new Map<MetricKey, number>()
 
   const end = (hook: 'after' | 'onError', request: Request): void => {
     for (const [metric, value] of totals) {
       const { name, unit } = METRICS[metric]
-      // A count of 0 is left out, because each metric costs money. Without the 0 of a gauge, an alarm would not see that
-      // it has fallen.
+      // Omit counters that are 0, because custom metrics cost money. Always emit gauges, because an alarm needs the 0
+      // to return to OK.
       if (value !== 0 || isGauge(metric)) metrics.addMetric(name, unit, value)
     }
     totals.clear()

@@ -12,8 +12,9 @@ import { createPowertools } from './powertools.ts'
 type LambdaHandler<Event, Result> = (event: Event, context: Context) => Promise<Result>
 
 /**
- * Reads the options of relay and sweeper from the environment. `onMiddy` adds logs and metrics to a handler that has
- * these options. Throws `INVALID_SETTING` at the start of the function if a variable is missing or wrong.
+ * Reads the options for the relay and the sweeper from environment variables. Also returns `onMiddy`, which wraps a
+ * Lambda handler in middy to add logs and metrics. Throws `INVALID_SETTING` during Lambda's init phase if a variable is
+ * missing or invalid.
  */
 export function relayFromEnvironment(own?: Destinations): {
   readonly options: RelayOptions & Instruments
@@ -34,7 +35,8 @@ export function relayFromEnvironment(own?: Destinations): {
       logger,
       telemetry,
     },
-    // An early timeout would answer Lambda while events are being sent. They would continue in a later invocation.
+    // Disable middy's early timeout. It would end the invocation while sends are still in flight, and those would
+    // resume during a later invocation.
     onMiddy: (handler) => middy(handler, { timeoutEarlyInMillis: 0 }).use(middleware),
   }
 }

@@ -5,7 +5,7 @@ import type { Clock } from '../base/clock.ts'
 import { OutboxError } from '../base/errors.ts'
 import type { AttributeItem } from './marshal.ts'
 
-/** The most keys in one `BatchGetItem`. */
+/** The maximum number of keys in one `BatchGetItem` request. */
 export const KEYS_PER_READ = 100
 
 type Reader = {
@@ -13,13 +13,13 @@ type Reader = {
   readonly tableName: string
   readonly clock: Clock
   readonly signal?: AbortSignal
-  /** How often items are requested that DynamoDB left unprocessed. Default: 6. */
+  /** The maximum number of requests for one batch of keys, including retries of `UnprocessedKeys`. Default: 6. */
   readonly maxReads?: number
 }
 
 /**
- * Reads items by their keys, which must all differ. Returns those that exist, in any order. Rejects if some could not
- * be read: with `UNAVAILABLE` if DynamoDB keeps leaving them unprocessed, else with the error of the AWS SDK.
+ * Reads items with `BatchGetItem`, and returns the items that exist, in any order. The keys must be unique. Rejects
+ * with `UNAVAILABLE` if DynamoDB keeps returning unprocessed keys, and with the AWS SDK's error if a request fails.
  */
 export async function batchRead(
   reader: Reader,

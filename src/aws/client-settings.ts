@@ -5,14 +5,23 @@ import { systemClock } from '../base/clock.ts'
 import { sdkDefaults } from './sdk-defaults.ts'
 import { createTimeLimit } from './time-limit.ts'
 
-/** Two tries fit in the 5 s that relay and sweeper allow for a call. */
+/**
+ * The timeout of one HTTP request. Two attempts fit within the 5 s that the relay and the sweeper allow for an AWS
+ * call.
+ */
 const REQUEST_MS = 2000
-/** AWS does not say when Lambda drops an idle connection. A new one costs less than a request without an answer. */
+/**
+ * Connections that have been idle this long are closed instead of reused. AWS does not document when Lambda drops an
+ * idle connection, and reconnecting is cheaper than waiting for a request to time out.
+ */
 const IDLE_MS = 30_000
-/** As in the SDK's own agents. */
+/** The same connection pool settings as in the AWS SDK's default HTTP agents. */
 const POOL = { keepAlive: true, maxSockets: 50 }
 
-/** The agent of `node:http`. An ES module that imports it also loads a second HTTP client, which delays a cold start. */
+/**
+ * The `Agent` class of `node:http`, obtained without importing that module. Importing it from an ES module would also
+ * load a second HTTP client, which slows down a cold start.
+ */
 const PlainAgent: typeof HttpAgent = Object.getPrototypeOf(HttpsAgent)
 
 type ClientSettings = {
@@ -21,9 +30,9 @@ type ClientSettings = {
 }
 
 /**
- * Settings for one HTTP/1 client of the AWS SDK. Region, credentials and endpoint come from the environment. A request
- * is tried twice, and each try waits `requestMs` for its answer. The SDK's own timeouts would also count the wait for a
- * socket.
+ * Returns the settings for an HTTP/1 client of the AWS SDK. Region, credentials and endpoint come from the environment.
+ * A request gets two attempts, each with a timeout of `requestMs`. The SDK's own timeouts are not used, because they
+ * would include the time spent waiting for a free socket.
  */
 export function clientSettings(
   requestMs: number = REQUEST_MS,
@@ -39,14 +48,18 @@ export function clientSettings(
   }
 }
 
-/** Node calls this method of an agent for each request. Its types do not have it. */
+/** The type of `Agent.addRequest`, which Node calls for each request. Node's type definitions do not declare it. */
 type AddRequest = (request: ClientRequest, ...more: unknown[]) => void
 
-/** Gives the requests of an agent a time limit, and keeps them from connections that have probably been dropped. */
+/**
+ * Adds a timeout to every request of an HTTP agent, and stops the agent from reusing connections that have probably
+ * been dropped.
+ */
 function withSocketTimeouts<Agent extends HttpAgent>(agent: Agent, requestMs: number): Agent {
   const limit = createTimeLimit(requestMs)
   const add = Reflect.get(agent, 'addRequest') as AddRequest
-  // A timer could not close idle connections, because none runs while Lambda has frozen the process.
+  // Record when each socket became idle, and check that before each request. A timer could not close idle sockets,
+  // because timers do not run while Lambda has frozen the process.
   const freedAt = new WeakMap<Socket, number>()
   agent.on('free', (socket: Socket) => freedAt.set(socket, systemClock.now()))
 
@@ -58,7 +71,8 @@ function withSocketTimeouts<Agent extends HttpAgent>(agent: Agent, requestMs: nu
     closeIdle(systemClock.now() - IDLE_MS)
     const end = limit((error) => request.destroy(error))
     request.once('close', end)
-    // If one connection was dropped, the other idle ones were too. The retry must not take one of them.
+    // If this connection was dropped, the idle connections probably were too. Close them all, so that the retry opens a
+    // new connection.
     request.once('error', () => closeIdle(Number.POSITIVE_INFINITY))
     add.call(agent, request, ...more)
   }

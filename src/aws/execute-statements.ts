@@ -6,14 +6,16 @@ import {
 } from '@aws-sdk/client-dynamodb'
 
 /**
- * The clients whose engine has refused a statement, and has taken its local form. DynamoDB refuses statements with the
- * same code for other reasons too, such as the size of a row. So a client can change back in the same way.
+ * The clients that seem to be connected to a local DynamoDB emulator: a PartiQL statement failed with
+ * `ValidationError`, but was accepted in the syntax of `localForm`. This guess can be wrong, because DynamoDB returns
+ * the same code for other problems, such as an oversized item. So a client is removed again if the local syntax is
+ * rejected and the standard syntax is accepted.
  */
 const localClients = new WeakSet<object>()
 
 /**
- * The same statement for the local engine dynoxide, which cannot parse `attribute_not_exists` or a second SET. Values are
- * parameters, so the text contains only names.
+ * Rewrites a PartiQL statement for the DynamoDB emulator dynoxide, which cannot parse `attribute_not_exists` or a
+ * second SET clause. The replacements cannot alter a value, because values are passed as parameters.
  */
 export function localForm(statement: string): string {
   return statement
@@ -22,9 +24,12 @@ export function localForm(statement: string): string {
 }
 
 /**
- * Sends up to 25 statements, and returns a response for each: undefined if DynamoDB gave none. A statement that the engine
- * cannot parse has changed nothing, and is sent again in its other form. Rejects if a request fails. Then each statement
- * may have been applied or not.
+ * Sends up to 25 PartiQL statements, and returns the response for each, or undefined if DynamoDB returned none.
+ *
+ * DynamoDB and the local emulator accept slightly different syntax (see `localForm`). A statement that fails validation
+ * has changed nothing, so it is retried in the other syntax.
+ *
+ * Rejects if a whole request fails. In that case, it is unknown which statements were applied.
  */
 export async function executeStatements(
   client: Pick<DynamoDBClient, 'send'>,

@@ -3,15 +3,15 @@ import type { AttributeValue } from '@aws-sdk/client-dynamodb'
 import { OutboxError } from '../base/errors.ts'
 import { isObject, mapProperties } from '../base/members.ts'
 
-/** An item, key or set of expression values in DynamoDB's own form. */
+/** An item, a key or a map of expression values, in DynamoDB's AttributeValue format. */
 export type AttributeItem = Readonly<Record<string, AttributeValue>>
 
-/** Converts a number, which DynamoDB returns as text. */
+/** Converts a DynamoDB number, which arrives as a string, to a JavaScript value. */
 type ReadNumber = (text: string) => unknown
 
 /**
- * Converts an item to native values: text, numbers, true and false, null, sets, lists and maps. The item may have
- * native values already.
+ * Unmarshals an item to plain JavaScript values: strings, numbers, booleans, null, sets, arrays and objects. An item
+ * that is already unmarshalled is only copied.
  */
 export function plainItem(
   item: Readonly<Record<string, unknown>>,
@@ -32,7 +32,10 @@ function plainValue(value: AttributeValue, readNumber: ReadNumber): unknown {
   return value.S ?? value.BOOL ?? value.B
 }
 
-/** A little more than the deepest nesting that DynamoDB allows, so that DynamoDB itself refuses what is too deep. */
+/**
+ * The recursion limit when checking AttributeValues. It is slightly above DynamoDB's nesting limit, so that DynamoDB
+ * itself rejects an item that is nested too deeply.
+ */
 const MAX_DEPTH = 40
 
 type Check = (content: unknown, depth: number) => boolean
@@ -58,7 +61,10 @@ const CONTENT: ReadonlyMap<string, Check> = new Map<string, Check>([
   ['M', (content, depth) => isMap(content) && Object.values(content).every((value) => isValue(value, depth))],
 ])
 
-/** Returns whether a value looks like an AttributeValue: one member that names a type, with content of this type. */
+/**
+ * Returns whether a value looks like an AttributeValue: an object with exactly one type descriptor, such as `S` or `N`,
+ * whose value matches that type.
+ */
 function isAttributeValue(value: unknown, depth = 0): value is AttributeValue {
   if (!isMap(value) || depth > MAX_DEPTH) return false
   let members = 0
@@ -90,15 +96,18 @@ export type MarshallOptions = {
 }
 export type UnmarshallOptions = { readonly wrapNumbers?: boolean | ((text: string) => unknown) }
 
-/** How the items of this package are converted. */
+/** The marshalling options for the items that this package itself stores. */
 const OWN_ITEMS: MarshallOptions = { removeUndefinedValues: true, allowImpreciseNumbers: true }
 
-/** Converts an item, a key or expression values to DynamoDB's own form. Leaves out undefined members. */
+/** Marshals an item, a key or expression values to AttributeValues. Omits undefined properties. */
 export function marshalItem(item: object, options: MarshallOptions = OWN_ITEMS): Record<string, AttributeValue> {
   return marshalMembers(item, options, true)
 }
 
-/** Undefined members of an item are always left out. In a map inside the item, that depends on the options. */
+/**
+ * Marshals the properties of an object or Map. Callers always set `dropUndefined` for the top level of an item. For a
+ * nested map, they take it from the option `removeUndefinedValues`.
+ */
 function marshalMembers(
   container: object,
   options: MarshallOptions,
@@ -131,7 +140,7 @@ function marshalObject(value: object, options: MarshallOptions): AttributeValue 
     return { L: elements.map((element) => marshalNativeValue(element, options)) }
   }
   if (types.isSet(value)) return marshalSet(value, options)
-  // The `NumberValue` of any version of the SDK.
+  // Recognize the AWS SDK's `NumberValue` by its method, so that this works with any SDK version.
   if ('toAttributeValue' in value) return { N: String(value) }
   if (types.isBoxedPrimitive(value)) return marshalNativeValue(value.valueOf(), options)
   const bytes = bytesOf(value)
@@ -143,7 +152,7 @@ function marshalObject(value: object, options: MarshallOptions): AttributeValue 
   throw unsupported(`a ${kind}. Use a plain object, or set the option convertClassInstanceToMap.`)
 }
 
-/** All values of a set have the same type: text, numbers or bytes. */
+/** Marshals a Set. Its values must all have the same type: string, number or binary. */
 function marshalSet(set: ReadonlySet<unknown>, options: MarshallOptions): AttributeValue {
   const kept = [...set].filter((value) => isKept(value, options.removeUndefinedValues))
   if (kept.length === 0 && options.convertEmptyValues) return { NULL: true }
@@ -171,7 +180,7 @@ function numberText(value: number, { allowImpreciseNumbers }: MarshallOptions): 
 
 const unsupported = (what: string) => new OutboxError('INVALID_TRANSACTION', `DynamoDB cannot store ${what}`)
 
-/** Converts an item to native values, as the document client with these options does. */
+/** Unmarshals an item, as a `DynamoDBDocumentClient` with these options would. */
 export function unmarshalNative(item: AttributeItem, options: UnmarshallOptions = {}) {
   const { wrapNumbers } = options
   if (typeof wrapNumbers === 'function') return plainItem(item, wrapNumbers)

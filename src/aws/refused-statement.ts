@@ -1,18 +1,25 @@
 import type { AttributeValue, BatchStatementError, BatchStatementRequest } from '@aws-sdk/client-dynamodb'
 import { errorName, failureReason } from '../base/errors.ts'
 
-/** Anything between spaces and ASCII punctuation. */
+/** Matches a word: a run of characters other than whitespace and ASCII punctuation. */
 const WORD = /[^\s!-/:-@[-`{-~]+/g
-/** An apostrophe inside a word, as in "wasn't", begins no quote. */
+/**
+ * Matches text in quotes or braces. An apostrophe inside a word, as in "wasn't", does not count as an opening quote.
+ */
 const QUOTED = /(?<!\w)'.*?'(?!\w)|".*?"|\{.*\}/gs
-/** Shorter parts of a value are also parts of ordinary words. */
+/**
+ * The minimum length of a substring match between a parameter value and a word of the error message. Shorter matches
+ * would redact ordinary words.
+ */
 const SHORTEST_PART = 4
 const HIDDEN = '…'
 
 /**
- * Says why DynamoDB refused one statement of a batch, such as `AccessDenied: User … is not authorized`. The SDK throws
- * nothing for it. The text can be logged: DynamoDB may quote values, so every word of the statement's parameters is
- * hidden, and so is every quote that is not from the statement's own text.
+ * Describes why DynamoDB rejected one statement of a PartiQL batch, such as `AccessDenied: User … is not authorized`.
+ * The SDK does not throw for a single failed statement.
+ *
+ * DynamoDB's message may quote customer data. To make the result safe to log, this redacts every word that occurs in
+ * the statement's parameters, and all quoted text that is not part of the statement itself.
  */
 export function refusalReason({ Code, Message }: BatchStatementError, statement?: BatchStatementRequest): string {
   const code = errorName({ name: Code })

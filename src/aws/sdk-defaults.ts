@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs'
 import { homedir } from 'node:os'
 
-/** What the SDK takes for these settings if it finds them neither in a variable nor in a file. */
+/** The AWS SDK's default values for these settings, which apply if no environment variable or config file sets them. */
 const DEFAULTS = {
   accountIdEndpointMode: 'preferred',
   authSchemePreference: [] as string[],
@@ -13,12 +13,15 @@ const DEFAULTS = {
   userAgentAppId: async () => undefined,
 } as const
 
-/** The variables that set one of them, or name a file that can. */
+/**
+ * Matches the environment variables that override a setting in `DEFAULTS`, or that point to a config file that could.
+ */
 const SETS_ONE = /^AWS_(ACCOUNT_ID_E|AUTH|BEARER|CONFIG|DEFAULTS|DISABLE|RETRY|SDK_UA|SHARED|USE)/
 
 /**
- * Saves a client on Lambda the search for settings that no one has set. Each search creates four errors, which delays a
- * cold start. Empty if a variable or a file may set one of them.
+ * On Lambda, returns the SDK's defaults as explicit client settings, so that the SDK does not have to look them up.
+ * Each unsuccessful lookup creates four Error objects, which slows down a cold start. Returns an empty object if an
+ * environment variable or a config file may override one of the settings.
  */
 export function sdkDefaults(): Partial<typeof DEFAULTS> {
   const { env } = process
@@ -26,7 +29,7 @@ export function sdkDefaults(): Partial<typeof DEFAULTS> {
   try {
     return existsSync(`${env['HOME'] || homedir()}/.aws`) ? {} : DEFAULTS
   } catch {
-    // The user of the process has no home directory.
+    // `homedir()` throws if the operating system user has no home directory.
     return {}
   }
 }

@@ -1,4 +1,7 @@
-/** How AWS says that it throttles: as the name of an error, or as the code of one statement of a batch. */
+/**
+ * The codes with which AWS reports throttling, either as an error name or as the error code of one statement in a
+ * batch.
+ */
 export const THROTTLING: readonly string[] = [
   'ThrottlingException',
   'ThrottlingError',
@@ -9,5 +12,8 @@ export const THROTTLING: readonly string[] = [
   'TooManyRequestsException',
 ]
 
-/** The other codes after which the same statement may succeed. */
+/**
+ * Transient error codes other than throttling. A statement that fails with one of these codes may succeed if it is
+ * retried.
+ */
 export const BUSY: readonly string[] = ['TransactionConflict', 'InternalServerError']

@@ -3,21 +3,28 @@ import { repeatInBackground } from '../base/clock.ts'
 
 const TICK_MS = 250
 
-/** Starts the time of one request. Call the result when the request has ended. Otherwise `expire` is called. */
+/**
+ * Starts the timeout of one request, and returns a function to call when the request has finished. Calls `expire` if
+ * the request times out first.
+ */
 export type RequestTimer = (expire: (error: Error) => void) => () => void
 
 type Request = { readonly ticket: number; readonly expire: (error: Error) => void; waitedMs: number }
 
 /**
- * Limits how long the requests of one client wait for an answer. Two kinds of waiting do not count:
+ * Creates the timer that times out the requests of one client. Two kinds of delay do not count towards the timeout:
  *
- * - Waiting in line for a socket. The time of a request starts again whenever an earlier request ends by itself.
- * - Time in which the process is busy or frozen. Time is counted in ticks, and a late tick counts as one.
+ * - Waiting for a free socket. A request's timeout restarts whenever an earlier request finishes without timing out.
+ * - Time during which the process is busy or frozen. Elapsed time is counted in timer ticks, and each tick adds
+ * `TICK_MS` even if it fires late.
  */
 export function createTimeLimit(limitMs: number): RequestTimer {
   const open = new Set<Request>()
   let tickets = 0
-  /** The lowest ticket that has ended since the last tick. */
+  /**
+   * The lowest `ticket` among the requests that have finished since the last tick. Tickets number the requests in the
+   * order in which they started.
+   */
   let ended = Number.POSITIVE_INFINITY
   let isTicking = false
 
@@ -43,18 +50,26 @@ export function createTimeLimit(limitMs: number): RequestTimer {
   }
 }
 
-/** For one call of a user's client, with the SDK's own retries. */
+/** The timeout of one call on a user-supplied client, including the SDK's own retries. */
 const CALL_MS = 5000
 
 type Send = (command: unknown, options?: { readonly abortSignal?: unknown }) => Promise<unknown>
 
-/** All users of a client stand in the same line. */
+/**
+ * One request timer per SDK client. All callers of a client share the timer, because they compete for the same sockets.
+ */
 const limits = new WeakMap<object, RequestTimer>()
 
-/** Controllers of calls that have ended in time. They are used again, because creating a signal is slow. */
+/**
+ * A pool of AbortControllers from calls that finished without being aborted. They are reused because creating an
+ * AbortSignal is slow.
+ */
 const spare: AbortController[] = []
 
-/** Old versions of the SDK never remove their listener. Such a controller is dropped, or they would pile up. */
+/**
+ * Returns a pooled AbortController, or a new one. Old SDK versions never remove their abort listener, so a controller
+ * that still has a listener is discarded. Otherwise listeners would accumulate on it.
+ */
 function takeController(): AbortController {
   const used = spare.pop()
   return used !== undefined && hasNoListener(used.signal) ? used : new AbortController()
@@ -64,14 +79,14 @@ function hasNoListener(signal: AbortSignal): boolean {
   try {
     return getEventListeners(signal, 'abort').length === 0
   } catch {
-    // Node cannot look into the signals of jsdom or of a polyfill.
+    // `getEventListeners` throws for an AbortSignal from jsdom or from a polyfill.
     return false
   }
 }
 
 /**
- * The same client, but a call without an answer is aborted and rejects with a `TimeoutError`. By default, the SDK would
- * wait without a limit. A call that has its own signal is passed on as it is.
+ * Wraps an SDK client so that a call that gets no response is aborted, and rejects with a `TimeoutError`. By default,
+ * the SDK would wait indefinitely. A call that has its own `abortSignal` is passed through unchanged.
  */
 export function withTimeLimit<Client extends { readonly send: unknown }>(client: Client): Client {
   const limit = limits.get(client) ?? createTimeLimit(CALL_MS)

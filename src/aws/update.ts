@@ -2,21 +2,32 @@ import type { AttributeValue, BatchStatementRequest } from '@aws-sdk/client-dyna
 
 type Members<Value> = Readonly<Record<string, Value>>
 
-/** A change of one item, and its condition. The values are in DynamoDB's own form, unless `Value` says otherwise. */
+/**
+ * Describes a conditional update of one item. The values are AttributeValues, unless the type parameter `Value` is set.
+ */
 export type Change<Value = AttributeValue> = {
   readonly set?: Members<Value>
-  /** Set only where the item does not have them. */
+  /** Attributes to set only if the item does not have them yet (`if_not_exists`). */
   readonly defaults?: Members<Value>
-  /** Numbers to add to numbers, and members to add to sets. */
+  /** The ADD clause: increments for number attributes, and new elements for set attributes. */
   readonly add?: Members<Value>
   readonly remove?: readonly string[]
-  /** These attributes must have these values. Undefined: the attribute must not exist. */
+  /**
+   * The update's condition: these attributes must have these values. A value of undefined means that the attribute must
+   * not exist.
+   */
   readonly expect?: Members<Value | undefined>
-  /** The attributes of `expect` that may also be missing. */
+  /** The attributes in `expect` for which the condition also passes if the item does not have the attribute. */
   readonly mayLack?: readonly string[]
-  /** What `expect` cannot say, with attributes as `#name`. It is joined to `expect` with AND, without parentheses. */
+  /**
+   * A raw condition expression, for checks that `expect` cannot express. Write attributes as `#name`. It is joined to
+   * the conditions from `expect` with AND, and no parentheses are added.
+   */
   readonly condition?: string
-  /** The values in `condition`, as `:name`. It can also use the new value of an attribute, under that attribute's name. */
+  /**
+   * The values of the `:name` placeholders in `condition`. The condition can also refer to the value that the update
+   * assigns to an attribute, as `:<attribute name>`.
+   */
   readonly values?: Members<Value>
 }
 
@@ -29,10 +40,16 @@ type UpdateOf<Value> = {
   readonly ExpressionAttributeValues?: Members<Value>
 }
 
-/** Such a name is its own placeholder. Others, as in the rows of other programs, get a number. */
+/**
+ * Attribute names that match this pattern get the placeholder `#<name>`. Other names, which can occur in rows written
+ * by other programs, get a numbered placeholder.
+ */
 const PLAIN_NAME = /^[A-Za-z]{1,16}$/
 
-/** A change as `UpdateItem`, or as the `Update` of a transaction. Unless its condition forbids that, it creates the item. */
+/**
+ * Builds the input of `UpdateItem`, or of a transaction's `Update` action, from a `Change`. The update creates a
+ * missing item, unless its condition prevents that.
+ */
 export function asUpdate<Value = AttributeValue>(
   tableName: string,
   key: Members<NoInfer<Value>>,
@@ -81,9 +98,13 @@ export function asUpdate<Value>(tableName: string, key: Members<Value>, change: 
 }
 
 /**
- * A change as a PartiQL statement, in the forms that DynamoDB is known to accept: with a REMOVE, each assignment has its
- * own SET, and NULL is a literal. It never creates an item. Table and attributes are part of the text, so their names
- * must have been checked. Changes of the same kind have the same text, so that DynamoDB can reuse its plan.
+ * Builds a PartiQL UPDATE statement from a `Change`. The statement never creates an item.
+ *
+ * It uses only syntax that DynamoDB is known to accept: NULL is a literal, and if there is a REMOVE clause, each
+ * assignment gets its own SET clause. Changes of the same shape produce the same statement text, so that DynamoDB can
+ * reuse its plan.
+ *
+ * The table name and attribute names are not escaped, so the caller must have validated them.
  */
 export function asStatement(
   tableName: string,
@@ -114,5 +135,5 @@ function conditionsOf<Value>(
   })
 }
 
-/** With this, the answer to a failed condition has the stored item. */
+/** Makes DynamoDB include the stored item in the error when a write's condition fails. */
 export const RETURN_STORED = { ReturnValuesOnConditionCheckFailure: 'ALL_OLD' } as const

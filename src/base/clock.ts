@@ -3,9 +3,9 @@ import { setImmediate } from 'node:timers'
 
 /** Time, random numbers and ids. All code gets them from a clock, so that tests can control them. */
 export type Clock = {
-  /** Milliseconds since 1970. */
+  /** The current time in epoch milliseconds. */
   readonly now: () => number
-  /** Resolves after `ms` milliseconds of this clock. Rejects with the reason of the signal if it aborts first. */
+  /** Resolves after `ms` milliseconds on this clock. Rejects with the signal's reason if the signal aborts first. */
   readonly sleep: (ms: number, signal?: AbortSignal) => Promise<void>
   /** A random number from 0 to less than 1. */
   readonly random: () => number
@@ -13,20 +13,25 @@ export type Clock = {
   readonly id: () => string
 }
 
-/** Aborts a sleep that is no longer needed. One shared value saves creating an error for each one. */
+/**
+ * The abort reason for a sleep that is no longer needed. It is shared, to avoid creating a new Error for each aborted
+ * sleep.
+ */
 export const ENDED: Error = new Error('the wait has ended')
 
-/** The clock of the machine. */
+/** The real system clock. */
 export const systemClock: Clock = {
   now: () => Date.now(),
   sleep,
   random: Math.random,
-  // Node caches randomness for 128 ids. With SnapStart, each copy of the process would have the same cache.
+  // By default, Node caches random bytes for 128 UUIDs. With Lambda SnapStart, all processes restored from one snapshot
+  // would share that cache, and generate the same ids.
   id: () => randomUUID({ disableEntropyCache: true }),
 }
 
 /**
- * Node's own `setTimeout` promise creates an error with a stack when it is aborted. That takes twenty times as long.
+ * An abortable sleep. It avoids `setTimeout` from `node:timers/promises`, which is twenty times slower to abort because
+ * it creates an Error with a stack trace.
  */
 function sleep(ms: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {
@@ -43,9 +48,10 @@ function sleep(ms: number, signal?: AbortSignal): Promise<void> {
   })
 }
 
-/** Calls `fire` after `ms` of the clock. Returns a function that stops the timer. */
+/** Calls `fire` after `ms` milliseconds on the given clock. Returns a function that cancels the timer. */
 export function startTimer(clock: Clock, ms: number, fire: () => void): () => void {
-  // Each invocation stops a timer, and that is much quicker without a signal.
+  // Fast path for the system clock. Every Lambda invocation cancels a timer, and `clearTimeout` is much faster than
+  // aborting a signal.
   if (clock.sleep === sleep) {
     const timer = setTimeout(fire, ms)
     return () => clearTimeout(timer)
@@ -55,17 +61,26 @@ export function startTimer(clock: Clock, ms: number, fire: () => void): () => vo
   return () => timer.abort(ENDED)
 }
 
-/** Milliseconds for measuring a duration, which fake timers do not change. A clock other than the system's gives its own time. */
+/**
+ * Returns a time in milliseconds for measuring durations. For the system clock, this is the process uptime, which a
+ * test runner's fake timers do not affect. For any other clock, it is `clock.now()`.
+ */
 export function realUptime(clock: Clock): number {
   return clock === systemClock ? process.uptime() * 1000 : clock.now()
 }
 
-/** Taken at import, because the fake timers of a test runner would replace it, and never call back. */
+/**
+ * The real `setImmediate`, saved at import time. A test runner's fake timers may later replace the global with a
+ * version that never calls back.
+ */
 const REAL = { setImmediate }
 
 /**
- * Resolves in the next iteration of the event loop, also under fake timers. A simulation in virtual time replaces
- * `setImmediate` too, but calls back before its time moves on. So a replacement is asked as well, and the first answer counts.
+ * Resolves in the next iteration of the event loop, even under fake timers.
+ *
+ * If the global `setImmediate` has been replaced, this calls both the real function and the replacement, and the first
+ * callback wins. Simulations in virtual time need that, because their replacement calls back before the virtual time
+ * advances.
  */
 export function nextImmediate(): Promise<void> {
   return new Promise((resolve) => {
@@ -74,7 +89,10 @@ export function nextImmediate(): Promise<void> {
   })
 }
 
-/** Calls `tick` every `ms` of real time until it returns false. It does not keep the process alive. For sockets only. */
+/**
+ * Calls `tick` every `ms` of real time until `tick` returns false. The interval does not keep the process alive. Use
+ * this only for network timeouts, because it bypasses the injected `Clock`.
+ */
 export function repeatInBackground(ms: number, tick: () => boolean): void {
   const timer = setInterval(() => {
     if (!tick()) clearInterval(timer)

@@ -2,15 +2,18 @@ import { isObject } from './members.ts'
 import { CAUSED_BY, SHORTENED } from './stored-texts.ts'
 
 /**
- * All errors of this package have one class. Recognize them by `code`, not by `instanceof`: there may be two copies of
- * the package in one process. A message says what happened, what is allowed and what to do next. It never contains
- * data, a source, a key or a group. Expected results (duplicate, lost lease, refused event) are return values, not
- * errors.
+ * All errors of this package have one class. Recognize them by `code`, not by `instanceof`, because a process may load
+ * two copies of the package. An error message says what happened, what is allowed and what to do next. It never
+ * contains an event's data, source, key or group. Expected outcomes (a duplicate, a lost lease, a rejected event) are
+ * return values, not errors.
  */
 
 /** Every error code, and whether the same call may succeed later without any change. */
 export const RETRYABLE = {
-  /** An event has a wrong field, or data that is not JSON or does not fit its schema. Nothing was written. Fix the event. */
+  /**
+   * An event has an invalid field, or its data is not JSON or does not match its schema. Nothing was written. Fix the
+   * event.
+   */
   INVALID_EVENT: false,
   /** An option or setting is unknown, missing or out of range. Nothing was done. Fix the configuration. */
   INVALID_SETTING: false,
@@ -20,31 +23,38 @@ export const RETRYABLE = {
    */
   INVALID_TRANSACTION: false,
   /**
-   * The key of an event is stored with other content, its `sequence` is taken, or the call has both new events and duplicates.
-   * Nothing was written. Use another key or number, or set `onExisting` to `'commit'`.
+   * An event's key is already stored with different content, its `sequence` is already used, or the call mixes new
+   * events and duplicates. Nothing was written. Use another key or sequence number, or set `onExisting` to `'commit'`.
    */
   EVENT_CONFLICT: false,
   /**
-   * A condition of your own write failed. Nothing was written. `details.index` says which write. Read the item again, and
-   * decide again.
+   * The condition of one of your writes failed. Nothing was written. `details.index` identifies the write. Read the
+   * item again, and decide whether to retry.
    */
   CONDITION_FAILED: false,
   /** DynamoDB reported conflicts or throttling until the retries were used up. Nothing was written. Call again. */
   TRANSACTION_BUSY: true,
   /**
-   * DynamoDB did not answer, so it is not known whether the transaction was written. If an event of the call has a `key`, call
-   * again: nothing is written twice. Otherwise read your data first.
+   * DynamoDB did not respond, so it is unknown whether the transaction was committed. If an event of the call has a
+   * `key`, you can safely retry: nothing is written twice. Otherwise read your data first, to see whether it was
+   * written.
    */
   OUTCOME_UNKNOWN: true,
-  /** A function was called at the wrong time or with the wrong input, such as `tx` after `collect` has ended. Fix the code. */
+  /**
+   * A function was called at the wrong time or with the wrong input, for example by using `tx` after `collect` has
+   * finished. Fix the code.
+   */
   INVALID_USE: false,
   /** Your handler threw `permanentError`. The event becomes a dead letter without another attempt. */
   PERMANENT: false,
   /** `ctx.commit` came too late: another process has taken over the event. Nothing was written. You need not do anything. */
   CLAIM_LOST: false,
-  /** AWS refused a call or did not answer: an outage, throttling, a missing permission or table. The message says what to check. */
+  /**
+   * AWS rejected a call or did not respond, because of an outage, throttling, or a missing permission or table. The
+   * message says what to check.
+   */
   UNAVAILABLE: true,
-  /** Only in tests: something did not happen in time. The message says what is missing. */
+  /** Only in tests: a wait timed out. The message says what did not happen in time. */
   TIMED_OUT: false,
   /** Only in tests: no local DynamoDB is installed. The message says how to install one. */
   ENGINE_MISSING: false,
@@ -53,20 +63,23 @@ export const RETRYABLE = {
 /** What went wrong: see docs/reference/errors.md. The codes never change, so you can branch and alarm on them. */
 export type ErrorCode = keyof typeof RETRYABLE
 
-/** Details of an error. Except for `item`, they never contain data, a source, a key or a group. */
+/** Details of an error. Except for `item`, they never contain an event's data, source, key or group. */
 export type ErrorDetails = {
   /** Where the bad value is, for example `events[1].data.total` or `maxAttempts`. */
   readonly path?: string
-  /** Index of the write that DynamoDB refused, in `writes`. Higher indexes are events of the call. */
+  /**
+   * The index in `writes` of the write that DynamoDB rejected. Indexes beyond the end of `writes` refer to the call's
+   * events.
+   */
   readonly index?: number
   /**
-   * What was stored when the condition of your write failed, if the write asked for it (`ALL_OLD`). In the form of your
-   * client.
+   * The item that was stored when your write's condition failed, if the write requested it with `ALL_OLD`. It has plain
+   * values if you use a document client, and AttributeValues otherwise.
    */
   readonly item?: unknown
-  /** Name of the AWS error behind this one. */
+  /** The name of the underlying AWS error. */
   readonly reason?: string
-  /** The table that the error is about, or several if it may be any of them. */
+  /** The name of the affected table. Lists several tables if it is unknown which of them caused the error. */
   readonly table?: string
 }
 
@@ -77,8 +90,8 @@ export class OutboxError extends Error {
   readonly retryable: boolean
   readonly details: ErrorDetails
   /**
-   * What the schema library says about data that does not fit. Its messages may contain the data, so they are in no log
-   * and not in the JSON of this error.
+   * The validation issues that the schema library reported. Their messages may contain event data, so they are never
+   * logged, and are omitted from this error's JSON.
    */
   declare readonly issues?: readonly unknown[]
 
@@ -102,7 +115,7 @@ export function isOutboxError(error: unknown, code?: ErrorCode): error is Outbox
   return propertyOf(error, 'name') === 'OutboxError' && (code === undefined || propertyOf(error, 'code') === code)
 }
 
-/** Reads a member of a thrown value. Undefined if it does not have this member, or if reading it throws. */
+/** Safely reads a property of a thrown value. Returns undefined if the property is missing, or if reading it throws. */
 export function propertyOf(thrown: unknown, member: string): unknown {
   if (!isObject(thrown)) return undefined
   try {
@@ -113,16 +126,19 @@ export function propertyOf(thrown: unknown, member: string): unknown {
 }
 
 /**
- * Creates an error for your handler to throw when a retry cannot help. The event becomes a dead letter at
- * once, with this message. So put no personal data in it.
+ * Creates an error for your handler to throw when a retry cannot help. The event immediately becomes a dead letter. The
+ * message is stored with it, so do not include personal data.
  *
- * The message is cut to 512 bytes.
+ * The message is truncated to 512 bytes.
  */
 export function permanentError(message: string, cause?: unknown): OutboxError {
   return new OutboxError('PERMANENT', message, { cause })
 }
 
-/** Names are logged and stored. Text in another form could contain data. */
+/**
+ * The accepted format of an error name. Error names are logged and stored, and a string in any other format could
+ * contain customer data.
+ */
 const NAME = /^[\w.:#$/-]{1,128}$/
 
 /** The name of an error, such as `TransactionCanceledException`. `Error` if it has no valid name. Never throws. */
@@ -131,12 +147,12 @@ export function errorName(error: unknown): string {
   return typeof name === 'string' && NAME.test(name) ? name : 'Error'
 }
 
-/** The longest reason that is stored, in UTF-8 bytes. */
+/** The maximum size of a stored failure reason, in UTF-8 bytes. */
 const MAX_REASON_BYTES = 512
 
 /**
- * Prepares a reason to be stored: control characters become spaces, and the text is cut to 512 UTF-8 bytes. Never
- * empty.
+ * Sanitizes a failure reason for storage: replaces control characters with spaces, and truncates it to 512 UTF-8 bytes
+ * by default. The result is never empty.
  */
 export function failureReason(text: string, maxBytes = MAX_REASON_BYTES): string {
   const clean = text
@@ -153,7 +169,10 @@ export function failureReason(text: string, maxBytes = MAX_REASON_BYTES): string
   return clean.slice(0, end) || 'no reason given'
 }
 
-/** Name and message of a thrown value and of its root cause, prepared to be stored. A handler can throw any value. */
+/**
+ * Builds the failure reason to store for a thrown value: its name and message, followed by those of its root cause.
+ * Accepts any value, because a handler can throw anything.
+ */
 export function thrownReason(error: unknown): string {
   if (isOutboxError(error, 'PERMANENT')) return thrownMessage(error)
   const texts = [error, ...causesOf(error).slice(-1)].map((one) =>
@@ -162,9 +181,12 @@ export function thrownReason(error: unknown): string {
   return reasonWithCause(texts)
 }
 
-/** A shortened reason leaves room for what is added later, such as the name of a worker's handler. */
+/**
+ * The target size when a failure reason has to be shortened. It is below `MAX_REASON_BYTES` to leave room for text that
+ * is added later, such as the handler's name.
+ */
 const SHORTENED_REASON_BYTES = 380
-/** A shortened error keeps at least this many bytes, however long its cause is. */
+/** When an error message is truncated to make room for its cause, at least this many bytes of the message are kept. */
 const MIN_ERROR_BYTES = 200
 
 /** Joins an error and its root cause. A long error, such as a whole SQL query, is shortened so that the cause is kept. */
@@ -176,7 +198,10 @@ export function reasonWithCause([error = '', cause]: readonly string[]): string 
   return failureReason(failureReason(error, room) + SHORTENED + CAUSED_BY + cause)
 }
 
-/** The message of a thrown value, or else the value itself, prepared to be stored. Never throws. */
+/**
+ * Returns the message of a thrown value, or a preview of the value if it has no message, sanitized for storage. Never
+ * throws.
+ */
 export function thrownMessage(error: unknown): string {
   try {
     return failureReason(previewValue(propertyOf(error, 'message') ?? error, 2))
@@ -185,16 +210,19 @@ export function thrownMessage(error: unknown): string {
   }
 }
 
-/** HTTP clients throw objects that contain the request, with its credentials. */
+/**
+ * Matches the names of properties whose values are redacted. HTTP clients throw objects that contain the request,
+ * including its credentials.
+ */
 const SECRET = /auth|cookie|credential|key|passw|secret|token/i
 const MAX_MEMBERS = 12
 
-/** Shows the first members of an object that has no text of its own. */
+/** Converts a value to a short string. For an object without a useful `toString`, it lists the first few properties. */
 function previewValue(value: unknown, depth: number): string {
   if (!isObject(value)) return String(value)
   if (value.toString !== undefined && !/\[object \w+\]/.test(String(value))) return String(value)
   if (depth === 0) return '…'
-  // The status of a `Response` is not an own member.
+  // Add `status` explicitly. On a fetch `Response` it is not an own property, so `Object.keys` omits it.
   const names = new Set([...('status' in value ? ['status'] : []), ...Object.keys(value).slice(0, MAX_MEMBERS)])
   const members = [...names].map(
     (name) => `${name}: ${SECRET.test(name) ? '…' : previewValue(propertyOf(value, name), depth - 1)}`,

@@ -1,4 +1,7 @@
-/** Adds deprecated members to a result, so that they do not appear in its JSON, in logs or in comparisons. */
+/**
+ * Adds deprecated properties to a result. They are non-enumerable, so they do not appear in its JSON, in logs or in
+ * equality checks.
+ */
 export function withHidden<Result extends object, Members extends object>(
   result: Result,
   members: Members,
@@ -25,7 +28,10 @@ const READS = [
   Symbol.iterator,
 ] as const
 
-/** Lets the result of `ctx.commit` also be read as the list of its events. */
+/**
+ * Makes the result of `ctx.commit` array-like, so that callers can also index and iterate it as if it were its `events`
+ * array.
+ */
 export function alsoAsList<Result extends { readonly events: readonly unknown[] }>(result: Result): Result {
   const { events } = result
   const methods = Object.fromEntries(READS.map((name) => [name, (events[name] as () => unknown).bind(events)]))

@@ -1,19 +1,20 @@
 import { startTimer, systemClock } from './clock.ts'
 import { isOnLambda } from './lambda-context.ts'
 
-/** Lambda's longest timeout, which is that of an event source mapping on Managed Instances. */
+/** The longest possible Lambda timeout: 90 minutes, for an event source mapping on Lambda Managed Instances. */
 const LONGEST_TIMEOUT_MS = 5_400_000
-/** Lambda does not stop a process at the exact millisecond of its timeout. */
+/** Extra time after the function's timeout, because Lambda does not stop a process at that exact millisecond. */
 const MARGIN_MS = 10_000
 
 /**
- * Keeps the event loop alive until `work` settles, or until Lambda has timed the function out.
+ * Keeps the event loop alive with a timer until `work` settles, or until Lambda has timed the function out.
  *
- * If user code awaits a promise that never settles, the event loop can run empty. Lambda's Node.js 22 runtime then responds
- * with `null`. An event source mapping takes that for a success, and deletes the whole batch.
+ * If user code awaits a promise that never settles, the event loop could run empty. Lambda's Node.js 22 runtime would
+ * then respond with `null`, and the event source mapping would treat that as a success and delete the whole batch.
  *
- * `timeLeftMs` is in real time. Without it, the timer is set only on Lambda: a test that leaves a handler hanging must be
- * able to exit. The timer is not an interval, so that a test with fake timers can run all of them.
+ * `timeLeftMs` is in real time. If it is omitted, the timer is set only on Lambda, so that a test that leaves a handler
+ * hanging can still exit. The timer is not an interval, because a test that runs all fake timers would then never
+ * finish.
  */
 export function keepAlive<Result>(work: Promise<Result>, timeLeftMs?: number): Promise<Result> {
   if (timeLeftMs === undefined && !isOnLambda()) return work

@@ -1,17 +1,23 @@
-/** Reads Lambda's context. Tests pass anything for it: `null`, `{}`, or a mock that has every member. */
+/**
+ * These functions read the Lambda context defensively, because users' tests may pass `null`, `{}`, or a mock that
+ * returns a value for every property.
+ */
 
-/** The time that the invocation has left, in ms. Undefined if the context does not say. */
+/** Returns the invocation's remaining time in milliseconds, or undefined if the context does not provide it. */
 export function timeLeftIn(context: unknown): number | undefined {
   const ms = Object(context).getRemainingTimeInMillis?.()
   return Number.isFinite(ms) ? ms : undefined
 }
 
-/** What this package has put into the context under this symbol. */
+/** Returns the hook that this package has attached to the Lambda context under `symbol`, if any. */
 export function hookIn<Hook>(context: unknown, symbol: symbol): Hook | undefined {
   return symbol in Object(context) ? Object(context)[symbol] : undefined
 }
 
-/** Lambda sets these variables. `processFunction` of the test kit sets the second one. */
+/**
+ * Environment variables that show that the process runs on Lambda. The test kit's `processFunction` also sets the
+ * second one.
+ */
 const LAMBDA_VARIABLES = ['AWS_LAMBDA_RUNTIME_API', 'AWS_LAMBDA_INITIALIZATION_TYPE']
 
 export function isOnLambda(): boolean {

@@ -5,8 +5,8 @@ import { consoleLogger } from './telemetry.ts'
 const printed = new Set<string>()
 
 /**
- * Like `checkOptions`, but only warns about an unknown option, once in each process. For calls that a released version
- * let have further members, as in `{ ...config, send }`. Never use it for a call that changes data.
+ * Like `checkOptions`, but an unknown option only logs a warning, once per process. Use it for functions that accepted
+ * extra properties in an earlier release, as in `{ ...config, send }`. Never use it for a function that changes data.
  */
 export function checkOptionsLeniently(owner: string, options: object, allowed: Readonly<Record<string, true>>): void {
   const isObject = typeof options === 'object' && options !== null

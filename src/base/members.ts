@@ -3,14 +3,18 @@ export function isObject(value: unknown): value is object {
   return typeof value === 'object' && value !== null
 }
 
-/** Whether this is an object such as `{ a: 1 }`. That is much quicker than to ask for each class that it could have. */
+/**
+ * Whether this is a plain object such as `{ a: 1 }`. Checking the prototype is much faster than testing for each
+ * possible class.
+ */
 export function isPlain(value: object): boolean {
   return Object.getPrototypeOf(value) === Object.prototype
 }
 
 /**
- * A new object with the converted values of this one. It leaves out those that become undefined. This runs several times
- * for each event, and `Object.entries` with `Object.fromEntries` takes several times as long.
+ * Returns a new object with `convert` applied to each property value. Omits the properties for which `convert` returns
+ * undefined. It uses a plain loop because it runs several times per event, and `Object.entries` with
+ * `Object.fromEntries` is several times slower.
  */
 export function mapProperties<Value>(
   members: object,
@@ -20,7 +24,7 @@ export function mapProperties<Value>(
   for (const name of Object.keys(members)) {
     const value = convert((members as Readonly<Record<string, unknown>>)[name])
     if (value === undefined) continue
-    // An assignment to this name would set the prototype.
+    // Assigning to `__proto__` would set the object's prototype instead of creating a property.
     if (name === '__proto__') mapped = { ...mapped, [name]: value }
     else mapped[name] = value
   }

@@ -2,7 +2,7 @@ import { type Backoff, DEFAULT_BACKOFF, DEFAULT_MAX_ATTEMPTS } from './backoff.t
 import { OutboxError } from './errors.ts'
 import { isObject, mapProperties } from './members.ts'
 
-/** A range of whole numbers. `min` and `max` are allowed too. */
+/** The allowed range of an integer option. `min` and `max` are inclusive. */
 export type Range = { readonly min: number; readonly max: number; readonly default: number; readonly unit: string }
 
 /** Limits that several functions share. */
@@ -20,8 +20,9 @@ export function inRange(name: string, value: number | undefined, range: Range): 
 }
 
 /**
- * Throws `INVALID_SETTING` if an option is not in `allowed`. The message names it and the allowed ones. Write the list
- * as `{ … } satisfies Record<keyof Options, true>`: it does not compile if a name is missing or wrong.
+ * Throws `INVALID_SETTING` if an option is not in `allowed`. The message lists the unknown option and the allowed
+ * options. Write `allowed` as `{ … } satisfies Record<keyof Options, true>`, so that a missing or misspelled name fails
+ * to compile.
  */
 export function checkOptions(owner: string, options: object, allowed: Readonly<Record<string, true>>): void {
   const names = () => Object.keys(allowed).join(', ')
@@ -31,14 +32,14 @@ export function checkOptions(owner: string, options: object, allowed: Readonly<R
     if (Object.hasOwn(allowed, name)) continue
     throw invalidSetting(`${owner}: ${JSON.stringify(name)}`, `is not an option; allowed are ${names()}`)
   }
-  // Nearly every function has this option.
+  // Validate `clock` here, because nearly every function accepts that option.
   const { clock } = options as { readonly clock?: { readonly now?: unknown } | null }
   if (clock !== undefined && typeof clock?.now !== 'function') throw invalidSetting('clock', 'must be a Clock')
 }
 
 /**
- * Throws `INVALID_SETTING` if this is not a client of the AWS SDK v3, or is one of another service. It does not check
- * which of the two DynamoDB clients it is.
+ * Throws `INVALID_SETTING` unless `client` is an AWS SDK v3 client for `service`. It does not distinguish
+ * `DynamoDBClient` from `DynamoDBDocumentClient`.
  */
 export function checkClient(path: string, client: unknown, service: string): void {
   const { send, config } = (client ?? {}) as { send?: unknown; config?: { serviceId?: unknown } }
@@ -47,8 +48,8 @@ export function checkClient(path: string, client: unknown, service: string): voi
 }
 
 /**
- * Returns the records of a Lambda event. Throws `INVALID_USE` if it has none, such as a test event or one of another
- * service.
+ * Returns the `Records` of a Lambda event. Throws `INVALID_USE` if they are missing, as in a test event or an event
+ * from another service.
  */
 export function checkRecords<Record>(source: 'SQS' | 'DynamoDB', records: readonly Record[]): readonly Record[] {
   if (Array.isArray(records)) return records
@@ -68,7 +69,7 @@ export function checkType(path: string, value: unknown, type: 'function' | 'bool
 
 const SHORT_NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/
 
-/** `consumer/handler` */
+/** Matches a handler's full name, in the form `consumer/handler`. */
 export const HANDLER = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}\/[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/
 
 /** The name of a consumer, handler or worker: 1–64 letters, digits, `.`, `_` and `-`, starting with a letter or digit. */
@@ -97,7 +98,7 @@ export function checkBackoff(backoff: Partial<Backoff> = {}): Backoff {
   }
 }
 
-/** Returns whether this is text and not empty. */
+/** Returns whether the value is a non-empty string. */
 export function isText(value: unknown): value is string {
   return typeof value === 'string' && value !== ''
 }
@@ -112,7 +113,8 @@ export function checkQueueUrl(path: string, url: unknown): void {
 }
 
 /**
- * Throws `INVALID_SETTING` if these cannot be a queue and its dead-letter queue. SQS needs two queues of the same kind.
+ * Validates the URLs of a queue and its dead-letter queue. Throws `INVALID_SETTING` unless they are two different
+ * queues that are both FIFO or both standard, as SQS requires.
  */
 export function checkQueuePair({
   queueUrl,

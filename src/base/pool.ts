@@ -1,13 +1,13 @@
-/** Runs tasks in the order in which they come, and only a limited number at the same time. */
+/** Runs tasks in FIFO order, with limited concurrency. */
 export type Pool = {
-  /** Runs a task when there is room for it, and returns its result. */
+  /** Runs a task as soon as a concurrency slot is free, and returns its result. */
   readonly run: <T>(task: () => Promise<T>) => Promise<T>
   /**
-   * Resolves when the task has begun, so that you do not add tasks faster than they are done. `idle` reports their
-   * errors.
+   * Runs a task in the background. Resolves as soon as the task has started, which gives the caller backpressure. If
+   * the task fails, `idle` reports the error.
    */
   readonly start: (task: () => Promise<unknown>) => Promise<void>
-  /** Resolves when no started task is running. Rejects with the first error of a started task. */
+  /** Waits for all tasks that were passed to `start`. If any of them failed, it rejects with the first error. */
   readonly idle: () => Promise<void>
 }
 
@@ -21,7 +21,7 @@ export function createPool(size: number): Pool {
     if (free > 0) free -= 1
     else await new Promise<void>((resolve) => waiting.push(resolve))
   }
-  // The free place goes directly to the next task in line, so that no later task can take it.
+  // Pass the freed slot directly to the next waiting task, so that a newer task cannot take it first.
   const leave = (): void => {
     const next = waiting.shift()
     if (next === undefined) free += 1
@@ -55,8 +55,8 @@ export function createPool(size: number): Pool {
 }
 
 /**
- * Runs a function for each item, with at most `most` at the same time. They begin in order. Resolves when all have
- * ended, or then rejects with the first error.
+ * Calls `run` for each item in order, with a maximum concurrency of `most`. Waits for all calls to finish, even if some
+ * fail, and then rejects with the first error if there was one.
  */
 export async function forEachConcurrently<Item>(
   items: Iterable<Item>,
@@ -72,7 +72,7 @@ export async function forEachConcurrently<Item>(
     }
     hasMore = false
   }
-  // Most lists are short, and each idle worker would cost a promise.
+  // Start only as many workers as needed. Most lists are short, and each idle worker would allocate a promise.
   const workers: Promise<void>[] = []
   while (hasMore && workers.length < most) workers.push(work())
   await Promise.all(workers)

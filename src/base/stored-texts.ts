@@ -3,13 +3,13 @@
  * them there. Rows of earlier releases contain them too, so never reword one.
  */
 
-/** Begins the reason of an event that waits because of an outage or a conflict. */
+/** The prefix of the stored reason when an event is deferred because of an outage or a conflict. */
 export const WAITS_BECAUSE = 'waits because of '
-/** Ends the message of the error with which a handler times out. */
+/** The suffix of the error message for a handler timeout. */
 export const TIMEOUT_SUFFIX = '(timeoutSeconds)'
 /** Separates an error from its root cause. */
 export const CAUSED_BY = '; caused by '
-/** Ends an error that was shortened to make room for its root cause. */
+/** Appended to an error message that was truncated to make room for its root cause. */
 export const SHORTENED = '…'
-/** Follows the handler's name in the reason of a worker's dead row. */
+/** Separates the handler's name from the error, in the failure reason that a worker stores on a dead outbox row. */
 export const AFTER_HANDLER = ': '

@@ -7,17 +7,17 @@ import { readable, writableFields } from './writable.ts'
 export const METRICS_NAMESPACE = 'DynamoDBOutbox'
 
 /**
- * The `service` of relay and sweeper. They share one name, so that both count in the same metrics. A consumer uses its
- * own name.
+ * The value of the metric dimension `service` for the relay and the sweeper. They share it so that their counts add up
+ * in the same metrics. A consumer uses its own name instead.
  */
 export const OUTBOX_SERVICE = 'outbox'
 
 /**
- * The two dimensions of every metric. `service` says who counts. `Table` is the outbox table for relay and sweeper, and
- * the ledger table for a consumer.
+ * Returns the two CloudWatch dimensions of every metric. `service` identifies the component that emits the metric.
+ * `Table` is the outbox table for the relay and the sweeper, and the ledger table for a consumer.
  *
- * A source, group or key is never a dimension. Otherwise each new one would create new metrics, and each metric costs
- * money.
+ * An event's source, group or key is never a dimension, because each new value would create new metrics, and each
+ * metric costs money.
  */
 export function metricDimensions(
   service: string,
@@ -30,84 +30,94 @@ type Metric = {
   readonly name: string
   readonly unit: 'Count' | 'Milliseconds'
   /**
-   * A gauge says how things are now, such as the number of pending rows. It is reported once in each run, even if it is
-   * 0. All other metrics are counts, and are left out if they are 0.
+   * Marks a gauge: a current value, such as the number of pending rows. A gauge is reported once per run, even if it is
+   * 0. All other metrics are counters, and are omitted if they are 0.
    */
   readonly gauge?: true
 }
 
 /** All metrics. This is the only place that declares them. */
 export const METRICS = {
-  // relay and sweeper
+  // Metrics of the relay and the sweeper
   /** Rows that every destination accepted, and that were marked as relayed. */
   relayed: { name: 'Relayed', unit: 'Count' },
   /** Events that a destination accepted. */
   sent: { name: 'Sent', unit: 'Count' },
-  /** Events that a destination refused because of their content. */
+  /** Events that a destination rejected because of their content. */
   refused: { name: 'Refused', unit: 'Count' },
   /** Events that a destination did not accept because of an outage, throttling or a missing permission. */
   sendFailed: { name: 'SendFailed', unit: 'Count' },
-  /** Rows whose new state could not be written. They are sent again. */
+  /** Rows whose state could not be updated, for example to relayed. Their events are sent again. */
   markFailed: { name: 'MarkFailed', unit: 'Count' },
-  /** Rows that were marked without their destinations, because DynamoDB refused that. `verify` cannot check them. */
+  /**
+   * Rows that were marked as relayed without a record of where they were sent, because DynamoDB rejected the update
+   * with that record. `verify` cannot check them.
+   */
   untraced: { name: 'UntracedRows', unit: 'Count' },
-  /** Rows that became dead. */
+  /** Outbox rows that became dead letters. */
   deadRows: { name: 'RowsDeadLettered', unit: 'Count' },
   /** Rows and stream records that cannot be read. Other rows are not affected. */
   malformedRows: { name: 'MalformedRows', unit: 'Count' },
-  /** Rows of other programs without an id. They are sent with an id that is made from the row. */
+  /** Rows that another program wrote without an event id. They are sent with an id that is derived from the row. */
   foreignRows: { name: 'ForeignRows', unit: 'Count' },
   /** Rows in a newer format. They stay pending until you deploy a newer version. */
   newerRows: { name: 'NewerRows', unit: 'Count' },
   /** Rows that no route matches. They stay pending at first, and become dead after about an hour. */
   unroutedRows: { name: 'UnroutedRows', unit: 'Count' },
-  /** Rows that the relay left to the sweeper. */
+  /** Rows that the relay left pending, for the sweeper to send later. */
   leftToSweeper: { name: 'LeftToSweeper', unit: 'Count' },
   /** Rows that the sweeper relayed. */
   swept: { name: 'Swept', unit: 'Count' },
   /**
-   * Messages that the relay's own queues (the option `hints`) did not accept. No event is lost, but some may be late.
+   * Messages that the relay could not send to its internal queues for busy groups and timers (the option `hints`). No
+   * event is lost, but some may be late.
    */
   hintFailed: { name: 'HintFailed', unit: 'Count' },
-  /** Events whose row another Region replaced before they were relayed. They are sent without their order. */
+  /**
+   * Events whose row was overwritten by replication from another Region before they were relayed. They are still sent,
+   * but their order is not guaranteed.
+   */
   replacedRows: { name: 'ReplacedRows', unit: 'Count' },
   /** How late the most overdue event with `deliverAt` is. Only reported if that is more than 10 seconds. */
   overdueTimerMs: { name: 'OverdueTimerMs', unit: 'Milliseconds', gauge: true },
-  /** Age of the oldest pending row, or `OverdueTimerMs` if that is more. A redrive starts it again. */
+  /** Age of the oldest pending row, or `OverdueTimerMs` if that is higher. A redrive resets a row's age. */
   oldestPendingMs: { name: 'OldestPendingMs', unit: 'Milliseconds', gauge: true },
   /** Pending rows. At most 500 are counted in each partition of the index. */
   pendingRows: { name: 'PendingRows', unit: 'Count', gauge: true },
-  /** All dead rows, up to a limit. They are counted every 15 minutes. */
+  /** The total number of dead letters in the outbox, up to a limit. They are counted every 15 minutes. */
   deadRowsTotal: { name: 'DeadRows', unit: 'Count', gauge: true },
-  // verifier
-  /** Unaccounted events, plus the things that the last pass could not check. Not reported after two days without a whole pass. */
+  // Metrics of the verifier
+  /**
+   * Events that a handler should have finished but has not, plus anything that the last verification could not check.
+   * Not reported if no verification has completed for two days.
+   */
   unverified: { name: 'Unverified', unit: 'Count', gauge: true },
-  // consumer
+  // Metrics of a consumer
   /** Events that a handler has finished. */
   handled: { name: 'Handled', unit: 'Count' },
   /** Deliveries that were skipped because the handler had finished the event before. */
   duplicatesSuppressed: { name: 'DuplicatesSuppressed', unit: 'Count' },
-  /** Deliveries that have to wait. No attempt is used up. */
+  /** Deliveries that were postponed without using up a retry attempt. */
   deferred: { name: 'Deferred', unit: 'Count' },
   /** Failed runs of a handler. Each uses up an attempt. */
   failed: { name: 'HandlerFailed', unit: 'Count' },
-  /** Handlers that crashed the process while they ran alone. Each crash uses up an attempt. */
+  /** Handlers that crashed the process while running in isolation. Each crash uses up an attempt. */
   crashed: { name: 'HandlerCrashed', unit: 'Count' },
-  /** Events that were taken over after the lease of another process had ended. */
+  /** Events that were taken over after another process's lease had expired. */
   takenOver: { name: 'TakenOver', unit: 'Count' },
   /** Results that were not stored because another process had taken over the event. */
   claimLost: { name: 'ClaimLost', unit: 'Count' },
   /** Events that were copied to the dead-letter queue, once for each handler. */
   deadLettered: { name: 'DeadLettered', unit: 'Count' },
-  /** Deliveries that were skipped because the event is dead for this handler. */
+  /** Deliveries that were skipped because the event is already a dead letter for this handler. */
   deadSuppressed: { name: 'DeadSuppressed', unit: 'Count' },
-  /** Handlers that threw after their commit was written. The event is handled all the same. */
+  /** Handlers that threw after their `ctx.commit` had succeeded. The event still counts as handled. */
   thrownAfterCommit: { name: 'ThrownAfterCommit', unit: 'Count' },
   /** Events whose type has no handler. */
   unhandledType: { name: 'UnhandledType', unit: 'Count' },
   /** Messages for a handler that no longer exists. */
   unknownHandler: { name: 'UnknownHandler', unit: 'Count' },
-  /** Deliveries that have to wait because the ledger did not answer. */
+  /** Deliveries that were postponed because the ledger table was unavailable. */
   ledgerUnavailable: { name: 'LedgerUnavailable', unit: 'Count' },
 } as const satisfies Record<string, Metric>
 
@@ -115,10 +125,13 @@ export type MetricKey = keyof typeof METRICS
 
 export const isGauge = (key: MetricKey): boolean => 'gauge' in METRICS[key]
 
-/** Counts what happens. The counts of one invocation are added up. A gauge is set once in each run. */
+/** Records metrics. A counter is summed over one invocation. A gauge is set once per run. */
 export type Telemetry = { readonly count: (metric: MetricKey, value?: number) => void }
 
-/** Writes structured log lines. You can pass a logger of Powertools, pino, winston or bunyan. It never gets data, keys or groups. */
+/**
+ * Writes structured log lines. You can pass a Powertools, pino, winston or bunyan logger. It never receives an event's
+ * data, key or group.
+ */
 export type Logger = {
   readonly info: (message: string, fields: Record<string, unknown>) => void
   readonly warn: (message: string, fields: Record<string, unknown>) => void
@@ -142,7 +155,7 @@ function line(level: string, message: string, fields: Record<string, unknown>): 
   }
 }
 
-/** Returns a logger and telemetry that never throw. If a log line cannot be written, the batch must still go on. */
+/** Wraps a logger and telemetry so that they never throw. A logging failure must not stop the processing of a batch. */
 export function safeInstruments({
   logger = consoleLogger,
   telemetry = silentTelemetry,
@@ -159,7 +172,10 @@ export function safeInstruments({
 
 export type Instruments = { readonly logger: Logger; readonly telemetry: Telemetry }
 
-/** Like `safeInstruments`, but for a logger that is known to take the fields as they are. */
+/**
+ * Wraps a logger and telemetry so that they never throw. Unlike `safeInstruments`, it does not adapt the arguments for
+ * pino, bunyan or winston.
+ */
 export function neverThrowing({ logger, telemetry }: Instruments): Instruments {
   return {
     logger: {
@@ -171,7 +187,10 @@ export function neverThrowing({ logger, telemetry }: Instruments): Instruments {
   }
 }
 
-/** If the logger throws for fields that are not JSON, it gets all of them that can be written. */
+/**
+ * Writes a log line. If the logger throws and the fields cannot be serialized as JSON, it retries with the fields that
+ * can be serialized.
+ */
 function write(logger: Logger, level: keyof Logger, message: string, fields: Record<string, unknown>): unknown {
   try {
     return pass(logger, level, message, fields)
@@ -184,7 +203,10 @@ function write(logger: Logger, level: keyof Logger, message: string, fields: Rec
   }
 }
 
-/** pino and bunyan fit the type `Logger`, but drop fields that come second. They and winston print an error as `{}`. */
+/**
+ * Calls the logger in the way that its library expects. pino and bunyan match the type `Logger`, but ignore the fields
+ * unless they are the first argument. Errors get a `toJSON`, because pino, bunyan and winston would print them as `{}`.
+ */
 function pass(logger: Logger, level: keyof Logger, message: string, fields: Record<string, unknown>): unknown {
   const isPino = typeof propertyOf(propertyOf(logger, 'levels'), 'values') === 'object'
   const isBunyan = Array.isArray(propertyOf(logger, 'streams'))
@@ -193,7 +215,10 @@ function pass(logger: Logger, level: keyof Logger, message: string, fields: Reco
   return logger[level](message, isWinston ? (withVisibleErrors(fields) as typeof fields) : fields)
 }
 
-/** Gives errors a `toJSON`. They stay errors, because formats and serializers look for them. */
+/**
+ * Returns a copy of `value` in which each Error has a `toJSON` method, so that it is not logged as `{}`. The errors
+ * remain instances of Error, because log formatters and serializers check for that.
+ */
 function withVisibleErrors(value: unknown, depth = 4): unknown {
   if (!isObject(value) || 'toJSON' in value) return value
   if (isError(value)) {
@@ -208,14 +233,14 @@ function withVisibleErrors(value: unknown, depth = 4): unknown {
 }
 
 /**
- * A logger may be asynchronous, although its type does not allow that. If it fails later, that must not end the
- * process.
+ * Calls `act`, and ignores its errors. A logger may be async although its type does not allow that, so rejections are
+ * caught too. An unhandled rejection would crash the process.
  */
 function attempt(act: () => unknown): void {
   try {
     const result = act()
     if (result instanceof Promise) result.catch(() => {})
   } catch {
-    // There is no place left to report this.
+    // The logger or telemetry itself has failed, so there is nowhere to report the error.
   }
 }

@@ -10,8 +10,8 @@ export type TextFile = {
 }
 
 /**
- * Reads a text file that a user has saved. On Windows, editors add a byte order mark or use a legacy code page, and
- * PowerShell's `>` writes UTF-16. No content is rejected. Throws the errors of the file system.
+ * Reads a user's text file, and detects its encoding. On Windows, editors may add a byte order mark or use a legacy
+ * code page, and PowerShell's `>` writes UTF-16. Throws on file system errors, but never because of the content.
  */
 export function readTextFile(path: string): TextFile {
   const { text: decoded, encoding } = decode(readFileSync(path))
@@ -22,7 +22,7 @@ export function readTextFile(path: string): TextFile {
     encoding,
     warning: `${path} ${problem}. Characters outside ASCII may be wrong. Save the file as UTF-8.`,
   })
-  // PowerShell's `>>` appends UTF-16 to a UTF-8 file.
+  // NUL characters suggest mixed encodings. For example, PowerShell's `>>` appends UTF-16 to a UTF-8 file.
   if (decoded.includes('\0')) return guessed('seems to be partly UTF-16, or UTF-32')
   if (encoding === 'Windows-1252') return guessed('is not valid UTF-8, and was read as Windows-1252')
   return { text, encoding }
@@ -37,7 +37,10 @@ function decode(bytes: Buffer): TextFile {
   return { text: lines.map((line) => decodeLine(Buffer.from(line, 'latin1'))).join('\n'), encoding: 'Windows-1252' }
 }
 
-/** Recognizes UTF-16 by its byte order mark, or by the zero byte of a first character in ASCII. */
+/**
+ * Detects UTF-16 by its byte order mark, or by a zero among the first two bytes, which occurs if the first character is
+ * ASCII.
+ */
 function utf16Variant([first, second]: Buffer): 'utf-16le' | 'utf-16be' | undefined {
   if ((first === 0xfe && second === 0xff) || first === 0) return 'utf-16be'
   if ((first === 0xff && second === 0xfe) || second === 0) return 'utf-16le'

@@ -1,13 +1,15 @@
 import { causesOf, errorName, propertyOf, thrownMessage } from './errors.ts'
 import { omitUndefined } from './options.ts'
 
-/** One error. Only `message` may contain data of an event. */
+/** Describes one error, without its causes. Only `message` may contain event data. */
 type ErrorFacts = {
   readonly name: string
   readonly message: string
-  /** Such as `ECONNREFUSED`, or an HTTP status. */
+  /** The error code, such as `ECONNREFUSED` or an HTTP status. */
   readonly code?: string
-  /** Where it was thrown, and the frames of the user's code: `function (file:line:column)`. */
+  /**
+   * The top stack frame, followed by the frames in the user's code. Each has the form `function (file:line:column)`.
+   */
   readonly frames: readonly string[]
 }
 
@@ -15,24 +17,33 @@ type ErrorFacts = {
 export type Thrown = ErrorFacts & { readonly causes: readonly ErrorFacts[] }
 
 const MAX_FRAMES = 5
-/** If the AWS SDK is bundled, its frames look like the user's, and fill most of the ten that Node keeps. */
+/**
+ * The maximum number of stack frames to keep for an AWS SDK error. If the SDK is bundled, its frames look like user
+ * code and fill most of the ten frames that Node records, so a lower limit would cut off the real caller.
+ */
 const MAX_SDK_FRAMES = 10
 export const MAX_FRAME_LENGTH = 200
 const MAX_CAUSES = 3
 
-/** Describes any thrown value. Of a long chain of causes, it keeps the first ones and the root. Never throws. */
+/**
+ * Describes any thrown value. If the chain of causes is long, only the first causes and the root cause are kept. Never
+ * throws.
+ */
 export function describeThrown(error: unknown): Thrown {
   const all = causesOf(error)
   const causes = all.filter((_, n) => n < MAX_CAUSES - 1 || n === all.length - 1)
   return { ...factsOf(error, mainFrames(error)), causes: causes.map((cause) => factsOf(cause, causeFrame(cause))) }
 }
 
-/** Also true for an error of another realm, as in Jest. */
+/** Returns whether a value is an Error, including an Error from another JavaScript realm, such as Jest's sandbox. */
 export function isError(value: unknown): value is Error {
   return value instanceof Error || Object.prototype.toString.call(value) === '[object Error]'
 }
 
-/** What a log may say about a thrown value: names, codes and frames, but no messages. */
+/**
+ * Returns the log fields for a thrown value: error names, codes and stack frames. Messages are omitted, because they
+ * may contain event data.
+ */
 export function thrownFields(error: unknown): Record<string, unknown> {
   const { name, code, frames, causes } = describeThrown(error)
   return {
@@ -47,7 +58,10 @@ function factsOf(error: unknown, whole: readonly string[]): ErrorFacts {
   return { name: className(error), message: thrownMessage(error), ...omitUndefined({ code: codeOf(error) }), frames }
 }
 
-/** Keeps the function and the end of the path, and puts `…` for the folders between them. */
+/**
+ * Shortens a long stack frame. Keeps the function name and the end of the file path, and replaces the leading folders
+ * with `…`.
+ */
 function shortenFrame(frame: string): string {
   if (frame.length < MAX_FRAME_LENGTH) return frame.toWellFormed()
   const name = /^[^(/\\]{1,100} \(/.exec(frame)?.[0] ?? (frame.endsWith(')') ? '(' : '')
@@ -56,10 +70,16 @@ function shortenFrame(frame: string): string {
 }
 
 const BUILT_IN = /^(Aggregate|Eval|Range|Reference|Syntax|Type|URI)?Error$/
-/** A minifier leaves names of one or two characters, which say less than `Error`. */
+/**
+ * Matches a class name that is worth reporting. Names of one or two characters come from a minifier, and are less
+ * informative than `Error`.
+ */
 const CLASS_NAME = /^[\w$]{3,128}$/
 
-/** A class that extends `Error` inherits its name, unless it sets one. */
+/**
+ * Returns an error's name, or its class name if that is more specific. A subclass of `Error` that does not set `name`
+ * would otherwise be reported as `Error`.
+ */
 function className(error: unknown): string {
   const name = errorName(error)
   if (!BUILT_IN.test(name)) return name
@@ -73,7 +93,10 @@ function className(error: unknown): string {
 
 const isUserFrame = (frame: string): boolean => !/[/\\]node_modules[/\\]|(^|[( ])node:/.test(frame)
 
-/** The top frame, and then those of the user's code. A library can have many frames between them. */
+/**
+ * Returns the top stack frame, followed by the frames in the user's code. Library frames in between are skipped,
+ * because there can be many.
+ */
 function mainFrames(error: unknown): readonly string[] {
   const all = framesOf(error)
   const chosen = all.some(isUserFrame) ? all.filter((frame, n) => n === 0 || isUserFrame(frame)) : all
@@ -85,7 +108,10 @@ function causeFrame(cause: unknown): readonly string[] {
   return (all.some(isUserFrame) ? all.filter(isUserFrame) : all).slice(0, 1)
 }
 
-/** A word or a short number. Text in another form could be data. */
+/**
+ * The accepted format of an error code: one word or a short number. Codes are logged, and any other string could
+ * contain customer data.
+ */
 const CODE = /^([A-Za-z][\w.-]{0,63}|\d\w{0,4})$/
 
 function codeOf(error: unknown): string | undefined {
@@ -99,7 +125,7 @@ function codeOf(error: unknown): string | undefined {
 function framesOf(error: unknown): readonly string[] {
   const [stack, message] = [propertyOf(error, 'stack'), propertyOf(error, 'message')]
   if (typeof stack !== 'string') return []
-  // A stack starts with the message, which may have lines that look like frames.
+  // Remove a multi-line message from the stack trace first, because its lines could look like stack frames.
   const lines = (typeof message === 'string' && message.includes('\n') ? stack.replace(message, '') : stack).split('\n')
   return lines
     .slice(1)

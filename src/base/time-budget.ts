@@ -1,43 +1,49 @@
 import type { Clock } from './clock.ts'
 
-/** The longest time for one call to AWS in ms, including the SDK's own retries. */
+/** The timeout of one AWS call in milliseconds, including the SDK's own retries. */
 export const LONGEST_CALL_MS = 5_000
-/** The time at the end of an invocation that is kept free for answers and marks, in ms. */
+/**
+ * The milliseconds reserved at the end of an invocation, for awaiting outstanding responses and marking rows as
+ * relayed.
+ */
 const MARGIN_MS = 5_000
 
-/** The time of one invocation. */
+/** Tracks the deadline of one Lambda invocation, and applies timeouts to its AWS calls. */
 export type TimeBudget = {
   /** True when no new work may start. */
   readonly over: () => boolean
-  /** When `over` becomes true, in ms. */
+  /** The time at which `over` starts to return true, in epoch milliseconds. */
   readonly end: number
   /**
-   * Makes one call. It may take 5 s, or half of the time left if that is less. After that its signal aborts, and the call
-   * rejects with a `TimeoutError` even if it ignores the signal.
+   * Runs `send` with a timeout of 5 s, or half of the invocation's remaining time if that is less. On timeout, the
+   * signal aborts and the call rejects with a `TimeoutError`, even if `send` ignores the signal.
    */
   readonly call: <T>(send: (signal: AbortSignal) => Promise<T>) => Promise<T>
 }
 
 type Call = { readonly end: number; readonly expire: () => void }
 
-/** The reason that stops the timer. It is created once, because creating an error is slow. */
+/**
+ * The abort reason that cancels the timeout timer when no call is in flight. It is shared, because creating an Error is
+ * slow.
+ */
 const NO_CALLS = new Error('no call is under way')
 
 /**
- * `remainingMs` is the time that the invocation has left. No new work starts in its last 5 s. If there are less than 20
- * s, no new work starts in the last quarter.
+ * Creates the time budget for an invocation that has `remainingMs` left. No new work starts in the last 5 s, or in the
+ * last quarter of the time if `remainingMs` is under 20 s.
  */
 export function createTimeBudget(clock: Clock, remainingMs: number): TimeBudget {
   const hardEnd = clock.now() + remainingMs
   const end = hardEnd - Math.min(MARGIN_MS, remainingMs / 4)
-  /** All calls share one timer. A timer for each call would cost the relay a tenth of its CPU. */
+  /** The calls in flight. They share one timer, because a timer per call would take a tenth of the relay's CPU time. */
   const calls = new Set<Call>()
   let timer = new AbortController()
 
   const watch = async (stop: AbortSignal): Promise<void> => {
     while (calls.size > 0 && !stop.aborted) {
       const next = Math.min(...[...calls].map((call) => call.end))
-      // The time may have passed already, if the process was frozen or had little CPU.
+      // The next deadline may already have passed, if the process was frozen or starved of CPU.
       await clock.sleep(Math.max(0, next - clock.now()), stop)
       const now = clock.now()
       for (const call of calls) {
@@ -64,7 +70,7 @@ export function createTimeBudget(clock: Clock, remainingMs: number): TimeBudget 
       calls.add(call)
       if (calls.size === 1) {
         timer = new AbortController()
-        // It rejects when the timer is stopped.
+        // `watch` rejects when the timer is aborted, which is expected.
         watch(timer.signal).catch(() => {})
       }
       try {

@@ -1,2 +1,5 @@
-/** The version in package.json. It is a constant, because a user's bundle has no such file. A test compares the two. */
+/**
+ * This package's version. It is hard-coded because a user's bundle does not include our package.json. A test checks
+ * that it matches the version in package.json.
+ */
 export const PACKAGE_VERSION = '0.5.0'

@@ -1,11 +1,14 @@
 import { type Clock, ENDED } from './clock.ts'
 
-/** The time is counted in steps. So if the whole process stands still, the work loses only one step. */
+/**
+ * The timeout is split into this many consecutive sleeps. If the whole process is paused, the pause then uses up only
+ * one of them, instead of the entire timeout.
+ */
 const STEPS = 10
 
 /**
- * Waits for `work` for `ms`, and after that returns or throws what `late` does. Nothing ends a worker's process as
- * Lambda would, so late work goes on, but its result is ignored.
+ * Waits up to `ms` for `work`. On timeout, calls `late`, and passes on its result or error. The work is not canceled:
+ * outside Lambda nothing stops the process, so the work keeps running and its result is ignored.
  */
 export async function withinTime<Result>(
   clock: Clock,

@@ -1,14 +1,26 @@
 import { isObject } from './members.ts'
 import { describeThrown, isError } from './thrown.ts'
 
-/** Enough for the response of an HTTP client, with its data. */
+/**
+ * The maximum nesting depth that is copied into a log line. It is enough for an HTTP client's response object,
+ * including its body.
+ */
 const MAX_DEPTH = 8
-/** For each field, so that a large one does not push out the others. */
+/**
+ * The maximum number of nested values that are copied for one log field. The limit is per field, so that a large field
+ * cannot crowd out the other fields.
+ */
 const MAX_VALUES = 1000
-/** The response of an HTTP client also holds its request. */
+/**
+ * Matches the names of properties to redact in logs. An HTTP client's response object also contains the request,
+ * including its credentials.
+ */
 const CREDENTIAL = /^auth$|authorization|cookie|api[-_]?key|password|secret|token$/i
 
-/** A replacer for `JSON.stringify`, which shows an error as `{}`, and refuses a bigint. */
+/**
+ * A `JSON.stringify` replacer for Errors and bigints. Without it, an Error would be serialized as `{}`, and a bigint
+ * would throw.
+ */
 export function readable(this: Record<string, unknown>, name: string, value: unknown): unknown {
   const original = this[name]
   if (isError(original)) return describeThrown(original)
@@ -16,8 +28,9 @@ export function readable(this: Record<string, unknown>, name: string, value: unk
 }
 
 /**
- * Copies the fields of a log line that `JSON.stringify` refuses, and keeps all that can be written. A cycle, a getter
- * that throws, a credential and what is too much become a note in brackets.
+ * Returns a serializable copy of log fields on which `JSON.stringify` throws. Within a field that cannot be serialized,
+ * circular references, throwing getters, credentials and oversized parts are replaced with placeholders such as
+ * `[circular]`.
  */
 export function writableFields(fields: object): Record<string, unknown> {
   const ancestors: object[] = []
@@ -36,7 +49,8 @@ export function writableFields(fields: object): Record<string, unknown> {
     if (!isObject(value)) return typeof value === 'bigint' ? String(value) : value
     if (ancestors.includes(value)) return '[circular]'
     if (ancestors.length >= MAX_DEPTH || room <= 0) return '[cut]'
-    // Requests and sockets lead to the whole process, and have their raw headers in `_header`.
+    // For streams, such as requests and sockets, keep only public properties that are not objects. Their nested objects
+    // reference most of the process, and `_header` contains the raw HTTP headers.
     const isStream = 'pipe' in value && 'emit' in value
     const names = Object.keys(value).filter(
       (name) => !isStream || (name[0] !== '_' && typeof Reflect.get(value, name) !== 'object'),

@@ -3,23 +3,29 @@ import { setFlagsFromString } from 'node:v8'
 import { PACKAGE_VERSION } from '../base/version.ts'
 import { runCli } from './run-cli.ts'
 
-// Each request leaves garbage. In a long command, V8 would let it grow to several times the memory that is in use.
+// Make V8 collect garbage sooner. Otherwise the heap of a command that sends many requests would grow to several times
+// the memory in use.
 setFlagsFromString('--semi-space-growth-factor=1')
 setFlagsFromString('--heap-growing-percent=50')
 
 const interrupted = new AbortController()
 const SIGNALS = ['SIGINT', 'SIGTERM'] as const
 const interrupt = (): void => {
-  // Without these listeners, the next signal stops the process at once. That is safe too.
+  // Remove the listeners, so that a second signal kills the process immediately. Commands are safe to kill at any
+  // point.
   for (const signal of SIGNALS) process.off(signal, interrupt)
   process.stderr.write('Stopping after the current request …\n')
   interrupted.abort()
 }
 for (const signal of SIGNALS) process.on(signal, interrupt)
-// `| head` closes the output early. That is not an error, but it must not turn a finding into a success.
+// `| head` closes stdout early, which causes EPIPE. That is not an error, so keep the exit code that the command has
+// set.
 process.stdout.on('error', ({ code }) => process.exit(code === 'EPIPE' ? process.exitCode : 1))
 
-/** The terminal itself shows and edits the line, so Ctrl-C stays a signal. Without a line, the answer is empty. */
+/**
+ * Prompts for one line of input, and returns '' if there is none. Readline stays out of raw mode, so that Ctrl-C still
+ * raises SIGINT.
+ */
 async function ask(question: string): Promise<string> {
   process.stderr.write(question)
   const lines = createInterface({ input: process.stdin, terminal: false, signal: interrupted.signal })

@@ -9,7 +9,10 @@ const REQUEST_MS = 30_000
 type Access = { readonly profile?: string; readonly credentials?: Credentials }
 type Connections = Pick<ReturnType<typeof clientSettings>, 'requestHandler'>
 
-/** A process runs one command, and all its clients share these. */
+/**
+ * The environment and credentials that all AWS clients share. Module state is enough, because a process runs only one
+ * command.
+ */
 let command: { readonly env: Io['env']; readonly access: Access } = { env: {}, access: {} }
 
 /** Sets the proxy and the credentials for the clients of a command. It makes no request. */
@@ -19,15 +22,19 @@ export function beginCommand(io: Io, profile: string | undefined): void {
 }
 
 /**
- * For every AWS client of the command. By default, the SDK waits for an answer without a limit, and a `status` in a
- * script would hang. After three tries, the command says that AWS does not answer. The SDK's own `requestTimeout`
- * ends with the headers, so it misses an answer that stops in the middle.
+ * Returns the config for every AWS client of the CLI: credentials, proxy and a request timeout.
+ *
+ * The SDK has no timeout by default, so `status` could hang a script. With the timeout, the CLI reports after three
+ * attempts that AWS is not responding. The SDK's `requestTimeout` is not enough, because it covers only the response
+ * headers and misses a body that stalls.
  */
 export function withTimeout(): Access & Connections {
   return { ...command.access, ...connections(command.env) }
 }
 
-/** Only `https:` goes through a proxy. An `http:` endpoint is an emulator. */
+/**
+ * Creates the SDK's request handler. Only `https:` requests use the proxy, because an `http:` endpoint is an emulator.
+ */
 function connections(env: Io['env']): Connections {
   return { requestHandler: clientSettings(REQUEST_MS, (pool) => createProxyAgent(pool, env)).requestHandler }
 }

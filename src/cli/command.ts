@@ -43,7 +43,7 @@ export const PROFILE_HELP = 'the AWS profile; default: AWS_PROFILE'
 export const ID_HELP = 'an event id, its first characters, or the source'
 export const KEY_HELP = 'after a source: the event key, or "group sequence"'
 
-/** Options that every command for a system has. */
+/** Options shared by all commands that work on a deployed system. */
 type CommonOptions = SystemOptions & { readonly json?: boolean }
 
 type Run<Options> = (
@@ -55,11 +55,17 @@ type Run<Options> = (
 ) => Promise<Report>
 
 type SystemUse<Options> = {
-  /** Whether it changes data, or shows what it would change. Then it gets only consumers that are tied to the outbox. */
+  /**
+   * Whether the command changes data, or previews a change in a dry run. Such a command gets only the consumers that
+   * are known to belong to the outbox.
+   */
   readonly changes?: true | ((options: Options) => boolean)
-  /** Whether it reads these functions of the outbox. */
+  /**
+   * The flags of the Lambda functions that the command inspects. `--help` shows these two flags only if they are listed
+   * here.
+   */
   readonly reads?: readonly ('--relay' | '--sweeper')[]
-  /** Flags about workers that make no difference to it. */
+  /** Worker flags that have no effect on the command. They are accepted, but hidden from `--help`. */
   readonly ignores?: readonly ('--worker-source' | '--ledger-table')[]
 }
 
@@ -77,7 +83,7 @@ export function systemCommand<Options extends object>(
       ? { ...typed, handler: handler.map((name) => ownName(found.system, io, name)) }
       : typed
     const report = await run({ ...found, options, args, io }).catch((error: unknown) => {
-      // A missing consumer may be the cause.
+      // List the consumers that were excluded from the command, because their absence may have caused the error.
       printToStderr(io, describeLeftAlone(found.target))
       throw error
     })
@@ -86,7 +92,7 @@ export function systemCommand<Options extends object>(
   return addSystemOptions(createCommand(use, io, work), use)
 }
 
-/** Adds `--json` and the flags that name a system. */
+/** Adds `--json` and the flags that select the deployed system. */
 export function addSystemOptions(command: Command, { changes, reads = [], ignores = [] }: SystemUse<never>): Command {
   command
     .option('--json', JSON_HELP)
@@ -101,7 +107,8 @@ export function addSystemOptions(command: Command, { changes, reads = [], ignore
     .addOption(new Option('--pull-source <source...>', 'deprecated: use --worker-source').hideHelp())
     .addOption(byName('--worker-source <source...>', 'also look at events of these sources, which workers handle'))
     .addOption(byName('--ledger-table <name...>', 'the ledger of your workers'))
-  // Every command accepts them all, because scripts and printed commands pass the same flags to each.
+  // Hide the flags that this command does not use. It still accepts them, because scripts and suggested command lines
+  // pass the same flags to every command.
   const unused: readonly string[] = [
     ...(changes === undefined ? ['--with-consumer'] : []),
     ...(['--relay', '--sweeper'] as const).filter((flag) => !reads.includes(flag)),
@@ -138,7 +145,9 @@ async function guarded(io: Io, work: () => Promise<ExitCode>): Promise<ExitCode>
   }
 }
 
-/** The name that is recorded for an act. Default: the user name on this machine. */
+/**
+ * Returns the operator name to record with a change: `--by`, or else `DYNAMODB_OUTBOX_BY`, or else the local user name.
+ */
 export function operatorName(by: string | undefined, { env }: Io): string {
   const name = by ?? env['DYNAMODB_OUTBOX_BY'] ?? userInfo().username
   return name.replace(/[^ -~]/g, '?').slice(0, 64) || 'unknown'

@@ -10,12 +10,13 @@ export type Credentials = ReturnType<typeof fromIni>
 const RENEW_MS = 300_000
 
 /**
- * The credentials of all clients of one command, so that it asks for an MFA code only once. `clientConfig` is for the
- * requests to STS and SSO.
+ * Creates one cached credential provider for all AWS clients, so that the CLI prompts for an MFA code only once.
+ * `clientConfig` configures the STS and SSO clients.
  */
 export function createCredentials(io: Io, profile: string | undefined, clientConfig: object): Credentials {
   const mfaCodeProvider = (serial: string): Promise<string> => askForCode(io, serial)
-  // For a misspelled profile, the SDK's own chain would go on to the role of this machine.
+  // Use `fromIni` for an explicit profile. If the name is misspelled, the default provider chain would fall back to the
+  // machine's IAM role.
   const provide =
     profile === undefined
       ? defaultProvider({ mfaCodeProvider, clientConfig })
@@ -30,7 +31,7 @@ export function createCredentials(io: Io, profile: string | undefined, clientCon
       return credentials
     } catch (error) {
       const message = thrownMessage(error)
-      // This failure is kept. Otherwise each further request would ask for a code.
+      // Keep a rejected MFA code cached as a failure. Otherwise every later request would prompt for a code again.
       if (/MultiFactorAuthentication/.test(message))
         throw usageError('AWS has refused the MFA code. Wait for the next one, then repeat the command.')
       if (errorName(error) !== 'UsageError' || 'code' in Object(error)) current = undefined

@@ -8,8 +8,8 @@ import type { Io } from './io.ts'
 import { consumerTitle } from './target.ts'
 
 /**
- * In a shell of `dev`, gives each consumer the name that it has in its code, as on the page. The shell's variables have
- * the name of its file, if that could not be loaded when the shell started.
+ * In a shell started by `dev`, renames each consumer to the name in its code, which the console also shows. The shell's
+ * environment variables use the file name instead if the file had not loaded when the shell started.
  */
 export async function withDevNames(found: FoundSystem, { env }: Io): Promise<FoundSystem> {
   const { system, target } = found
@@ -27,7 +27,10 @@ export async function withDevNames(found: FoundSystem, { env }: Io): Promise<Fou
   return { ...found, system: { ...system, consumers }, target: { ...target, system: title } }
 }
 
-/** In a shell of `dev`, a consumer also answers to the name of its file, which its queue has. `name`: a handler or consumer. */
+/**
+ * In a shell started by `dev`, accepts a consumer's file name (which is also its queue name) as an alias, and replaces
+ * it with the real name. `name` is `consumer` or `consumer/handler`.
+ */
 export function ownName({ consumers }: FoundSystem['system'], { env }: Io, name: string): string {
   const part = consumerPart(name)
   if (!env[DEV_VARIABLE] || consumers.some((one) => one.name === part)) return name

@@ -17,7 +17,7 @@ export function loadEnvFiles(files: readonly string[], env: NodeJS.ProcessEnv): 
       throw usageError(`There is no file ${file}. Check --env-file.`)
     const { text, warning } = readTextFile(file)
     if (warning !== undefined) warnings.push(warning)
-    // Node drops carriage returns, which would join all lines of a file that has no line feeds.
+    // Convert CR-only line endings. `parseEnv` drops carriage returns, and would read such a file as one line.
     const variables = parseEnv(text.includes('\n') ? text : text.replaceAll('\r', '\n'))
     const added = Object.entries(variables).filter(([name]) => env[name] === undefined)
     Object.assign(env, Object.fromEntries(added))

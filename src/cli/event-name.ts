@@ -23,7 +23,7 @@ export const SCAN_HELP = 'search whole tables, if nothing else leads to the even
 const NOT_FOUND =
   'Event not found. It was never written, or it has expired, or only a scan finds it: add --scan, or use its source and key.'
 
-/** {@link NOT_FOUND}, and the likely cause for a name that is garbled, or looks like a list. */
+/** Returns {@link NOT_FOUND}, plus a hint if the input is invalid UTF-8 or looks like a list of several events. */
 export function notFound(args: readonly string[], { key = '', group = '' }: NameFlags): string {
   const names = [...args, key, group]
   if (names.some((name) => name.includes('\uFFFD')))
@@ -36,7 +36,9 @@ export function notFound(args: readonly string[], { key = '', group = '' }: Name
 
 type NameSettings = {
   readonly first?: string
-  /** Of a repeated flag, the last one wins. Default: it is refused. */
+  /**
+   * Set for read-only commands, where the last value of a repeated flag wins. By default, repeating a flag is an error.
+   */
   readonly onlyReads?: true
 }
 
@@ -52,7 +54,10 @@ export function addEventName(command: Command, { first = '<id or source>', onlyR
     .option('--scan', SCAN_HELP)
 }
 
-/** A lone argument is an id. Before a key or a group, it is the source. */
+/**
+ * Parses the arguments that identify an event or group. The first argument is the source if a key or group is given,
+ * and otherwise an event id.
+ */
 export function parseEventName(
   [first = '', short]: readonly string[],
   { key, group, sequence }: NameFlags,
@@ -70,7 +75,7 @@ export function parseEventName(
   return { id: first }
 }
 
-/** Like {@link parseEventName}, and completes the first characters of an id. */
+/** Like {@link parseEventName}, but also expands an id prefix to the full id. */
 export async function readEventName(
   system: OutboxSystem,
   args: readonly string[],
@@ -82,7 +87,10 @@ export async function readEventName(
   return { id: oneId(await resolveIds(system, [name.id], search)) }
 }
 
-/** How far a command searches if no key leads to an event: a small outbox table always, and any table with `--scan`. */
+/**
+ * Returns the scan options for events that cannot be looked up by key. A small outbox table may always be scanned, and
+ * any other table only with `--scan`.
+ */
 export function searchOptions(io: Io, { scan = false }: Pick<NameFlags, 'scan'>): SearchOptions {
   return {
     signal: io.signal,

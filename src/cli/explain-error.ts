@@ -25,7 +25,7 @@ export function explainError(error: unknown): string {
   return explainConnection(error) ?? explainFile(error) ?? otherwise(name)
 }
 
-/** Undefined if the error is not one of the file system. */
+/** Explains a file system error. Returns undefined for any other error. */
 function explainFile(error: unknown): string | undefined {
   const { syscall, path, message } = Object(error) as NodeJS.ErrnoException
   return syscall === undefined || path === undefined ? undefined : `${message}. Check this path and its permissions.`
@@ -55,7 +55,10 @@ const NOT_FOUND: ReadonlySet<string> = new Set([
   'ParameterNotFound',
 ])
 
-/** "User: … is not authorized to perform: dynamodb:Query on resource: arn:… because …" */
+/**
+ * Extracts the action and resource from an IAM denial such as "User: … is not authorized to perform: dynamodb:Query on
+ * resource: arn:… because …".
+ */
 function missingPermission(text: string): string {
   const [, action, resource] = /perform: ([\w-]+:\w+)(?: on resource: (\S+))?/.exec(text) ?? []
   if (action === undefined) return 'A permission is missing. The documentation lists the permissions of each command.'

@@ -27,7 +27,7 @@ export type SystemOptions = {
   readonly workerSource?: readonly string[]
 }
 
-/** Every flag that says which system is meant. */
+/** Formats the options that select the deployed system as command-line flags. */
 export function systemFlagsOf(options: SystemOptions): string {
   const { system, region, outboxTable, consumer, relay, sweeper } = options
   return asFlags({
@@ -46,14 +46,16 @@ export function systemFlagsOf(options: SystemOptions): string {
 
 export type FoundSystem = {
   readonly system: OutboxSystem
-  /** Also has the names of the functions. */
+  /** The names of the deployed resources. Unlike `system`, this includes the Lambda functions. */
   readonly entry: DeployedOutbox
   readonly target: Target
-  /** The AWS profile, also if a variable names it. */
+  /** The AWS profile, from `--profile` or `AWS_PROFILE`. */
   readonly profile: string | undefined
-  /** What a printed command needs to go to the same system. */
+  /** The flags to append to a suggested command, so that it targets the same system. */
   readonly systemFlags: string
-  /** The same for another shell: it also names the Region, and an outbox that is the only one. */
+  /**
+   * Like `systemFlags`, but always includes the Region and the outbox, so that the command also works in another shell.
+   */
   readonly wholeSystemFlags: string
 }
 
@@ -65,10 +67,11 @@ export function declaredTypesOf({ consumers }: DeployedOutbox, kind: 'takes' | '
 type DeployedConsumer = DeployedOutbox['consumers'][number]
 
 /**
- * Finds the system to work on. The first of these decides: flags that name tables or queues, `--system`, variables that
- * name tables or queues, `DYNAMODB_OUTBOX_SYSTEM`, the only outbox. Systems are listed in the SSM parameters that the
- * constructs write under `/dynamodb-outbox/` in this account and Region. Throws a usage error if it finds no outbox, or
- * several.
+ * Finds the system to work on. In order of precedence, it uses: table or queue flags, `--system`, table or queue
+ * environment variables, `DYNAMODB_OUTBOX_SYSTEM`, or the only deployed outbox.
+ *
+ * Deployed systems are discovered from the SSM parameters that the constructs write under `/dynamodb-outbox/` in this
+ * account and Region. Throws a usage error unless exactly one outbox matches.
  */
 export async function findSystem(options: SystemOptions, io: Io, purpose: 'read' | 'change'): Promise<FoundSystem> {
   const region = omitUndefined({ region: options.region })
@@ -87,7 +90,7 @@ export async function findSystem(options: SystemOptions, io: Io, purpose: 'read'
   }
   const { outboxTable } = entry
   const consumers = entry.consumers.map(operatedNames)
-  // A shell with the environment of a worker knows its ledger.
+  // Default to `LEDGER_TABLE` if the shell has the environment variables of a worker for this outbox.
   const { OUTBOX_TABLE, LEDGER_TABLE } = io.env
   const ledgerTables =
     options.ledgerTable ?? (LEDGER_TABLE && OUTBOX_TABLE && OUTBOX_TABLE === outboxTable ? [LEDGER_TABLE] : undefined)
@@ -111,7 +114,8 @@ export async function findSystem(options: SystemOptions, io: Io, purpose: 'read'
     })),
   }
   const dynamo = new DynamoDBClient({ ...withTimeout(), ...region })
-  // A variable may have been set for this one command, so what it has chosen is named too.
+  // Turn settings from environment variables into explicit flags for suggested commands, because the variables may have
+  // been set for this command only.
   const profile = options.profile ?? (io.env['AWS_PROFILE'] || undefined)
   const naming = {
     ...options,
@@ -134,7 +138,8 @@ function leftAlone({ consumers }: DeployedOutbox, wanted: readonly string[] = []
   const loose = consumers.filter(({ untied }) => untied !== undefined)
   const named = wanted.flatMap((text) => {
     const fitting = loose.filter(({ untied = '' }) => covers(text, untied))
-    // If every consumer is tied by now, a script with this flag goes on working.
+    // If all consumers are known to belong to this outbox, ignore `--with-consumer`, so that scripts that still pass it
+    // keep working.
     if (fitting.length > 0 || loose.length === 0) return fitting
     const known = loose.map(({ untied }) => untied).join(', ')
     throw usageError(`--with-consumer must be one of: ${known}. For several, repeat the flag.`)
@@ -142,7 +147,9 @@ function leftAlone({ consumers }: DeployedOutbox, wanted: readonly string[] = []
   return loose.filter((consumer) => !named.includes(consumer))
 }
 
-/** Undefined if neither the options nor `env` name resources. */
+/**
+ * Builds the system from explicit table and queue names in the flags or in `env`. Returns undefined if there are none.
+ */
 async function findByName(
   { system, outboxTable: table, consumer: specs, relay, sweeper }: SystemOptions,
   { env, sqs }: { readonly env: Io['env']; readonly sqs: SQSClient },
@@ -166,7 +173,10 @@ async function findByName(
   }
 }
 
-/** A shell that `dev` has started knows its consumers, and a deployed function knows its own. */
+/**
+ * Reads `--consumer` specs from environment variables: all consumers in a shell started by `dev`, or one consumer in a
+ * deployed function's environment.
+ */
 function consumerIn(env: Io['env']): readonly string[] {
   const several = env[CONSUMERS_VARIABLE]
   if (several) return several.split(' ')
@@ -176,7 +186,10 @@ function consumerIn(env: Io['env']): readonly string[] {
   return [`${name}=${LEDGER_TABLE},${QUEUE_URL},${DEAD_LETTER_QUEUE_URL}`]
 }
 
-/** `wanted` can also be the name of an SSM parameter, as in an alarm. That of a consumer means its outbox. */
+/**
+ * Selects the outbox `wanted`, which may also be an SSM parameter name, as used in alarm descriptions. A consumer's
+ * parameter selects that consumer's outbox.
+ */
 function choose(parameters: Parameters<typeof readDeployedOutboxes>[0], wanted: string | undefined): DeployedOutbox {
   const entries = readDeployedOutboxes(parameters)
   const [own] = readDeployedOutboxes(parameters.filter(({ name }) => name === wanted))

@@ -14,12 +14,12 @@ export function perSecondOf(text: string | undefined): number | undefined {
   return text === undefined ? undefined : wholeNumber('--per-second', text, PER_SECOND.min, PER_SECOND.max)
 }
 
-/** A line of a file from Windows ends with a carriage return, which a shell passes on. */
+/** Strips a trailing carriage return, which a shell leaves in arguments that it reads from a CRLF file. */
 export function withoutLineEnd(text: string): string {
   return text.replace(/(?<=[^\r\n])\r\n?$/, '')
 }
 
-/** Reads a flag that can be repeated. A comma is part of a value. */
+/** Collects the values of a repeatable flag. Values are not split at commas. */
 export function collect(text: string, before: readonly string[] = []): readonly string[] {
   const value = withoutLineEnd(text)
   return [...before.filter((other) => other !== value), value]

@@ -3,14 +3,14 @@ import type { Environment } from '../deployment/settings.ts'
 
 /** Everything that a command reads from its process, and writes to it. */
 export type Io = {
-  /** Only results. */
+  /** Writes to stdout, which is reserved for results. */
   readonly out: (text: string) => void
-  /** Progress, hints and errors. */
+  /** Writes progress, hints and errors to stderr. */
   readonly err: (text: string) => void
   readonly env: Environment
   /** Whether standard error is a terminal. Progress is shown only there. */
   readonly isTerminal: boolean
-  /** Asks the user for one line. Only if standard input and standard error are a terminal. */
+  /** Prompts the user for one line. Present only if stdin and stderr are both terminals. */
   readonly ask?: (question: string) => Promise<string>
   /** The width of the output. */
   readonly columns: number
@@ -28,7 +28,7 @@ export const EXIT = {
   incomplete: 1,
   /** Nothing was done: wrong input, no credentials, a missing permission. */
   refused: 2,
-  /** Stopped by Ctrl-C. What was done stays done. */
+  /** Stopped by Ctrl-C. Changes already made are not rolled back. */
   interrupted: 130,
 } as const
 

@@ -16,7 +16,7 @@ export function askCloudWatch(
 ): NonNullable<OutboxSystem['readOldestMessage']> {
   let client: CloudWatchClient | undefined
   return async (queueUrl) => {
-    // AWS knows nothing about a local queue.
+    // CloudWatch has no metrics for a queue on a local emulator.
     const isLocal = queueUrl.startsWith('http:') || Boolean(env['AWS_ENDPOINT_URL_SQS'] || env['AWS_ENDPOINT_URL'])
     if (isLocal && !env['AWS_ENDPOINT_URL_CLOUDWATCH']) return undefined
     client ??= new CloudWatchClient({ ...withTimeout(), ...region })
@@ -30,7 +30,7 @@ export function askCloudWatch(
 }
 
 type Range = { readonly windowMs: number; readonly periodMs: number }
-/** The values of a metric, by the start of their periods in ms since 1970. */
+/** Reads a metric's datapoints, keyed by the start of their period in epoch milliseconds. */
 type Reader = (metric: string, statistic: 'Maximum' | 'Sum', range: Range) => Promise<ReadonlyMap<number, number>>
 
 function createReader(client: CloudWatchClient, queueUrl: string): Reader {
@@ -51,7 +51,10 @@ function createReader(client: CloudWatchClient, queueUrl: string): Reader {
   }
 }
 
-/** The age of a standard queue leaves out messages that were received three times. This judges as MessagesStuck does. */
+/**
+ * Estimates how long messages have been stuck in a standard queue, using the same rule as the MessagesStuck alarm.
+ * `ApproximateAgeOfOldestMessage` is not enough, because it ignores messages that were received three times.
+ */
 async function readStuckMs(read: Reader): Promise<number> {
   const range = { windowMs: 86_400_000, periodMs: STUCK.periodMinutes * 60_000 }
   const [held, deleted] = await Promise.all([

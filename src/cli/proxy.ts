@@ -6,7 +6,10 @@ import type { Duplex } from 'node:stream'
 import type { Environment } from '../deployment/settings.ts'
 import { usageError } from './io.ts'
 
-/** Less than the time limit of a request, which cannot end one that has no socket yet. */
+/**
+ * The timeout for connecting to the proxy. It is shorter than the request timeout, which cannot abort a request that
+ * has no socket yet.
+ */
 const CONNECT_MS = 10_000
 
 /** The proxy for an `https:` endpoint, as curl and the AWS CLI choose it. Undefined: connect directly. */
@@ -20,11 +23,11 @@ export function proxyFor(host: string, port: number, env: Environment): URL | un
   }
   if (address === '' || exceptions.some(isException)) return undefined
   const url = URL.parse(address.includes('://') ? address : `http://${address}`)
-  // Other kinds, such as SOCKS, are meant for other programs.
+  // Ignore unsupported proxy protocols such as SOCKS. The variable is then assumed to be meant for other programs.
   return url?.protocol === 'http:' || url?.protocol === 'https:' ? url : undefined
 }
 
-/** An agent that reaches its hosts through a tunnel of the proxy. TLS still ends at the host. */
+/** Creates an HTTPS agent that tunnels through the proxy with CONNECT. TLS still terminates at the target host. */
 export function createProxyAgent(options: https.AgentOptions, env: Environment, connectMs = CONNECT_MS): https.Agent {
   const agent = new https.Agent(options)
   const connect = agent.createConnection.bind(agent)
@@ -50,7 +53,8 @@ function openTunnel(proxy: URL, authority: string, timeout: number): Promise<Dup
     ...(login !== ':' && { 'proxy-authorization': `Basic ${Buffer.from(login).toString('base64')}` }),
   }
   return new Promise((resolve, reject) => {
-    // The message has only the host, because the address may have a password. With the code, the SDK tries again.
+    // Print only the proxy's host, because its URL may contain a password. Setting `code` lets the SDK retry network
+    // errors.
     const fail = (what: string, code?: string): void =>
       reject(Object.assign(usageError(`The proxy ${proxy.host} ${what}. Check HTTPS_PROXY and NO_PROXY.`), { code }))
     const request = (proxy.protocol === 'https:' ? https : http)

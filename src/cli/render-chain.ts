@@ -8,7 +8,10 @@ import { count, shellWord } from '../ops/words.ts'
 import type { Field } from './render.ts'
 import { type Block, exact, fields } from './report.ts'
 
-/** For example `order.placed shop order/17`. What follows the type names the event in a command. */
+/**
+ * Formats an event as, for example, `order.placed shop order/17`. The words after the type can be pasted as CLI
+ * arguments to identify the event.
+ */
 export function namesText({ type, source, key, group, sequence }: Names): string {
   const place =
     group === undefined ? '' : `--group ${shellWord(group)}${sequence === undefined ? '' : ` --sequence ${sequence}`}`
@@ -17,7 +20,7 @@ export function namesText({ type, source, key, group, sequence }: Names): string
     .join(' ')
 }
 
-/** Deeper events show their depth as a number. */
+/** The maximum indentation level of the event tree. Deeper events show their depth as a number. */
 const MAX_INDENT = 6
 const MIN_FOLDED = 4
 
@@ -38,7 +41,7 @@ export function describeChain({ events, page, more, earlier }: Chain, own: strin
     const states = handlers.map(
       (row): Field => [
         `${indent}  ${row.name}`,
-        // The failures of this event stand above the chain.
+        // Omit the errors of the requested event (`own`), because they are already printed above the tree.
         headwayText(nameOfRow(row), row) +
           (id === own || isDone(row) || row.failure === undefined ? '' : `: ${row.failure}`),
       ],
@@ -68,14 +71,20 @@ export function describeChain({ events, page, more, earlier }: Chain, own: strin
 const isTroubled = ({ state, handlers }: ChainEvent): boolean =>
   state === 'dead' || handlers.some((row) => !isDone(row) && !isClaimed(row) && !plannedWait(row))
 
-/** Nothing shows that each handler has the event, or will get it. A lost event looks like one that is still in its queue. */
+/**
+ * Whether the event may be lost: a handler has skipped it, or it was sent but a handler has no ledger row for it. This
+ * is also true for an event that is still queued.
+ */
 function isUnaccounted({ state, handlers, owedBy, skippedBy = [] }: ChainEvent): boolean {
   const isSent = state === undefined || state === 'relayed'
   const lacksRow = owedBy.some((one) => !handlers.some(({ name }) => name === one.name))
   return skippedBy.length > 0 || (isSent && (lacksRow || handlers.length === 0))
 }
 
-/** What must be equal in events that are folded. The times of their turns may differ. */
+/**
+ * Returns a key that is equal for events that can be collapsed into one line. It ignores when a rate-limited event will
+ * be redelivered.
+ */
 function kindOf(event: ChainEvent): string {
   const { cause, source, type, state, forgotten, handlers } = event
   const rows = handlers.map((row) => [row.name, nameOfRow(row), row.pages, isDone(row) ? undefined : row.failure])
@@ -86,8 +95,10 @@ const isPaused = ({ owedBy }: ChainEvent): boolean =>
   owedBy.some(({ state, reason }) => state === 'not started' && reason === PAUSED)
 
 /**
- * Groups neighbors of one kind. An event stands alone if it was asked for, needs attention, may be lost, or has effects.
- * `more`: there is a next page, which may begin with effects of the last event.
+ * Groups consecutive similar events, so that they can be collapsed. An event is never grouped if it is the requested
+ * one, needs attention, may be lost, or has follow-up events.
+ *
+ * `more` means that there is a next page, which may start with follow-up events of the last event here.
  */
 function groupSimilarNeighbors(
   events: readonly ChainEvent[],

@@ -18,7 +18,7 @@ import { type Block, exact, firstOf, notChecked, notice, table, toPaste } from '
 type Asked = {
   readonly action: 'repair' | 'accept' | undefined
   readonly afterSeconds: number
-  /** The flags that decide what is checked. Without them, the next step would see other events. */
+  /** The flags that select what `verify` checks. Suggested commands repeat them, so that they cover the same events. */
   readonly flags: Flags
 }
 
@@ -81,7 +81,10 @@ function describeVerdict(result: VerifyResult, asked: Asked): Block {
   ]
 }
 
-/** After a purge, the newest events and those on the way may be lost too. A healthy system has both, so this is one hint. */
+/**
+ * Suggests a command for use after a queue purge, when recent events and events that appear to be in transit may be
+ * lost too. This is only a hint, because a healthy system also has such events.
+ */
 function describePurge(result: VerifyResult, asked: Asked): Block {
   const { young, unaccounted, noted } = result
   const all = young ? { 'after-seconds': 0 } : {}

@@ -71,18 +71,20 @@ function asFields(head: Row, row: Row): readonly Field[] {
   return head.map((name, n) => [name, row[n] || undefined])
 }
 
-/** `exact` follows the text, and is not wrapped. */
+/** A table row with a wrapped `text` below it. `exact` is printed after `text`, without wrapping. */
 export type TextEntry = { readonly cells: Row; readonly text: string; readonly exact?: string }
 
-/** The time that cli-table3 needs grows faster than a table. */
+/** Long lists are split into tables of this size, because cli-table3's rendering time grows faster than linearly. */
 const ENTRIES_PER_TABLE = 100
 
 /** The borders and padding around a text that spans all columns. */
 const FRAME = 4
 
 /**
- * Prints a table in which a text of any length follows each entry. Neighbors with the same text share it. If the columns
- * do not fit, the widest one moves into the text, but never the first one. If a single word does not fit, there is no frame.
+ * Renders a table with a full-width text below each row. Consecutive rows with the same text share it.
+ *
+ * If the table is too wide, its widest column other than the first moves into the text. If it still does not fit, the
+ * entries are printed without borders.
  */
 export function renderEntries(head: Row, entries: readonly TextEntry[], width: number): string {
   const escaped = entries.map((entry) => ({ ...entry, cells: entry.cells.map(escapeBidi) }))
@@ -99,7 +101,7 @@ function renderUnframed(head: Row, entry: TextEntry, width: number): string {
   return `${renderFields(asFields(head, entry.cells), width)}${textOf(entry, width)}\n\n`
 }
 
-/** Undefined if it is wider than the terminal. */
+/** Renders the entries as one table. Returns undefined if it would be wider than the terminal. */
 function renderEntryTable(head: Row, entries: readonly TextEntry[], width: number): string | undefined {
   const rows = entries.map(({ cells }) => cells)
   const sizes = naturalWidths(head, rows)
@@ -136,13 +138,19 @@ function fitted(head: Row, rows: readonly Row[], wide: number, width: number): r
   return rows.map((row) => row.map((cell, n) => (n === wide ? wrap(cell, room) : cell)))
 }
 
-/** cli-table3 draws a line between rows. One cell with many lines would do too, but takes cubic time. */
+/**
+ * Suppresses the lines that cli-table3 draws between rows. Merging the rows into multi-line cells would look the same,
+ * but takes cubic time to render.
+ */
 function together(rows: readonly Row[]): Table.Cell[][] {
   const chars = { mid: '', 'left-mid': '', 'mid-mid': '', 'right-mid': '' }
   return rows.map((row, n) => row.map((content) => (n === 0 ? content : { content, chars })))
 }
 
-/** Prints what the scan will read. The option `--scan` is the consent. */
+/**
+ * Returns an `onEstimate` callback that prints the size of a table scan and approves it. It does not prompt, because
+ * the user has already asked for the scan.
+ */
 export function consentToScan(io: Io): (estimate: ScanEstimate) => boolean {
   return (estimate) => {
     io.err(`Reading the whole table: ${scanText(estimate)}.\n`)

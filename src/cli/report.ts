@@ -5,24 +5,24 @@ import { type MaybeUnchecked, mergeAlike } from '../ops/unchecked.ts'
 import type { Io } from './io.ts'
 import { type Column, type Field, renderEntries, renderFields, renderTable, type TextEntry, wrap } from './render.ts'
 
-/** What a command has to say. */
+/** The output and success status of a CLI command. */
 export type Report = {
   /** Printed with `--json`. */
   readonly json?: object
   /** Printed without `--json`. */
   readonly text?: Block
-  /** Follows the text. With `--json`, it goes to standard error. */
+  /** Printed after `text`, or to stderr with `--json`. */
   readonly hints?: Block
-  /** Follows on standard error. */
+  /** Printed last, always to stderr. */
   readonly remarks?: Block
   /** False ends the command with exit code 1. */
   readonly ok: boolean
 }
 
-/** `systemFlags` follow each printed command, so that it goes to the same outbox. */
+/** Rendering settings. `systemFlags` is appended to every suggested command, so that it targets the same outbox. */
 export type Layout = { readonly width: number; readonly systemFlags: string }
 
-/** A part of a text. A string is a paragraph, and is wrapped. What is falsy is left out. */
+/** A piece of text output. Strings are word-wrapped as paragraphs, and falsy values are skipped. */
 export type Block = string | false | 0 | undefined | readonly Block[] | ((layout: Layout) => string)
 
 /** Prints the result of every command. With `--json`, standard output has only the document. */
@@ -39,7 +39,7 @@ function jsonLine(value: object | undefined): string {
   return value === undefined ? '' : `${JSON.stringify(value).replace(/\p{Cc}/gu, unicodeEscape)}\n`
 }
 
-/** Says something on standard error, while the command is still at work. */
+/** Prints a message to stderr while the command is still running. */
 export function printToStderr(io: Io, block: Block, systemFlags = ''): void {
   printReport(io, { remarks: block, ok: true }, { systemFlags })
 }
@@ -55,7 +55,7 @@ export function exact(line: string): Block {
   return () => `${line}\n`
 }
 
-/** A `commandLine` to paste: it names the system, and is never wrapped. */
+/** Prints a command for the user to copy. It includes the flags that select the system, and is never wrapped. */
 export function toPaste(command: string, before = '  '): Block {
   return ({ systemFlags }) => `${before}${pastable(command, systemFlags)}\n`
 }
@@ -88,7 +88,7 @@ export function nextPage(next: string | undefined): Block {
   return next !== undefined && exact(`There are more. For the next page, add:\n  --after ${next}`)
 }
 
-/** The beginning of a long list. */
+/** Shows the first `most` items of a list, followed by the number of omitted items. */
 export function firstOf<Item>(items: readonly Item[], show: (first: readonly Item[]) => Block, most = 50): Block {
   return [
     show(items.slice(0, most)),

@@ -14,10 +14,13 @@ import { type Io, usageError } from './io.ts'
 
 type Values = Readonly<Record<string, readonly string[] | undefined>>
 
-/** How a command takes several values: by a repeated flag, or by one run for each. */
+/** How the user passes several values to a command: by repeating the flag, or by running the command once per value. */
 export type Lists = 'repeat' | 'one-by-one'
 
-/** Reads a selection of a command that destroys data. It refuses a second value, and so never takes more than you meant. */
+/**
+ * Returns a flag parser that rejects a second, different value. Destructive commands use it, so that they never select
+ * more events than intended.
+ */
 export function onlyOnce(command: Command, flag: string): (text: string, before: string | undefined) => string {
   return (text, before) => {
     const value = withoutLineEnd(text)
@@ -26,7 +29,7 @@ export function onlyOnce(command: Command, flag: string): (text: string, before:
   }
 }
 
-/** The last value of a flag that names one thing. If there are others, it says so. */
+/** Returns the last value of a single-valued flag, and warns if several were given. */
 export function lastOf(io: Io, flag: string, values: readonly string[] = []): string | undefined {
   const last = values.at(-1)
   if (last !== undefined && values.length > 1)
@@ -34,14 +37,17 @@ export function lastOf(io: Io, flag: string, values: readonly string[] = []): st
   return last
 }
 
-/** Says which values matched nothing, and for one with a comma, how to give several. */
+/**
+ * Returns a warning for each flag value that matched nothing. If the value contains a comma, the warning explains how
+ * to pass several values.
+ */
 export function unmatchedHints(unmatched: Values, lists: Lists): readonly string[] {
   return Object.entries(unmatched).flatMap(([flag, values = []]) =>
     values.map((value) => `! Nothing matches --${flag} ${shellWord(value)}.${commaHint(flag, value, lists)}`),
   )
 }
 
-/** Empty if the value has no comma. Otherwise it begins with a space. */
+/** Returns a hint that commas do not separate values, with a leading space. Returns '' if the value has no comma. */
 function commaHint(flag: string, value: string, lists: Lists): string {
   if (!value.includes(',')) return ''
   const parts = value.split(',').flatMap((part) => (part.trim() === '' ? [] : `--${flag} ${shellWord(part.trim())}`))
@@ -49,7 +55,10 @@ function commaHint(flag: string, value: string, lists: Lists): string {
   return ` A comma is part of a name. For several, ${how}.`
 }
 
-/** Says which values of a flag fit none of the `items`: those with a comma, and those in a list. */
+/**
+ * Returns the flag values that match none of the `items`. If only one value was given, it is reported only if it
+ * contains a comma.
+ */
 export function unmatchedIn<Item>(
   items: readonly Item[],
   values: readonly string[],
@@ -60,7 +69,7 @@ export function unmatchedIn<Item>(
   )
 }
 
-/** The value and the help of each filter's flag. */
+/** The argument placeholder and help text of each filter flag. */
 const FILTER_FLAGS: Readonly<Record<keyof Filter, readonly [value: string, help: string]>> = {
   handler: ['consumer/handler', 'only those of this handler; `relay`: dead rows, `sqs`: moved by SQS'],
   failure: ['text', 'only those with this text in the failure'],
@@ -83,7 +92,10 @@ export function filterOf(flags: Filter): Filter {
   return omitUndefined(Object.fromEntries(FILTER_NAMES.map((name) => [name, flags[name]])))
 }
 
-/** Names the values that no selected item has, if they stand in a list or have a comma. */
+/**
+ * Warns about filter values that match none of the `items`. A flag's only value is reported only if it contains a
+ * comma.
+ */
 export function filterHints(flags: Filter, items: readonly Selectable[], lists: Lists): readonly string[] {
   const unmatched = FILTER_NAMES.map((flag) => [
     flag,
@@ -97,7 +109,7 @@ export function causeOption(command: Command): Option {
   return new Option('--cause <id>', 'only this event and all its effects').argParser(onlyOnce(command, 'cause'))
 }
 
-/** The whole id that `--cause` names. */
+/** Resolves `--cause`, which may be an id prefix, to a full event id. */
 export async function readCause(
   system: OutboxSystem,
   flags: { readonly cause?: string; readonly scan?: boolean },
@@ -109,7 +121,9 @@ export async function readCause(
   return oneId(await resolveIds(system, [flags.cause], options))
 }
 
-/** Says what a selection of ledger rows cannot see, and which commands can. */
+/**
+ * Warns that this command misses queued events, which have no ledger row yet, and names the commands that cover them.
+ */
 export function onlyQueuedNotes(queues: readonly OnlyQueued[] = []): readonly string[] {
   if (queues.length === 0) return []
   const amounts = queues.map(({ consumer, messages }) => `${count(messages, 'more message')} for ${consumer}`)

@@ -3,7 +3,7 @@ import type { Command } from 'commander'
 import { type Io, usageError } from './io.ts'
 import { exact, printReport, type Report } from './report.ts'
 
-/** The built page. The build puts it beside this command. */
+/** The folder with the console's static files, which the build puts next to the CLI. */
 export const PAGE = new URL('./console/', import.meta.url)
 
 export function addServeOptions(command: Command): Command {
@@ -42,7 +42,7 @@ const OPENERS: Readonly<Record<string, readonly string[]>> = {
   win32: ['rundll32', 'url.dll,FileProtocolHandler'],
 }
 
-/** Does nothing if there is no browser. The address is printed too. */
+/** Opens the URL in the default browser. Errors are ignored, because the URL is also printed. */
 function openBrowser(address: string): void {
   const [file = '', ...args] = OPENERS[process.platform] ?? ['xdg-open']
   spawn(file, [...args, address], { stdio: 'ignore', detached: true })

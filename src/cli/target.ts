@@ -5,15 +5,20 @@ import { ifAny, type MaybeUnchecked } from '../ops/unchecked.ts'
 import type { Io } from './io.ts'
 import { type Block, exact, indented, printToStderr } from './report.ts'
 
-/** What a command that changes data acts on. */
+/** The system and Region that a data-changing command operates on. */
 export type Target = {
   readonly system: string
   readonly region: string
-  /** Consumers that may belong to another outbox, each with the flag that includes it. */
+  /**
+   * Consumers that were excluded because they may belong to another outbox. `flag` is the CLI flag that would include
+   * the consumer.
+   */
   readonly leftAlone: readonly { readonly name: string; readonly ledgerTable: string; readonly flag: string }[]
 }
 
-/** Names the system before a change that may take long, so that you can still press Ctrl-C. */
+/**
+ * Prints the target system before a long-running change, so that the operator can press Ctrl-C if it is the wrong one.
+ */
 export function announce(io: Io, { system, region }: Target): void {
   printToStderr(io, `Working on ${system} in ${region} …`)
 }
@@ -29,7 +34,7 @@ export function describeTarget(target: Target, tally: Tally): Block {
   return [`System: ${target.system}. Region: ${target.region}.`, indented(handlers), describeLeftAlone(target)]
 }
 
-/** The flag is not wrapped, so that you can copy it. */
+/** Warns about each excluded consumer. The flag that would include it is printed unwrapped, for copying. */
 export function describeLeftAlone({ leftAlone }: Target): Block {
   return leftAlone.map(({ name, flag }) => [
     `! Consumer ${name} is left alone: it may belong to another outbox. To include it, add:`,
@@ -37,7 +42,10 @@ export function describeLeftAlone({ leftAlone }: Target): Block {
   ])
 }
 
-/** A result for `--json`. Scripts look at `unchecked`, so that also names the consumers that were left alone. */
+/**
+ * Adds the target system to a `--json` result. Excluded consumers are also listed in `unchecked`, which scripts read to
+ * detect an incomplete result.
+ */
 export function withTarget(result: object, target: Target, tally: Tally): object {
   const left = target.leftAlone.map(
     ({ name, flag }) => `consumer ${name}: it may belong to another outbox. To include it, add ${flag}`,
@@ -47,7 +55,10 @@ export function withTarget(result: object, target: Target, tally: Tally): object
   return { ...result, ...omitUndefined({ unchecked }), target: { ...target, counts: tally.counts() } }
 }
 
-/** Whether a handler's name says that it runs in a consumer that was left alone. A construct's id may be capitalized. */
+/**
+ * Whether a `consumer/handler` name belongs to an excluded consumer. Ignores case, because a consumer may be named
+ * after its capitalized CDK construct id.
+ */
 export function isLeftAlone({ leftAlone }: Target, handler: string): boolean {
   return leftAlone.some(({ name }) => name.toLowerCase() === handler.split('/', 1)[0]?.toLowerCase())
 }

@@ -4,8 +4,8 @@ import { time } from '../ops/words.ts'
 import type { Io } from './io.ts'
 
 /**
- * Reads the value of an option such as `--from`, and says on standard error how it was read. Returns ms since 1970.
- * `direction`: whether `2h` means two hours ago, or two hours from now.
+ * Parses a time option such as `--from` into epoch milliseconds, and echoes the parsed time to stderr. `direction`
+ * decides whether `2h` means two hours ago or two hours from now.
  */
 export function timeOption(io: Io, option: string, text: string, direction: 'past' | 'future' = 'past'): number {
   const at = readTypedTime(option, text, systemClock.now(), direction)

@@ -30,21 +30,21 @@ export type ConsoleOptions = {
   /** `127.0.0.1:<port>`. The server refuses requests to any other host name. */
   readonly host: string
   readonly token: string
-  /** The folder of the built page. */
+  /** The folder with the console's built static files. */
   readonly page: URL
-  /** Describes an error in one line, without data. */
+  /** Describes an error in one line, without event data. */
   readonly explain: (error: unknown) => string
-  /** Reads what is deployed, for the findings of `doctor` and the routes. */
+  /** Reads the deployed AWS resources, so that the console can show routes and `doctor` findings. */
   readonly deployment?: () => Promise<Deployment>
-  /** The AWS profile of the command line, for the commands in the findings. */
+  /** The CLI's AWS profile. It is added to the fix commands shown with `doctor` findings. */
   readonly profile?: string | undefined
-  /** The types that the deployment declares, for the map. */
+  /** The event types that each deployed handler subscribes to, for the system map. */
   readonly declared?: DeclaredTypes
-  /** The same for `emits`. */
+  /** The event types that each deployed handler declares in `emits`. */
   readonly emits?: DeclaredTypes
-  /** Without it, the page changes nothing. */
+  /** The tools of the local `dev` server. Without them, the console is read-only. */
   readonly dev?: DevTools
-  /** Aborts when the server stops, and ends a run of `verify`. */
+  /** Aborted when the server stops, which cancels a running `verify`. */
   readonly closed?: AbortSignal
 }
 
@@ -63,15 +63,15 @@ const HEADERS = {
   'x-content-type-options': 'nosniff',
 } as const
 
-/** Dead letters on a page. Their kinds of failure are counted among these. */
+/** The page size for dead letters. The counts per kind of failure cover only the current page. */
 const DEAD_LETTERS = 1000
 const RETRIES = 500
 const MAX_REQUEST_BYTES = 2_000_000
 const TOO_LARGE = `The request is larger than the console's limit of ${MAX_REQUEST_BYTES / 1e6} MB. An event can have at most ${MAX_BODY_BYTES} bytes as JSON. Store larger data in S3, and put its key in the event.`
 
 /**
- * Creates the console's server. Any website can send requests to this machine, and its own domain can point here. So
- * the server accepts only one `Host`, refuses requests from other pages, and needs a token for all data.
+ * Creates the console's HTTP app. To block cross-site requests and DNS rebinding, it accepts only one `Host`, rejects
+ * other origins, and requires a token for all data.
  */
 export function createConsoleApp(options: ConsoleOptions): Hono {
   const { host, token, page, explain, dev } = options
@@ -100,7 +100,7 @@ export function createConsoleApp(options: ConsoleOptions): Hono {
   return app
 }
 
-/** Takes the same time for every text, so that nobody can guess the token step by step. */
+/** Compares two strings in constant time, to protect the token from timing attacks. */
 function isSame(given: string, expected: string): boolean {
   return timingSafeEqual(Buffer.from(sha256(given)), Buffer.from(sha256(expected)))
 }
@@ -140,7 +140,7 @@ function addReads(
   if (dev !== undefined) answer('last-event', (c) => readLastEvent(checked, c.req.query('type') ?? ''))
 }
 
-/** Who is recorded for what the page does. */
+/** The operator name that is recorded for actions taken in the console. */
 const by = 'console'
 
 async function rejectTooLarge(c: Context): Promise<Response> {
@@ -155,7 +155,7 @@ function actionsOf(app: Hono): (name: string, run: (input: never) => unknown) =>
     app.post(`/api/${name}`, limit, async (c) => c.json((await run((await c.req.json()) as never)) ?? {}))
 }
 
-/** A check changes nothing, but it reads the whole table. So only a POST starts one. */
+/** Adds the `verify` endpoints. A run is read-only, but it scans the whole table, so starting one requires a POST. */
 function addVerify(app: Hono, { dev }: ConsoleOptions, runs: VerifyRuns): void {
   app.get('/api/verify', (c) => c.json(omitUndefined({ run: runs.latest() }) satisfies Answers['verify']))
   app.get('/api/verify-estimate', async (c) =>

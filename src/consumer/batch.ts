@@ -14,27 +14,29 @@ import { watchGroups } from './slow-batch.ts'
 import { deleteMessages, hideUntilLeaseEnds, type KeptMessage, returnToQueue, setVisibility } from './visibility.ts'
 
 /**
- * How many groups run at the same time. A batch of a FIFO queue has at most ten. A batch of a standard queue can have
- * thousands.
+ * The maximum number of message groups that are processed concurrently. A batch from a FIFO queue has at most ten
+ * groups, but a batch from a standard queue can have thousands.
  */
 const MAX_CONCURRENT_GROUPS = 50
-/** How long an invocation waits at its end for a queue that does not answer, in ms. */
+/** How long the consumer keeps retrying to return unfinished messages to SQS at the end of an invocation, in ms. */
 const MAX_GIVING_BACK_MS = 30_000
 const REFUSED_HANDLE =
   'SQS refused the receipt handle of messages, or they have no id, so no handler runs; in a test, receive them from the queue'
 
 type Batch = Omit<Received, 'message' | 'soFar' | 'isFirst'> & {
   readonly messages: readonly Message[]
-  /** Messages that this process must not handle. The queue refused their receipt handle, or they have no id. */
+  /**
+   * Messages that this process must not handle, because SQS rejected their receipt handle or they have no message id.
+   */
   readonly lost: ReadonlySet<Message>
 }
 
 /**
- * Handles a batch. Returns the messages that have to stay in the queue. All others are finished.
+ * Processes an SQS batch, and returns the messages that must stay in the queue. All other messages are finished.
  *
- * If a process has crashed, each of its messages may be the cause. Such a suspect runs alone: all other messages go
- * back to the queue first. If the process crashes again, this message was the cause, and no other message loses an
- * attempt.
+ * After a crash, any message that was being processed may have been the cause. Such a "suspect" is retried in
+ * isolation: the rest of the batch is returned to the queue first. If the process crashes again, the suspect must be
+ * the cause, and no other message uses up an attempt.
  */
 export async function runBatch(
   dependencies: ConsumerDependencies,
@@ -51,7 +53,7 @@ export async function runBatch(
   const held = messages.filter((message) => !lost.has(message))
   const { suspect, looked } = await findSuspect(dependencies, held, invocation)
   if (suspect === undefined) return runGroups(dependencies, { messages, lost, invocation, alone: false, looked })
-  // Earlier messages of the same group must be done before this one runs. Usually they are.
+  // To preserve order, also keep the earlier messages of the crash suspect's group. Usually they are already handled.
   const upToSuspect = messages.slice(0, messages.indexOf(suspect) + 1).filter(({ group }) => group === suspect.group)
   const others = messages.filter((message) => !upToSuspect.includes(message))
   const now = clock.now()
@@ -61,15 +63,17 @@ export async function runBatch(
       message,
       due: dueBeforeExpiry(dependencies, message, now + yieldSeconds(message.receiveCount) * 1000),
     }))
-  // Try this only once. If SQS does not accept it, the messages come back when the leases of this invocation end.
+  // Passing `now` as the deadline disables retries. If the request fails, SQS still redelivers the messages once this
+  // invocation's leases expire.
   await returnToQueue(dependencies, yielding, now)
   const kept = await runGroups(dependencies, { messages: upToSuspect, lost, invocation, alone: true, looked })
   return [...others, ...kept]
 }
 
 /**
- * Looks for suspects among the messages that were delivered before. If there are several, the one that was received
- * most often runs, so that each gets its turn. `looked` says whether the ledger answered.
+ * Checks the redelivered messages for a crash suspect: a message that was being handled when a process crashed. If
+ * there are several, it picks the one with the highest receive count, so that none starves. `looked` is false if the
+ * ledger could not be read.
  */
 async function findSuspect(
   { ledger, registry, logger }: ConsumerDependencies,
@@ -83,7 +87,8 @@ async function findSuspect(
     const own = claimRequest(
       taskOf({ message, invocation, alone: false, soFar: { progress: false, late: false } }, job),
     )
-    // In a held group, the message runs the event at the head.
+    // If the group is held behind a dead letter, this message triggers the group's first parked event. So check that
+    // event instead of the message's own.
     const held = job.holds ? await ledger.letters.holdOf(own, message.groupId).then(ledger.letters.head) : undefined
     const parked = held?.row
     return parked === undefined ? own : { ...own, id: parked.id, round: parked.round, about: undefined, parked }
@@ -148,12 +153,13 @@ async function runGroups(dependencies: ConsumerDependencies, batch: Batch): Prom
   return kept
 }
 
-/** So long the messages stay hidden after the request that comes right before the exit, in ms. */
+/** The minimum visibility timeout for unfinished messages when the process is about to exit, in ms. */
 const AFTER_EXIT_MS = 5000
 
 /**
- * Ends the process, because a handler ignores its time limit. Lambda then deletes nothing, so this does. If a request fails,
- * its messages come back when their leases end.
+ * Exits the process, because a handler is still running after its timeout. Lambda deletes no messages after an exit, so
+ * this function first deletes the finished ones. If an SQS request fails, those messages are redelivered when their
+ * leases expire.
  */
 async function endProcess(
   { queue, clock, logger, exit }: ConsumerDependencies,

@@ -33,7 +33,7 @@ export type ConsumerOptions = ReadingOptions & {
    * by this name. After a rename, past events are not sent again, but one that is redelivered runs a second time.
    */
   readonly name: string
-  /** Remembers which events were handled. Default: `createLedger()`. */
+  /** The idempotency store, which records the events that each handler has finished. Default: `createLedger()`. */
   readonly ledger?: Ledger
   /** The queue and its dead-letter queue. Default: `createSqsQueue()`. */
   readonly queue?: ConsumerQueue
@@ -45,15 +45,18 @@ export type ConsumerOptions = ReadingOptions & {
   /** Your handlers, made by `on`. */
   readonly handlers: readonly Handler[]
   /**
-   * Types of events that need no handler. Any other type without a handler becomes a dead letter after 10 minutes.
-   * Default: none.
+   * Event types that this consumer drops without handling. An event of any other type that has no handler becomes a
+   * dead letter after 10 minutes. Default: none.
    */
   readonly ignore?: readonly string[]
   /** Wraps each call of a handler, for example in a span. Default: none. */
   readonly around?: Around
-  /** Gets the log lines. It never gets data, keys or groups. Default: JSON lines on the console. */
+  /**
+   * Receives the consumer's log entries. Event payloads, keys and groups are never passed to it. Default: JSON lines on
+   * the console.
+   */
   readonly logger?: Logger
-  /** Counts what happens, for your metrics. Default: nothing is counted. */
+  /** Receives counts, such as handled and dead-lettered events, for your metrics. Default: nothing is counted. */
   readonly telemetry?: Telemetry
   /** The clock to use. Set it in tests. Default: the system clock. */
   readonly clock?: Clock
@@ -63,13 +66,14 @@ export type ConsumerOptions = ReadingOptions & {
    */
   readonly leaseSeconds?: number
   /**
-   * How long the queue keeps a message. Shortly before that, an event that still has to wait becomes a dead letter.
-   * 60–1,209,600 seconds. Default: the environment variable `QUEUE_RETENTION_SECONDS`, or 14 days.
+   * The queue's message retention period. Shortly before it ends, an unfinished event is saved as a dead letter, so
+   * that SQS does not delete it. 60–1,209,600 seconds. Default: the environment variable `QUEUE_RETENTION_SECONDS`, or
+   * 14 days.
    */
   readonly retentionSeconds?: number
   /**
-   * Stops handlers that cause each other in a loop: an event with more than so many events before it in its chain
-   * becomes a dead letter. 1–1,000,000. Default: no limit, and an error is logged beyond 100.
+   * Stops infinite loops of handlers that trigger each other. An event becomes a dead letter if the chain of events
+   * that caused it is longer than this. 1–1,000,000. Default: no limit, and an error is logged beyond 100.
    */
   readonly maxDepth?: number
   /** Also logs the messages of your handlers' errors, which may contain data. Default: only in `dev` and the test kit. */
@@ -78,10 +82,16 @@ export type ConsumerOptions = ReadingOptions & {
 
 const RETENTION = { min: 60, max: 1_209_600, default: 1_209_600, unit: 'seconds' }
 
-/** How long the first batch of a process waits for its manifest, in ms. */
+/**
+ * How long the first batch after a cold start waits for the consumer's manifest (its list of handlers) to be written,
+ * in ms.
+ */
 const COLD_WAIT_MS = 250
 
-/** The time of an invocation whose context does not say, in ms. It is Lambda's longest timeout, so no lease ends too early. */
+/**
+ * The remaining invocation time to assume if the context does not report it, in ms. This is Lambda's maximum timeout,
+ * so that no lease expires too early.
+ */
 const UNKNOWN_TIME_MS = 1_800_000
 
 export const CONSUMER_OPTIONS = {
@@ -111,9 +121,10 @@ export type Consumer = (event: SqsEvent, context: LambdaContext) => Promise<Batc
  * Creates a Lambda handler for an SQS queue, which runs your handlers. Its event source mapping needs
  * `ReportBatchItemFailures`.
  *
- * You can import its file without the function's environment variables: a missing one fails the invocation, with its name.
- * It also throws for events that do not come from SQS, and for a retry if it has `OUTBOX_CONSUMER` without
- * `OUTBOX_BATCH_ITEM_FAILURES`. If the queue or the ledger is down, the messages stay in the queue, and no attempt is used up.
+ * You can import the consumer's file without setting its environment variables. If one is missing, the invocation fails
+ * with an error that names it. The invocation also fails if the event does not come from SQS, or if a message needs a
+ * retry while `OUTBOX_CONSUMER` is set without `OUTBOX_BATCH_ITEM_FAILURES`. If the queue or the ledger is down, the
+ * messages stay in the queue, and no attempt is used up.
  */
 export function createConsumer(given: ConsumerOptions): Consumer {
   markConsumer()
@@ -126,7 +137,7 @@ export function createConsumer(given: ConsumerOptions): Consumer {
   const writeManifest = createManifestWriter(options)
   const guardMapping = createMappingGuard()
   const checkPoller = createPollerCheck()
-  // The client of a given ledger may have its connections already.
+  // Only the default ledger is known to start cold. A user-supplied ledger may already have open connections.
   let isCold = options.ledger === undefined
 
   const consume = async (event: SqsEvent, context: LambdaContext, fromMiddy: unknown): Promise<BatchResponse> => {
@@ -147,14 +158,16 @@ export function createConsumer(given: ConsumerOptions): Consumer {
     let writing: Promise<undefined> | undefined =
       first && writeManifest({ ledger, clock, logger: instruments.logger }, queueUrl).then(() => (writing = undefined))
     const exit = exitOnLambda(context, instruments.flush)
-    // A poller can run on Lambda too. The records that it builds have only what the consumer needs.
+    // Detect whether an event source mapping sent the batch. A custom poller can run on Lambda too, but the records
+    // that it builds lack fields such as `awsRegion`.
     const isMapped =
       Symbol.for(MAPPED) in Object(context) || (exit !== undefined && Object(records[0]).awsRegion !== undefined)
     const endPolledBatch = isMapped ? undefined : checkPoller(instruments.logger, messages)
     const begun = beginInvocation(clock, timeLeftIn(context) ?? UNKNOWN_TIME_MS, leaseSeconds)
     const invocation = withEarlyTimeout(begun, fromMiddy, instruments)
     try {
-      // A second request at once would open a second connection, which takes longer than the wait for the first.
+      // On a cold start, let the manifest write finish so that its connection can be reused. A concurrent request would
+      // open a second connection, which takes longer than this wait.
       if (isCold && writing !== undefined) await awaitManifest(writing, clock, clock.now() + COLD_WAIT_MS)
       isCold = false
       const dependencies = { ...parts, ...instruments, report, exit, isMapped, lambdaContext: context }
@@ -167,18 +180,19 @@ export function createConsumer(given: ConsumerOptions): Consumer {
       endPolledBatch?.()
     }
   }
-  // Lambda would take a declared third parameter for a callback.
+  // Use a rest parameter, because Lambda treats a handler with three declared parameters as callback-style.
   return async (event, context, ...[fromMiddy]: unknown[]) => {
-    // With the clock of a test, the context does not count real time.
+    // With a fake clock, the context's remaining time is not real time, so the keep-alive timer cannot use it.
     const timeLeftMs = parts.clock === systemClock ? timeLeftIn(context) : undefined
     return keepAlive(consume(event, context, fromMiddy), timeLeftMs)
   }
 }
 
-/** Checks the options. Takes what they leave out from the environment, as it is now. */
+/** Validates the options, and fills in the missing ones from the current environment variables. */
 function connect(options: ConsumerOptions) {
   const { clock = systemClock, queue = defaultQueue(), ledger = defaultLedger(clock) } = options
-  // A ledger that the caller passes may use another kind of client.
+  // Create a default outbox only with the default ledger. Both need the same kind of DynamoDB client, and a
+  // user-supplied ledger may use another kind.
   const outboxTable = options.ledger === undefined && expandSettings()[VARIABLES.outboxTable]
   const { outbox = outboxTable ? createEventCommitter(outboxTable, clock, options.logger) : undefined } = options
   if (typeof queue?.deadLetter !== 'function') throw invalidSetting('queue', 'must be made by createSqsQueue')

@@ -15,12 +15,12 @@ import { isExpiring, type Retention } from './retention.ts'
 type Dependencies = AttemptDependencies & Retention & { readonly queue: ConsumerQueue }
 
 /**
- * Stores the letter, copies it to the dead-letter queue, and marks the row as dead. Then the message can be deleted.
- * The process can crash between any of these steps. The handler does not run again, and the next delivery continues
- * here:
+ * Dead-letters an event: stores its message in the ledger, sends a copy to the DLQ, and marks the ledger row as dead.
+ * The SQS message can then be deleted. If the process crashes in between, the next delivery resumes without running the
+ * handler again:
  *
- *     after the letter or the copy: both are written again, the copy with the same deduplication id
- *     after the row is dead: the message is only acknowledged
+ * - If the row is not dead yet, the message is stored and sent again. The DLQ copy keeps its deduplication id.
+ * - If the row is already dead, the message is only acknowledged.
  */
 export async function deadLetter(
   dependencies: Dependencies,
@@ -37,7 +37,8 @@ export async function deadLetter(
   }
   if (stored.status === 'unavailable' && stored.reason === 'AccessDeniedException' && !task.job.holds) {
     const forgotten = await ledger.letters.isForgotten(eventId).catch(unavailable)
-    // A forgotten event gets no copy. Its message waits until its row can be closed.
+    // An event that `forget` has erased must not be copied to the DLQ. Keep its message in the queue until the ledger
+    // row can be updated.
     if (typeof forgotten === 'object' ? !wasDenied(forgotten) : forgotten)
       return notWritten(dependencies, task, exhausted, stored)
     const warning =
@@ -68,15 +69,18 @@ export async function deadLetter(
 
 /** Errors of SQS that last until somebody fixes the deployment. */
 const PERMANENT_ERRORS = /AccessDenied|QueueDoesNotExist|NonExistentQueue/
-/** How long a stored letter waits for its copy, in ms: after a lasting error for one more try, else for an outage. */
+/**
+ * How long to retry sending to the DLQ, in ms: 5 s after a permanent error such as denied access, otherwise 5 minutes.
+ */
 const COPY_REFUSED_MS = 5000
 const COPY_OUTAGE_MS = 300_000
-/** A message of this age has raised the alarm for the oldest message, with its default of 20 minutes. */
+/** The message age by which the oldest-message alarm has fired, assuming its default threshold of 20 minutes. */
 const ALARMING_AGE_MS = 30 * 60_000
 
 /**
- * Decides whether the group goes on, although a stored letter has no copy. It is the copy that raises the alarm. So this
- * raises it through the ledger. If that fails too, the message waits until its age has raised another alarm.
+ * Decides whether the message group may continue although its dead letter could not be sent to the DLQ. The DLQ message
+ * normally triggers the dead-letter alarm, so this function triggers that alarm through the ledger instead. If that
+ * fails too, the message stays in the queue until the oldest-message alarm has fired.
  */
 async function continueWithoutDlqCopy(
   dependencies: Dependencies,
@@ -98,18 +102,18 @@ async function continueWithoutDlqCopy(
 
 /** SQS allows ten attributes on a message, and one is ours. */
 const MAX_FOREIGN_ATTRIBUTES = 9
-/** The most bytes in one message: its body, and the name, type and value of each attribute. */
+/** The maximum size of an SQS message in bytes. It counts the body, and the name, type and value of each attribute. */
 const MAX_BYTES = 1_048_576
 
 type Attributes = Readonly<Record<string, SqsAttribute>>
 
 /**
- * Returns the copy of a message for the dead-letter queue. Its body, group and attributes are the same. One more
- * attribute contains the handler, the next round and the reason.
+ * Builds the DLQ copy of a message. It has the original body, group and attributes, plus an attribute with the handler
+ * name, the next redrive round and the failure reason.
  *
- * The copy depends only on the message and the row. So if the process crashes, the next one creates the same copy. The
- * next round is later than this one. So a redrive starts a new round of this handler, whether you use the AWS console
- * or the command of this package.
+ * The copy depends only on the message and the ledger row, so a retry after a crash builds an identical copy. Because
+ * its round number is higher than the row's, redriving the copy gives the handler a fresh set of attempts, whether you
+ * use the AWS console or the CLI.
  */
 export function deadLetterCopy(message: Letter, exhausted: Exhausted): DeadLetterCopy {
   const { id, name, round, attempts, failure } = exhausted
@@ -123,13 +127,14 @@ export function deadLetterCopy(message: Letter, exhausted: Exhausted): DeadLette
 }
 
 /**
- * Returns the attributes of a copy or a redrive. A replay that asked for events again still does so.
+ * Builds the message attributes for a DLQ copy or a redrive. Preserves a replay's `events` flag, which lets handlers
+ * write their follow-up events again.
  *
- * Leaves out attributes if the message would be too large with them. Otherwise SQS would refuse the copy, and the
+ * Drops attributes if they would push the message over the SQS size limit. SQS would otherwise reject the copy, and the
  * message would block its group for days.
  *
- * Only messages of other programs are that large. They are recognized by their SQS message id. So a redrive is a new
- * event to each handler, with or without our attribute.
+ * Only messages from other producers are that large. They are identified by their SQS message id, so every handler sees
+ * a redrive as a new event, with or without our attribute.
  */
 export function rerunAttributes({ body, attributes }: Pick<Letter, 'body' | 'attributes'>, rerun: Rerun): Attributes {
   const { events } = decodeRerun(attributes[RERUN_ATTRIBUTE]?.stringValue ?? '') ?? {}

@@ -1,10 +1,11 @@
 import { hookIn, isOnLambda } from '../base/lambda-context.ts'
 
-/** The name of a symbol. Under it, a test puts a function into the context of an invocation, which stands for the exit. */
+/** The `Symbol.for` key under which a test can put a replacement for `process.exit` on the Lambda context. */
 export const EXIT = 'dynamodb-outbox.exit'
 
 /**
- * A function that calls `flush`, and ends the process. Undefined outside Lambda: a test runner or a server must live on.
+ * Returns a function that calls `flush` and exits the process. Returns undefined outside Lambda, where exiting would
+ * kill a test runner or a server.
  */
 export function exitOnLambda(context: object | undefined, flush?: () => void): (() => void) | undefined {
   const exit = hookIn<() => void>(context, Symbol.for(EXIT)) ?? (isOnLambda() ? () => process.exit(1) : undefined)

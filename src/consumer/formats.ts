@@ -10,19 +10,22 @@ export type ForeignEvent = Pick<Event, 'id' | 'source' | 'type' | 'data'> & Part
 
 type Members = Readonly<Record<string, unknown>>
 
-/** The event in a text, and what was wrapped around it. */
+/** The event parsed from a message body, plus the envelopes that it arrived in, such as SNS or EventBridge. */
 type Unwrapped = Omit<Envelope, 'sqs'> & { readonly content: DecodedBody }
 
 type Reader = {
-  /** The user's `decode`. Undefined: it does not know this text. `isPlain`: it is a text from SNS that is not JSON. */
+  /**
+   * Calls the user's `decode`, and returns undefined if it does not recognize the format. `isPlain` is true for an SNS
+   * message that is not JSON.
+   */
   readonly decode?: (text: string, isPlain: boolean) => DecodedBody | undefined
   readonly decodeFirst?: boolean | undefined
   readonly largeNumbers?: NumberReading | undefined
 }
 
 /**
- * Finds the event in the body of a message. An event is the same one whether it came through an event bus, through a
- * topic, or straight to the queue. Never throws.
+ * Extracts the event from an SQS message body. It yields the same event whether the message came through EventBridge,
+ * through SNS, or directly to the queue. Never throws.
  */
 export function unwrapBody(body: string, reader: Reader = {}): Unwrapped {
   const json = readJson(body, reader.largeNumbers)
@@ -35,7 +38,10 @@ export function unwrapBody(body: string, reader: Reader = {}): Unwrapped {
   )
 }
 
-/** Reads a CloudEvent or an EventBridge event, and asks `decode` before or after that. */
+/**
+ * Parses a CloudEvent or an EventBridge event, and falls back to the user's `decode`. With `decodeFirst`, `decode`
+ * takes precedence.
+ */
 function unwrapText(text: string, json: ReadJson, reader: Reader, isPlain = false): Unwrapped | undefined {
   const known = json.ok ? unwrapEvent(json.value, reader.largeNumbers) : undefined
   if (known?.content.ok && !reader.decodeFirst) return known
@@ -52,7 +58,7 @@ function unwrapEvent(value: unknown, largeNumbers?: NumberReading): Unwrapped | 
   const inner = wholeEvent(detail, resources)
   if (isCloudEvent(inner)) return { eventBridge, cloudEvent: inner, content: decodeEvent(inner, largeNumbers) }
   if (!isText(id) || !isText(source)) return undefined
-  // Scheduler sends its empty detail as text.
+  // EventBridge Scheduler sends an empty `detail` as the string '{}' instead of an object.
   const data = source === 'aws.scheduler' && detail === '{}' ? {} : detail
   return { eventBridge, content: eventOf({ id, source, type, time, data }) }
 }
@@ -62,7 +68,10 @@ function isCloudEvent(value: unknown): value is Members {
   return specversion === '1.0' && [id, source, type].every(isText)
 }
 
-/** With `detail: 'data'`, our publisher puts the rest of the event into `resources`, as JSON text. */
+/**
+ * Reassembles an event that was published with `detail: 'data'`. In that mode, `detail` has only the payload, and the
+ * other fields are a JSON string in `resources`.
+ */
 function wholeEvent(detail: unknown, resources: unknown): unknown {
   const [text]: readonly unknown[] = Array.isArray(resources) ? resources : []
   if (!isText(text) || !text.startsWith('{"specversion"')) return detail
@@ -70,7 +79,10 @@ function wholeEvent(detail: unknown, resources: unknown): unknown {
   return attributes.ok ? { ...Object(attributes.value), data: detail } : detail
 }
 
-/** Reads an SNS notification. With raw delivery there is none: the queue gets only the published text. */
+/**
+ * Unwraps an SNS notification. With raw message delivery there is nothing to unwrap, because the queue gets only the
+ * published message.
+ */
 function unwrapSnsNotification(value: unknown, reader: Reader): Unwrapped | undefined {
   const sns = Object(value)
   const { Type, MessageId: id, TopicArn: source, Message: text, Timestamp: time } = sns
@@ -79,25 +91,35 @@ function unwrapSnsNotification(value: unknown, reader: Reader): Unwrapped | unde
   const inner = unwrapText(text, json, reader, json === NOT_JSON)
   if (inner !== undefined) return { ...inner, sns }
   if (!json.ok && json !== NOT_JSON) return { sns, content: json }
-  // Any text can be published. If it is not JSON, the text itself is the data. The name of the topic is the type.
+  // An SNS message can be any string. If it is not JSON, the string itself becomes the payload. The topic name becomes
+  // the event type.
   const data = json.ok ? json.value : withoutByteOrderMark(text)
   return { sns, content: eventOf({ id, source, type: source.slice(source.lastIndexOf(':') + 1), time, data }) }
 }
 
-/** A subscriber of an EventBridge V2 bus can put the event into `Data`, beside its metadata. */
+/**
+ * Unwraps a message from a subscriber of an EventBridge V2 bus, which can have the event in `Data`, next to
+ * `SystemMetadata`.
+ */
 function unwrapBusSubscription(value: unknown, { largeNumbers }: Reader): Unwrapped | undefined {
   const subscriber = Object(value)
   const inner = subscriber.SystemMetadata ? unwrapEvent(subscriber.Data, largeNumbers) : undefined
   return inner && { ...inner, subscriber }
 }
 
-/** A pipe from another queue sends the whole record of that queue, with the message in `body`. */
+/**
+ * Unwraps a message that an EventBridge pipe forwarded from another queue. The pipe sends the whole SQS record, with
+ * the original message in `body`.
+ */
 function unwrapPipedMessage(value: unknown, reader: Reader): Unwrapped | undefined {
   const { eventSource, body } = Object(value)
   return eventSource === 'aws:sqs' && isText(body) ? unwrapBody(body, reader) : undefined
 }
 
-/** Reads what a bucket sends straight to a queue: one record, or a test event when the notification is set up. */
+/**
+ * Parses an S3 event notification that was sent directly to the queue: a single record, or the test event that S3 sends
+ * during setup.
+ */
 function readS3Notification(value: unknown): DecodedBody | undefined {
   const source = 'aws.s3'
   const { Records, Event: test, RequestId, Time } = Object(value)
@@ -108,7 +130,8 @@ function readS3Notification(value: unknown): DecodedBody | undefined {
   const { eventSource, eventName: type, eventTime: time, s3 } = Object(data)
   const { key, versionId, sequencer } = Object(s3?.object)
   if (eventSource !== 'aws:s3' || !isText(type) || !isText(key)) return undefined
-  // S3 gives no id, and may send a notification twice. Only writes and deletions have a sequencer.
+  // S3 notifications have no id and can be duplicated, so derive a stable id. Only writes and deletes have a
+  // `sequencer`; other events use their time.
   const id = sha256(JSON.stringify([s3.bucket?.name, key, type, versionId, sequencer ?? time].filter(isText)))
   return eventOf({ id, source, type, time, key: unescapeQuery(key.replaceAll('+', ' ')), data })
 }

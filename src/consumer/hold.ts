@@ -19,14 +19,17 @@ import {
 
 const DONE = { status: 'done' } as const
 
-/** Half of the time for which the dead-letter queue keeps a copy. */
+/**
+ * How often to resend the DLQ copy of a dead letter that still blocks its group: half of the DLQ's 14-day retention.
+ */
 const COPY_AGAIN_MS = 7 * 86_400_000
 
 /**
- * Runs a handler that holds its group behind a dead letter. Rejects if the ledger does not answer.
+ * Runs a handler that has `onDeadLetter: 'hold'`. Rejects if the ledger is unavailable.
  *
- * If the group is held, the event is parked first. Then the parked events run, from the head. The message in flight
- * locks its FIFO group, so no later event overtakes them. It stays in the queue as long as any of them can run.
+ * If the group is held behind a dead letter, the new event is first parked (stored in the ledger). The parked events
+ * then run in order. The in-flight SQS message locks its FIFO group, so no later event can overtake them. That message
+ * stays in the queue as long as any parked event can run.
  */
 export async function runHolding(
   dependencies: ConsumerDependencies,
@@ -50,7 +53,11 @@ export async function runHolding(
   return DONE
 }
 
-/** The hold moves on only after `done`. `own`: the job of the message in flight. If that gives up, the head is given up. */
+/**
+ * Runs the first event of a held group. The caller advances to the next event only if the outcome is `done`. `own` is
+ * the job of the in-flight SQS message. If that job is to dead-letter the event early, the group's first event is
+ * dead-lettered instead.
+ */
 async function runHead(
   dependencies: ConsumerDependencies,
   received: Received,
@@ -59,7 +66,8 @@ async function runHead(
   { id, name, row, letter }: Held,
 ): Promise<JobOutcome> {
   if (letter === undefined) return DONE
-  // Without a row, the handler may have finished the event. Only an operator can decide that.
+  // A missing ledger row blocks the group too: the handler may already have finished the event, so an operator must
+  // decide.
   if (row === undefined || isDead(row)) {
     const fields = { eventId: received.message.id, handler: name, deadLetter: id }
     dependencies.logger.warn('the group is held behind a dead letter; redrive or discard it', fields)
@@ -72,7 +80,10 @@ async function runHead(
   return runJob(dependencies, { ...received, message, parked: row, earlyHooks: undefined }, job)
 }
 
-/** A parked event, as if the message in flight had brought it. That one is what waits, and what SQS may delete. */
+/**
+ * Rebuilds the `Message` of an event that was parked in the ledger. The receive count and `sentAt` come from the
+ * in-flight message, because that is the one that SQS redelivers and eventually expires.
+ */
 function parkedMessage({ registry }: ConsumerDependencies, inFlight: Message, row: LedgerRow, letter: Letter): Message {
   const { messageId, body, attributes: messageAttributes, queueArn: eventSourceARN } = letter
   const attributes = {
@@ -87,7 +98,10 @@ function parkedMessage({ registry }: ConsumerDependencies, inFlight: Message, ro
   return { ...message, id: row.id, round: row.round, sentAt: inFlight.sentAt }
 }
 
-/** The alarm watches the dead-letter queue, which forgets a copy after 14 days. If this fails, the next event tries. */
+/**
+ * Keeps the dead-letter alarm firing while a group is held, by resending the DLQ copy before SQS deletes it after 14
+ * days. If sending fails, the group's next event tries again.
+ */
 async function keepAlarmOn(
   { queue, ledger, clock }: ConsumerDependencies,
   hold: Hold,

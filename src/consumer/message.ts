@@ -12,58 +12,68 @@ import type { SqsAttribute, SqsRecord } from './queue.ts'
 
 /** One message of a batch. */
 export type Message = {
-  /** The id in the ledger and in the log. It is that of the event, or else the SQS message id. */
+  /** The id used in the ledger and in logs: the event id, or the SQS message id if the body cannot be parsed. */
   readonly id: string
   readonly messageId: string
   readonly receiptHandle: string
-  /** The original text. A dead letter has the same one. */
+  /** The raw message body. It is copied unchanged to a dead letter. */
   readonly body: string
   readonly attributes: Readonly<Record<string, SqsAttribute>>
   readonly queueArn: string
-  /** Messages of one group are handled in order. On a standard queue only copies of one event share a group. */
+  /**
+   * Messages with the same `group` are handled in order. On a standard queue, only duplicates of the same event share a
+   * group.
+   */
   readonly group: string
-  /** The group id of its copy in the dead-letter queue. */
+  /** The `MessageGroupId` to use if the message is copied to the DLQ. */
   readonly groupId: string
-  /** How often it was delivered. Each wait that uses up no attempt is longer than the last one. */
+  /** The SQS receive count. It drives the backoff for retries that do not count as failed attempts. */
   readonly receiveCount: number
-  /** When it was sent to this queue, ms since 1970. */
+  /** When the message was sent to this queue, in epoch milliseconds. */
   readonly sentAt: number
-  /** The round of the event: 0, or a time in ms since 1970 after a redrive or replay. */
+  /**
+   * Distinguishes a redrive or replay from a duplicate. It is normally 0. A redrive increments it, and a replay uses
+   * its start time in epoch milliseconds.
+   */
   readonly round: number
-  /** Only for a replay or a redriven dead letter: the handlers that get it. */
+  /** Set only on a replayed or redriven message. It lists the handlers that should run. */
   readonly rerun?: Rerun
-  /** An event, or the reason why there is none. Then the message becomes a dead letter with this reason. */
+  /**
+   * The parsed event, or the reason why parsing failed. An unparsable message becomes a dead letter with that reason.
+   */
   readonly content: DecodedBody
   readonly envelope: Envelope
-  /** Only if `decode` has made the event: calls it once more. */
+  /** Calls the user's `decode` again to get a fresh copy of the event. Set only if `decode` produced the event. */
   readonly decodeAgain?: () => DecodedBody
-  /** A number has become text, and `largeNumbers` is not set. */
+  /** True if a number was parsed as a string to avoid rounding, and the user has not set `largeNumbers`. */
   readonly hasNumberAsText?: true
 }
 
 export type { ForeignEvent }
 
 /**
- * Reads a message in a format of your own. `body` is its text. For an SNS notification, it is the text that was
- * published. `record` is the whole message from SQS.
+ * Parses a message in a custom format. `body` is the message body, or the published message in the case of an SNS
+ * notification. `record` is the whole SQS record.
  *
- * Return undefined for a message that you do not know: the consumer then reads it if it can. If you throw, the message
- * becomes a dead letter with your error. Only a `SyntaxError` for a text from SNS that is not JSON counts as undefined.
+ * Return undefined for a message that you do not recognize, and the consumer tries its built-in formats. If you throw,
+ * the message becomes a dead letter with your error. The one exception is a `SyntaxError` for an SNS message that is
+ * not JSON, which is treated like returning undefined.
  */
 export type Decode = (body: string, record: SqsRecord) => ForeignEvent | undefined
 
 /** How a consumer reads its messages. */
 export type ReadingOptions = {
   /**
-   * Reads messages in a format of your own. CloudEvents, EventBridge events, and notifications of SNS and S3 need none.
-   * Default: none.
+   * Parses messages in a custom format. You do not need it for CloudEvents, EventBridge events, or SNS and S3
+   * notifications. Default: none.
    */
   readonly decode?: Decode
-  /** Asks `decode` about every message, also about CloudEvents and EventBridge events. Default: false. */
+  /** Calls `decode` for every message, including CloudEvents and EventBridge events. Default: false. */
   readonly decodeFirst?: boolean
   /**
-   * What a handler gets for a number that JavaScript would round, such as a 64-bit id: its digits as a `'string'`, a
-   * `'bigint'`, or with `'round'` the nearest number. Default: `'string'`, with one warning in each process.
+   * How to parse a number that JavaScript would round, such as a 64-bit id: `'string'` keeps its digits in a string,
+   * `'bigint'` returns a BigInt, and `'round'` returns the nearest number. Default: `'string'`, with one warning in
+   * each process.
    */
   readonly largeNumbers?: LargeNumbers
 }
@@ -91,12 +101,13 @@ export function readMessage(record: SqsRecord, reading: Decode | ReadingOptions 
       const event = decode?.(text, record)
       if (event instanceof Promise) return refusePromise(event)
       if (!event) return undefined
-      // `decode` has read the numbers itself.
+      // The user's `decode` parsed the body, so the warning about large numbers does not apply.
       numbers.gaveText = false
       decodeAgain = () => readMessage(record, reading).content
       return eventOf(event)
     } catch (error) {
-      // Any text can be published to a topic, but most `decode` functions begin with `JSON.parse`.
+      // An SNS message need not be JSON, but most `decode` functions start with `JSON.parse`. Treat that error as an
+      // unrecognized format.
       if (isPlain && errorName(error) === 'SyntaxError') return undefined
       return { ok: false, reason: `decode failed: ${thrownReason(error)}` }
     }
@@ -129,17 +140,23 @@ export function readMessage(record: SqsRecord, reading: Decode | ReadingOptions 
 }
 
 function refusePromise(promise: Promise<unknown>): DecodedBody {
-  // Its rejection must not end the process.
+  // Prevent an unhandled rejection from crashing the process.
   promise.catch(() => {})
   return { ok: false, reason: 'decode returned a promise; it must not be async' }
 }
 
-/** The times of a bus and of a topic are part of the body, so a redrive does not change them. */
+/**
+ * Returns when the event was first sent. Prefers the EventBridge or SNS timestamp, which is part of the body and
+ * therefore survives a redrive.
+ */
 function firstSent({ eventBridge, sns }: Omit<Envelope, 'sqs'>, sentAt: number): number {
   return parseTime(eventBridge?.time ?? sns?.Timestamp)?.at ?? sentAt
 }
 
-/** A dead letter keeps its id, even if the event of another source that had the usual one has expired. */
+/**
+ * Returns the event's id in the ledger. If two sources use the same id, the second event is stored under a
+ * source-qualified id. A redriven dead letter keeps that id, even if the first event's row has since expired.
+ */
 function ledgerId(event: Event, rerun: Rerun | undefined): string {
   return rerun?.id !== undefined && rerun.id === sourcedId(event) ? rerun.id : uniqueId(event)
 }
@@ -149,8 +166,8 @@ function textOf(value: unknown): string {
 }
 
 /**
- * Returns the attributes that SQS accepts again. A strange attribute must not keep the message out of the dead-letter
- * queue.
+ * Returns only the message attributes that can be sent back to SQS, so that a malformed attribute cannot make the send
+ * to the DLQ fail.
  */
 function usableAttributes(all: SqsRecord['messageAttributes'] | undefined): Record<string, SqsAttribute> {
   const usable: [string, SqsAttribute][] = []
@@ -165,7 +182,7 @@ function usableAttributes(all: SqsRecord['messageAttributes'] | undefined): Reco
 
 const BAD_RERUN = { ok: false, reason: 'the outbox attribute names too many handlers, or an invalid one' } as const
 
-/** The event in the body of a message, as a consumer without options reads it. */
+/** Parses the event in a message body, using the default consumer options. */
 export function readContent(body: string): DecodedBody {
   return unwrapBody(body).content
 }

@@ -4,12 +4,12 @@ import type { Invocation } from '../handler/invocation.ts'
 import { exitOnLambda } from './exit.ts'
 import type { LambdaContext, SqsRecord } from './queue.ts'
 
-/** What a consumer has to do if it runs on middy. Nothing here imports middy. */
+/** The logger and metrics of one invocation, which a middy middleware can supply. This file does not import middy. */
 
 type Instruments = {
   readonly logger: Logger
   readonly telemetry: Telemetry
-  /** Writes the metrics that would wait for the end of the invocation. */
+  /** Publishes buffered metrics now instead of at the end of the invocation. */
   readonly flush?: (() => void) | undefined
 }
 
@@ -54,11 +54,13 @@ export function withTextBody(record: SqsRecord): SqsRecord {
 }
 
 /**
- * Turns middy's early timeout into a real one. `extra` is the third argument of the Lambda handler.
+ * Makes middy's early timeout exit the process, as a real Lambda timeout would. `extra` is the third argument of the
+ * Lambda handler.
  *
- * middy aborts its signal, and then answers Lambda. Lambda would freeze the running handlers, and a later invocation
- * would wake them up beside their own retries. If the answer is not an error, Lambda would also delete the whole batch.
- * So the process ends before middy answers. Outside Lambda, as in a test, it lives on and starts no more handlers.
+ * middy aborts its signal and then responds to Lambda. Lambda would freeze the running handlers, and they would resume
+ * in a later invocation, concurrently with their own retries. If the response is not an error, Lambda would also delete
+ * the whole batch. So the process exits before middy responds. Outside Lambda, such as in a test, it keeps running but
+ * starts no more handlers.
  */
 export function withEarlyTimeout(invocation: Invocation, extra: unknown, { logger, flush }: Instruments): Invocation {
   const { signal }: { signal?: unknown } = Object(extra)

@@ -1,7 +1,10 @@
 import type { Logger } from '../base/telemetry.ts'
 import type { Message } from './message.ts'
 
-/* An event source mapping passes complete records, one batch at a time. A user's own poller may not, and nothing fails. */
+/*
+ * Warns about mistakes in a custom SQS poller. Unlike an event source mapping, it may pass incomplete records or
+ * concurrent batches, which would otherwise go unnoticed.
+ */
 
 const ASK_FOR_SYSTEM_ATTRIBUTES = "the poller must receive with MessageSystemAttributeNames: ['All']"
 const ASK_FOR_MESSAGE_ATTRIBUTES =
@@ -9,7 +12,10 @@ const ASK_FOR_MESSAGE_ATTRIBUTES =
 const CONCURRENT_BATCHES =
   'several batches run in this process at once, so a crash can turn healthy events into dead letters; the poller must pass one batch at a time'
 
-/** Most messages have no attributes, so a poller that does not ask for them shows only when a redriven message arrives. */
+/**
+ * The warning for a custom poller that may not request message attributes. Most messages have none, so this mistake
+ * only shows when a redriven message is skipped.
+ */
 export const SKIPPED_DEAD_LETTER = `a message was skipped because its event is a dead letter; if it was redriven, ${ASK_FOR_MESSAGE_ATTRIBUTES}`
 
 function mistakesIn({ queueArn, envelope }: Message): readonly string[] {
@@ -32,10 +38,16 @@ function mistakesIn({ queueArn, envelope }: Message): readonly string[] {
   return mistakes
 }
 
-/** Call it when a batch starts, and call its result when the batch has ended. */
+/**
+ * Checks a batch from a custom poller. Call it when the batch starts, and call the returned function when the batch
+ * ends.
+ */
 type PollerCheck = (logger: Logger, messages: readonly Message[]) => () => void
 
-/** Logs each mistake of a poller once. The batch runs anyway. */
+/**
+ * Creates a check that warns once about each misconfiguration of a custom SQS poller. The batch is processed
+ * regardless.
+ */
 export function createPollerCheck(): PollerCheck {
   const logged = new Set<string>()
   let running = 0

@@ -28,14 +28,17 @@ export type ConsumerQueue = {
     entries: readonly VisibilityEntry[],
   ) => Promise<readonly VisibilityOutcome[]>
   /**
-   * Deletes finished messages of a slow batch, so that their groups can go on. Gets at most 10 receipt handles. Returns
-   * one outcome for each, in the same order. Without it, these groups wait until the whole batch has ended.
+   * Deletes the finished messages of a slow batch early, to unblock their FIFO groups. Takes at most 10 receipt
+   * handles, and returns one outcome for each, in the same order. If it is omitted, these groups wait until the whole
+   * batch has finished.
    */
   readonly deleteMessages?: (
     queueArn: string,
     receiptHandles: readonly string[],
   ) => Promise<readonly VisibilityOutcome[]>
-  /** The URL of the queue that a record names. Without it, `verify` cannot tell whose queue it is. */
+  /**
+   * Returns the queue URL for a record's queue ARN. The `verify` command needs it to match the queue to this consumer.
+   */
   readonly urlOf?: (queueArn: string) => string
   /** Puts a copy into the dead-letter queue. */
   readonly deadLetter: (copy: DeadLetterCopy) => Promise<DeadLetterOutcome>
@@ -57,7 +60,10 @@ export type DeadLetterCopy = {
   readonly body: string
   /** Only used by a FIFO dead-letter queue, like `deduplicationId`. */
   readonly groupId: string
-  /** The same for each copy of one event, handler and round. If a copy is sent again within 5 minutes, SQS drops it. */
+  /**
+   * Derived from the event, handler and redrive round, so that SQS drops a duplicate copy that is sent within 5
+   * minutes.
+   */
   readonly deduplicationId: string
   readonly attributes: Readonly<Record<string, SqsAttribute>>
 }

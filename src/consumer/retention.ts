@@ -4,7 +4,10 @@ import type { Registry } from '../handler/registry.ts'
 import type { AttemptDependencies, Task, TaskOutcome } from '../handler/task.ts'
 import type { Message } from './message.ts'
 
-/* SQS deletes an old message without a trace. So an event that would still have to wait then is given up before. */
+/*
+ * SQS silently deletes a message at the end of the retention period. So the consumer saves an unfinished event as a
+ * dead letter shortly before that.
+ */
 
 export type Retention = Pick<AttemptDependencies, 'clock'> & {
   /** How long the queue keeps a message. */
@@ -12,25 +15,37 @@ export type Retention = Pick<AttemptDependencies, 'clock'> & {
 }
 type Sent = Pick<Message, 'sentAt'>
 
-/** The part of its retention for which a message may wait. The rest is for the messages behind it: 17 hours of 14 days. */
+/**
+ * The fraction of the queue's retention period after which an unfinished event is dead-lettered. The remainder (17
+ * hours of 14 days) leaves time to process the messages behind it.
+ */
 export const WAITING_PART = 0.95
 
 const endOfWaiting = ({ retentionSeconds }: Retention, { sentAt }: Sent): number =>
   sentAt + retentionSeconds * 1000 * WAITING_PART
 
-/** In ms. No queue delivers a message that has none left. So its time or the setting is wrong, as in a made-up record. */
+/**
+ * The time until SQS deletes the message, in ms. SQS never delivers an expired message, so a negative value means that
+ * the timestamp or the retention setting is wrong, as in a handwritten test record.
+ */
 const timeLeft = ({ clock, retentionSeconds }: Retention, { sentAt }: Sent): number =>
   sentAt + retentionSeconds * 1000 - clock.now()
 
-/** Whether SQS deletes this message so soon that it must not wait any more. */
+/** Whether the message is so close to the end of the queue's retention period that it must not be postponed again. */
 export function isExpiring(retention: Retention, message: Sent): boolean {
   return timeLeft(retention, message) >= 0 && retention.clock.now() >= endOfWaiting(retention, message)
 }
 
-/** A message that is expiring comes back after this part of its remaining time. That takes at most 160 deliveries. */
+/**
+ * Caps the retry delay of a nearly expired message at this fraction of its remaining retention time. That results in at
+ * most 160 deliveries.
+ */
 const EXPIRING_PART = 0.05
 
-/** Shortens a wait, so that the message comes back in time to become a dead letter. Times are in ms since 1970. */
+/**
+ * Caps a retry time, so that the message is redelivered and can be dead-lettered before SQS expires it. Times are in
+ * epoch milliseconds.
+ */
 export function dueBeforeExpiry(retention: Retention, message: Sent, due: number): number {
   const left = timeLeft(retention, message)
   if (left < 0) return due
@@ -38,21 +53,27 @@ export function dueBeforeExpiry(retention: Retention, message: Sent, due: number
   return Math.min(due, retention.clock.now() + left * EXPIRING_PART)
 }
 
-/** A run that takes longer, and ends in a wait, has probably hung. In ms. */
+/** A handler call is assumed to have hung if it takes at least this many ms and then needs a retry. */
 const HUNG_MS = 1000
-/** After a run that hung, expiring events skip the handler for so many times as long. */
+/**
+ * After a handler hangs, nearly expired events are dead-lettered without calling it, for this multiple of the hung
+ * call's duration.
+ */
 const SKIP_FACTOR = 20
 
 const EXPIRING = 'the event waited so long that SQS was about to delete it'
 
-/** For each consumer of this process: until when expiring events skip a handler, by its name. */
+/**
+ * For each consumer, maps a handler name to the time until which nearly expired events are dead-lettered without
+ * calling that handler.
+ */
 const skipping = new WeakMap<Registry, Map<string, number>>()
 
 /**
- * Runs a handler, and gives its event up if it is expiring and would have to wait.
+ * Runs a handler. If the event needs a retry but SQS is about to expire its message, dead-letters the event instead.
  *
- * If each run hangs until the function's timeout, a long backlog expires before all its events have had their run. So
- * after such a run, the next expiring events are given up without one.
+ * If every call hung until the Lambda timeout, a long backlog would expire before each event had been tried. So after a
+ * hung call, nearly expired events are temporarily dead-lettered without calling the handler.
  */
 export async function runBeforeRetention(
   dependencies: AttemptDependencies & Retention & { readonly registry: Registry },
@@ -65,12 +86,13 @@ export async function runBeforeRetention(
     runAttempt(dependencies, { ...task, job: earlyDeadLetterJob(task.job, EXPIRING) })
   const begun = clock.now()
   if (isExpiring(dependencies, message) && begun < (skipping.get(registry)?.get(name) ?? 0)) return giveUp()
-  // SQS may delete the message during the run. This process is then the last to have the event.
+  // Check this before the handler runs. If SQS expires the message during the call, this process has the last copy and
+  // must save it.
   const wasKept = timeLeft(dependencies, message) >= 0
   const outcome = await runAttempt(dependencies, task)
   const now = clock.now()
   if (outcome.status !== 'retry' || !wasKept || now < endOfWaiting(dependencies, message)) return outcome
-  // A run that was only short of time gets the whole time next.
+  // If the handler only ran out of invocation time, allow a retry, which gets a full invocation.
   if (outcome.due <= now && timeLeft(dependencies, message) > now - begun) return outcome
   if (now - begun >= HUNG_MS)
     skipping.set(registry, (skipping.get(registry) ?? new Map()).set(name, now + (now - begun) * SKIP_FACTOR))

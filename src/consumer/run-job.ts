@@ -15,37 +15,40 @@ import { isExpiring, type Retention, runBeforeRetention } from './retention.ts'
 export type ConsumerDependencies = AttemptDependencies &
   Retention & {
     readonly queue: ConsumerQueue
-    /** Ends the process. Only where something starts a new one. */
+    /** Exits the process. Set only where the runtime starts a new process, as Lambda does. */
     readonly exit?: (() => void) | undefined
-    /** A mapping has brought the batch. A poller deletes the finished messages itself, and would fail if they were gone. */
+    /**
+     * True if an event source mapping delivered the batch, so that the consumer may delete messages early. A custom
+     * poller deletes finished messages itself, and would fail if they were already gone.
+     */
     readonly isMapped?: boolean
     readonly registry: Registry & ReadingOptions
   }
 
-/** A message, and what its invocation knows. */
+/** A received message, with the state of the invocation that is processing it. */
 export type Received = {
   readonly message: Message
   readonly invocation: Invocation
   /** Whether this process runs nothing else at the same time. */
   readonly alone: boolean
-  /** Whether no message of its group comes before it in the batch. */
+  /** Whether this is the first message of its group in the batch. */
   readonly isFirst: boolean
-  /** Whether the ledger answered when it was asked for suspects. */
+  /** False if the ledger was unavailable when the batch was checked for events that a crash had interrupted. */
   readonly looked: boolean
-  /** What its group has done so far in this invocation. */
+  /** What has happened in this message's group during the current invocation. */
   readonly soFar: {
-    /** It has finished something. */
+    /** True once the group has finished an event or a page of work. */
     progress: boolean
-    /** Other handlers have used a part of its time. */
+    /** True if other handlers have already used part of the invocation's time. */
     late: boolean
   }
-  /** Only for an event at the head of a hold: its row. */
+  /** The event's ledger row. Set only when running the first parked event of a held group. */
   readonly parked?: LedgerRow
   /** Connects the job that runs now to the early claims of its group. */
   readonly earlyHooks?: Pick<Task, 'onFinishing' | 'takeEarlyClaim'> | undefined
 }
 
-/** `due` is in ms since 1970. */
+/** The result of running one handler for one message. A retry's `due` is in epoch milliseconds. */
 export type JobOutcome = { readonly status: 'done' | 'dead' } | (Omit<Retry, 'because'> & Partial<Retry>)
 
 /** Runs one handler for one message, and makes the message a dead letter after the last attempt. */
@@ -61,13 +64,15 @@ export async function runJob(dependencies: ConsumerDependencies, received: Recei
   let ignoring: Promise<unknown> | undefined
   const onIgnored = (running: Promise<unknown>): void => {
     ignoring = running
-    // Lambda would thaw the handler in a later invocation, beside the next event of its group.
+    // The handler ignored its timeout, so prepare to exit. Lambda would otherwise freeze the handler and resume it in a
+    // later invocation, concurrently with the group's next event.
     if (dependencies.exit !== undefined) invocation.stop()
   }
   const task = { ...taskOf(received, job), ...received.earlyHooks, onIgnored }
   const begun = clock.now()
   const ran = await runBeforeRetention(dependencies, task, message)
-  // As long as the handler runs, its message locks the group. So it stays, even if it is finished or has no attempt left.
+  // The handler is still running after its timeout. Keep the message in the queue so that its FIFO group stays locked,
+  // even if the event is finished or has no attempts left.
   if (ignoring !== undefined && invocation.isStopped())
     return { status: 'retry', due: ran.status === 'retry' ? ran.due : 0 }
   if (ignoring !== undefined) await ignoring
@@ -77,8 +82,8 @@ export async function runJob(dependencies: ConsumerDependencies, received: Recei
     logger.warn(SKIPPED_DEAD_LETTER, { eventId: message.id, handler: job.name })
   const outcome = ran.status === 'exhausted' ? await deadLetter(dependencies, message, task, ran.exhausted) : ran
   if (outcome.status === 'retry') return outcome
-  // Next time, the suspect is found before anything is claimed. That needs the ledger, so wait longer if it did not
-  // answer.
+  // A crash interrupted this event, so it must run in isolation. Requeue it, and the check at the start of the next
+  // batch will isolate it. That check needs the ledger, so back off longer if the ledger was unavailable.
   if (outcome.status === 'suspect')
     return looked
       ? yieldToOthers(dependencies, received)
@@ -104,16 +109,23 @@ export function taskOf(
   const onTimeUsed = (): void => {
     soFar.late = true
   }
-  // A timeout only counts as a crash of a handler that had the whole time.
+  // Clear `alone` for a handler that starts late. A Lambda timeout counts as the handler's crash only if it had the
+  // whole invocation.
   return { job, arrival, time: invocation, alone: alone && !soFar.late, late: soFar.late, onTimeUsed }
 }
 
-/** Under a rate limit, the handler may have to wait for its slot first. Giving up cannot wait for a later receive. */
+/**
+ * Whether the invocation has enough time left to start the job, including a possible rate-limit wait. A job that
+ * dead-letters the event early always starts, because the message may not be delivered again.
+ */
 export function hasTimeFor({ invocation }: Received, job: Job): boolean {
   return isEarlyDeadLetterJob(job) || invocation.hasTime(rateOf(job) && 1.5 * invocation.sleepMs)
 }
 
-/** For a message that goes back only to make room. A group that gets on does not have to wait. */
+/**
+ * Returns the retry outcome for a message that is requeued only so that other messages can run. There is no delay if
+ * its group has made progress in this invocation.
+ */
 export function yieldToOthers({ clock }: AttemptDependencies, { message, soFar }: Received): JobOutcome {
   return { status: 'retry', due: clock.now() + (soFar.progress ? 0 : yieldSeconds(message.receiveCount) * 1000) }
 }

@@ -21,9 +21,9 @@ import {
 } from './run-job.ts'
 
 /**
- * Runs the handlers of one message, one after the other. If one fails, the others still run. Pages go on while there is
- * time. Returns when the next try is due, in ms since 1970. Undefined if all handlers are finished, so that the message can
- * be deleted. Never throws.
+ * Runs a message's handlers sequentially. If one fails, the others still run. A handler that splits its work into pages
+ * is called repeatedly while time remains. Returns when to retry, in epoch milliseconds, or undefined if all handlers
+ * have finished and the message can be deleted. Never throws.
  */
 export async function runMessage(
   dependencies: ConsumerDependencies,
@@ -65,7 +65,7 @@ async function startJob(dependencies: ConsumerDependencies, received: Received, 
     dependencies.logger.error(reason, { eventId: message.id, handler: job.name })
     return runJob(dependencies, received, deadLetterJob(job.name, reason))
   }
-  // An event without a group has a message group of its own.
+  // An ungrouped event uses its own id as `MessageGroupId`, so there are no later events to hold back.
   const hasNoGroup = message.groupId === message.id && message.content.ok && message.content.event.group === undefined
   if (hasNoGroup) return runJob(dependencies, received, { ...job, holds: false })
   try {
@@ -76,8 +76,9 @@ async function startJob(dependencies: ConsumerDependencies, received: Received, 
 }
 
 /**
- * A dead letter that had no handler, or could not be read, runs under another name or id when it is redriven. Once it
- * has, its old row is closed. Returns when to try that again, if the ledger did not answer.
+ * Closes the old ledger row of a redriven dead letter that has now run under a different handler name or event id. This
+ * happens if the message originally had no handler or could not be parsed. Returns a retry time if the ledger is
+ * unavailable.
  */
 async function closeMoved(
   dependencies: ConsumerDependencies,

@@ -5,30 +5,40 @@ import type { Message } from './message.ts'
 import type { ConsumerDependencies } from './run-job.ts'
 import { deleteMessages, type KeptMessage, setVisibility } from './visibility.ts'
 
-/** A batch that takes less than this makes no extra request. ms */
+/**
+ * After this many ms, a batch counts as slow and its finished groups are released early. Faster batches make no extra
+ * SQS requests.
+ */
 const SLOW_MS = 1000
-/** How long a group that has ended waits for the others. They may be about to end too, and can share its request. ms */
+/**
+ * How long to wait before releasing a finished group, in ms, so that groups that finish close together share one SQS
+ * request.
+ */
 const GATHER_MS = 100
-/** The longest pause after a request that failed, in ms. */
+/** The maximum backoff after a failed SQS request, in ms. */
 const LONGEST_PAUSE_MS = 10_000
 
 const NOT_FREED = 'SQS did not delete or give back messages of a slow batch; their groups may have to wait for it'
 
 export type GroupWatch = {
-  /** Call it once for each group, when it runs no more handlers. `done`: the messages that all handlers have finished. */
+  /**
+   * Call this once for each group, after its last handler has run. `done` lists the messages that all handlers have
+   * finished.
+   */
   readonly endGroup: (done: readonly Message[], kept: readonly KeptMessage[]) => void
-  /** The kept messages of which the queue has not confirmed that they were given back. */
+  /** Returns the unfinished messages whose new visibility timeout SQS has not confirmed yet. */
   readonly notGivenBack: () => readonly KeptMessage[]
 }
 
 /**
- * Keeps a slow group from delaying the other groups of its batch.
+ * Keeps a slow message group from delaying the other groups in its batch.
  *
- * Lambda deletes messages when the whole invocation has ended, and until then SQS delivers no later message of their
- * groups. So in a slow batch, the consumer deletes the finished messages itself, and gives the others back.
+ * Lambda deletes messages only when the invocation ends, and until then SQS delivers no later messages of their groups.
+ * So in a slow batch, the consumer deletes finished messages itself, and returns unfinished ones to the queue.
  *
- * A message in flight is the lock of its group, so nothing of a group is touched before the whole group has ended. The
- * answer to Lambda does not depend on these requests. So the batch never waits for one, and each can be repeated.
+ * An in-flight message locks its FIFO group, so a group's messages are released only after all its handlers have
+ * stopped. The batch response does not depend on these SQS requests, so the batch never waits for them, and they are
+ * safe to retry.
  */
 export function watchGroups(
   dependencies: ConsumerDependencies,
@@ -39,12 +49,15 @@ export function watchGroups(
   const slowFrom = clock.now() + SLOW_MS
   const done = new Set<Message>()
   const kept = new Set<KeptMessage>()
-  /** A handler that ignores its time limit may have one of these. They stay hidden until the process ends. */
+  /**
+   * Messages that must stay invisible until the process exits, because a timed-out handler may still be processing one
+   * of them.
+   */
   const untilExit: KeptMessage[] = []
   let running = groups
   let timer: AbortController | undefined
 
-  /** Returns for how many messages it has to be tried again. */
+  /** Deletes the finished messages and requeues the unfinished ones. Returns how many failed and need a retry. */
   const free = async (): Promise<number> => {
     const [finished, waiting] = [[...done], [...kept]]
     const [deleted, given] = await Promise.all([
@@ -59,7 +72,7 @@ export function watchGroups(
     for (let failures = 0; done.size + kept.size > 0; ) {
       const pause = Math.min(LONGEST_PAUSE_MS, GATHER_MS * 4 ** failures)
       await clock.sleep(Math.max(pause, slowFrom - clock.now()), stop)
-      // A process that was frozen may no longer have its messages.
+      // Stop after the deadline: if this process was frozen, SQS may have redelivered its messages to another one.
       if (stop.aborted || clock.now() >= deadline) return
       const messages = await free()
       failures = messages === 0 ? 0 : failures + 1
@@ -77,14 +90,17 @@ export function watchGroups(
         for (const message of finished.filter(locksOthers)) done.add(message)
       if (timer !== undefined || done.size + kept.size === 0) return
       timer = new AbortController()
-      // It rejects when the timer is stopped.
+      // Ignore the rejection that aborting the timer causes.
       freeInTime(timer.signal).catch(() => {})
     },
     notGivenBack: () => [...kept, ...untilExit],
   }
 }
 
-/** No message waits for one of a standard queue, or for an event without a group: that has a message group of its own. */
+/**
+ * Whether this message can block later messages while it is in flight. That is not the case on a standard queue, or for
+ * an ungrouped event, whose `MessageGroupId` is its own id.
+ */
 function locksOthers({ queueArn, groupId, id }: Message): boolean {
   return isFifo(queueArn) && groupId !== id
 }

@@ -21,7 +21,7 @@ export type SqsQueueOptions = {
    * `DEAD_LETTER_QUEUE_URL`, which the constructs set.
    */
   readonly deadLetterQueueUrl?: string
-  /** The URL of the queue. Default: each message names its queue. */
+  /** The URL of the queue. Default: derived from each record's `eventSourceARN`. */
   readonly queueUrl?: string
 }
 
@@ -48,7 +48,9 @@ export function createSqsQueue(options: SqsQueueOptions = {}): ConsumerQueue {
   return openQueue(client, deadLetterQueueUrl, queueUrl)
 }
 
-/** Like `createSqsQueue()`. A consumer that uses it has no code for the options in its bundle. */
+/**
+ * Equivalent to `createSqsQueue()` without options. It is separate so that bundlers can drop the option-handling code.
+ */
 export function defaultQueue(): ConsumerQueue {
   return withVariable(DEAD_LETTERS, (url) => openQueue(createSqsClient(), url))
 }
@@ -64,15 +66,15 @@ function openQueue(client: SQSClient, deadLetterQueueUrl: string, queueUrl?: str
     send: (input: BatchInput<Entry>) => Promise<{ readonly Failed: BatchResultErrorEntry[] | undefined }>,
   ): Promise<readonly VisibilityOutcome[]> => {
     if (entries.length === 0) return []
-    // Use the index as the entry id. SQS would refuse some other ids here.
+    // Use the index as the entry id, because SQS restricts the format of batch entry ids.
     const Entries = entries.map((entry, n) => ({ Id: String(n), ...entry }))
     try {
-      // A mocked client may answer with nothing.
+      // A mocked client may resolve to undefined.
       const { Failed = [] } = (await send({ QueueUrl: urlOf(queueArn), Entries })) ?? {}
       const failed = new Map(Failed.map((entry) => [entry.Id, entry]))
       return entries.map((_, n) => outcomeOf(failed.get(String(n))))
     } catch {
-      // An outage or a missing permission does not mean that the messages are lost.
+      // Report `failed`, not `lost`: after an outage or a permission error, the receipt handles may still be valid.
       return entries.map(() => 'failed')
     }
   }
@@ -110,8 +112,9 @@ function openQueue(client: SQSClient, deadLetterQueueUrl: string, queueUrl?: str
 }
 
 /**
- * If SQS refuses a receipt handle, the message was received again or is gone. SQS also answers `InvalidParameterValue`
- * if a message would be hidden for more than 12 hours in total. So the text must mention the receipt handle.
+ * Classifies the result of one batch entry. A rejected receipt handle means `lost`: the message was redelivered or
+ * deleted. SQS also returns `InvalidParameterValue` if the total visibility timeout would exceed 12 hours, so that code
+ * counts as `lost` only if the error message mentions the receipt handle.
  */
 function outcomeOf(failed: BatchResultErrorEntry | undefined): VisibilityOutcome {
   if (failed === undefined) return 'changed'
@@ -135,8 +138,8 @@ export function toAttributes(
 }
 
 /**
- * Returns the URL of the queue with this ARN. SQS needs the queue and its dead-letter queue in one Region and account.
- * So they also have the same endpoint: that of AWS, of a VPC or of a test.
+ * Builds a queue's URL from its ARN and the DLQ's URL. SQS requires a queue and its DLQ to be in the same Region and
+ * account, so they share an endpoint, whether it is public, in a VPC or local.
  */
 function queueUrlFromArn(deadLetterQueueUrl: string, arn: string): string {
   const [account, name] = arn.split(':').slice(-2)

@@ -10,9 +10,12 @@ const WARNING = `each retry and wait fails this function, so that no event is lo
 type Guard = (queue: ConsumerQueue, logger: Logger, all: readonly Message[], kept: readonly Message[]) => Promise<void>
 
 /**
- * A mapping without `ReportBatchItemFailures` deletes the whole batch unless the function fails, and other tools leave
- * that setting off by default. So with `OUTBOX_CONSUMER`, the returned function deletes the finished messages and throws
- * `INVALID_SETTING` if any other must stay. A finished message that it cannot delete comes again, and runs no handler.
+ * Guards against an event source mapping without `ReportBatchItemFailures`, which other deployment tools leave off by
+ * default. Such a mapping deletes the whole batch unless the function fails.
+ *
+ * The guard applies if `OUTBOX_CONSUMER` is set without `OUTBOX_BATCH_ITEM_FAILURES`. If any message needs a retry, it
+ * deletes the finished messages and throws `INVALID_SETTING`. A finished message that it fails to delete is redelivered
+ * and skipped as a duplicate.
  */
 export function createMappingGuard(): Guard {
   let hasWarned = false

@@ -8,33 +8,34 @@ import type { ConsumerDependencies } from './run-job.ts'
 /** A message that stays in the queue. */
 export type KeptMessage = {
   readonly message: Message
-  /** When the queue should deliver it again, in ms since 1970. */
+  /** When SQS should redeliver the message, in epoch milliseconds. */
   readonly due: number
 }
 
-/** The most entries in one request to the queue. */
+/** The maximum number of entries in one SQS batch request. */
 const MAX_ENTRIES = 10
 /**
- * How many requests to the queue run at once. A batch of a standard queue can have thousands of messages. Without a
- * limit, the ledger would get no connection.
+ * The maximum number of concurrent SQS requests. A batch from a standard queue can have thousands of messages, and
+ * without a limit, no connections would be left for ledger requests.
  */
 const MAX_CONCURRENT_REQUESTS = 10
 /**
- * SQS hides a message for at most 12 hours after it was received. Up to 5,700 s may have passed: a batching window of 300 s,
- * and Lambda's longest timeout, which is 1,800 s, or 5,400 s on Managed Instances. In seconds.
+ * The longest visibility timeout to request, in seconds. SQS allows 12 hours from the time of the receive, and up to
+ * 5,700 s of that may already have passed: a batching window of 300 s, plus Lambda's maximum timeout (1,800 s, or 5,400
+ * s on Managed Instances).
  */
 const MAX_VISIBILITY_SECONDS = 12 * 3600 - 6000
 /**
- * How long after the end of its lease a message comes back, in ms. Clocks differ, and the lease must have ended for all
- * of them.
+ * The delay between a lease's expiry and the redelivery of its message, in ms. It allows for clock skew, so that every
+ * process sees the lease as expired.
  */
 const AFTER_LEASE_MS = 2000
 
 /**
- * Hides the whole batch until shortly after its leases end. So after a crash, the messages come back within seconds.
- * The queue's own visibility timeout is long. It only applies if the function cannot start.
+ * Sets the batch's visibility timeout to end shortly after its leases expire, so that messages are redelivered promptly
+ * after a crash. The queue's own, much longer visibility timeout then applies only if the function fails to start.
  *
- * Returns the messages that this process must not handle. The queue refused their receipt handle, or they have no id.
+ * Returns the messages that this process must not handle, because SQS rejected their receipt handle or they have no id.
  */
 export async function hideUntilLeaseEnds(
   queue: ConsumerQueue,
@@ -51,9 +52,9 @@ export async function hideUntilLeaseEnds(
 }
 
 /**
- * Sets when each message comes back. Tries again until `until`, in ms since 1970. Otherwise, a short outage of SQS
- * would delay a retry from a few seconds to the queue's long visibility timeout. Returns how many messages could not be
- * set.
+ * Sets each message's visibility timeout so that it is redelivered when due. Retries failed requests up to the deadline
+ * `until` (epoch milliseconds), because a brief SQS outage would otherwise delay a message by the queue's long default
+ * visibility timeout. Returns how many messages could not be updated.
  */
 export async function returnToQueue(
   { queue, clock }: Pick<ConsumerDependencies, 'queue' | 'clock'>,
@@ -76,7 +77,7 @@ export function secondsUntil(due: number, now: number): number {
   return Math.min(MAX_VISIBILITY_SECONDS, Math.max(0, Math.ceil((due - now) / 1000)))
 }
 
-/** Tries once. Returns one outcome for each message. Never rejects. */
+/** Sets the messages' visibility timeouts, without retrying. Returns one outcome for each message. Never rejects. */
 export function setVisibility(
   queue: ConsumerQueue,
   settings: readonly KeptMessage[],
@@ -90,7 +91,7 @@ export function setVisibility(
   )
 }
 
-/** Tries once. Returns one outcome for each message. Never rejects. */
+/** Deletes the messages from the queue, without retrying. Returns one outcome for each message. Never rejects. */
 export function deleteMessages(
   queue: ConsumerQueue,
   messages: readonly Message[],
@@ -115,7 +116,8 @@ async function inRequests<Entry>(
         outcomes[page * MAX_ENTRIES + n] = answers[n] ?? 'failed'
       })
     } catch {
-      // A queue must not throw. If it does, nothing was changed, and the messages keep their visibility timeout.
+      // `ConsumerQueue` methods should not throw. If one does, the outcomes stay `failed`, and the messages keep their
+      // visibility timeout.
     }
   })
   return outcomes

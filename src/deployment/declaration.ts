@@ -1,6 +1,6 @@
 import { checkShortName, HANDLER, invalidSetting, isText, omitUndefined } from '../base/options.ts'
 
-/** The options of `createConsumer`. Only these members are read. */
+/** The subset of the `createConsumer` options that is needed to deploy a consumer. */
 export type ConsumerDeclaration = {
   readonly name: string
   readonly handlers: readonly {
@@ -17,7 +17,10 @@ export type ConsumerDeclaration = {
   readonly outbox?: unknown
 }
 
-/** Which types a consumer takes and writes, and the rate limits that it shares, as plain data. */
+/**
+ * A serializable summary of a consumer: the event types that its handlers subscribe to and emit, and their shared rate
+ * limits.
+ */
 export type ConsumerOutline = {
   readonly name: string
   readonly handlers: readonly {
@@ -27,18 +30,22 @@ export type ConsumerOutline = {
     readonly rateLimit?: { readonly name: string; readonly runs?: number; readonly perSeconds?: number }
   }[]
   readonly ignore: readonly string[]
-  /** Its `decode` may give an event any type. So the types of its handlers do not say which events it needs. */
+  /**
+   * Set if the consumer's `decode` can change any event's type. Its routes then cannot be derived from its handlers'
+   * event types.
+   */
   readonly decodeFirst?: true
 }
 
 const EXAMPLE = "export const shipping = { name: 'shipping', handlers: [ship] }"
 
 /**
- * Throws `INVALID_SETTING` if this is not the options of `createConsumer`. It looks only at their shape, because ESM and
- * CommonJS may have loaded two copies of this package.
+ * Throws `INVALID_SETTING` unless `declaration` looks like the options of `createConsumer`. The check is structural,
+ * because ESM and CommonJS may have loaded two copies of this package.
  */
 export function checkDeclaration(path: string, declaration: ConsumerDeclaration): void {
-  // Middleware would hide anything that `createConsumer` had put on its function.
+  // The consumer function cannot stand in for its options, because wrapping it in middleware would hide any metadata
+  // attached to it.
   if (typeof declaration === 'function')
     throw invalidSetting(path, `must be the options of createConsumer, not a function. Export them: ${EXAMPLE}`)
   const { name, handlers, ignore = [] } = (declaration ?? {}) as Partial<ConsumerDeclaration>
@@ -74,7 +81,7 @@ export function outlineOf({ name, handlers, ignore = [], decodeFirst }: Consumer
   }
 }
 
-/** Reads the JSON of an outline. Undefined if it is something else. */
+/** Parses a `ConsumerOutline` from JSON. Returns undefined if the input is not a valid outline. */
 export function parseOutline(text: unknown): ConsumerOutline | undefined {
   try {
     const stored = JSON.parse(String(text)) as ConsumerOutline
@@ -87,7 +94,7 @@ export function parseOutline(text: unknown): ConsumerOutline | undefined {
   }
 }
 
-/** The names of the handlers, as the ledger and the commands have them: `shipping/ship`. */
+/** Returns the qualified handler names that the ledger and the CLI use, such as `shipping/ship`. */
 export function handlerNames({ name, handlers }: ConsumerOutline): string[] {
   return [...new Set(handlers.map((handler) => `${name}/${handler.name}`))]
 }
@@ -103,10 +110,10 @@ export function isHandlerList(value: unknown): value is readonly string[] {
   return Array.isArray(value) && value.every((name) => typeof name === 'string' && HANDLER.test(name))
 }
 
-/** The `timeoutSeconds` of a handler. It is not part of an outline. */
+/** A handler's name and its `timeoutSeconds`, which `ConsumerOutline` does not include. */
 export type DeclaredTimeLimit = { readonly handler: string; readonly seconds: number }
 
-/** Undefined if no handler has a time limit. */
+/** Returns the longest `timeoutSeconds` and the name of its handler, or undefined if no handler has a timeout. */
 export function longestTimeLimit({ name, handlers }: ConsumerDeclaration): DeclaredTimeLimit | undefined {
   const limits = handlers.map((one) => ({ handler: `${name}/${one.name}`, seconds: one.timeoutSeconds }))
   return limits.filter(isTimeLimit).sort((a, b) => b.seconds - a.seconds)[0]
@@ -117,24 +124,30 @@ export function isTimeLimit(value: unknown): value is DeclaredTimeLimit {
   return isHandlerList([handler]) && Number.isFinite(seconds)
 }
 
-/** Says what to do if Lambda would end the function before this limit is reached. Otherwise undefined. */
+/**
+ * Returns a message with the fix if the Lambda function would time out before the handler's own timeout. Otherwise
+ * returns undefined.
+ */
 export function describeShortTimeout(limit: DeclaredTimeLimit | undefined, timeoutSeconds: number): string | undefined {
   if (limit === undefined || timeoutSeconds > limit.seconds) return undefined
   return `The handler ${limit.handler} has timeoutSeconds: ${limit.seconds}, but its function ends after ${timeoutSeconds} seconds. So that limit never applies. Give the function a longer timeout, or lower the limit.`
 }
 
-/** The types that must reach the consumer. Undefined if they are not known. Sorted, so that only a new type changes a stack. */
+/**
+ * Returns the event types to route to the consumer, or undefined if `decodeFirst` makes them unknown. They are sorted,
+ * so that reordering handlers does not change the CloudFormation template.
+ */
 export function handledTypes({ handlers, decodeFirst }: ConsumerOutline): string[] | undefined {
   return decodeFirst ? undefined : [...new Set(handlers.flatMap(({ types }) => types))].sort()
 }
 
-/** Which events a route takes. */
+/** A route's filter on event source and type. */
 export type Selection = { readonly source?: string | readonly string[]; readonly type?: string | readonly string[] }
 
 /**
- * The routes of one consumer. The constructs, `template`, `dev` and the test kit all use this function, so an event goes
- * the same way in each. `selection.type` replaces the handled types. Ignored types get a route to nowhere: without a
- * route, their rows would become dead.
+ * Derives a consumer's routes from its handlers. The CDK constructs, `template`, `dev` and the test kit share this
+ * function, so they all route events identically. An explicit `type` overrides the handlers' types. Ignored types get a
+ * route with no destination, because an event that matches no route would become a dead letter.
  */
 export function deriveRoutes<Destination>(
   outline: ConsumerOutline,
@@ -148,6 +161,6 @@ export function deriveRoutes<Destination>(
   return ignored.length === 0 ? [route] : [route, { ...omitUndefined({ source }), type: ignored, to: [] }]
 }
 
-/** Why no time limit holds on Lambda Managed Instances. */
+/** The warning that timeouts cannot be enforced on Lambda Managed Instances. */
 export const ON_MANAGED_INSTANCES =
   "Neither the function's timeout nor timeoutSeconds can end a handler that ignores ctx.signal. It may still run beside its retry, and only its commit is refused."

@@ -2,15 +2,19 @@ import { isText } from '../base/options.ts'
 import { sha256 } from '../event/event.ts'
 import { type ConsumerOutline, handlerNames } from './declaration.ts'
 
-/** The types that each declared handler takes or emits, by its name: `{ 'shipping/ship': ['order.paid'] }`. */
+/** Maps each handler name to the event types that it subscribes to or emits: `{ 'shipping/ship': ['order.paid'] }`. */
 export type DeclaredTypes = Readonly<Record<string, readonly string[]>>
 
-/** The parameter also lists the handlers, and its other names take up to 1,300 of its 4,096 bytes. */
+/**
+ * The space for handler names and event types in a consumer's SSM parameter. Its other fields use up to 1,300 of the
+ * 4,096 bytes allowed.
+ */
 const MAX_BYTES = 2700
 
 /**
- * For a consumer's SSM parameter, so that the CLI knows them before the first event. Undefined if SSM might refuse them,
- * because they must never make a deployment fail.
+ * Returns each handler's event types for the consumer's SSM parameter, so that the CLI knows them before the first
+ * event arrives. Returns undefined if SSM might reject the value, because this optional data must never fail a
+ * deployment.
  */
 export function declaredTypes(outline: ConsumerOutline): DeclaredTypes | undefined {
   const takes = byHandler(outline, ({ types }) => types)

@@ -2,23 +2,26 @@ import { isText } from '../base/options.ts'
 import { type DeclaredTimeLimit, isHandlerList, isTimeLimit } from './declaration.ts'
 import { type DeclaredTypes, isDeclaredTypes } from './declared-types.ts'
 
-/** The constructs write the names of what they have created to parameters under this path, one for each construct. */
+/** The SSM path under which each CDK construct writes one parameter with the names of its resources. */
 export const SYSTEMS_PATH = '/dynamodb-outbox/'
 
-/** What an outbox writes about itself, as JSON. The parameter is `/dynamodb-outbox/<stack>/<path of the construct>`. */
+/** The JSON value of an outbox's SSM parameter, `/dynamodb-outbox/<stack>/<path of the construct>`. */
 export type OutboxParameter = {
   readonly kind: 'outbox'
   readonly outboxTable: string
   readonly relay: string
   readonly sweeper: string
-  /** URLs of the queues that it sends to. */
+  /** URLs of the queues that the outbox sends events to. */
   readonly queues?: readonly string[]
 }
 
-/** What a consumer writes about itself. Without `outboxTable`, its handlers write no events. */
+/** The JSON value of a consumer's SSM parameter. `outboxTable` is absent if its handlers write no events. */
 export type ConsumerParameter = ConsumerNames & {
   readonly kind: 'consumer'
-  /** Name of the function that runs its handlers. It is always text, because released commands drop the consumer otherwise. */
+  /**
+   * The name of the consumer's Lambda function. It must always be a string, because older CLI releases otherwise ignore
+   * the consumer.
+   */
   readonly handler: string
   /** Another tool deploys the function, so `handler` is only a placeholder. */
   readonly ownFunction?: true
@@ -27,7 +30,7 @@ export type ConsumerParameter = ConsumerNames & {
   readonly outboxTable?: string
 }
 
-/** What a consumer's parameter says if another tool deploys its function. */
+/** The placeholder fields in a consumer's SSM parameter when another tool deploys its Lambda function. */
 export const OWN_FUNCTION = { handler: 'deployed-by-another-tool', ownFunction: true } as const
 
 type ConsumerNames = {
@@ -35,7 +38,7 @@ type ConsumerNames = {
   readonly ledgerTable: string
   readonly queueUrl: string
   readonly deadLetterQueueUrl: string
-  /** All its handlers, such as `shipping/ship`. Only if the construct has `consumer`. */
+  /** The consumer's handler names, such as `shipping/ship`. Set only if the construct was given the `consumer` prop. */
   readonly handlers?: readonly string[]
   readonly takes?: DeclaredTypes
   readonly takesHash?: string
@@ -51,12 +54,18 @@ export type DeployedOutbox = {
   readonly sweeper?: string
   readonly consumers: readonly (ConsumerNames & {
     readonly handler?: string
-    /** Another tool deploys its function. Only the mappings of its queue know the name. */
+    /**
+     * Set if another tool deploys the Lambda function. Its name can then only be found through the queue's event source
+     * mappings.
+     */
     readonly ownFunction?: true
     /** The longest `timeoutSeconds` of its handlers. */
     readonly timeLimit?: DeclaredTimeLimit
     readonly emits?: DeclaredTypes
-    /** Set if it may belong to another outbox of the account instead: its `<stack>/<path of the construct>`. */
+    /**
+     * The consumer's `<stack>/<path of the construct>`. Set only if it is unclear which of the account's outboxes the
+     * consumer belongs to.
+     */
     readonly untied?: string
   })[]
 }
@@ -93,9 +102,13 @@ export function readDeployedOutboxes(parameters: readonly Parameter[]): readonly
 }
 
 /**
- * The outboxes that send to the queue of a consumer. There may be none, for example if an event bus is between them.
- * Then the outbox in which its handlers write events, or if they write none, the outboxes of its stack. Otherwise it can
- * be any outbox. `isTied` is false if the consumer may belong to only one of `owners`, and nothing says to which.
+ * Determines which outboxes a consumer belongs to. The first rule that matches wins:
+ *
+ * 1. The outboxes that send directly to its queue. There are none if, for example, an event bus is in between.
+ * 2. The outbox that its handlers write events to or, if they write none, the outboxes in its stack.
+ * 3. All outboxes.
+ *
+ * `isTied` is false if rule 2 or 3 leaves several candidates.
  */
 function ownersOf(
   { path, content }: ReadParameter<ConsumerParameter>,
@@ -128,7 +141,10 @@ function namesOf(content: ConsumerParameter): DeployedOutbox['consumers'][number
   }
 }
 
-/** What the operations need of a consumer. The rest is for `doctor` and the console. */
+/**
+ * Picks the consumer fields that operations such as redrive need. The omitted fields are only for `doctor` and the
+ * console.
+ */
 export function operatedNames({
   name,
   ledgerTable,
@@ -144,7 +160,7 @@ export function operatedNames({
     ...(isText(takesHash) && { takesHash }),
     ...(decodeFirst === true && { decodeFirst }),
   }
-  // A list that cannot be read must not hide the consumer.
+  // If the handler list is malformed, omit it but still return the consumer.
   return { name, ledgerTable, queueUrl, deadLetterQueueUrl, ...(isHandlerList(handlers) && { handlers, ...declared }) }
 }
 

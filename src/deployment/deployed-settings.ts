@@ -1,42 +1,54 @@
 /* How relay and sweeper are deployed. Constructs, `doctor` and the test kit all take these values from here. */
 
 export const RELAY = {
-  /** Two minutes after a row was written, the sweeper may send it too. So the relay needs no more time. */
+  /** The relay needs no longer timeout, because the sweeper picks up any row that is still unsent after two minutes. */
   timeoutSeconds: 120,
   /** A batch is at most 6 MB and needs less than 256 MB of memory. The rest is for more CPU. */
   memoryMb: 512,
 } as const
 
 export const SWEEPER = {
-  /** Longer than the minute between two runs, so that no moment is without a sweeper that has work. Two at once are safe. */
+  /**
+   * Longer than the one-minute schedule, so that runs overlap and a backlog is processed without gaps. Concurrent
+   * sweepers are safe.
+   */
   timeoutSeconds: 75,
-  /** A whole core, for backlogs. Without wake-ups it gets the relay's memory, because it then waits for timers. */
+  /**
+   * One full vCPU, to clear backlogs quickly. Without the wake-up queue, the sweeper spends its time waiting for
+   * timers, so it gets the relay's smaller memory size instead.
+   */
   memoryMb: 1769,
 } as const
 
 export const VERIFIER = {
-  /** Less than the time between two runs. Two at once are safe, but one of them works in vain. */
+  /** Shorter than the schedule interval. Overlapping runs would be safe, but would duplicate work. */
   timeoutSeconds: 600,
   memoryMb: 512,
   everyMinutes: 15,
-  /** So long may it go without a whole pass. */
+  /** The maximum number of days that the verifier may go without completing a full scan. */
   lateDays: 2,
-  /** A waiting event is reported two days before its row expires, and a pass may take `lateDays`. */
+  /**
+   * The minimum retention of outbox rows, in days. The verifier reports a still-waiting event two days before its row
+   * expires, and a full scan can take another `lateDays`.
+   */
   leastKeepDays: 4,
 } as const
 
-/** At `limit` messages in flight, a queue delivers no more. Alarm and commands warn at half of that. */
+/**
+ * SQS stops delivering from a queue that has `limit` messages in flight. The alarm and the CLI warn at half of that.
+ */
 export const IN_FLIGHT = { limit: 120_000, warning: 60_000 } as const
 
 /**
- * The messages of a queue are stuck if, period after period, more are in flight than it would delete in `periods` at its
- * current rate. So a few that it deletes do not hide the others.
+ * The thresholds for detecting stuck messages. A queue is stuck if, in consecutive periods, it has more messages in
+ * flight than its current delete rate would clear in `periods` periods. A trickle of deletes therefore does not mask
+ * the stuck messages.
  */
 export const STUCK = { periodMinutes: 5, periods: 4 } as const
 
-/** The relay's own queues, by the setting that has their URL. */
+/** The relay's internal SQS queues, keyed by the name of the setting that holds each queue's URL. */
 export const HINT_QUEUES = {
-  /** One message at a time, so that a group waits for no other. */
+  /** The batch size is 1, so that one busy group never delays another. */
   handOverQueueUrl: { name: 'hand-overs', fifo: true, batchSize: 1 },
   wakeUpQueueUrl: { name: 'wake-ups', fifo: false, batchSize: 10 },
 } as const
@@ -44,12 +56,16 @@ export const HINT_QUEUES = {
 export type HintSetting = keyof typeof HINT_QUEUES
 
 /**
- * The batch size of a queue's mapping. With a `maxConcurrency`, groups wait for each other anyway. Then a few invocations
- * with one group each would need minutes to catch up after an outage.
+ * Returns the event source mapping's batch size for one of the relay's internal queues. With `maxConcurrency` it is
+ * always 10: groups then wait for each other anyway, and a few invocations with one group each would take minutes to
+ * catch up after an outage.
  */
 export function hintBatchSize(setting: HintSetting, maxConcurrency: number | undefined): number {
   return maxConcurrency === undefined ? HINT_QUEUES[setting].batchSize : 10
 }
 
-/** A hint comes again only after a crash, and holds up its group until then. So this is little more than the relay's time. */
+/**
+ * The visibility timeout of the relay's internal queues. After a crash, a message blocks its group until it is
+ * redelivered, so this is only slightly longer than the relay's timeout.
+ */
 export const HINT_VISIBILITY_SECONDS = RELAY.timeoutSeconds + 60

@@ -1,13 +1,16 @@
-/* Sizes of texts in a CloudFormation template. Parts that are known only at deployment are estimated at their longest. */
+/*
+ * Estimates the size of strings in a CloudFormation template. Values that are only known at deployment are assumed to
+ * have their maximum length.
+ */
 
 /** Lambda's limit for the environment of a function, as JSON. */
 export const MAX_ENVIRONMENT_BYTES = 4096
 /** The limit of SSM for a parameter of the standard tier. */
 const MAX_PARAMETER_BYTES = 4096
 
-/** The bytes of a long address: the URL of a queue with an 80-character name. */
+/** The size to assume for a value that is unknown until deployment: that of a queue URL with an 80-character name. */
 const ADDRESS_BYTES = 140
-/** The most bytes that these parts of an address can have. */
+/** The maximum size in bytes of these CloudFormation pseudo parameters and attributes. */
 const PART_BYTES: Readonly<Record<string, number>> = {
   'AWS::AccountId': 12,
   'AWS::Partition': 16,
@@ -22,7 +25,10 @@ type Intrinsic = {
   readonly 'Fn::Join'?: readonly [string, readonly unknown[]]
 }
 
-/** The size of a value of a template. `measure` gets its fixed parts. */
+/**
+ * Estimates the deployed size of a CloudFormation value. `measure` sizes its literal strings, and references are
+ * assumed to have their maximum length.
+ */
 export function estimatedBytes(resolved: unknown, measure: (text: string) => number = Buffer.byteLength): number {
   if (typeof resolved === 'string') return measure(resolved)
   const { Ref, 'Fn::GetAtt': attribute, 'Fn::Join': join } = (resolved ?? {}) as Intrinsic
@@ -32,7 +38,10 @@ export function estimatedBytes(resolved: unknown, measure: (text: string) => num
   return parts.reduce((sum: number, part) => sum + estimatedBytes(part, measure), between)
 }
 
-/** The name of a function has at most 64 characters, but `estimatedBytes` cannot tell it from an address. */
+/**
+ * How many bytes `estimatedBytes` overcounts for each Lambda function name. It assumes the length of a queue URL, but a
+ * function name has at most 64 characters.
+ */
 const SAVED_BY_FUNCTION = ADDRESS_BYTES - 64
 const PARAMETERS = {
   outbox: {

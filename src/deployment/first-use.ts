@@ -1,26 +1,36 @@
 import { expandSettings, fromEnvironment } from './settings.ts'
 
 /*
- * A stack imports the file of a consumer for its options, and has none of its variables. So a factory does not throw for a
- * missing variable. What it returns reads the variable when it is first used.
+ * Reads environment variables lazily. A CDK stack imports a consumer's file to get its options, without the function's
+ * variables set. So a factory must not throw for a missing variable, and instead returns an object that reads it on
+ * first use.
  */
 
-/** The same in each copy of this package. */
+/**
+ * The key of the function that lazily reads an environment variable. `Symbol.for` makes it work across multiple copies
+ * of this package.
+ */
 const READ = Symbol.for('dynamodb-outbox.read-variable')
 
 type Missing = {
-  /** The option that was left out, and the variable that stands for it. */
+  /** The name of the omitted option. `variable` is the environment variable that supplies its default. */
   readonly option: string
   readonly variable: string
-  /** A valid value. With it, `create` checks the other options at once. What it creates then is never called. */
+  /**
+   * A valid dummy value, which lets `create` validate the other options immediately. The object built from it is never
+   * called.
+   */
   readonly example: string
-  /** The functions that return no promise, and so must throw instead of rejecting. */
+  /**
+   * The names of the synchronous methods, which must throw rather than reject if the environment variable is missing.
+   */
   readonly synchronous?: readonly string[]
 }
 
 /**
- * Calls `create` with the value of a variable: now if it is set, and otherwise at the first use of the result. If it is
- * still missing then, that use fails with `INVALID_SETTING`, and the next one looks again.
+ * Calls `create` with an environment variable's value: immediately if it is set, otherwise lazily when the result is
+ * first used. If the variable is still missing then, that use fails with `INVALID_SETTING`, and the next use checks
+ * again.
  */
 export function withVariable<Made extends object>(missing: Missing, create: (value: string) => Made): Made {
   const value = expandSettings()[missing.variable]
@@ -33,7 +43,9 @@ export function withVariable<Made extends object>(missing: Missing, create: (val
   return Object.assign(forward(create(missing.example), read, missing), { [READ]: read })
 }
 
-/** An object with the members of `shape`, which passes each use on to what `read` returns. */
+/**
+ * Builds a lazy proxy with the same properties as `shape`, which forwards each call to the object that `read` returns.
+ */
 function forward<Made extends object>(shape: Made, read: () => Made, missing: Missing): Made {
   const members = Object.entries(shape).map(([name, member]): [string, PropertyDescriptor] => {
     const get = () => Reflect.get(read(), name) as never
@@ -57,14 +69,14 @@ function forward<Made extends object>(shape: Made, read: () => Made, missing: Mi
   return Object.defineProperties({} as Made, Object.fromEntries(members))
 }
 
-/** Whether one of these was made while its variable was missing. */
+/** Whether any of these objects was created before its environment variable was set. */
 export function lacksVariable(...parts: readonly (object | undefined)[]): boolean {
   return parts.some((part) => part !== undefined && READ in part)
 }
 
 /**
- * Throws `INVALID_SETTING` if one of these still lacks its variable. Call it before a handler runs: inside the handler, the
- * error would use up its attempts.
+ * Throws `INVALID_SETTING` if the environment variable of any of these objects is still missing. Call it before running
+ * a handler, because the same error inside the handler would use up the event's attempts.
  */
 export function readVariables(...parts: readonly (object | undefined)[]): void {
   for (const part of parts) Reflect.get(Object(part), READ)?.()

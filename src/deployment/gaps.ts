@@ -1,18 +1,22 @@
 import { type ConsumerDeclaration, type ConsumerOutline, emittedTypes, type Selection } from './declaration.ts'
 
 /*
- * A gap is something that works on the user's machine, and fails or differs when it is deployed. The constructs, `template`,
- * `dev` and the test kit each pass what they know to `findGaps`. A fact that is left out gives no gap.
+ * A gap is a misconfiguration that works locally, but fails or behaves differently once deployed. The CDK constructs,
+ * `template`, `dev` and the test kit each pass the facts they know to `findGaps`, which skips checks whose facts are
+ * missing.
  */
 
 export type KnownConsumer = OwnParts & {
   readonly name: string
   readonly outline?: ConsumerOutline | undefined
-  /** The same for consumers that share a ledger. */
+  /** Identifies the consumer's ledger table. Consumers that share a ledger have the same value. */
   readonly ledger?: string
-  /** The option that keeps its function from writing to an outbox. */
+  /** The CDK prop that leaves the consumer's function without write access to an outbox. */
   readonly deniedBy?: 'emitsEvents' | 'outbox' | undefined
-  /** It was given an outbox, so its handlers may write events without declaring them. */
+  /**
+   * Whether the consumer was granted access to an outbox, so that its handlers may write events without declaring
+   * `emits`.
+   */
   readonly isGranted?: boolean
   readonly lacksTimeout?: boolean
   /** The routes that send to its queue. */
@@ -28,7 +32,7 @@ export function ownPartsOf({ ledger, outbox }: Pick<ConsumerDeclaration, 'ledger
 
 /** What a handler has passed to `ctx.commit` so far. */
 export type KnownCommits = {
-  /** As the ledger has it, `shipping/ship`. Only `ship` if its consumer is not known. */
+  /** The qualified handler name, such as `shipping/ship`, or just `ship` if the consumer is unknown. */
   readonly handler: string
   /** The `emits` of this handler. */
   readonly declared: readonly string[] | undefined
@@ -38,14 +42,14 @@ export type KnownCommits = {
   readonly cancels: boolean
 }
 
-/** A table that the commits of one consumer use. */
+/** A DynamoDB table that a consumer's handlers access through `ctx.commit`. */
 export type KnownTable = {
   readonly name: string
-  /** The first handler that has used it. */
+  /** The first handler that accessed the table. */
   readonly handler: string
-  /** Such as `Put` and `ConditionCheck`. */
+  /** The transaction actions used on the table, such as `Put` and `ConditionCheck`. */
   readonly actions: readonly string[]
-  /** The variable with its name, if only `dev` sets that. */
+  /** The environment variable that holds the table name, if only the `dev` command sets it. */
   readonly variable: string | undefined
 }
 
@@ -62,11 +66,11 @@ export type Facts = {
 
 export type Gap = {
   readonly id: string
-  /** `info` if the program may be sound, and may be older than this check. */
+  /** `info` if the configuration may be correct and may predate this check. Otherwise `warning`. */
   readonly level: 'warning' | 'info'
-  /** The consumer that should show it. */
+  /** The consumer on which to report this finding. */
   readonly consumer?: KnownConsumer
-  /** One line: the cause, then "Deployed, …" with the effect, then the cure. */
+  /** A one-line message: the cause, its effect after deployment ("Deployed, …"), and the fix. */
   readonly text: string
 }
 
@@ -105,7 +109,10 @@ function deniedOutbox(consumer: KnownConsumer): Gap[] {
   return [{ id: 'denied-outbox', level: ownOutbox ? 'info' : 'warning', text }]
 }
 
-/** A consumer creates no outbox beside a given ledger, because that may have another client. */
+/**
+ * Reports a consumer that has a custom `ledger` but no `outbox`. It gets no default outbox, because the ledger may use
+ * a different DynamoDB client.
+ */
 function ownLedger(consumer: KnownConsumer, tool: Facts['tool']): Gap[] {
   const { name, ownLedger, ownOutbox, isGranted } = consumer
   const writers = writersOf(consumer)
@@ -161,7 +168,10 @@ function everyType(consumer: KnownConsumer, consumers: readonly KnownConsumer[])
   return [{ id: 'every-type', level: 'info', text }]
 }
 
-/** A rate limit is stored in the ledger, so each ledger counts for itself. */
+/**
+ * Reports a named rate limit that is used with several ledger tables. Each table has its own counter, so the combined
+ * rate would exceed the limit.
+ */
 function splitLimits(consumers: readonly KnownConsumer[], tool: Facts['tool']): Gap[] {
   const names = consumers.flatMap(
     ({ outline }) => outline?.handlers.flatMap(({ rateLimit }) => rateLimit?.name ?? []) ?? [],
@@ -183,7 +193,10 @@ function splitLimits(consumers: readonly KnownConsumer[], tool: Facts['tool']): 
   })
 }
 
-/** In one ledger, the handler with the higher of two limits of the same name can take all the slots. */
+/**
+ * Reports handlers that share a rate limit name but configure different rates. If they share a ledger, the faster
+ * handler can starve the slower one.
+ */
 function differentLimits(consumers: readonly KnownConsumer[]): Gap[] {
   const uses = consumers.flatMap((consumer) =>
     (consumer.outline?.handlers ?? []).flatMap(({ name, rateLimit }) => {
@@ -243,7 +256,10 @@ function namesOf({ name, handlers }: ConsumerOutline, fits: (handler: Outlined) 
   return [...new Set(handlers.filter(fits).map((handler) => `${name}/${handler.name}`))]
 }
 
-/** The handlers that have `emits`, or this type in it. Empty if there is none. */
+/**
+ * Lists the handlers that declare `emits`, or only those that emit `type` if it is given. Returns an empty string if
+ * there are none.
+ */
 function writersOf({ outline }: KnownConsumer, type?: string): string {
   const fits = ({ emits }: Outlined): boolean => emits !== undefined && (type === undefined || emits.includes(type))
   return outline === undefined ? '' : listed(namesOf(outline, fits))
@@ -255,7 +271,10 @@ function listed(names: readonly string[], last = 'and'): string {
   return names.length < 2 ? names.join('') : `${names.slice(0, -1).join(', ')} ${last} ${names.at(-1)}`
 }
 
-/** As a string of TypeScript, so that it can be pasted, and cannot control a terminal. */
+/**
+ * Formats a name as a TypeScript string literal that can be pasted into code. Escapes control characters, so it is safe
+ * to print in a terminal.
+ */
 function quote(name: string): string {
   const escaped = (character: string): string => `\\u{${character.codePointAt(0)?.toString(16)}}`
   return `'${name.replace(/['\\]/g, '\\$&').replace(/[\p{C}\p{Zl}\p{Zp}]/gu, escaped)}'`

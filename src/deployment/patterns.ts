@@ -3,13 +3,13 @@ import { type ConsumerDeclaration, emittedTypes, type Selection } from './declar
 
 const WILDCARDS: readonly RegExp[] = [
   /\*/,
-  // Those of RabbitMQ, MQTT and NATS are a whole part of the name.
+  // RabbitMQ, MQTT and NATS wildcards, which replace a whole segment, as in `order.#`.
   /(^|[./:])[#>+%?]($|[./:])/,
-  // Those of SQL and shells can also end a part.
+  // SQL and shell wildcards at the end of a segment, as in `order%`.
   /[%?]($|\.)/,
   // Regular expressions, and ranges such as [0-9].
   /^\^|\\[.dw]|\[\w-\w/,
-  // Alternatives.
+  // Alternations, such as `{a,b}` or `(a|b)`.
   /\{.*,.*\}|\(.*\|.*\)|\..*\|.*\./,
 ]
 

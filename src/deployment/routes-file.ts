@@ -2,30 +2,36 @@ import { createHash } from 'node:crypto'
 import { invalidSetting, isText } from '../base/options.ts'
 
 /*
- * Routes that do not fit into a variable. Their fixed part is a JSON file in a Lambda layer. `OUTBOX_ROUTES` then has only
- * the path of this file and the values of the deployment: `{ "file": "/opt/…", "values": ["shop-Queue-1A2B.fifo"] }`. In
- * the file, a text with such values is `{ "join": ["https://…/", 0] }`.
+ * Supports routes that are too large for an environment variable. Their static part is a JSON file in a Lambda layer.
+ * `OUTBOX_ROUTES` then has only the file path and the deploy-time values: `{ "file": "/opt/…", "values":
+ * ["shop-Queue-1A2B.fifo"] }`. The file refers to these values by index: `{ "join": ["https://…/", 0] }`.
  */
 
 /** Where Lambda unpacks layers. */
 const LAYERS = '/opt/'
 
 export type RoutesFile = {
-  /** The name of the file in the layer. It contains a hash, so a variable is never read with the file of other routes. */
+  /**
+   * The file name in the Lambda layer. It includes a content hash, so that `OUTBOX_ROUTES` can never be paired with a
+   * different version of the file.
+   */
   readonly name: string
   readonly text: string
   /** The value of `OUTBOX_ROUTES`. It still contains the placeholders. */
   readonly variable: string
 }
 
-/** Splits routes into a file and a variable. `placeholder` has one group, which matches a value of the deployment. */
+/**
+ * Splits routes into a static file and an environment variable with the deploy-time values. `placeholder` must have one
+ * capture group, which matches such a value.
+ */
 export function splitRoutes(routes: readonly object[], placeholder: RegExp): RoutesFile {
   const values = new Map<string, number>()
   const numberOf = (value: string): number => values.get(value) ?? values.set(value, values.size).size - 1
   const text = JSON.stringify(routes, (_, member: unknown) => {
     const parts = typeof member === 'string' ? member.split(placeholder) : []
     if (parts.length <= 1) return member
-    // `split` puts what the group has matched at the odd positions.
+    // `split` puts the captured placeholders at the odd indexes.
     return { join: parts.map((part, n) => (n % 2 === 1 ? numberOf(part) : part)).filter((part) => part !== '') }
   })
   const name = `outbox-routes-${createHash('sha256').update(text).digest('hex').slice(0, 16)}.json`

@@ -27,28 +27,39 @@ export const VARIABLES = {
   deadLetterQueueUrl: 'DEAD_LETTER_QUEUE_URL',
   /** The variables of a consumer as one JSON object, for a function that another tool deploys. Optional. */
   consumer: 'OUTBOX_CONSUMER',
-  /** `true` if the mapping of that function has `ReportBatchItemFailures`. Optional. */
+  /**
+   * Set to `true` to confirm that the event source mapping has `ReportBatchItemFailures`, if another tool deploys the
+   * consumer. Optional.
+   */
   batchItemFailures: 'OUTBOX_BATCH_ITEM_FAILURES',
 } as const
 
 /** `true` in the functions of an outbox with `metrics: false`. Powertools then writes no metrics. */
 export const NO_METRICS_VARIABLE = 'POWERTOOLS_METRICS_DISABLED'
 
-/** Set in every process that the command `dev` starts, so that messages can say how to start it. */
+/** Set in every process that the `dev` command starts, so that error messages can give advice specific to `dev`. */
 export const DEV_VARIABLE = 'DYNAMODB_OUTBOX_DEV'
 
-/** The consumers that `dev` runs, for commands in its shell: values of `--consumer`, with spaces between them. */
+/**
+ * Lists the consumers that `dev` runs, as space-separated `--consumer` values. CLI commands in the `dev` shell read it.
+ */
 export const CONSUMERS_VARIABLE = 'DYNAMODB_OUTBOX_CONSUMERS'
 
-/** The address of a local AWS, as JSON. Set by the test kit and by `dev`. */
+/** Holds the endpoints of the local AWS emulator, as JSON. Set by the test kit and by `dev`. */
 export const ADDRESS_VARIABLE = 'LOCAL_AWS'
 
-/** Whether this process has the environment of the test kit or of `dev`. An app may use the variable for something else. */
+/**
+ * Whether this process runs under the test kit or `dev`. Checks the content of `LOCAL_AWS`, because an app may use that
+ * variable name for something else.
+ */
 export function isLocal(env: Environment = process.env): boolean {
   return env[ADDRESS_VARIABLE]?.includes('"sqsEndpoint"') === true
 }
 
-/** Present on the global object once a process handles events. So `dev` never calls another function by mistake. */
+/**
+ * The name of a global symbol that is set once a process has created a consumer. `dev` checks it to avoid invoking an
+ * unrelated function.
+ */
 export const CONSUMER_MARK = 'dynamodb-outbox.consumer'
 
 export function markConsumer(): void {
@@ -56,7 +67,7 @@ export function markConsumer(): void {
 }
 
 /**
- * A destination as an object of texts: its `kind`, its `name`, and the options of its publisher. The name is stored
+ * A destination as an object of strings: its `kind`, its `name`, and the options of its publisher. The name is stored
  * with events, so never change it.
  * @opaque
  */
@@ -80,7 +91,7 @@ export type ConsumerSettings = {
   readonly queueUrl: string
   readonly deadLetterQueueUrl: string
   readonly ledgerKeepDays?: number
-  /** Only if its handlers write events. */
+  /** The name of the outbox table. Set only if the consumer's handlers write events. */
   readonly outboxTable?: string
 }
 
@@ -122,7 +133,10 @@ export function consumerEnvironment(settings: ConsumerSettings): Record<string, 
   }
 }
 
-/** The variables in `OUTBOX_CONSUMER`. Undefined if it has none: an app may use that name for something else. */
+/**
+ * Parses the JSON settings in `OUTBOX_CONSUMER`. Returns undefined if it is unset or has other content, because an app
+ * may use that name for something else.
+ */
 export function consumerSettingsIn(env: Environment): Environment | undefined {
   const text = env[VARIABLES.consumer]
   if (!text) return undefined
@@ -135,8 +149,9 @@ export function consumerSettingsIn(env: Environment): Environment | undefined {
 }
 
 /**
- * Returns the environment with the variables in `OUTBOX_CONSUMER`. They come first, because the function may use a name
- * such as `LEDGER_TABLE` for something else. Only `OUTBOX_TABLE`, `dev` and the test kit override them.
+ * Merges the settings in `OUTBOX_CONSUMER` into the environment. They take precedence, because the function may use a
+ * name such as `LEDGER_TABLE` for something else. The real environment wins only for `OUTBOX_TABLE`, and under `dev` or
+ * the test kit.
  */
 export function expandSettings(env: Environment = process.env): Environment {
   const settings = consumerSettingsIn(env)
@@ -145,19 +160,21 @@ export function expandSettings(env: Environment = process.env): Environment {
   return { ...env, ...settings, [VARIABLES.outboxTable]: env[VARIABLES.outboxTable] || settings[VARIABLES.outboxTable] }
 }
 
-/** Whether a consumer can rely on Lambda to keep the messages that it names as failed. */
+/** Whether the consumer can assume that its event source mapping has `ReportBatchItemFailures` enabled. */
 export function trustsMapping(env: Environment): boolean {
   return env[VARIABLES.batchItemFailures]?.toLowerCase() === 'true' || consumerSettingsIn(env) === undefined
 }
 
-/** The text of a variable. Throws `INVALID_SETTING` if it is not set. */
+/** Returns an environment variable's value. Throws `INVALID_SETTING` if it is not set. */
 export function required(env: Environment, variable: string): string {
   const text = env[variable]
   if (!text) throw invalidSetting(variable, 'is not set in the environment of this function')
   return text
 }
 
-/** The value of an option that was left out. Throws `INVALID_SETTING` if the variable is not set either. */
+/**
+ * Reads an omitted option from its environment variable. Throws `INVALID_SETTING` if the variable is not set either.
+ */
 export function fromEnvironment(option: string, variable: string): string {
   const env = expandSettings()
   const text = env[variable]
@@ -173,13 +190,13 @@ export function fromEnvironment(option: string, variable: string): string {
       )
 }
 
-/** Parses a JSON object or list. It may be in quotes, as `terraform output` prints it, or as a file of variables has it. */
+/** Parses a JSON object or array. Accepts surrounding quotes, as `terraform output` or an env file can add them. */
 function parseVariable(text: string): unknown {
   const bare = text.trim().replace(/^(["'])([[{].*)\1$/s, '$2')
   try {
     return JSON.parse(bare)
   } catch {
-    // Its own quotes are escaped.
+    // The inner quotes may be escaped, so unescape the string and parse again.
     return JSON.parse(JSON.parse(`"${bare}"`))
   }
 }

@@ -1,8 +1,11 @@
 import { VERIFIER } from './deployed-settings.ts'
 
-/* How fast the verifier reads. The function and `doctor` both take it from here. */
+/* Calculates the verifier's read rate. Both the verifier function and the `doctor` command use it. */
 
-/** What `DescribeTable` says. `readCapacity`: read units a second. Undefined for an on-demand table without a limit. */
+/**
+ * A table's size and capacity, from `DescribeTable`. `readCapacity` is in read units per second, and is undefined for
+ * an on-demand table without a limit.
+ */
 export type TableLoad = {
   readonly rows: number
   readonly bytes: number
@@ -27,21 +30,27 @@ export function loadOf(table: Described): TableLoad {
   return { rows: table.ItemCount ?? 0, bytes: table.TableSizeBytes ?? 0, readCapacity }
 }
 
-/** The end of each run is left for its last step, and for storing the result. */
+/** The time reserved at the end of each verifier invocation to finish the current step and store the result. */
 export const RESERVE_SECONDS = 60
 const WORKING_SECONDS_A_DAY = (86_400 * (VERIFIER.timeoutSeconds - RESERVE_SECONDS)) / (VERIFIER.everyMinutes * 60)
 
-/** The part of a table's read capacity that the verifier takes, if that is enough for a pass in one day. */
+/**
+ * The fraction of a table's read capacity that the verifier uses. It uses more if a full scan would otherwise take over
+ * a day.
+ */
 export const CAPACITY_SHARE = 0.25
 
-/** A row takes 0.12 ms of CPU, and the default memory has 0.29 of a core. The rest is waiting for DynamoDB. */
+/**
+ * The verifier's estimated throughput. A row costs 0.12 ms of CPU, and the default memory size provides 0.29 vCPU. The
+ * remaining time is spent waiting for DynamoDB.
+ */
 const ROWS_A_SECOND = 2000
-/** A pass over more rows does not end in time, with the default memory. */
+/** The maximum number of rows that the verifier can scan within `lateDays` at its default memory size. */
 export const mostRows = (): number => ROWS_A_SECOND * WORKING_SECONDS_A_DAY * VERIFIER.lateDays
 
 /**
- * The read units a second that the verifier takes from a table. Undefined: as many as it can. It scans the outbox, and reads
- * at most each row of a ledger.
+ * Returns how many read units per second the verifier may consume on a table, or undefined for no limit. A full run
+ * scans the outbox table, and reads at most every ledger row.
  */
 export function paceOf(kind: 'outbox' | 'ledger', { rows, bytes, readCapacity }: TableLoad): number | undefined {
   if (readCapacity === undefined) return undefined

@@ -5,8 +5,8 @@ import type * as selections from '../ops/selection.ts'
 import type * as retries from '../ops/show/list-retries.ts'
 
 /*
- * The functions take a list wherever they take a name. The exported types of their options do not, because programs
- * read these members as `string`.
+ * The operations accept a string or an array for each filter. Their exported option types still declare only `string`,
+ * because existing code reads these properties as strings.
  */
 
 type OneName<Options, Names extends keyof Options> = {
@@ -16,16 +16,22 @@ type OneName<Options, Names extends keyof Options> = {
 type OneSelection<Options> = { [Key in keyof Options]: Key extends 'select' ? Selection : Options[Key] }
 
 /**
- * Selects the dead letters that match all of these. Set at least one. `listDeadLetters` and `redrive` take lists, which
- * select each of their values. `discard`, and a variable of this type, take a list only for `ids`. A comma is part of a
- * name.
+ * Selects the dead letters that match all of these filters. Set at least one. `listDeadLetters` and `redrive` also
+ * accept arrays, which match any of their values. `discard`, and this type itself, accept an array only for `ids`.
+ * Strings are not split at commas.
  */
 export type Selection = OneName<selections.Selection, 'handler' | 'failure' | 'source' | 'group'>
 
-/** In this type, `source`, `type` and `group` are each one `string`. `replay` also takes lists. */
+/**
+ * The options of `replay`. This type declares `source`, `type` and `group` as single strings, but the function also
+ * accepts arrays.
+ */
 export type ReplayOptions = OneName<replays.ReplayOptions, 'source' | 'type' | 'group'>
 
-/** In this type, `handler` is one `string`. `listRetries` also takes a list. */
+/**
+ * The options of `listRetries`. This type declares `handler` as a single string, but the function also accepts an
+ * array.
+ */
 export type RetryOptions = OneName<retries.RetryOptions, 'handler'>
 
 export type RedriveOptions = OneSelection<redrives.RedriveOptions>

@@ -40,20 +40,23 @@ export type RedriveReport = { readonly redriven: number; readonly failed: number
 
 /** @deprecated `listDeadLetters` groups dead letters by the kind of their failure. */
 export const failureKind: typeof maskValues = maskValues
-/** @deprecated Use whole ids. */
+/** @deprecated Pass full event ids instead of prefixes. */
 export const resolveIds: typeof completeIds = completeIds
 
 /** @deprecated Use `redrive` with `select: { ids }`. */
 export async function redriveRow(table: OutboxTable, id: string): Promise<RedriveRowResult> {
   checkOptions('redriveRow', table, { client: true, tableName: true, clock: true })
   const { client: dynamo, tableName: outboxTable = '', clock } = table
-  // Without consumers, the client of SQS sends no request.
+  // The SQS client is required, but it is never called because `consumers` is empty.
   const system = { dynamo, sqs: createSqsClient(), outboxTable, consumers: [], ...omitUndefined({ clock }) }
   const { done } = await redrive(system, { select: { ids: [id] }, by: 'redriveRow' })
   return { status: done > 0 ? 'redriven' : 'not-dead' }
 }
 
-/** @deprecated Use `redrive`. This function knows no ledger, so it moves only the copies that the queue shows. */
+/**
+ * @deprecated Use `redrive`. This function does not read the ledger, so it redrives only the messages that it can
+ * receive from the DLQ.
+ */
 export async function redriveMessages(
   queue: DeadLetterQueue,
   select: (letter: DeadLetter) => boolean,

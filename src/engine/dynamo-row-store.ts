@@ -30,7 +30,10 @@ type DynamoRowStoreOptions = {
 
 const READ_MODES = { bare: STATE_ONLY, consistent: { ConsistentRead: true } }
 
-/** Stores rows in DynamoDB. The client retries after throttling and lost connections, until the signal aborts. */
+/**
+ * Creates the DynamoDB implementation of `RowStore`. It relies on the SDK client to retry after throttling and lost
+ * connections, until the call's signal aborts.
+ */
 export function createDynamoRowStore({ client, tableName, clock }: DynamoRowStoreOptions): RowStore {
   const write = async (input: UpdateItemCommandInput, signal: AbortSignal): Promise<WriteResult> => {
     try {
@@ -91,7 +94,7 @@ export function createDynamoRowStore({ client, tableName, clock }: DynamoRowStor
   }
 }
 
-/** A mark without a response counts as failed. */
+/** Classifies DynamoDB's response to one statement of a batch update. A missing response counts as `failed`. */
 function markAnswer(response: BatchStatementResponse | undefined): MarkAnswer {
   if (response === undefined) return 'failed'
   if (response.Error === undefined) return 'written'

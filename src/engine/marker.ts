@@ -10,28 +10,38 @@ import type { Explain, MarkAnswer, RowStore } from '../table/row-store.ts'
 import { ROWS_PER_WRITE, writeBatch } from './write-batch.ts'
 
 const CONCURRENT_REQUESTS = 8
-/** Refusals that the attribute may have caused: its syntax, the size of the row, or a policy that lists attributes. */
+/**
+ * Matches the errors that writing the optional attribute `sent` may have caused: unsupported syntax, an oversized item,
+ * or an IAM policy that allows only certain attributes.
+ */
 const INVALID = /^(?:Validation(?:Error|Exception)|AccessDenied)/
 const WITHOUT_SENT =
   'DynamoDB refused to store where events were sent; they are delivered, but `verify` cannot follow them'
 
-/** Marks rows as relayed, 25 in a request. */
+/** Marks outbox rows as relayed, in batches of up to 25 per request. */
 export type Marker = {
-  /** Marks a row that every destination has accepted. The marks are sent when there are 25, or by `flush`. */
+  /**
+   * Queues the write that marks a row as relayed. Call it once every destination has accepted the row. The queued
+   * writes are sent when there are 25, or on `flush`.
+   */
   readonly mark: (row: PendingRow) => void
-  /** Sends the remaining marks, and waits until every mark has an answer. Never rejects. */
+  /** Sends the queued writes, and waits for all outstanding writes to finish. Never rejects. */
   readonly flush: () => Promise<void>
   /**
-   * Whether the last mark of this row failed. Then the row is still pending and is sent again. That is safe, because
-   * the duplicate changes nothing. If another process has changed the row, the mark has not failed.
+   * Whether the latest attempt to mark this row as relayed failed. The row then stays pending, and its event is sent
+   * again as a harmless duplicate. It does not count as a failure if another process changed the row first.
    */
   readonly failed: (key: RowKey) => boolean
   /**
-   * From now on, a throttled mark is tried until the time is up. Otherwise its row is sent again, and its next mark meets
-   * the same throttling. A batch of the stream must not do this, because its whole shard would wait.
+   * From now on, retries throttled writes until the deadline. Giving up would leave the row pending, so its event would
+   * be sent again, and the next write would be throttled too. An invocation from DynamoDB Streams must not call this,
+   * because it would block its whole shard.
    */
   readonly outlastThrottling: () => void
-  /** Resolves when no mark waits for throttling to end. Await it before you read more rows to send. Never rejects. */
+  /**
+   * Resolves once no write is being retried because of throttling. Await this before you read more rows to send. Never
+   * rejects.
+   */
   readonly caughtUp: () => Promise<void>
 }
 
@@ -43,11 +53,17 @@ export type MarkerOptions = {
   readonly logger: Logger
   /** How long a relayed row is kept, in seconds. */
   readonly keepSeconds: number
-  /** The hashes of the destinations that have a row. Default: none. */
+  /**
+   * Returns the hashes of the destinations that received a row, which are stored in its attribute `sent`. Default:
+   * none.
+   */
   readonly sentTo?: (row: PendingRow) => readonly string[]
-  /** Called after each try that was throttled. */
+  /** Called after each write attempt that DynamoDB throttled. */
   readonly onThrottled?: () => void
-  /** For a run that never ends: the marks of one iteration of the event loop are sent without a `flush`. */
+  /**
+   * Whether queued writes are flushed automatically in the next iteration of the event loop. This is for long-running
+   * processes, which have no end of an invocation at which to call `flush`.
+   */
   readonly flushesItself?: boolean
 }
 
@@ -57,20 +73,27 @@ export function createMarker(options: MarkerOptions): Marker {
   const { store, clock, budget, telemetry, logger, keepSeconds, sentTo = () => [] } = options
   const pool = createPool(CONCURRENT_REQUESTS)
   const requests = new Set<Promise<void>>()
-  /** By key, because a request must not contain a row twice. */
+  /**
+   * The rows that are waiting to be marked as relayed. They are deduplicated by key, because a batch request must not
+   * contain a row twice.
+   */
   let gathered = new Map<string, RowToMark>()
   const failed = new Set<string>()
-  /** The requests that wait for throttling to end. */
+  /** The requests that are being retried because of throttling. */
   const throttled = new Set<Promise<void>>()
   let outlasts = false
 
-  /** The sweeper reads from `expires` when a row was marked. So each try has its own time. */
+  /**
+   * Makes one attempt to mark the rows as relayed. The TTL (`expires`) is recalculated for each attempt, because the
+   * sweeper derives from it when a row was marked.
+   */
   const write = async (rows: readonly RowToMark[], explain: Explain): Promise<readonly MarkAnswer[]> => {
     const at = clock.now()
     const expires = Math.floor(at / 1000) + keepSeconds
     const marks = rows.map(({ to, ...row }) => ({ ...row, expires, sent: { at, to } }))
     const reasons = new Map<number, string>()
-    // DynamoDB can refuse single statements, or the whole request.
+    // DynamoDB can reject individual statements or the whole request. Treat a rejected request as if each of its
+    // statements had been rejected.
     const refuseAll = (error: unknown): readonly MarkAnswer[] => {
       if (!INVALID.test(errorName(error))) throw error
       for (const n of marks.keys()) reasons.set(n, errorName(error))
@@ -82,7 +105,8 @@ export function createMarker(options: MarkerOptions): Marker {
       answers[n] === 'failed' && INVALID.test(reasons.get(n) ?? '') ? [{ plain, n }] : [],
     )
     if (refused.length > 0) {
-      // Every event passes here. So if DynamoDB refuses `sent`, delivery must go on without it.
+      // Retry without the attribute `sent`, which only records when and where the event was sent. Every event needs
+      // this write, so a problem with that attribute must not stop delivery.
       const again = await budget.call((signal) =>
         store.markRelayed(
           refused.map(({ plain }) => plain),

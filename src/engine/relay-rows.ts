@@ -6,23 +6,31 @@ import type { DestinationProgress } from '../table/transitions.ts'
 import type { DeliveryResult, Destination, Run } from './run.ts'
 
 /**
- * Rows that were read longer ago than this are not sent, in ms. They may have been sent meanwhile, and the queue might
- * no longer recognize the duplicate.
+ * A row that was read more than this many milliseconds ago is not sent. Another process may have sent it in the
+ * meantime, and the queue might no longer deduplicate it.
  */
 export const READ_AGE_MS = 60_000
 
-/** A row with a key. `ahead`: destinations that need neither this row nor an earlier one, although it is pending. */
+/**
+ * A parsed row that has a valid primary key. On a pending row, `ahead` lists the destinations that are up to date: they
+ * need neither this event nor an earlier event of its group.
+ */
 export type KeyedReading = Exclude<RowReading, { kind: 'unreadable' }> & { readonly ahead?: ReadonlySet<string> }
 
-/** Rows that are sent in order during one run: the rows of a group, or a single unordered row. */
+/** Tracks the delivery of one group, or of one event without a group, during a run. A lane's rows are sent in order. */
 export type Lane = {
-  /** An earlier row is still pending, so no later row may be marked or become dead. */
+  /** True if an earlier row is still pending, so that no later row may be marked as relayed or dead. */
   blocked: boolean
-  /** Destinations that did not accept a row. They get no later row of this lane. */
+  /**
+   * The destinations that did not accept a row. To preserve the order, they are not sent any later row of the group.
+   */
   readonly heldBack: Set<string>
-  /** Rows that are relayed or dead, as `keyText`. */
+  /** The keys of the rows that are relayed or dead, formatted with `keyText`. */
   readonly settled: Set<string>
-  /** Rows that were given to the marker. A later row may only become dead after they are marked. */
+  /**
+   * The rows that have been queued to be marked as relayed. A later row may become a dead letter only after these
+   * writes have succeeded.
+   */
   marked: RowKey[]
 }
 
@@ -31,12 +39,15 @@ export function openLane(settled = new Set<string>()): Lane {
 }
 
 /**
- * How long a row without a route waits for a new deployment, in ms. The time starts when the sweeper may first send the
- * row.
+ * How long a row that matches no route stays pending before it becomes a dead letter, in milliseconds. This leaves time
+ * to deploy the missing route. The wait starts at the row's `due` time, when the sweeper may first send it.
  */
 const ROUTE_WAIT_MS = 3_600_000
 
-/** A row that is not settled. Without `destinations` it cannot be sent yet. With a `flaw` it can never be sent. */
+/**
+ * A row that is not yet relayed or dead, with each destination's response. If `destinations` is missing, the row cannot
+ * be sent yet. If `flaw` is set, it gives the reason why the row can never be sent.
+ */
 type OpenRow = {
   readonly reading: KeyedReading
   readonly row?: PendingRow
@@ -46,11 +57,12 @@ type OpenRow = {
 }
 
 /**
- * Sends rows in order, and then marks them as relayed or dead. The destinations work at the same time. Each gets one
- * row after the other. `readAt` is when the rows were read, in ms.
+ * Sends rows in order, and then marks them as relayed or dead. The destinations are served concurrently, but each
+ * receives one row at a time. `readAt` is when the rows were read, in epoch milliseconds.
  *
- * Returns false if the lane can do nothing more in this run: no destination is left, the time is up, or a row is in the
- * way. Such a row has no route, has a newer format, belongs to another Region, or could not be marked as dead.
+ * Returns false if this run can send nothing more of the group: all destinations have failed, the deadline has passed,
+ * or a row blocks the group. A row blocks its group if it has no route, has a newer format, belongs to another Region,
+ * or could not be marked as dead.
  */
 export async function relayRows(
   run: Run,
@@ -74,7 +86,9 @@ export async function relayRows(
   return !run.over() && (run.destinations.size === 0 || reachable(run, lane).length > 0)
 }
 
-/** The destinations that can get the next row of a lane. */
+/**
+ * Returns the destinations that may be sent the group's next row, because they are not held back by an earlier failure.
+ */
 export function reachable(run: Run, { heldBack }: Lane): readonly string[] {
   return [...run.destinations.keys()].filter((name) => !heldBack.has(name))
 }
@@ -85,8 +99,9 @@ function upTo(rows: readonly OpenRow[], isInTheWay: (row: OpenRow) => boolean): 
 }
 
 /**
- * Sends rows that must stay pending, because they or earlier ones wait for a destination. The other destinations do not
- * wait for it. They also pass rows that will become dead in their turn. Returns false if a row is in the way.
+ * Keeps sending to the healthy destinations while another destination is failing. The rows stay pending, and record
+ * which destinations have accepted them. Rows that can never be sent are skipped, and become dead letters once the
+ * earlier rows are done. Returns false if it stopped at a row that cannot be sent yet.
  */
 async function sendAhead(run: Run, lane: Lane, open: readonly OpenRow[], notAfter: number): Promise<boolean> {
   const rows = upTo(open, ({ destinations, flaw }) => destinations === undefined && flaw === undefined)
@@ -94,7 +109,8 @@ async function sendAhead(run: Run, lane: Lane, open: readonly OpenRow[], notAfte
   for (const { row, answers } of rows) {
     for (const [name, answer] of answers) {
       if (answer.status !== 'refused') continue
-      // Stored first. Otherwise the destination might get this row again after later ones, and accept it then.
+      // Store the rejection before sending later rows. Otherwise a later run could resend this row, and the destination
+      // might then accept it out of order.
       if (!(await record(run, row, { refused: { name, reason: failureReason(answer.reason) } }))) continue
       lane.heldBack.delete(name)
       await sendToAll(run, lane, rows, notAfter)
@@ -108,7 +124,10 @@ async function sendToAll(run: Run, lane: Lane, rows: readonly OpenRow[], notAfte
   await Promise.all([...run.destinations].map(([name, { send }]) => sendInOrder(lane, name, { send, rows, notAfter })))
 }
 
-/** Returns nothing for rows that are relayed, dead, or for a worker. */
+/**
+ * Prepares a row for sending, and looks up its destinations. Returns an empty array for a row that is relayed, dead,
+ * unreadable or meant for a worker.
+ */
 function openRow(run: Run, lane: Lane, reading: RowReading): readonly OpenRow[] {
   const answers = new Map<string, DeliveryResult>()
   switch (reading.kind) {
@@ -124,7 +143,8 @@ function openRow(run: Run, lane: Lane, reading: RowReading): readonly OpenRow[] 
       const destinations = row.forgotten ? [] : run.destinationsOf(row)
       if (destinations !== undefined) return [{ reading, row, destinations, answers }]
       run.telemetry.count('unroutedRows')
-      // If `due` is far in the future, a wrong clock wrote it. So the row does not wait for it.
+      // A row without a route becomes a dead letter `ROUTE_WAIT_MS` after its `due` time. A `due` far in the future
+      // comes from clock skew, so such a row becomes a dead letter right away.
       const waited = run.clock.now() - (row.due ?? Number.POSITIVE_INFINITY)
       const isLate = waited > ROUTE_WAIT_MS || (row.due !== undefined && waited < -DUE_HORIZON_MS)
       return [{ reading, row, answers, ...(isLate ? { flaw: 'no route takes this source and type' } : {}) }]
@@ -158,9 +178,9 @@ async function sendInOrder(
 }
 
 /**
- * Marks rows that every destination has accepted, up to the first one that has to wait. Stops after a row that becomes
- * dead, because the rows after it can now be sent. Returns how many rows are done. Undefined if a row could not
- * be marked as dead.
+ * Marks the rows that every destination has accepted as relayed, in order, up to the first row that must stay pending.
+ * Also stops after marking a row as dead, so that the caller can send the rows that it was blocking. Returns the number
+ * of rows that are done, or undefined if a row could not be marked as dead.
  */
 async function settleInOrder(run: Run, lane: Lane, open: readonly OpenRow[]): Promise<number | undefined> {
   for (const [index, openRow] of open.entries()) {
@@ -185,8 +205,9 @@ async function settleInOrder(run: Run, lane: Lane, open: readonly OpenRow[]): Pr
 }
 
 /**
- * Decides what happens to a row after all earlier rows are settled. It is relayed if every destination has accepted it.
- * It is dead if it can never be sent, or if some destinations refused it and all others have accepted it.
+ * Decides a row's new state, once all earlier rows are relayed or dead. The row is relayed if every destination has
+ * accepted it. It becomes a dead letter if it can never be sent, or if some destinations rejected it and all others
+ * accepted it. Otherwise it stays pending.
  */
 function decideRowState({ row, destinations, flaw, answers }: OpenRow): 'relayed' | 'pending' | Refusal {
   if (flaw !== undefined) return { status: 'refused', reason: flaw }
@@ -202,7 +223,10 @@ function decideRowState({ row, destinations, flaw, answers }: OpenRow): 'relayed
 
 type Refusal = Extract<DeliveryResult, { status: 'refused' }>
 
-/** What a destination has answered in an earlier run. */
+/**
+ * Returns whether the destination `name` accepted or rejected the event in an earlier run, as recorded on the row.
+ * Undefined if neither is recorded.
+ */
 function storedAnswer(
   { accepted, refused, failure = 'refused' }: PendingRow,
   name: string,
@@ -216,9 +240,11 @@ function namesWith(answers: ReadonlyMap<string, DeliveryResult>, wanted: Deliver
 }
 
 /**
- * Marks a row as dead, after all earlier rows are relayed or dead. Returns true if it is no longer pending in this
- * round. The row keeps the names of the destinations that accepted it, so that a redrive skips them. Logs an error,
- * because somebody has to look at it.
+ * Marks a row as dead, after waiting for the earlier rows to be marked as relayed. Returns true if the write succeeded,
+ * or if another process had already changed the row.
+ *
+ * The row records which destinations accepted it, so that a redrive skips them. The dead letter is logged as an error,
+ * because an operator has to resolve it.
  */
 async function deadLetterInOrder(
   run: Run,
@@ -260,8 +286,9 @@ async function deadLetterInOrder(
 }
 
 /**
- * Stores which destinations have accepted rows that stay pending. They do not get them again. In a group, the last row
- * also gets the destinations that are `ahead`, so that the next run can continue there.
+ * Records on each pending row which destinations have accepted it, so that they are not sent the event again. In a
+ * group, the last row also records which destinations are up to date (`ahead`), so that the next run can resume from
+ * that row.
  */
 async function recordAccepted(run: Run, rows: readonly OpenRow[], ahead: readonly string[]): Promise<void> {
   const last = rows.findLast(({ row }) => row?.group !== undefined)

@@ -5,30 +5,45 @@ import type { PendingRow, RowImage, RowReading } from '../table/read-row.ts'
 import type { RowStore } from '../table/row-store.ts'
 import { createMarker, type Marker, type MarkerOptions } from './marker.ts'
 
-/** How many reads of the table run at once. Each can return 1 MB. */
+/** The maximum number of concurrent reads of the table. It bounds memory use, because each read can return 1 MB. */
 const CONCURRENT_READS = 16
 
 /** Where rows go: a queue, an event bus, or the handlers in this process. */
 export type Destination = {
-  /** Sends a row. Never throws. From `notAfter` on (ms), the row is not sent, because it was read too long ago. */
+  /**
+   * Sends a row's event. Never throws. Sends nothing once `notAfter` (epoch milliseconds) is reached, because the row
+   * was then read too long ago and may be stale.
+   */
   readonly send: (row: PendingRow, notAfter: number) => Promise<DeliveryResult>
-  /** True while nothing is sent, because the destination did not answer. */
+  /**
+   * True while the destination's circuit breaker is open, which means that nothing is sent because it stopped
+   * responding.
+   */
   readonly paused: () => boolean
 }
 
-/** What a destination did with a row. */
+/** The outcome of sending one row to one destination. */
 export type DeliveryResult =
   | { readonly status: 'accepted' }
-  /** `logged`: what the log gets instead of a `reason` that may contain data. */
+  /**
+   * The destination rejected the event permanently. If `reason` may contain customer data, `logged` is the text to log
+   * instead.
+   */
   | { readonly status: 'refused'; readonly reason: string; readonly logged?: string }
   | { readonly status: 'failed' | 'unsent' }
 
-/** What the engine works with, for one invocation of relay or sweeper, or for the life of a worker. */
+/**
+ * The context for sending rows. It lasts for one invocation of the relay or the sweeper, or for the lifetime of a
+ * worker.
+ */
 export type Run = {
   readonly clock: Clock
   readonly telemetry: Telemetry
   readonly logger: Logger
-  /** Reads a row. A relay and a worker send different rows. */
+  /**
+   * Parses and classifies a raw table item. It is injected because a relay and a worker are responsible for different
+   * rows.
+   */
   readonly read: (image: RowImage) => RowReading
   readonly destinations: ReadonlyMap<string, Destination>
   /** The names of a row's destinations. Undefined if no route matches the row. */
@@ -38,7 +53,10 @@ export type Run = {
   /** True when no new work may start. */
   readonly over: () => boolean
   readonly marker: Marker
-  /** Sends one request to the table. Throws if it does not answer in time. */
+  /**
+   * Runs one request against the outbox table, with a concurrency limit and a timeout. Rejects if the request fails or
+   * times out.
+   */
   readonly ask: <T>(request: (store: RowStore, signal: AbortSignal) => Promise<T>) => Promise<T>
 }
 

@@ -3,9 +3,15 @@ import type { IndexEntry } from '../table/queries.ts'
 import { ALL_PENDING_SHARDS, DUE_HORIZON_MS, GRACE_MS, isDueAt, isOrderedKey, keyText, rowNames } from '../table/row.ts'
 import type { Run } from './run.ts'
 
-/** How many entries of a shard one read returns. All 64 shards together have at most 32,000 entries, or about 10 MB. */
+/**
+ * The page size when querying one shard of the GSI `pending`. One page from each of the 64 shards totals at most 32,000
+ * entries, or about 10 MB.
+ */
 const ENTRIES_PER_QUERY = 500
-/** If a shard has more entries, this many entries with a `due` too far in the future are read too. */
+/**
+ * If an index shard has more than one page, an extra query reads up to this many entries whose `due` is implausibly far
+ * in the future because of clock skew.
+ */
 const FAR_ENTRIES = 25
 
 /** A shard, and the entry after which the next read starts. */
@@ -16,18 +22,18 @@ export const ALL_CURSORS: readonly ShardCursor[] = ALL_PENDING_SHARDS.map((shard
 export type IndexPage = {
   /** All entries that were read, due or not. */
   readonly entries: readonly IndexEntry[]
-  /** Shards that have more due entries. */
+  /** The cursors of the shards that may have more due entries. */
   readonly next: readonly ShardCursor[]
-  /** Shards that could not be read. */
+  /** The number of shards that could not be read. */
   readonly unread: number
 }
 
 /**
- * Reads all shards at the same time, with one Query each. An empty shard costs half a read unit. The Query has no time
- * limit, so the same read also gives the numbers and ages.
+ * Reads one page from each given shard of the GSI `pending`, concurrently. An empty shard costs half a read unit. The
+ * queries do not filter on `due`, so their results also provide the count and age of all pending rows.
  *
- * If a shard has more entries than one read returns, a second read starts from the other end. It finds events whose
- * writer had a clock that was far ahead.
+ * If a shard has more than one page, a second query reads it from the other end. That finds events whose producer's
+ * clock was far ahead.
  */
 export async function queryShards(run: Run, cursors: readonly ShardCursor[]): Promise<IndexPage> {
   const reasons = new Set<string>()
@@ -62,8 +68,8 @@ async function queryFarFuture(run: Run, shard: string): Promise<readonly IndexEn
 }
 
 /**
- * The age of the oldest entry in ms, 0 if there is none. A redrive starts the age again, so that a redriven old event
- * does not look like an old problem.
+ * Returns the age of the oldest index entry in milliseconds, or 0 if there is none. A redrive resets the age, so that a
+ * redriven old event does not look as if it had been stuck for a long time.
  */
 export function oldestAge(entries: readonly IndexEntry[], now: number): number {
   return entries.reduce((age, { due }) => Math.max(age, now - (due - GRACE_MS)), 0)
@@ -75,7 +81,10 @@ export type SweepWork = {
   readonly groups: ReadonlyMap<string, readonly IndexEntry[]>
 }
 
-/** Whether all destinations of an event are paused. Then its row need not be read. */
+/**
+ * Whether the circuit breakers of all of an event's destinations are open. The event cannot be sent then, so there is
+ * no need to read its row.
+ */
 export function areDestinationsPaused(run: Run, { type, ...key }: IndexEntry): boolean {
   const source = rowNames(key)?.source
   const destinations = run.destinationsOf({ ...(source && { source }), ...(type && { type }) }) ?? []
@@ -83,10 +92,11 @@ export function areDestinationsPaused(run: Run, { type, ...key }: IndexEntry): b
 }
 
 /**
- * Returns what to do for the entries that are due. If one row of a group is due, the whole group is sent, because the
- * rows that are not due yet come after it anyway.
+ * Splits the index entries that are due into ungrouped events and groups. If one row of a group is due, the sweeper
+ * sends the whole group, including the later rows that are not due yet.
  *
- * `seen` contains the rows without a group that this run has planned so far. They are left out, and the new ones are added.
+ * `seen` holds the keys of the ungrouped rows that this sweep has already planned. This function skips those rows, and
+ * adds the new ones to `seen`.
  */
 export function planSweep(entries: readonly IndexEntry[], now: number, seen: Set<string>): SweepWork {
   const due = entries.filter((entry) => isDueAt(entry.due, now))

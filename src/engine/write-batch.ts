@@ -4,19 +4,25 @@ import type { Clock } from '../base/clock.ts'
 import { errorName } from '../base/errors.ts'
 import type { Explain, MarkAnswer } from '../table/row-store.ts'
 
-/** The most statements in one `BatchExecuteStatement`. */
+/** The maximum number of statements in one `BatchExecuteStatement` request. */
 export const ROWS_PER_WRITE = 25
-/** How often a change is tried. After that, the sweeper handles the row. */
+/** The maximum number of attempts to update a row. After that, the row is left to the sweeper. */
 const TRIES = 3
-/** Between two tries, in ms. With longer pauses, hand-overs pile up. With shorter ones, writers get too little of the table. */
+/**
+ * The maximum backoff between write attempts, in milliseconds. With a longer backoff, the relay's hand-over queue would
+ * back up. With a shorter one, the retries would leave producers too little of the table's write capacity.
+ */
 const LONGEST_PAUSE_MS = 500
 
 /**
- * Changes up to 25 rows, and tries again those that were busy or throttled. Returns the last answer for each row. Never
- * rejects: a request that fails is reported and repeated. The condition makes this safe, even if only the answer was lost.
- * DynamoDB refuses single statements without an error. Each reason for that is reported once, if it was a row's last answer.
+ * Updates up to 25 rows, and retries the rows whose update was throttled or hit a transient error. Returns the last
+ * result for each row.
  *
- * `outlast` is called after each try that was throttled. If it returns true, that try does not count.
+ * Never rejects: a failed request is passed to `report` and retried. The writes are conditional, so a retry is safe
+ * even if only the response was lost. Individual statements can also fail within a successful request. If a row's last
+ * attempt failed in that way, `report` is called, once per distinct reason.
+ *
+ * `outlast` is called after each throttled attempt. If it returns true, that attempt does not count towards the limit.
  */
 export async function writeBatch<Row>(
   clock: Clock,
@@ -31,7 +37,7 @@ export async function writeBatch<Row>(
   let isReported = false
   const answersTo = (error: unknown): readonly MarkAnswer[] => {
     const isThrottled = THROTTLING.includes(errorName(error))
-    // Throttling can last for hundreds of tries.
+    // Report throttling only once, because it can last for hundreds of attempts.
     if (!(isThrottled && isReported)) report(errorName(error), open.length)
     isReported ||= isThrottled
     return open.map(() => (isThrottled ? 'throttled' : 'busy'))

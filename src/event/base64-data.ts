@@ -6,11 +6,11 @@ const TEXT_TYPE = /^text\/|^[^;]*[/+](?:xml|yaml|x-www-form-urlencoded)\s*(?:;|$
 const CHARSET = /;\s*charset="?([\w.:-]+)/i
 
 /**
- * Reads `data_base64` of a CloudEvent by its content type: JSON becomes a value, text a string, and everything else a
- * `Uint8Array`. Never throws.
+ * Decodes a CloudEvent's `data_base64` according to its content type. JSON is parsed, text is returned as a string, and
+ * anything else as a `Uint8Array`. Never throws.
  */
 export function readBase64Data(encoded: unknown, contentType: unknown, largeNumbers?: NumberReading): ReadJson {
-  // Some encoders break lines.
+  // Ignore line breaks, which some base64 encoders insert.
   if (typeof encoded !== 'string' || !BASE64.test(encoded.replace(/\r?\n/g, '')))
     return { ok: false, reason: 'data_base64 is not base64 text' }
   const type = typeof contentType === 'string' ? contentType : ''
@@ -25,7 +25,10 @@ export function readBase64Data(encoded: unknown, contentType: unknown, largeNumb
   return { ok: false, reason: `data_base64 ${fault}` }
 }
 
-/** Undefined if the bytes are not text in the charset of the content type. The default is UTF-8. */
+/**
+ * Decodes base64 to a string, using the content type's charset (UTF-8 by default). Returns undefined if the bytes are
+ * not valid in that charset.
+ */
 export function base64Text(encoded: string, contentType: string): string | undefined {
   try {
     return new TextDecoder(CHARSET.exec(contentType)?.[1], { fatal: true }).decode(Buffer.from(encoded, 'base64'))

@@ -4,28 +4,33 @@ import type { Event, NewEvent } from './event.ts'
 import { INHERITED, TRACEPARENT } from './inherited-headers.ts'
 import { isAttributeText, isExtension, isHeader } from './validate.ts'
 
-/** Where an event stands in a chain of events. The ids are those of the ledger. */
+/**
+ * An event's position in a causation chain, in which each event was written by a handler of the previous event. Events
+ * are referred to by their ids in the ledger.
+ */
 type Cause = {
-  /** The event whose handler wrote this one. */
+  /** The id of the event whose handler wrote this event. */
   readonly cause?: string
-  /** The first event of the chain, unless a writer has set a `correlationid` of its own. */
+  /** The id of the chain's first event, or a custom `correlationid` if a producer has set one. */
   readonly first?: string
-  /** How many events came before it, since the first one or the last one with `deliverAt`. */
+  /** The number of earlier events in the chain. An event with `deliverAt` resets this count to 0. */
   readonly depth: number
 }
 
-/** Reads the CloudEvents extensions that `ctx.commit` gives an event. */
+/** Reads the causation headers (CloudEvents extensions) that `ctx.commit` adds to an event. */
 export function causeOf({ headers }: Pick<Event, 'headers'>): Cause {
   const { causationid: cause, correlationid: first, causationdepth = '' } = headers
   return { ...omitUndefined({ cause, first }), depth: /^\d{1,9}$/.test(causationdepth) ? Number(causationdepth) : 0 }
 }
 
 /**
- * Marks an event as caused by the one that is being handled. A header of the writer wins, unless it was only copied
- * from the handled event: `headers: event.headers` must not hide a loop.
+ * Adds the headers that record that `event` was caused by the event being handled. A header that the handler set itself
+ * takes precedence, unless its value was just copied from the handled event. Otherwise `headers: event.headers` would
+ * keep the depth from growing, and hide an endless cycle of events.
  *
- * The event inherits the trace. Copied headers never make it invalid, because the handler cannot control what other
- * programs send. `onDropped` gets the name of each one that CloudEvents does not allow, or that is reserved.
+ * The new event also inherits the trace context. A copied header never makes it invalid, because the handler cannot
+ * control what other programs send. If such a header is reserved or not allowed by CloudEvents, it is dropped, and
+ * `onDropped` is called with its name.
  */
 export function causedBy(
   handled: Pick<Event, 'id' | 'headers'>,
@@ -33,7 +38,7 @@ export function causedBy(
   onDropped?: (name: string) => void,
 ): NewEvent {
   const own = event?.headers === undefined ? {} : event.headers
-  // The outbox refuses these, and says why.
+  // Return a malformed event unchanged. The outbox's validation rejects it later, with a helpful message.
   if (!isRecord(event) || !isRecord(own)) return event
   const { first = handled.id, depth } = causeOf(handled)
   const causationdepth = String(event.deliverAt === undefined ? depth + 1 : 0)

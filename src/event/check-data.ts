@@ -4,13 +4,19 @@ import { adviceOf, schemaOf, validateData } from './define-event.ts'
 import type { NewEvent } from './event.ts'
 import { type Conversion, hideNames, jsonText } from './json.ts'
 
-/** A copy whose data is JSON already keeps its conversions under this symbol. */
+/**
+ * When an event is copied, class instances in its data are converted to plain JSON. The copy lists those conversions
+ * under this symbol, so that later checks can still report them.
+ */
 const CONVERTED = Symbol('converted')
 
-/** The data of a new event as JSON text, and the instances of classes that were in it. */
+/** A new event's data as a JSON string, and a list of the class instances that were converted to produce it. */
 export type DataText = { readonly dataText: string; readonly converted: readonly Conversion[] }
 
-/** Throws `INVALID_EVENT` as {@link jsonText} does. `path`: where the event is in its call. */
+/**
+ * Serializes an event's data, and lists the class instances in it. Throws `INVALID_EVENT` as {@link jsonText} does.
+ * `path` identifies the event in error messages, for example `events[1]`.
+ */
 export function convertData(event: NewEvent, data: unknown, path: string): DataText {
   const found: Conversion[] = []
   const dataText = jsonText(data, `${path}.data`, found)
@@ -18,7 +24,10 @@ export function convertData(event: NewEvent, data: unknown, path: string): DataT
   return { dataText, converted: Reflect.get(event, CONVERTED) ?? converted }
 }
 
-/** The members for a copy of an event, with its data as JSON reads it now. */
+/**
+ * Takes a snapshot of an event's data through a JSON round trip. Returns the properties to spread into a copy of the
+ * event.
+ */
 export function copyData(event: NewEvent, data: unknown): Pick<NewEvent, 'data'> {
   const { dataText, converted } = convertData(event, data, 'event')
   return { data: JSON.parse(dataText), ...(converted.length > 0 && { [CONVERTED]: converted }) }
@@ -27,17 +36,24 @@ export function copyData(event: NewEvent, data: unknown): Pick<NewEvent, 'data'>
 const LOST =
   'data has an instance of a class whose private fields and getters are not stored; give the class a toJSON method'
 
-/** What each logger has been told. Outboxes without a logger of their own share one. */
+/**
+ * The warnings that each logger has already received, so that none is repeated. Outboxes that use the default logger
+ * share one entry.
+ */
 const warned = new WeakMap<Logger, Set<string>>()
 const MAX_PATHS = 10
 
 /**
- * Checks the JSON value, as the handler will get it. Throws `INVALID_EVENT` if it does not fit the schema. If more or
- * less is stored than the writer expects, it warns once for each type.
+ * Validates an event's data after a JSON round trip, as the handler will receive it. Throws `INVALID_EVENT` if the data
+ * does not match the schema. Warns once per event type if serialization loses fields, or if the data has fields that
+ * the schema strips.
  */
 export type DataCheck = () => Promise<void>
 
-/** Reads the event now, because the caller may change it later. Undefined if there is nothing to check. */
+/**
+ * Returns a function that validates an event's data, or undefined if there is nothing to check. The event's type and
+ * schema are captured now, because the caller may mutate the event before the check runs.
+ */
 export function prepareCheck(
   event: NewEvent,
   { dataText, converted }: DataText,

@@ -8,15 +8,15 @@ import { withLife } from './life.ts'
 import { type NumberReading, type ReadJson, readJson } from './read-json.ts'
 import { OWN_EXTENSIONS, STANDARD_ATTRIBUTES, TIMER_EXTENSION } from './validate.ts'
 
-/** The parts of a body. They are checked already, so nothing can fail here. */
+/** The input of `encodeBody`. It has already been validated, so encoding cannot fail. */
 type BodyParts = Omit<Event, 'data'> & {
   /** JSON text of the data. */
   readonly dataText: string
 }
 
 /**
- * Builds the body of an event: one CloudEvents 1.0 JSON text, which is then stored and sent without changes. Lone
- * surrogates are escaped, and so are U+FFFE and U+FFFF, which SQS refuses.
+ * Serializes an event as CloudEvents 1.0 JSON. This string is then stored and sent unchanged. Lone surrogates, U+FFFE
+ * and U+FFFF are escaped, because SQS rejects them.
  */
 export function encodeBody(parts: BodyParts): string {
   const { id, source, type, key, group, sequence, timer, time, headers, dataText } = parts
@@ -37,7 +37,10 @@ export function encodeBody(parts: BodyParts): string {
   return escapeNoncharacters(`${JSON.stringify(attributes).slice(0, -1)},"data":${dataText}}`)
 }
 
-/** In JSON text, these two characters can only be inside a string. So escaping them does not change the meaning. */
+/**
+ * Escapes U+FFFE and U+FFFF, which SQS rejects. In JSON they can only occur inside a string, so escaping them does not
+ * change the parsed value.
+ */
 export function escapeNoncharacters(text: string): string {
   if (!text.includes('\uFFFE') && !text.includes('\uFFFF')) return text
   return text.replace(/[\uFFFE\uFFFF]/g, (character) => `\\u${character.charCodeAt(0).toString(16)}`)
@@ -49,23 +52,24 @@ export type DecodedBody =
       readonly ok: true
       readonly event: Event
       /**
-       * @deprecated Use `source` and `id` together as the identity of an event. It says whether the id alone is unique.
+       * @deprecated Use `source` and `id` together as the identity of an event. This flag is true if the id alone is
+       * unique.
        */
       readonly own?: boolean
     }
-  /** `reason` is a fixed text that contains nothing of the event, so it is safe to store. */
+  /** The body could not be decoded. `reason` is a fixed message without any event content, so it is safe to store. */
   | { readonly ok: false; readonly reason: string }
 
 /**
- * Reads a CloudEvents 1.0 event in JSON, also of another program. Never throws: if the text is not such an event, it
- * returns the reason. If the text has no `time`, that of the event is empty.
+ * Parses a CloudEvents 1.0 event from JSON, including events that other programs wrote. Never throws: if the string is
+ * not such an event, the result gives the reason. If the JSON has no `time`, the event's `time` is an empty string.
  */
 export function decodeBody(text: string): DecodedBody {
   const decoded = readBody(text)
   return decoded.ok ? withHidden(decoded, { own: uniqueId(decoded.event) === decoded.event.id }) : decoded
 }
 
-/** Like {@link decodeBody}, with a choice for numbers that JavaScript would round. */
+/** Like {@link decodeBody}, but `largeNumbers` controls how to parse numbers that JavaScript would round. */
 export function readBody(text: string, largeNumbers?: NumberReading): DecodedBody {
   const json = readJson(text, largeNumbers)
   return json.ok ? decodeEvent(json.value, largeNumbers) : json
@@ -82,7 +86,7 @@ export function decodeEvent(parsed: unknown, largeNumbers?: NumberReading): Deco
   const data = dataOf(body, largeNumbers)
   if (!data.ok) return data
   const isOrdered = isText(partitionkey) && typeof sequence === 'string' && /^\d{16}$/.test(sequence)
-  // Extensions of other programs may be numbers or booleans. They become text.
+  // Other programs may send extension attributes as numbers or booleans. They are converted to strings.
   const headers = Object.entries(body).filter(
     ([name, value]) =>
       !STANDARD_ATTRIBUTES.has(name) &&
@@ -104,42 +108,55 @@ export function decodeEvent(parsed: unknown, largeNumbers?: NumberReading): Deco
   return { ok: true, event: withLife(event) }
 }
 
-/** Gives an event without a `time` this one, in ms since 1970: when its message was sent, or its row was written. */
+/**
+ * Fills in a missing event `time` from `at`, in epoch milliseconds. Callers pass the time when the message was sent or
+ * the row was written.
+ */
 export function withTime(content: DecodedBody, at: number | undefined): DecodedBody {
   if (!content.ok || content.event.time !== '') return content
   return { ok: true, event: { ...content.event, time: timeText(at) } }
 }
 
-/** The time of another program's event. Its text stays as it is. Empty if there is none. */
+/**
+ * Converts the `time` of another program's event to a string. A string is returned unchanged, without validation.
+ * Returns an empty string if there is no usable time.
+ */
 export function timeText(time: unknown): string {
   if (typeof time === 'string') return time
   const parsed = parseTime(time)
   return parsed === undefined ? '' : new Date(parsed.at).toISOString()
 }
 
-/** Some programs write a member that they do not use as null. */
+/**
+ * Returns an event's payload from `data` or `data_base64`. Null counts as absent, because some programs set the unused
+ * field to null.
+ */
 function dataOf(body: Readonly<Record<string, unknown>>, largeNumbers?: NumberReading): ReadJson {
   const { data = null, data_base64: encoded = null, datacontenttype } = body
   if (data !== null || encoded === null) return { ok: true, value: data }
   return readBase64Data(encoded, datacontenttype, largeNumbers)
 }
 
-/** The characters of a URI reference (RFC 3986). Before its first `/`, a colon can only end a scheme. */
+/**
+ * These patterns validate a URI reference (RFC 3986). `URI_TEXT` checks the characters. `URI_PARTS` checks the
+ * structure, for example that a colon before the first `/` follows a valid scheme.
+ */
 const URI_TEXT = /^(?:[\w\-.~!$&'()*+,;=:@/?#]|%[0-9A-Fa-f]{2})+$/
 const URI_PARTS = /^(?:[A-Za-z][A-Za-z0-9+.-]*:|(?![^/?#]*:))(?:\/\/[\w.~-]*(?::\d+)?(?=[/?#]|$)|(?!\/\/))[^#]*#?[^#]*$/
 
 /**
- * Returns whether a source such as `/billing` or `https://example.org/shop` can stand in the body as it is. Encoded
- * sources never contain a `/`, so a reader can tell the two apart.
+ * Returns whether a source is a URI reference that contains a `/`, such as `/billing` or `https://example.org/shop`.
+ * Such a source is written to the event body without percent-encoding. An encoded source never contains a `/`, so the
+ * decoder can tell the two forms apart.
  */
 function isUriWithSlash(source: string): boolean {
   return source.includes('/') && URI_TEXT.test(source) && URI_PARTS.test(source)
 }
 
 /**
- * CloudEvents requires a URI reference as `source`, but our sources may have characters that no URI allows. These are
- * percent-encoded in the body. So are `%` and `#`, so that each source has its own encoded form. Ordinary names do not
- * change.
+ * Percent-encodes the characters of a source that a URI does not allow, because CloudEvents requires `source` to be a
+ * URI reference. `%` and `#` are encoded too, so that two different sources never get the same encoded form. Ordinary
+ * names are unchanged.
  */
 export function encodeSource(source: string): string {
   if (/^[\w.-]+$/.test(source)) return source
@@ -148,27 +165,28 @@ export function encodeSource(source: string): string {
   return source.replace(forbidden, (character) => `%${character.charCodeAt(0).toString(16).toUpperCase()}`)
 }
 
-/** Reverses {@link encodeSource}. Undefined for text that `encodeSource` does not return. */
+/** Reverses {@link encodeSource}. Returns undefined for a string that `encodeSource` could not have produced. */
 export function decodeSource(text: string): string | undefined {
   const source = text.replace(/%([0-9A-F]{2})/g, (_, code: string) => String.fromCharCode(Number.parseInt(code, 16)))
   return encodeSource(source) === text ? source : undefined
 }
 
 /**
- * The only message attribute of this package. Messages of a replay and copies in a dead-letter queue have it. It says
- * which round of the event this is, which handlers it is for, and why a dead letter failed.
+ * The name of the only SQS message attribute that this package sets. Redriven and replayed messages have it, and so do
+ * copies in a dead-letter queue. It holds the target handlers, the round number that distinguishes the message from a
+ * duplicate, and a dead letter's failure reason.
  */
 export const RERUN_ATTRIBUTE = 'outbox'
 
 /** The longest partition key that DynamoDB allows. */
 const MAX_ID_BYTES = 2048
 
-/** Says which handlers a dead letter, a redrive or a replay is for. */
+/** The metadata of a dead-lettered, redriven or replayed message, including the handlers that it is meant for. */
 export type Rerun = {
   /**
-   * Distinguishes a deliberate rerun from a duplicate: a handler runs again only for a higher round than its last one.
-   * The first delivery has 0, and a redrive adds 1. A replay uses its start time in epoch milliseconds, or 0 with
-   * `--missing`.
+   * Distinguishes a redrive or replay from a duplicate: a handler runs again only if this number is higher than the
+   * last time it ran for the event. The first delivery has round 0, and a redrive adds 1. A replay uses its start time
+   * in epoch milliseconds, or 0 with `--missing`.
    */
   readonly round: number
   /** Names in the form `consumer/handler`. Only these handlers get the message. Never empty. */
@@ -179,28 +197,33 @@ export type Rerun = {
   readonly reason?: string
   /** Only on a dead letter: the id of its row in the ledger. */
   readonly id?: string
-  /** A handler that has finished this event before writes its events and cancels again. */
+  /**
+   * If set, the follow-up events and cancellations that a handler commits are written again, even if it has handled
+   * this event before.
+   */
   readonly events?: true
 }
 
 /**
- * The value of the `outbox` attribute: JSON text of data type `String`. ASCII only, because SQS refuses some characters
- * that a reason may have.
+ * Encodes the value of the SQS message attribute `outbox`, which is JSON with the data type `String`. Non-ASCII
+ * characters are escaped, because SQS rejects some characters that a failure reason may contain.
  */
 export function encodeRerun(rerun: Rerun): string {
   return JSON.stringify(rerun).replace(/[^ -~]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`)
 }
 
 /**
- * Reads the `outbox` attribute. Returns undefined for text in another form. The message is then read as if it had no
- * such attribute.
+ * Parses the SQS message attribute `outbox`. Returns undefined if it is malformed, and the message is then treated as
+ * if it had no such attribute.
  */
 export function decodeRerun(text: string): Rerun | undefined {
-  // Most messages have no such attribute. An error of the JSON parser would take longer than reading the whole body.
+  // Fast path for the common case that the attribute is missing. Letting `JSON.parse` throw would take longer than
+  // parsing the whole message body.
   if (text === '') return undefined
-  // Dead letters and replays of events with hashed ids call the round `life`.
+  // Legacy format: for events from the first release, which have hashed ids, the field `round` is called `life`.
   const { life, round = life, handlers, attempts, reason, id, events } = membersOf(text)
-  // A copy in the dead-letter queue gets the next higher round, which must be a safe integer too.
+  // Reject `MAX_SAFE_INTEGER` too. If the event is dead-lettered, its DLQ copy gets `round + 1`, which must still be a
+  // safe integer.
   if (!Number.isSafeInteger(round) || (round as number) < 0 || round === Number.MAX_SAFE_INTEGER) return undefined
   if (!Array.isArray(handlers) || handlers.length === 0 || !handlers.every((name) => typeof name === 'string'))
     return undefined
@@ -215,17 +238,21 @@ export function decodeRerun(text: string): Rerun | undefined {
 }
 
 /**
- * The most handlers that one rerun may name. A consumer has far fewer for one type of event. Each name costs a row in
- * the ledger, and a copy in the dead-letter queue if there is no such handler.
+ * The maximum number of handlers that a redriven or replayed message may list. A real consumer has far fewer per event
+ * type. The limit exists because each name costs a ledger row, plus a copy in the dead-letter queue if the handler does
+ * not exist.
  */
 const MAX_NAMED = 100
 
-/** Returns whether a rerun names at most 100 handlers, and each name can be a sort key of the ledger. */
+/**
+ * Returns whether a redriven or replayed message lists at most 100 handlers, and each name is a valid sort key for the
+ * ledger table.
+ */
 export function isValidRerun({ handlers }: Rerun): boolean {
   return handlers.length <= MAX_NAMED && handlers.every((name) => /^[!-~]{3,129}$/.test(name))
 }
 
-/** The members of a JSON object. Other text has no members. */
+/** Parses JSON into an object that is safe to destructure. Returns an empty object if the JSON is invalid. */
 function membersOf(text: string): Readonly<Record<string, unknown>> {
   try {
     return Object(JSON.parse(text))

@@ -15,23 +15,29 @@ export type EventDefinition<Input = unknown, Output = Input, Type extends string
   readonly type: Type
   readonly schema: StandardSchema<Input, Output>
   /**
-   * Creates an event of this type. Its data is checked when you write the event, as the JSON value that the handler
-   * will get.
+   * Creates an event of this type. The data is validated later, when you write the event. Validation runs after
+   * conversion to JSON, so it sees the value that the handler will receive.
    */
   readonly create: (event: Omit<NewEvent<Input, Type>, 'type'>) => NewEvent<Input, Type>
 }
 
-/** An event has its schema under this symbol. A copy with `{ ...event }` keeps it, and it is not part of the JSON. */
+/**
+ * The symbol under which an event carries its schema. A symbol key survives a copy with `{ ...event }`, but is not
+ * serialized to JSON.
+ */
 const SCHEMA = Symbol.for('dynamodb-outbox.schema')
-/** The event brings this code along, so that a bundle without `defineEvent` does not contain it. */
+/**
+ * The symbol under which an event carries the functions that explain schema problems. Attaching them to the event lets
+ * a bundler drop them from apps that never use `defineEvent`.
+ */
 const ADVICE = Symbol.for('dynamodb-outbox.advice')
 
 /**
- * Defines a type of event with a schema of Valibot, Zod, ArkType or another Standard Schema library. The data is
- * checked when you write the event, and again before your handler gets it.
+ * Defines an event type with a schema from Valibot, Zod, ArkType or another Standard Schema library. The data is
+ * validated when you write the event, and again before your handler receives it.
  *
- * The outbox stores the data as you give it, and warns of members that the schema strips. The handler gets the output
- * of the schema.
+ * The outbox stores the data as you pass it, and warns about properties that the schema strips. The handler receives
+ * the schema's output.
  */
 export function defineEvent<const Type extends string, Schema extends StandardSchema>(definition: {
   readonly type: Type
@@ -56,7 +62,7 @@ export function defineEvent<const Type extends string, Schema extends StandardSc
   }
 }
 
-/** The schema of an event, if a definition created the event. */
+/** Returns an event's schema, if the event was created through `defineEvent`. */
 export function schemaOf(event: object): StandardSchema | undefined {
   return (event as { readonly [SCHEMA]?: StandardSchema })[SCHEMA]
 }
@@ -66,8 +72,9 @@ export function adviceOf(event: object): typeof SCHEMA_ADVICE | undefined {
 }
 
 /**
- * The value that the schema returned, or where the data does not fit: at most five paths such as `data.items[3].total`,
- * never a value. `issues` come from the schema library. Their messages may contain data, so do not log them.
+ * The result of validating data against a schema. On success, `value` is the schema's output. On failure, `paths` lists
+ * up to five invalid locations, such as `data.items[3].total`, without their values. `issues` comes from the schema
+ * library. Its messages may contain event data, so do not log them.
  */
 export type Validation<Output> =
   | { readonly ok: true; readonly value: Output }

@@ -12,32 +12,37 @@ export type NewEvent<Data = unknown, Type extends string = string> = {
   /** Any JSON value. */
   readonly data: Data
   /**
-   * Makes the event idempotent: an event with the same source and key is written only once. Text of 1–512 bytes
-   * in UTF-8, without control characters. Default: none, so the event is never a duplicate.
+   * Makes the event idempotent: an event with the same source and key is written only once. A string of 1–512 bytes in
+   * UTF-8, without control characters. Default: none, so the event is never a duplicate.
    */
   readonly key?: string | undefined
   /**
-   * Events of one group are delivered in order, such as all events of one customer. The same characters as in
+   * Events of one group are delivered in order, such as all events of one customer. Allows the same characters as
    * `key`. Default: none, so the event has no order.
    */
   readonly group?: string | undefined
   /**
-   * The number of the event in its group. With `'auto'`, each call first reads the last number. To save that, give the
-   * version of the item that you write, with a condition on it in the same transaction. Default: `'auto'`.
+   * The event's sequence number within its group. With `'auto'`, each call first reads the group's last sequence
+   * number. To avoid that read, pass the version number of the item that you are writing, and put a condition on that
+   * version in the same transaction. Default: `'auto'`.
    */
   readonly sequence?: 'auto' | number | undefined
-  /** CloudEvents extension attributes, as text. A name has 1–20 lower-case letters and digits. Default: none. */
+  /**
+   * CloudEvents extension attributes, with string values. A name consists of 1–20 lower-case letters and digits.
+   * Default: none.
+   */
   readonly headers?: Readonly<Record<string, string>> | undefined
-  /** When it happened: a date, milliseconds since 1970, or ISO 8601 text with a zone. Default: now. */
+  /** When the event happened: a Date, epoch milliseconds, or an ISO 8601 string with a time zone. Default: now. */
   readonly time?: Date | string | number | undefined
   /**
-   * Deliver the event at this time, at most one year from now. The same forms as `time`. Not for events with a
-   * `group`. Until then, you can take it back with `cancels`. Default: now.
+   * Delivers the event at this time, at most one year from now. Accepts the same formats as `time`, and cannot be
+   * combined with `group`. Until that time, you can cancel the event with `cancels`. Default: now.
    */
   readonly deliverAt?: Date | string | number | undefined
   /**
-   * Names a timer of this source, such as `unpaid/17`. The event replaces the one that is scheduled under this name, so you can
-   * move a deadline. Needs `deliverAt`. The same characters as in `key`. Default: none.
+   * A timer name within this source, such as `unpaid/17`. The event replaces any event that is currently scheduled
+   * under this name, so you can move a deadline. Requires `deliverAt`. Allows the same characters as `key`. Default:
+   * none.
    */
   readonly timer?: string | undefined
 }
@@ -48,64 +53,76 @@ export type EventKey = { readonly source: string; readonly key: string }
 /** Identifies a named timer. */
 export type TimerKey = { readonly source: string; readonly timer: string }
 
-/** An event to take back: the one with this key, or the one that is scheduled under this timer. */
+/** Identifies a scheduled event to cancel, either by its key or by its timer name. */
 export type Cancel = EventKey | TimerKey
 
-/** What a handler gets: the event, read from its CloudEvents JSON. */
+/** An event as a handler receives it, parsed from its CloudEvents JSON. */
 export type Event<Data = unknown, Type extends string = string> = {
   /** Unique within the source. A random UUID, unless another program wrote the event. */
   readonly id: string
-  /** The application, tenant or module that it comes from. */
+  /** The application, tenant or module that published the event. */
   readonly source: string
   /** What happened, such as `order.placed`. */
   readonly type: Type
   /** The key that the event was written with, if it has one. */
   readonly key?: string
-  /** The group in which it keeps its order, if it has one. */
+  /** The group within which the event is delivered in order, if it has one. */
   readonly group?: string
-  /** Its number in that group. */
+  /** The event's sequence number within its group. */
   readonly sequence?: number
-  /** The timer that the event was written with, if it has one. */
+  /** The timer name under which the event was scheduled, if it has one. */
   readonly timer?: string
   /**
-   * When it happened, as RFC 3339 text. For an event of another program: its text, unchecked, or else when its message
-   * was sent.
+   * When the event happened, as an RFC 3339 string. If another program wrote the event, this is its `time` without
+   * validation, or the time when its message was sent if it has none.
    */
   readonly time: string
-  /** The JSON value that it carries. */
+  /** The event's JSON payload. */
   readonly data: Data
-  /** All CloudEvents extension attributes except those of this package. `traceparent` is one of them. */
+  /**
+   * The event's CloudEvents extension attributes, such as `traceparent`. Excludes the attributes that this package uses
+   * internally.
+   */
   readonly headers: Readonly<Record<string, string>>
   /**
-   * Only on events of the first release, whose id is a hash of source and key: when it was written, in ms since 1970.
+   * When the event was written, in epoch milliseconds. Set only on events from this package's first release, whose id
+   * is a hash of source and key.
    */
   readonly life?: number
 }
 
 const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i
 
-/** Half of the longest partition key that DynamoDB allows. */
+/**
+ * A ledger id longer than this is replaced with its hash. The limit is half of DynamoDB's maximum partition key size.
+ */
 const MAX_KEY_BYTES = 1024
 
 /**
- * The id of an event in the ledger. CloudEvents ids are unique only within their source, so the source is added, except
- * to a UUID or a hashed id. If an event of another source has the same result, the later one gets its
- * {@link sourcedId}.
+ * Returns the id under which the ledger stores an event. CloudEvents ids are unique only within their source, so the id
+ * is prefixed with the source, unless it is a UUID or a legacy hashed id. If events from two sources still collide, the
+ * later event is stored under its {@link sourcedId}.
  */
 export function uniqueId({ source, id, life }: Pick<Event, 'source' | 'id' | 'life'>): string {
   const name = UUID.test(id) || life !== undefined ? id : `${source}/${id}`
   return Buffer.byteLength(name) > MAX_KEY_BYTES ? sha256(name) : name
 }
 
-/** An id that no event of another source has. */
+/**
+ * Returns a ledger id that includes a hash of the event's source, so that it cannot collide with an event from another
+ * source.
+ */
 export function sourcedId({ source, id }: Pick<Event, 'source' | 'id'>): string {
   return `${uniqueId({ source, id })}@${sha256(source).slice(0, 16)}`
 }
 
-/** Digits of the highest sequence, `Number.MAX_SAFE_INTEGER`. */
+/** The number of digits in the highest sequence number, `Number.MAX_SAFE_INTEGER`. */
 export const SEQUENCE_DIGITS = 16
 
-/** A sequence as it is stored and sent. It always has 16 digits, so that text and numbers have the same order. */
+/**
+ * Formats a sequence number for storing and sending. It is zero-padded to 16 digits, so that the strings sort in
+ * numeric order.
+ */
 export function formatSequence(sequence: number): string {
   return String(sequence).padStart(SEQUENCE_DIGITS, '0')
 }

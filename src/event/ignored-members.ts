@@ -6,17 +6,24 @@ type Members = Record<string, unknown>
 
 const isObject = (value: unknown): value is Members => typeof value === 'object' && value !== null
 
-/** For each schema, the missing members that it has turned out to use. So a transform runs twice only once. */
+/**
+ * For each schema, caches the property paths that are absent from its output although it does read them, for example to
+ * rename them. This avoids running the schema and its transforms a second time for every event.
+ */
 const used = new WeakMap<StandardSchema, Set<string>>()
-/** The keys of a record have no end. */
+/**
+ * The limit on cached property paths per schema. Data with dynamic keys, such as a record, could otherwise grow the
+ * cache without bound.
+ */
 const MAX_USED = 1000
 
 /**
- * Returns the paths of the members that a schema strips, for a log: `data[…].passwordHash`. `output` is what it has
- * returned for the JSON text. Never rejects.
+ * Returns the paths of the properties that a schema strips, in a form that is safe to log: `data[…].passwordHash`.
+ * `output` is the schema's result for `dataText`. Never rejects.
  *
- * A member is also missing in the output if a transform has renamed it. Standard Schema does not say which members a
- * schema declares. So the schema runs once more, on data that notices what is read.
+ * Comparing input and output is not enough, because a transform may have renamed a property, and Standard Schema does
+ * not expose which properties a schema declares. So the schema is run again, on a copy of the data that records which
+ * properties are read.
  */
 export async function findIgnored(
   schema: StandardSchema,
@@ -32,7 +39,8 @@ export async function findIgnored(
     const watched = watch(data, reads)
     const result = await schema['~standard'].validate(watched)
     if (result.issues !== undefined) return []
-    // What the schema passes on unread, as for `z.unknown()`, is used too.
+    // Read the whole output, so that values that the schema passes through without reading, as with `z.unknown()`,
+    // count as used.
     readAll(result.value, new Set())
     const ignored = [...unreadMembers(watched, result.value, 'data', reads)]
     if (ignored.length === 0) for (const path of missing) known.add(path)
@@ -57,7 +65,10 @@ function* missingMembers(data: unknown, output: unknown, path: string): Generato
   }
 }
 
-/** Copies data with getters that note each read. `structuredClone` in a transform would refuse a Proxy. */
+/**
+ * Deep-copies data, with getters that record each property access in `reads`. It avoids a Proxy, because a schema
+ * transform that calls `structuredClone` would throw on one.
+ */
 function watch(data: unknown, reads: Map<object, Set<string>>): unknown {
   if (!isObject(data)) return data
   if (Array.isArray(data)) return data.map((item) => watch(item, reads))
@@ -89,7 +100,8 @@ function* unreadMembers(
   if (!isObject(data)) return
   const read = reads.get(data)
   const counterpart = isObject(output) ? output : undefined
-  // An object that nothing has read may be kept whole, in a private field or a Map.
+  // Do not report an object that the schema never looked into, unless it became a plain object. The output may hold it
+  // intact in a private field or a Map.
   if (read?.size === 0 && !(counterpart && isPlain(counterpart))) return
   for (const name of Object.keys(data)) {
     const inner = pathIn(data, path, name)
@@ -99,8 +111,9 @@ function* unreadMembers(
 }
 
 /**
- * Names a stripped property only if it is a field of an object type: the schema has read other properties beside it, and
- * the name has only letters. Any other name may be the key of a map, and so may the names of its parents.
+ * Returns the path to log for a stripped property. Map keys can be customer data, so the name is shown only if it looks
+ * like a field name: it has only letters and underscores, and the schema read some of its siblings. All other names are
+ * masked, including those of its parents.
  */
 function loggedPath(parent: string, name: string, hasDeclaredSiblings: boolean): string {
   const isField = hasDeclaredSiblings && /^[A-Za-z_]{1,40}$/.test(name)

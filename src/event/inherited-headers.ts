@@ -3,21 +3,25 @@ import type { NewEvent } from './event.ts'
 type Headers = Readonly<Record<string, string>>
 
 /**
- * Under this symbol, a follow-up event has headers of the handled event. They are checked already, and every other header
- * wins over them.
+ * The symbol under which a follow-up event carries the headers that it inherits from the event being handled. They are
+ * already validated, and any other header with the same name overrides them.
  */
 export const INHERITED: unique symbol = Symbol.for('dynamodb-outbox.inherited-headers')
 
-/** The form of W3C Trace Context: version, trace, span and flags. */
+/** The format of the W3C `traceparent` header: version, trace id, span id and flags. */
 export const TRACEPARENT = /^[0-9a-f]{2}-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}/
 
-/** All headers of a new event: those that it has inherited, the writer's current `traceparent`, and its `own`. */
+/**
+ * Merges a new event's headers, from lowest to highest precedence: inherited headers, the producer's current
+ * `traceparent`, and the event's `own` headers.
+ */
 export function headersOf(event: NewEvent, own: Headers, traceparent: string | undefined): Headers {
   const { [INHERITED]: inherited } = event as { readonly [INHERITED]?: Headers }
   const headers = traceparent === undefined ? own : { traceparent, ...own }
   if (inherited === undefined) return headers
   const { tracestate: _, ...others } = inherited
-  // A `tracestate` belongs to one trace.
+  // Drop the inherited `tracestate` if the new event is part of a different trace, because that header is valid only
+  // within its own trace.
   const isSameTrace = headers.traceparent === undefined || traceOf(headers) === traceOf(inherited)
   return { ...(isSameTrace ? inherited : others), ...headers }
 }

@@ -3,22 +3,25 @@ import { OutboxError } from '../base/errors.ts'
 import { isObject, isPlain } from '../base/members.ts'
 
 /**
- * The deepest nesting of `data`. EventBridge refuses 1,000 levels and counts its own envelope. Many JSON readers stop
- * near 1,000 too. 500 leaves room for envelopes, and is far more than real events need.
+ * The maximum nesting depth of `data`. EventBridge rejects 1,000 levels, counting its own envelope, and many JSON
+ * parsers have a similar limit. 500 leaves room for envelopes, and is far more than real events need.
  */
 export const MAX_DATA_DEPTH = 500
 
 /**
- * The most characters of `data`: as many as SQS and EventBridge allow bytes. A row can hold far less, and its exact
- * size is checked later. This limit only stops early what would grow without end, such as 40 levels of objects that
- * each contain the next level twice.
+ * The maximum length of serialized `data` in characters, matching the 1 MiB limit of SQS and EventBridge. An outbox row
+ * holds far less, and its exact size is checked later. This limit only stops runaway serialization early, for example
+ * of 40 nested objects that each reference the next level twice.
  */
 const MAX_DATA_LENGTH = 1_048_576
 
-/** The advice for what is too large, up to the word for it. */
+/** The advice in error messages about oversized data. The caller completes the sentence with "event" or "item". */
 export const LARGE_DATA = 'Store large data in S3, and put its address into the'
 
-/** An instance of a class that has become plain data. `lossy`: some of its content is not in the JSON. */
+/**
+ * Records that a class instance in an event's data was converted to plain JSON. The kind `lossy` means that some of its
+ * content was lost.
+ */
 export type Conversion = {
   readonly path: string
   readonly kind: 'date' | 'instance' | 'lossy'
@@ -26,12 +29,13 @@ export type Conversion = {
 }
 
 /**
- * Converts a value to JSON text like `JSON.stringify`: `undefined` members are left out, holes and `undefined` in
- * arrays become null, and `toJSON` is called.
+ * Serializes a value like `JSON.stringify`: `undefined` properties are omitted, holes and `undefined` in arrays become
+ * null, and `toJSON` is called.
  *
- * Throws `INVALID_EVENT` for values that `JSON.stringify` would lose or change without an error: functions, symbols,
- * NaN, Infinity, Map, Set, bytes, errors, promises and invalid dates. Also for BigInt, cycles and more than 500 levels.
- * The error names the path of the value, never the value. Each instance of a class is added to `converted`.
+ * Throws `INVALID_EVENT` for values that `JSON.stringify` would silently drop or change: functions, symbols, NaN,
+ * Infinity, Map, Set, binary data, errors, promises and invalid dates. Also throws for BigInt, cycles and more than 500
+ * levels of nesting. The error contains the value's path, but never the value. Each class instance is recorded in
+ * `converted`.
  */
 export function jsonText(value: unknown, path: string, converted: Conversion[] = []): string {
   const text = write(value, { path, key: '', ancestors: [], room: { left: MAX_DATA_LENGTH }, converted })
@@ -39,12 +43,15 @@ export function jsonText(value: unknown, path: string, converted: Conversion[] =
   return text
 }
 
-/** `path.name` for an identifier, otherwise `path["name"]`. */
+/** Appends a property name to a path: `path.name` if the name is an identifier, otherwise `path["name"]`. */
 export function memberPath(path: string, name: string): string {
   return /^[A-Za-z_$][\w$]*$/.test(name) ? `${path}.${name}` : `${path}[${JSON.stringify(name)}]`
 }
 
-/** Replaces each property name in a path with `[…]`, for a log. The keys of a map can be data, such as user names. */
+/**
+ * Makes a path safe to log by replacing each property name with `[…]`. Map keys can be customer data, such as user
+ * names.
+ */
 export function hideNames(path: string): string {
   return path.replace(/\["(?:[^"\\]|\\.)*"\]|\.[\w$]+/g, '[…]')
 }
@@ -53,19 +60,19 @@ type Position = {
   readonly path: string
   readonly key: string
   readonly ancestors: object[]
-  /** How many more characters are allowed. */
+  /** How many more characters the JSON output may have before it exceeds the size limit. */
   readonly room: { left: number }
   readonly converted: Conversion[]
 }
 
-/** Counts characters before they are written. Throws if there are too many. */
+/** Deducts `characters` from the remaining size limit, and throws if the data is too large. */
 function take({ path, room }: Position, characters: number): void {
   room.left -= characters
   if (room.left >= 0) return
   throw invalid(path, `is too large: data can have at most ${MAX_DATA_LENGTH} characters. ${LARGE_DATA} event.`)
 }
 
-/** Returns undefined if JSON leaves the value out. */
+/** Serializes one value. Returns undefined for a value that JSON omits. */
 function write(given: unknown, position: Position): string | undefined {
   const { path, key } = position
   let value = given
@@ -130,7 +137,10 @@ function writeObject(value: object, { path, ancestors, room, converted }: Positi
   return Array.isArray(value) ? `[${parts.join(',')}]` : `{${parts.join(',')}}`
 }
 
-/** Objects whose content is not in their members: how to recognize them, their name, and what to use instead. */
+/**
+ * Built-in objects whose content `JSON.stringify` would lose. Each entry has a type check, a description for the error
+ * message, and a suggested alternative.
+ */
 const UNREADABLE: readonly (readonly [is: (value: object) => boolean, got: string, allowed: string])[] = [
   [types.isSet, 'a Set', 'an array: [...set]'],
   [types.isMap, 'a Map', 'an object: Object.fromEntries(map)'],
@@ -142,18 +152,25 @@ const UNREADABLE: readonly (readonly [is: (value: object) => boolean, got: strin
 /** Throws for an object whose content `JSON.stringify` would lose. */
 function checkReadable(value: object, path: string): void {
   for (const [is, got, allowed] of UNREADABLE) if (is(value)) throw refused(path, got, allowed)
-  // Other built-in classes, such as Headers, Blob and iterators, have a tag and no members.
+  // Detect other built-in classes, such as Headers, Blob and iterators. They have their own `Symbol.toStringTag` and no
+  // enumerable properties.
   const tag = Object.prototype.toString.call(value).slice('[object '.length, -1)
   if (tag !== 'Object' && Object.keys(value).length === 0)
     throw refused(path, `an instance of ${tag}`, 'a plain object or an array with its content')
 }
 
-/** How code reads a private field: `this.#grams`, a WeakMap, or the function that a compiler puts in its place. */
+/**
+ * Matches source code that reads a private field: `this.#field`, a WeakMap lookup, or the helper call that a transpiler
+ * generates for it.
+ */
 const READS_PRIVATE = /\.#|\.get\(this\)|\(this, ?[\w$]+(, ?"f")?\)/
 
 /**
- * Whether a getter shows private state, or the instance has such state and no members. A getter that only combines
- * members loses nothing. No getter is called, because it may have effects.
+ * Whether serializing a class instance would lose private state. That is the case if a getter reads a private field, or
+ * if the instance has private state but no enumerable properties. A getter that only combines public properties loses
+ * nothing.
+ *
+ * This inspects the getters' source code instead of calling them, because they may have side effects.
  */
 function hidesContent(instance: object): boolean {
   const isEmpty = Object.keys(instance).length === 0
@@ -180,9 +197,9 @@ function invalid(path: string, rule: string): OutboxError {
 }
 
 /**
- * The canonical form (RFC 8785) of a value that `JSON.parse` returned: members are sorted by UTF-16 code units, numbers
- * are written as in JavaScript (-0 is 0), and there is no white space. Equal JSON values have the same form, and
- * different ones never do.
+ * Returns the canonical JSON (RFC 8785) of a parsed JSON value: properties are sorted by UTF-16 code units, numbers are
+ * formatted as in JavaScript (-0 is 0), and there is no whitespace. Two values give the same string if and only if they
+ * are equal.
  */
 export function canonicalJson(value: unknown): string {
   if (Array.isArray(value)) return `[${value.map(canonicalJson).join(',')}]`
@@ -193,7 +210,10 @@ export function canonicalJson(value: unknown): string {
   return `{${text}}`
 }
 
-/** Returns whether two JSON values are equal. The order of members does not matter, the order in arrays does. */
+/**
+ * Returns whether two JSON values are equal. The order of object properties is ignored, but the order of array elements
+ * matters.
+ */
 export function sameJson(a: unknown, b: unknown): boolean {
   return canonicalJson(a) === canonicalJson(b)
 }

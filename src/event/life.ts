@@ -5,12 +5,18 @@ import { type Event, sha256 } from './event.ts'
  * has a `life`, the time when it was written, and its rounds begin there.
  */
 
-/** `key`: for an event in a group, `group sequence`. */
+/**
+ * Returns the legacy event id of the first release: a hash of source and key. For an event in a group, `key` is the
+ * group and the sequence number, separated by a space.
+ */
 export function hashedId(source: string, key: string): string {
   return sha256(`${source}/${key}`)
 }
 
-/** Gives an event with a hashed id its `life`. Returns any other event as it is. */
+/**
+ * For a legacy event with a hashed id, moves the header `life` (its creation time) to the numeric property `life`.
+ * Returns any other event unchanged.
+ */
 export function withLife(event: Event): Event {
   if (event.headers['life'] === undefined) return event
   const { life = '', ...headers } = event.headers

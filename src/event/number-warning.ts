@@ -2,13 +2,19 @@ import type { Logger } from '../base/telemetry.ts'
 import type { DecodedBody } from './codec.ts'
 import type { LargeNumbers, NumberReading } from './read-json.ts'
 
-/** The loggers that have got the warning. Consumers and workers without a logger of their own share one. */
+/**
+ * The loggers that have already received the warning below, so that it is logged only once. Consumers and workers that
+ * use the default logger share one entry.
+ */
 const warned = new WeakSet<object>()
 
 const WARNING =
   "a number in an event has more digits than JavaScript keeps, so your handler gets it as text; set largeNumbers to 'string', 'bigint' or 'round' to choose"
 
-/** Notices whether a number becomes text although `largeNumbers` is not set. */
+/**
+ * Returns how to parse numbers that JavaScript would round. If the user has not set `largeNumbers`, they are parsed as
+ * strings, and `gaveText` becomes true so that the caller can log a warning.
+ */
 export function watchNumbers(largeNumbers: LargeNumbers | undefined): { reading: NumberReading; gaveText: boolean } {
   const asText = (digits: string): string => {
     watch.gaveText = true
@@ -19,8 +25,9 @@ export function watchNumbers(largeNumbers: LargeNumbers | undefined): { reading:
 }
 
 /**
- * Warns once that a number has become text: a handler that adds it would join texts. `configured` is the logger in the
- * options, which stays the same for the whole process.
+ * Warns that a large number was passed to a handler as a string, on which `+` would concatenate instead of adding. The
+ * warning is logged once per `configured` logger. That is the logger from the user's options, which stays the same for
+ * the lifetime of the process.
  */
 export function warnOfText(logger: Logger, configured: Logger | undefined, content: DecodedBody): void {
   const key = configured ?? warned

@@ -2,12 +2,16 @@ import { isObject } from '../base/members.ts'
 import { invalidSetting } from '../base/options.ts'
 
 /**
- * What a handler gets for a number that JavaScript would round, such as 9007199254740993. `'string'`: its exact digits.
- * `'bigint'`: a bigint if it is a whole number, otherwise its digits. `'round'`: the nearest number.
+ * How a handler receives a JSON number that JavaScript would round, such as 9007199254740993. `'string'`: as a string
+ * with the exact digits. `'bigint'`: as a bigint if it is an integer, otherwise as a string. `'round'`: as the nearest
+ * JavaScript number.
  */
 export type LargeNumbers = 'string' | 'bigint' | 'round'
 
-/** One of {@link LargeNumbers}, or a function that makes the value from the digits. */
+/**
+ * How to parse a large JSON number: a {@link LargeNumbers} mode, or a function that converts the number's digits to a
+ * value.
+ */
 export type NumberReading = LargeNumbers | ((digits: string) => unknown)
 
 /** Throws `INVALID_SETTING` if this is not a value of the option `largeNumbers`. */
@@ -17,23 +21,29 @@ export function checkLargeNumbers(value: LargeNumbers = 'string'): void {
 }
 
 /**
- * The deepest nesting of a message. EventBridge has this limit too. Much deeper data would overflow the stack of any code
- * that copies, checks or prints it.
+ * The maximum nesting depth of a message's JSON, the same as EventBridge's limit. Much deeper data would overflow the
+ * stack of any code that copies, validates or prints it.
  */
 export const MAX_DEPTH = 1000
 
-/** `reason` contains nothing of the text. */
+/** The result of parsing JSON. On failure, `reason` never quotes the input. */
 export type ReadJson = { readonly ok: true; readonly value: unknown } | { readonly ok: false; readonly reason: string }
 
 export const NOT_JSON = { ok: false, reason: 'the body is not JSON' } as const
 const TOO_DEEP = { ok: false, reason: `the body is nested more than ${MAX_DEPTH} levels deep` } as const
 
-/** Finds every number that may be rounded. Most texts have none, and are parsed only once. */
+/**
+ * A quick test for JSON numbers that JavaScript may round. Most messages have none, and can skip the second, exact
+ * parse.
+ */
 const LONG_NUMBER = /(?:^|[:,[\s])-?(?:[\d.]{16}|[\d.]{1,15}e[+-]?\d{3})/i
-/** `encodeBody` writes these members next to each other. In `resources` of an EventBridge event, the quotes are escaped. */
+/**
+ * Recognizes JSON that this package wrote: `encodeBody` puts `datacontenttype` directly after `time`. The pattern
+ * allows escaped quotes, which occur when the JSON is embedded in the `resources` of an EventBridge event.
+ */
 const OWN_LAYOUT = /"time\\?": ?\\?"[^"]{20,36}", ?\\?"datacontenttype\\?"/
 
-/** Parses JSON of any program, without losing digits. Never throws. */
+/** Parses JSON from any producer. By default, large numbers keep their exact digits. Never throws. */
 export function readJson(given: string, largeNumbers: NumberReading = 'string'): ReadJson {
   const text = withoutByteOrderMark(given)
   let value: unknown
@@ -47,7 +57,8 @@ export function readJson(given: string, largeNumbers: NumberReading = 'string'):
   const isOwn = OWN_LAYOUT.test(text)
   const exact = (_: string, parsed: unknown, { source = '' }: { readonly source?: string } = {}): unknown => {
     if (typeof parsed !== 'number' || fitsNumber(source, parsed)) return parsed
-    // A number that was given to `transact`, such as 1e18, must arrive as that number.
+    // If this package serialized the event, a large number such as 1e18 was a JavaScript number when it was passed to
+    // `transact`. The handler must receive it as a number too.
     if (isOwn && String(parsed) === source) return parsed
     if (typeof largeNumbers === 'function') return largeNumbers(source)
     return largeNumbers === 'bigint' && /^-?\d+$/.test(source) ? BigInt(source) : source
@@ -55,7 +66,7 @@ export function readJson(given: string, largeNumbers: NumberReading = 'string'):
   return { ok: true, value: JSON.parse(text, exact) }
 }
 
-/** Programs on Windows often begin UTF-8 text with U+FEFF. */
+/** Strips a leading byte order mark (U+FEFF), which Windows programs often add to UTF-8 text. */
 export function withoutByteOrderMark(text: string): string {
   return text.startsWith('\uFEFF') ? text.slice(1) : text
 }
@@ -65,7 +76,10 @@ function isDeeper(value: unknown, levels: number): boolean {
   return levels === 0 || Object.values(value).some((member) => isDeeper(member, levels - 1))
 }
 
-/** No program prints a 64-bit float with more digits. A longer number comes from a decimal type. */
+/**
+ * The maximum number of significant digits with which a 64-bit float is printed. A longer number comes from a decimal
+ * type, and would lose precision.
+ */
 const FLOAT_DIGITS = 17
 
 function fitsNumber(source: string, parsed: number): boolean {
@@ -78,7 +92,9 @@ function fitsNumber(source: string, parsed: number): boolean {
 
 const STRING_OR_PUNCTUATION = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\],:]/g
 
-/** The members of a valid JSON object, each value as the text that was written. */
+/**
+ * Splits a valid JSON object into its top-level properties, and returns each value as its original, unparsed JSON text.
+ */
 export function memberTexts(text: string): Map<string, string> {
   const members = new Map<string, string>()
   let depth = 0

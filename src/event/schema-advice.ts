@@ -10,7 +10,10 @@ const ADVICE = {
   lossy: 'an instance of a class, has no private fields and no getters. Give the class a toJSON method',
 }
 
-/** Explains the first mismatch that comes from JSON. Empty if there is none. */
+/**
+ * Explains the first schema violation that was caused by the conversion to JSON, such as a Date that became a string.
+ * Returns an empty string if there is none.
+ */
 function explainMismatch(paths: readonly string[], converted: readonly Conversion[]): string {
   const cause = converted.find(({ path, kind }) =>
     paths.some((wrong) => wrong === path || (kind === 'lossy' && wrong.startsWith(`${path}.`))),
@@ -18,5 +21,5 @@ function explainMismatch(paths: readonly string[], converted: readonly Conversio
   return cause === undefined ? '' : ` Data is checked as JSON, in which ${cause.path}, ${ADVICE[cause.kind]}.`
 }
 
-/** What a writer is told about data that its schema reads in another way than expected. */
+/** The diagnostics that tell a producer why its data fails the schema, or which properties the schema strips. */
 export const SCHEMA_ADVICE = { explainMismatch, findIgnored, ignoredWarning: IGNORED }

@@ -1,6 +1,6 @@
 /**
- * A schema of Valibot, Zod, ArkType or another library that has the interface Standard Schema 1. The interface is
- * copied here, as its authors intend, so you need no package for its types.
+ * A schema from Valibot, Zod, ArkType or another library that implements Standard Schema version 1. The interface is
+ * copied here, as its authors intend, so you do not need an extra package for its types.
  * @opaque
  */
 export type StandardSchema<Input = unknown, Output = Input> = {

@@ -4,11 +4,17 @@ import { isObject } from '../base/members.ts'
 import { parseTime } from '../base/time.ts'
 import type { Cancel, NewEvent } from './event.ts'
 
-/** With the longest source, the key of a row then has about half of the 2,048 bytes that DynamoDB allows. */
+/**
+ * The maximum size of an event's key, group or timer name. Together with the longest source, this uses about half of
+ * the 2,048 bytes that DynamoDB allows for a partition key.
+ */
 const MAX_NAME_BYTES = 512
 /** EventBridge allows 256 characters for a source, and 128 for a type. */
 const SOURCE = /^[ -~]{1,256}$/
-/** Single spaces are allowed, because EventBridge users write `Order Placed`. */
+/**
+ * The format of an event type. Single spaces are allowed, because EventBridge users often have types such as `Order
+ * Placed`.
+ */
 const TYPE = /^(?=.{1,128}$)\S+( \S+)*$/
 const HEADER_NAME = /^[a-z0-9]{1,20}$/
 
@@ -43,7 +49,10 @@ const FORMS = {
 } as const
 type NameForm = keyof typeof FORMS
 
-/** Returns whether this can be a source, a type, or the name of a key, group or timer. */
+/**
+ * Returns whether a value is a valid source, type or name, depending on `form`. The form `name` applies to keys, groups
+ * and timers.
+ */
 export function isName(value: unknown, form: NameForm = 'name'): value is string {
   return typeof value === 'string' && FORMS[form].fits(value) && isAttributeText(value)
 }
@@ -60,10 +69,13 @@ export function checkName(path: string, value: unknown, form: NameForm = 'name')
   throw invalidEvent(path, `must be ${rule}; got ${got}`)
 }
 
-/** Returns the event's headers. They must be CloudEvents extension attributes, with text that CloudEvents allows. */
+/**
+ * Validates and returns an event's headers. Their names and values must be valid for CloudEvents extension attributes.
+ */
 function checkHeaders(path: string, headers: unknown): Readonly<Record<string, string>> {
   if (headers === undefined) return {}
-  // `Map` and `Headers` have no own members, so all of their headers would be lost.
+  // Reject iterables such as `Map` and `Headers`. `Object.entries` does not see their entries, so the headers would be
+  // silently lost.
   if (!isObject(headers) || Symbol.iterator in headers) {
     throw invalidEvent(path, `must be a plain object with text values; got ${describe(headers)}`)
   }
@@ -72,12 +84,15 @@ function checkHeaders(path: string, headers: unknown): Readonly<Record<string, s
   return Object.fromEntries(checked)
 }
 
-/** Returns whether a header of another program can be passed on. CloudEvents only recommends names of up to 20 characters. */
+/**
+ * Returns whether a header from another program's event can be copied to a new event. Long names are accepted, because
+ * CloudEvents only recommends the limit of 20 characters.
+ */
 export function isExtension(name: string, value: unknown): boolean {
   return /^[a-z0-9]+$/.test(name) && !isReserved(name) && typeof value === 'string' && isAttributeText(value)
 }
 
-/** Returns whether a writer may set this header. */
+/** Returns whether a producer may set this header. */
 export function isHeader(name: string, value: unknown): boolean {
   return HEADER_NAME.test(name) && isExtension(name, value)
 }
@@ -98,12 +113,15 @@ function checkHeader(path: string, name: string, value: unknown): void {
   )
 }
 
-/** Not a literal, because Node would load its Unicode tables at each cold start. */
+/**
+ * The characters that CloudEvents forbids in attributes. This is a string because a RegExp literal would make Node load
+ * its Unicode tables on every cold start.
+ */
 const NOT_IN_ATTRIBUTES = '[\\p{Cc}\\p{Noncharacter_Code_Point}]'
 
 /**
- * Returns whether CloudEvents allows this text in an attribute. Noncharacters are U+FDD0–U+FDEF, and all that end in
- * FFFE or FFFF.
+ * Returns whether CloudEvents allows this string as an attribute value. It forbids control characters, lone surrogates
+ * and Unicode noncharacters (U+FDD0–U+FDEF, and all code points that end in FFFE or FFFF).
  */
 export function isAttributeText(value: string): boolean {
   return /^[ -~]*$/.test(value) || (value.isWellFormed() && !new RegExp(NOT_IN_ATTRIBUTES, 'u').test(value))
@@ -112,8 +130,8 @@ export function isAttributeText(value: string): boolean {
 const RFC_3339 = /^\d{4}-\d{2}-\d{2}T\d{2}:\d{2}:\d{2}(\.\d{1,9})?(Z|[+-]\d{2}:\d{2})$/
 
 /**
- * Returns RFC 3339 text for a time. Such text is returned as it is. An invalid date is an error, and never becomes the
- * current time.
+ * Validates a time, and returns it as an RFC 3339 string. A string already in that format is returned unchanged. An
+ * invalid date throws, instead of falling back to the current time.
  */
 function checkTime(path: string, time: unknown): string {
   const parsed = parseTime(time)
@@ -126,7 +144,7 @@ function checkTime(path: string, time: unknown): string {
   throw invalidEvent(path, `must be a Date, milliseconds since 1970, or text such as 2026-01-31T12:00Z; got ${got}`)
 }
 
-/** The kind of a value, for error messages. They never contain the value. */
+/** Describes a value's type for an error message, without revealing the value itself. */
 function describe(value: unknown): string {
   if (value === null) return 'null'
   if (Array.isArray(value)) return 'an array'
@@ -144,14 +162,14 @@ export type ValidEvent = {
   readonly type: string
   readonly data: unknown
   readonly headers: Readonly<Record<string, string>>
-  /** RFC 3339. Undefined: the time of the call. */
+  /** When the event happened, as an RFC 3339 string. If undefined, the time of the write is used. */
   readonly time?: string
-  /** RFC 3339. Only without a group. */
+  /** When to deliver the event, as an RFC 3339 string. Never set together with `group`. */
   readonly deliverAt?: string
-  /** Only with `deliverAt`. */
+  /** The timer name. Only set together with `deliverAt`. */
   readonly timer?: string
   readonly key?: string
-  /** Events with a group also have a sequence. */
+  /** If `group` is set, `sequence` is set too. */
   readonly group?: string
   readonly sequence?: 'auto' | number
 }
@@ -178,7 +196,8 @@ export function validateEvent(given: unknown, path: string): ValidEvent {
   const event = given as Readonly<Record<string, unknown>>
   const unknown = Object.keys(event).find((name) => !Object.hasOwn(MEMBERS, name))
   if (unknown !== undefined) {
-    // Only names that look like code are shown. Others could be data.
+    // Include the property name in the error only if it looks like an identifier. Any other name could be customer
+    // data.
     const name = /^[A-Za-z]\w{0,30}$/.test(unknown) ? `the unknown member ${unknown}` : 'an unknown member'
     throw invalidEvent(path, `has ${name}; allowed are ${Object.keys(MEMBERS).join(', ')}`)
   }
@@ -196,7 +215,10 @@ export function validateEvent(given: unknown, path: string): ValidEvent {
   }
 }
 
-/** Checks a cancel. The object may have more members, so it can be the event itself. Its timer wins over its key. */
+/**
+ * Validates a request to cancel a scheduled event. Extra properties are allowed, so callers can pass the event itself.
+ * If both `timer` and `key` are set, `timer` is used.
+ */
 export function checkCancel(given: unknown, path: string): Cancel {
   if (!isObject(given))
     throw invalidEvent(path, `must be an object with source, and key or timer; got ${describe(given)}`)
@@ -206,7 +228,10 @@ export function checkCancel(given: unknown, path: string): Cancel {
   return { source, timer: checkName(`${path}.timer`, cancel.timer) }
 }
 
-/** An event has either a group or `deliverAt`, because the events of a group are delivered in order. */
+/**
+ * Validates `group`, `sequence` and `deliverAt`. An event in a group cannot have `deliverAt`, because a group's events
+ * must be delivered in order.
+ */
 function checkOrder(
   event: Readonly<Record<string, unknown>>,
   path: string,

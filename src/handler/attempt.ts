@@ -9,8 +9,8 @@ import type { Attempt, AttemptDependencies, Task, TaskOutcome } from './task.ts'
 import { evaluateWhen } from './when.ts'
 
 /**
- * One attempt, from its claim to its stored result. Consumer, worker and `processOnce` call this. A claimer calls the two
- * ends itself, because its user's loop stands between them.
+ * Runs one attempt: claims the event, calls the handler and stores the result. Consumers, workers and `processOnce` use
+ * this. `createClaimer` calls `beginAttempt` and `endAttempt` directly, because the user's own code runs in between.
  */
 export async function runAttempt(dependencies: AttemptDependencies, task: Task): Promise<TaskOutcome> {
   const attempt = await beginAttempt(dependencies, task)
@@ -21,7 +21,7 @@ export async function runAttempt(dependencies: AttemptDependencies, task: Task):
   if (answer !== undefined) return endAttempt(dependencies, attempt, answer)
   const slot = await waitForSlot(dependencies, attempt, job)
   if (slot.status !== 'free') return slot
-  // Nothing may be awaited between this check and the call.
+  // Do not await anything between this check and the handler call, or the check could be stale.
   if (!mayStart(dependencies, attempt, slot)) return releaseBeforeStart(dependencies, attempt)
   const end = await callHandler(dependencies, attempt, job)
   return endAttempt(dependencies, attempt, decideResult(dependencies, attempt, end))
@@ -33,7 +33,10 @@ export function giveUp(dependencies: AttemptDependencies, attempt: Attempt): Pro
   return endAttempt(dependencies, attempt, failure(dependencies, permanentError(reason)))
 }
 
-/** A stop or a pause can begin during the claim or the wait for a slot. And a busy handler can make another miss its slot. */
+/**
+ * The last check before calling a handler. A shutdown or pause may have begun while claiming or waiting for the rate
+ * limit, and a blocked event loop may have made the handler miss its reserved start time.
+ */
 function mayStart({ ledger, clock }: AttemptDependencies, { job, time }: Attempt, { startBy }: Slot): boolean {
   return !time.isStopped?.() && ledger.pauses.until(job.name) === 0 && clock.now() <= startBy
 }

@@ -25,8 +25,9 @@ import { backoffStep } from './waits.ts'
 const FORGOTTEN = 'the event was to be forgotten: run `forget` again'
 
 /**
- * Claims the event, unless its handler is paused or its row does not allow a run. Then it returns what to do instead. The
- * job of an event that must be forgotten, or has too many pages, becomes one that gives it up.
+ * Claims the event in the ledger and returns the new attempt. If the handler is paused or the ledger row does not allow
+ * a run, returns the outcome instead. If the event is marked for erasure or has exceeded the page limit, the attempt's
+ * job is replaced by one that dead-letters it.
  */
 export async function beginAttempt(dependencies: AttemptDependencies, task: Task): Promise<Attempt | TaskOutcome> {
   const { ledger, telemetry, clock } = dependencies
@@ -35,7 +36,8 @@ export async function beginAttempt(dependencies: AttemptDependencies, task: Task
   const pauses = isEarlyDeadLetterJob(task.job) ? undefined : ledger.pauses
   const isPaused = (): boolean => (pauses?.until(name) ?? 0) > 0
   const pauseFailure = (): Unavailable | undefined => pauses?.failure(name)
-  // Unless a pause or a failed read is known, the read runs beside the claim, and takes no time of its own.
+  // Refresh the cached pauses concurrently with the claim, to add no latency. Wait for the refresh first only if the
+  // cache shows a pause or a failed read.
   const askedAt = clock.now()
   const refreshed = pauses?.refresh([name])
   if (isPaused() || pauseFailure() !== undefined) await refreshed
@@ -44,7 +46,7 @@ export async function beginAttempt(dependencies: AttemptDependencies, task: Task
   if (unread !== undefined) return waitForLedger(dependencies, task, unread)
 
   const request = claimRequest(task)
-  // The role of a user's own loop needs no reads.
+  // Skip the legacy id lookup for `createClaimer` loops, so that their IAM role needs no read permission.
   const mayHaveLongId = event?.life !== undefined && task.job.kind !== 'own-loop'
   const former = mayHaveLongId ? await readByLongId(ledger, event, request) : undefined
   if (former?.status === 'done' || former?.status === 'unavailable') return notClaimed(dependencies, task, former)
@@ -59,7 +61,8 @@ export async function beginAttempt(dependencies: AttemptDependencies, task: Task
   if (takenOver !== undefined) telemetry.count('takenOver')
   if (takenOver === 'crashed') telemetry.count('crashed')
 
-  // If the claim has another id, the first answer was about an event of another source.
+  // If another source already uses this event id, the claim has a different id, so read the tombstone again under that
+  // id.
   const tombstone = claim.id === id ? read : await readTombstoneBeforeRun(dependencies, task, claim.id)
   if (clock.now() - askedAt > REFRESH_MS) await pauses?.refresh([name])
   if (isPaused()) {
@@ -83,8 +86,9 @@ export async function beginAttempt(dependencies: AttemptDependencies, task: Task
 }
 
 /**
- * An event whose turn is lost is claimed as if the limit had been removed. It then takes a new turn. A suspect keeps its old
- * one, because nothing lets it run alone before it is due.
+ * Claims the ledger row. If the event is waiting for a rate-limit reservation that is no longer valid, claims it
+ * without the limit, so that it can reserve a new time. An event that a crash interrupted keeps its old reservation,
+ * because it cannot be run in isolation before it is due.
  */
 async function claimRow(dependencies: AttemptDependencies, task: Task, request: ClaimRequest): Promise<ClaimOutcome> {
   const outcome = await dependencies.ledger.claim(request)
@@ -94,10 +98,16 @@ async function claimRow(dependencies: AttemptDependencies, task: Task, request: 
   return again.status === 'suspect' ? outcome : again
 }
 
-/** Events come back within this time after a pause, in seconds. Not all at once: the other service may still be down. */
+/**
+ * Events are redelivered within this many seconds after a pause ends. They are spread out, because the downstream
+ * service may still be down.
+ */
 const AFTER_PAUSE_SECONDS = 180
 
-/** The event asks again after the usual wait at the latest, because an operator may end the pause at any time. */
+/**
+ * Schedules a retry for an event whose handler is paused. Even for a long pause, it uses the normal backoff, because an
+ * operator may resume the handler at any time.
+ */
 function waitForResume({ ledger, telemetry, clock }: AttemptDependencies, task: Task): Retry {
   telemetry.count('deferred')
   const left = (ledger.pauses.until(task.job.name) - clock.now()) / 1000
@@ -131,8 +141,9 @@ async function notClaimed(
       return outcome
     case 'unavailable': {
       const { claim, reason } = outcome
-      // The claim may have been written, although there was no answer. One to run alone would count as a crash when its
-      // lease ends. And a user's own loop asks again at once.
+      // The claim may have been written although its response was lost. Release it in two cases: a claim for an
+      // isolated run would count as a crash when its lease expires, and a `createClaimer` loop would retry immediately
+      // and find the event locked.
       if (claim !== undefined && (claim.status === 'alone' || task.job.kind === 'own-loop'))
         await releaseUnusedClaim(dependencies, task, claim, reason)
       return waitForLedger(dependencies, task, outcome)

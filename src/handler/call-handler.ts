@@ -15,8 +15,9 @@ const OUT_OF_TIME =
   "the function's time is running out, and the handler still runs; give it `timeoutSeconds`, or raise the timeout of the function"
 
 /**
- * Calls a handler with its context, and waits until it and its commit have ended. A handler cannot be stopped, and the next
- * one must not run beside it. So only a task with `onIgnored` does not wait for one that ignores its time limit.
+ * Calls a handler, and waits for the handler and its commit to finish. It keeps waiting even if the handler ignores its
+ * timeout, because a handler cannot be killed and the next one must not overlap with it. If the task has `onIgnored`,
+ * it calls that callback instead of waiting.
  */
 export async function callHandler(
   dependencies: AttemptDependencies,
@@ -35,7 +36,8 @@ export async function callHandler(
         attempt: claim.attempts + 1,
         signal: (limit ?? time).signal,
         redriven: arrival.redriven,
-        // The key does not contain the round. So after a replay, other services recognize what they have already done.
+        // The key stays the same across redrives and replays, so that downstream services can deduplicate the repeated
+        // calls.
         idempotencyKey: sha256(`${knownAs} ${job.name}${cursor === undefined ? '' : ` ${cursor}`}`),
         commit: commits.commit,
         logger,
@@ -51,7 +53,8 @@ export async function callHandler(
   const unwatch = time.onDeadline?.(() => {
     isOutOfTime = true
     logger.warn(OUT_OF_TIME, {})
-    // Only the end of a run that is alone can become the reason of a dead letter.
+    // Record the timeout only for a run in isolation. Only such a run counts as a crash, and so can become a dead
+    // letter's failure reason.
     if (claim.status === 'alone') void ledger.noteOutOfTime(claim)
   })
   const begun = clock.now()
@@ -74,16 +77,23 @@ export async function callHandler(
     thrown,
     timeout,
     wasAlone,
-    // Only a function has `onDeadline`. A busy handler can end before that timer fires.
+    // A handler that blocks the event loop can return before the `onDeadline` timer fires, so check the timeout too.
+    // `onDeadline` exists only for Lambda invocations.
     isOutOfTime: isOutOfTime || (unwatch !== undefined && timeout?.isCutShort === true),
     isPaging: cursor !== undefined || commits.hadNext(),
   }
 }
 
-/** A deeper chain is probably a loop. Lambda does not detect loops that go through DynamoDB. */
+/**
+ * A chain of events causing other events is probably an infinite loop beyond this depth. Lambda's recursion detection
+ * does not cover loops through DynamoDB.
+ */
 const USUAL_DEPTH = 100
 
-/** Throws if the event is too deep in its chain to run. A redrive lets it pass. */
+/**
+ * Throws a permanent error if the chain of events that caused this one is longer than `maxDepth`. Redriven events are
+ * exempt.
+ */
 function checkDepth({ arrival: { event, redriven }, logger }: Attempt, { maxDepth }: HandlerJob): void {
   const depth = event === undefined ? 0 : causeOf(event).depth
   if (depth <= (maxDepth ?? USUAL_DEPTH)) return

@@ -10,19 +10,20 @@ const NEVER_RUNS =
   'the result is an Observable or an Effect that nothing runs, but the event counts as handled; return lastValueFrom(observable) or Effect.runPromise(effect)'
 
 /**
- * Throws a `retryLater` or `permanentError` that was returned. Otherwise its event would count as handled. Any other
- * result is a success, with a warning if it looks like a failure. `isAnswer`: the caller gets the result, so it may have
- * any members.
+ * Checks a handler's return value. If the handler returned a `retryLater` or `permanentError` instead of throwing it,
+ * throws it, so that the event does not count as handled. Any other value is a success, with a warning if it looks like
+ * a failure. Set `isAnswer` if the value is returned to the caller, so that properties such as `error` cause no
+ * warning.
  */
 export function checkResult<Result>(result: Result, logger: HandlerLogger | undefined, isAnswer = false): Result {
-  // The results of `Promise.all` count too.
+  // Check each element of an array too, because the handler may return the result of `Promise.all`.
   const all: readonly unknown[] = Array.isArray(result) ? result : [result]
   for (const one of all) if (isRetryLater(one) || isOutboxError(one, 'PERMANENT')) throw one
   try {
     if (all.some(isLazy)) logger?.warn(NEVER_RUNS)
     else if (all.some((one) => isUnfinished(one) || (!isAnswer && saysFailure(one)))) logger?.warn(LOOKS_FAILED)
   } catch {
-    // A Proxy can throw. The handler has still succeeded.
+    // Inspecting the result can throw if it is a Proxy. That must not fail a handler that has succeeded.
   }
   return result
 }
@@ -31,7 +32,7 @@ export function checkResult<Result>(result: Result, logger: HandlerLogger | unde
 export function checkWhenResult(answer: unknown): boolean {
   if (typeof answer === 'boolean') return answer
   const isPromise = typeof propertyOf(answer, 'then') === 'function'
-  // Its rejection must not end the process.
+  // Prevent an unhandled rejection from crashing the process.
   if (isPromise) Promise.resolve(answer).catch(() => {})
   const advice = isPromise
     ? 'a promise. It cannot be async: do that check in the handler'
@@ -42,22 +43,26 @@ export function checkWhenResult(answer: unknown): boolean {
 /** The properties by which versions 3 and 4 of the library Effect mark their values. */
 const EFFECT_MARKS = [Symbol.for('effect/Effect'), '~effect/Effect']
 
-/** Work that starts only when something subscribes to it or runs it. */
+/** Whether the value is an Observable or an Effect, which does nothing until it is subscribed to or run. */
 function isLazy(value: unknown): boolean {
-  // Effect's finished results, such as Exit and Either, have the same mark, and a `_tag`.
+  // Exclude Effect's completed results, such as Exit and Either. They have the same marker property, but also a `_tag`.
   const isEffect = EFFECT_MARKS.some((mark) => mark in Object(value)) && propertyOf(value, '_tag') === undefined
   // An entity or a client can have a method `subscribe` too.
   return isEffect || ['subscribe', 'pipe'].every((name) => typeof propertyOf(value, name) === 'function')
 }
 
-/** An error, or work that nothing waits for: a promise in an array, a generator, or `retryLater` without its call. */
+/**
+ * Whether a returned value suggests a mistake: an error, an unawaited promise in an array, a generator, or the
+ * `retryLater` function itself.
+ */
 function isUnfinished(value: unknown): boolean {
-  // Its name is in its code, even if that is minified. An import would add it to every bundle.
+  // Recognize `retryLater` by a string literal in its source, which survives minification. Importing it for comparison
+  // would add it to every bundle.
   if (typeof value === 'function') return /["'`]retryLater["'`]/.test(String(value))
   return isError(value) || /Promise|Generator/.test(Object.prototype.toString.call(value))
 }
 
-/** These are missing or empty after a success. */
+/** Response properties that indicate a failure if they are present and not empty. */
 const FAILURES = [
   'error',
   'errors',
@@ -69,7 +74,10 @@ const FAILURES = [
   'FunctionError',
 ]
 
-/** The answers of HTTP clients, of result libraries, of `Promise.allSettled`, and of batch requests to AWS. */
+/**
+ * Whether the value looks like a failed result from an HTTP client, a Result library, `Promise.allSettled` or an AWS
+ * batch API.
+ */
 function saysFailure(value: unknown): boolean {
   const member = (name: string): unknown => propertyOf(value, name)
   const status = member('statusCode') ?? member('status')

@@ -13,13 +13,16 @@ import type { Commit } from './handler.ts'
 import type { Attempt, AttemptDependencies } from './task.ts'
 import type { TimeLimit } from './time-limit.ts'
 
-/** How the commits of a handler have ended. */
+/** The outcome of the `ctx.commit` calls in one handler run. */
 export type CommitState =
-  /** There was no commit, or only commits whose own condition failed. The result of the handler decides. */
+  /**
+   * Nothing was committed: `ctx.commit` was not called, or a user-supplied condition failed. The outcome depends on
+   * whether the handler returns or throws.
+   */
   | { readonly status: 'open' }
   /** The commit was written, and the event is done. Nothing that the handler does now can change that. */
   | { readonly status: 'committed' }
-  /** A page was written, and more follow. That is just as final. */
+  /** One page of work was committed, and more pages follow. Nothing that the handler does now can undo that. */
   | { readonly status: 'paged' }
   /**
    * A conflict, throttling, an outage, a lost claim or an unknown outcome. The handler is not the cause, so no attempt
@@ -32,20 +35,23 @@ export type CommitState =
 type CommitContext = {
   readonly commit: Commit
   /**
-   * Returns how the commits have ended. Waits for a commit that is still running, because the handler may not have
+   * Returns the final commit state. Waits for a commit that is still in flight, because the handler may not have
    * awaited it.
    *
-   * No other commit can start after this call. The event may be done by then, so a late commit would be refused. That
-   * would look like a commit that was written.
+   * No commit can start after this call. The ledger row may be done by then, and a late commit's failed condition would
+   * be mistaken for proof that it had already been written.
    */
   readonly end: () => Promise<CommitState>
   /** The commit that is in flight. It never rejects. */
   readonly running: () => Promise<unknown> | undefined
-  /** Whether a commit has named a next page, even one that was not written. */
+  /** Whether any `ctx.commit` call passed a `next` cursor, even if that commit failed. */
   readonly hadNext: () => boolean
 }
 
-/** The result of one call of `commit`. It knows whether the handler has asked for it: `await` calls `then`. */
+/**
+ * The promise that `ctx.commit` returns. It detects whether the handler has awaited it, because `await` calls its
+ * overridden `then`.
+ */
 class CommitPromise extends Promise<CommitResult> {
   static override readonly [Symbol.species] = Promise
   isAwaited = false
@@ -88,7 +94,10 @@ export function createCommitContext(
   const unnoticed = (): CommitPromise['failure'] =>
     answers.find(({ isAwaited, failure }) => failure && !isAwaited)?.failure
 
-  /** A commit finishes the event. So it is not sent if the writes of another one were lost without notice. */
+  /**
+   * Throws if another `ctx.commit` call failed without being awaited. Committing now would mark the event as handled,
+   * and silently lose that call's writes.
+   */
   const checkOthers = async (): Promise<void> => {
     await Promise.resolve()
     if (answers.length > 1) await nextImmediate()
@@ -107,7 +116,7 @@ export function createCommitContext(
   }
 
   const run: Commit = async (items, options = {}) => {
-    // After the first `await`, the stack no longer has the line of the handler.
+    // Capture the stack now, because after the first `await` it no longer includes the handler's call site.
     const caller = new Error()
     let outcome: CommitOutcome
     let cursor: string | undefined
@@ -133,7 +142,8 @@ export function createCommitContext(
       return alsoAsList(committed(items, options, outcome))
     }
     const error = commitError(outcome, items)
-    // If only its own condition failed, the handler decides what to do.
+    // If a user-supplied condition failed, leave the state `open`, so that the handler can catch the error and
+    // continue.
     if (outcome.status === 'conflict') state = { status: 'refused', error }
     else if (outcome.status !== 'condition-failed') state = { status: 'undecided', error }
     throw error
@@ -151,7 +161,7 @@ export function createCommitContext(
     if (timeout !== undefined) return Promise.reject(timeout.error)
     const rule = misuse()
     if (rule !== undefined) {
-      // This does not change the state, because it says nothing about the other commit.
+      // Leave `state` unchanged: this invalid call does not affect the outcome of an earlier or in-flight commit.
       logger.error('the items and events of a ctx.commit were not written', { reason: rule })
       return Promise.reject(new OutboxError('INVALID_USE', `${rule}.`))
     }
@@ -174,7 +184,8 @@ export function createCommitContext(
     hadNext: () => hadNext,
     end: async () => {
       ended = true
-      // The handler cannot have seen how a commit ends that is still running.
+      // Note the commits that have not failed so far. If one fails after the handler has returned, the handler cannot
+      // have seen the error.
       const unfinished = answers.filter(({ failure }) => failure === undefined)
       await running
       const lost = unnoticed() ?? unfinished.find(({ failure }) => failure)?.failure

@@ -11,10 +11,13 @@ import type { CommitOptions } from './commit-request.ts'
 
 /* What the outcome of a transaction means for the handler: the result of its `ctx.commit`, or an error. */
 
-/** A commit without an answer, and its result in case it was written. */
+/** A commit that got no response from DynamoDB, with the result to return if it turns out to have succeeded. */
 export type Unanswered = { readonly result: CommitResult; readonly cursor: string | undefined }
 
-/** Returns the result for the events that a replay has left out. */
+/**
+ * Builds the `ctx.commit` result for a replay, in which follow-up events and cancellations are skipped instead of
+ * written again.
+ */
 export function skipped(logger: Logger, { events = [], cancels = [] }: CommitOptions): CommitResult {
   const message = 'the handler has finished this event before, so its events and cancels are not written again'
   if (events.length + cancels.length > 0) logger.info(message, { events: events.length, cancels: cancels.length })
@@ -24,11 +27,12 @@ export function skipped(logger: Logger, { events = [], cancels = [] }: CommitOpt
 }
 
 /**
- * The transaction needs our claim. If the row is already done with our own token, an earlier try of the same commit was
- * written, and its answer was lost. The row also says whether that was a page or the end:
+ * Returns what the commit wrote: the event's completion (`end`), a page of work (`page`), or nothing. A failed
+ * condition on the ledger row can still mean success. If the row is already done with our fencing token, an earlier
+ * request succeeded and its response was lost:
  *
- *     us ── items + done if t1, running ──▶ written, but the answer is lost
- *     us ── items + done if t1, running ──▶ refused: the row is done with t1, so the first try was written
+ *     request 1 ── if running with token t1 ──▶ written, but the response is lost
+ *     request 2 ── if running with token t1 ──▶ rejected: the row is done with t1, so request 1 succeeded
  */
 export function writtenBy(
   outcome: CommitOutcome,
@@ -40,7 +44,10 @@ export function writtenBy(
   return cursor === undefined ? 'end' : 'page'
 }
 
-/** Of the commits without an answer, finds the one whose cursor or events the ledger row has. A committer of your own has none. */
+/**
+ * Finds out which of the commits with a lost response succeeded, by matching its cursor or events against the ledger
+ * row, and returns its result. A custom committer reports no such commits, so its result is empty.
+ */
 export function applied(unanswered: readonly Unanswered[], outcome: CommitOutcome): CommitResult {
   const { wrote = [], cursor } = parseDetails((outcome.status === 'guard-failed' && outcome.item) || {})
   const isInRow = ({ events }: CommitResult): boolean =>
@@ -49,7 +56,10 @@ export function applied(unanswered: readonly Unanswered[], outcome: CommitOutcom
   return found?.result ?? { events: [], tooLate: [] }
 }
 
-/** Returns the error for the handler. From its code, the handler can tell whether its own condition failed. */
+/**
+ * Builds the error that `ctx.commit` throws. Its `code` tells the handler whether one of its own condition expressions
+ * failed.
+ */
 export function commitError(outcome: CommitOutcome, items: readonly ClientWrite[]): OutboxError {
   switch (outcome.status) {
     case 'condition-failed': {
@@ -83,8 +93,8 @@ export function commitError(outcome: CommitOutcome, items: readonly ClientWrite[
 }
 
 /**
- * Returns the reason, and the table that the error names. Most errors of DynamoDB name none. Then it returns the tables
- * of all items.
+ * Builds the error details: the reason, and the table named in DynamoDB's error message. Most messages name no table,
+ * so the fallback lists the tables of all items.
  */
 function errorDetailsOf(reason: string, cause: unknown, items: readonly ClientWrite[]): ErrorDetails {
   const message = propertyOf(cause, 'message')

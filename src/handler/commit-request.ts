@@ -29,7 +29,7 @@ export function planRequest(
     if (cursor === undefined) return [ledger.completion(claim, written?.events, written?.lastDeliverAt)]
     return ledger.nextPage(claim, { cursor, receives }, written)
   }
-  // The request is sent a moment later, and the handler may go on changing its objects.
+  // Copy the arguments, because the request is sent asynchronously and the handler could mutate them in the meantime.
   const request = {
     writes: snapshot(writes),
     guards: guards(),
@@ -54,6 +54,7 @@ function followUp(handled: Pick<Event, 'id' | 'headers'>, event: NewEvent, logge
   const caused = causedBy(handled, copy, (name) => dropped.push(/^[A-Za-z_-]{1,40}$/.test(name) ? name : '…'))
   if (dropped.length > 0)
     logger.warn('copied headers are left out, because a new event cannot have them', { headers: dropped.slice(0, 10) })
-  // Headers of another program may have been the reason why the event could not be copied.
+  // `snapshotEvent` returns the original if it cannot copy the event. Invalid headers from another producer can cause
+  // that, so try again now that they are removed.
   return copy === event ? snapshotEvent(caused) : caused
 }

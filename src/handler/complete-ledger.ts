@@ -16,10 +16,13 @@ const no = async (): Promise<boolean> => false
 const refuse = (option: string) => (): never => {
   throw new OutboxError('INVALID_USE', `\`${option}\` needs a ledger of createLedger.`)
 }
-/** `checkRegistry` refuses these options before a handler runs. */
+/**
+ * Stubs that throw. They should be unreachable, because `checkRegistry` rejects these handler options if the ledger
+ * does not support them.
+ */
 const [noHolds, noLimits] = [refuse('onDeadLetter'), refuse('rateLimit')]
 
-/** What stands in for each part that a user's own ledger may lack. */
+/** Fallbacks for the optional methods that a custom ledger may not implement. */
 const MISSING = {
   decline: refuse('when'),
   nextPage: refuse('next'),
@@ -35,12 +38,18 @@ const MISSING = {
   },
 } satisfies Partial<CompleteLedger>
 
-/** Fills in the parts that a user's own ledger lacks. A ledger of `createLedger` is returned as it is. */
+/**
+ * Adds fallbacks for the optional methods that a custom ledger lacks. A ledger from `createLedger` is returned
+ * unchanged.
+ */
 export function completeLedger(ledger: Ledger): CompleteLedger {
   return withDefaults(ledger, MISSING) as CompleteLedger
 }
 
-/** It copies no member, because `own` can be an instance of a class, or have getters. */
+/**
+ * Fills in the properties that `own` lacks from `defaults`. Uses a Proxy rather than a copy, because `own` may be a
+ * class instance or have getters.
+ */
 function withDefaults(own: object, defaults: object): object {
   const added = new Map<PropertyKey, unknown>()
   for (const [name, standIn] of Object.entries(defaults)) {

@@ -1,9 +1,15 @@
 import type { Clock } from '../base/clock.ts'
 
-/** How many handlers run, and how many have started. All consumers and workers of a process have the same clock. */
+/**
+ * Counts the running and started handlers of a process. The clock serves as the key, because all consumers and workers
+ * in a process share it.
+ */
 const counts = new WeakMap<Clock, { running: number; started: number }>()
 
-/** Call it when a handler starts, and the result when it has ended. That says whether another one has run beside it. */
+/**
+ * Call this when a handler starts. Call the returned function when the handler finishes, to learn whether any other
+ * handler ran concurrently.
+ */
 export function trackConcurrentHandlers(clock: Clock): () => boolean {
   const count = counts.get(clock) ?? { running: 0, started: 0 }
   counts.set(clock, count)

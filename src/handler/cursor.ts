@@ -6,7 +6,10 @@ import type { Attempt, AttemptDependencies } from './task.ts'
 import { warnOnce } from './warn-once.ts'
 
 const MAX_CURSOR_BYTES = 8192
-/** A key of DynamoDB can have bytes, or a number with more digits than JavaScript keeps. JSON has neither. */
+/**
+ * Tags that encode binary values and high-precision numbers in a cursor's JSON. DynamoDB keys can contain both, but
+ * plain JSON would not preserve them.
+ */
 const BYTES = '\u0000bytes'
 const BIGINT = '\u0000bigint'
 const DECIMAL = '\u0000decimal'
@@ -18,21 +21,30 @@ const CURSOR_LOOP_WARNING =
 const CONVERTED =
   '`next` has a value with toJSON, so ctx.cursor gets its text, and not an instance of its class. Convert it yourself, such as with `date.toISOString()`, and compare like with like'
 
-/** Like {@link cursorText}, and warns of a `next` that probably does not do what the handler means. */
+/**
+ * Serializes the `next` cursor with {@link cursorText}, and warns about likely mistakes, such as a cursor that loops
+ * back to the start.
+ */
 export function checkNext(dependencies: AttemptDependencies, attempt: Attempt, next: unknown): string | undefined {
   const { claim, logger } = attempt
   const text = cursorText(next, claim, (kind, place) =>
     warnOnce(dependencies, attempt, CONVERTED, { class: kind, place }),
   )
-  // A handler that polls may do that on purpose.
+  // Only warn, because a handler that polls may repeat its first cursor on purpose.
   if (text !== undefined && repeatsFirstCursor(claim.row, text)) logger.warn(CURSOR_LOOP_WARNING, {})
   return text
 }
 
-/** Gets the class of a value that comes back as the result of its `toJSON`, and how deeply it is nested, such as `next[…][…]`. */
+/**
+ * Called for each cursor value that `toJSON` converts, such as a `Date`. Receives its class name and a redacted path
+ * such as `next[…][…]`.
+ */
 type OnConverted = (kind: string, place: string) => void
 
-/** The `next` of a commit as it is stored: equal values have equal text. Undefined for the last page. Throws `INVALID_USE`. */
+/**
+ * Serializes a commit's `next` cursor to canonical JSON, so that equal cursors give equal strings. Returns undefined
+ * for the last page. Throws `INVALID_USE` for an invalid cursor.
+ */
 export function cursorText(next: unknown, claim: Claim, onConverted?: OnConverted): string | undefined {
   if (next === undefined || next === null || next === false || next === '') return undefined
   const text = toJson(next, onConverted)
@@ -50,9 +62,9 @@ function toJson(next: unknown, onConverted: OnConverted | undefined): string {
       const own = this[name]
       if (own instanceof Uint8Array) return { [BYTES]: Buffer.from(own).toString('base64') }
       if (typeof own === 'bigint') return { [BIGINT]: String(own) }
-      // The `NumberValue` of any version of the SDK.
+      // Detect the SDK's `NumberValue` by duck typing, so that any SDK version works.
       if (isObject(own) && typeof Reflect.get(own, 'toAttributeValue') === 'function') return exactNumber(String(own))
-      // Any property name may be data, such as a user name.
+      // Keep property names out of the logged path, because they may be customer data, such as user names.
       const place = places.has(this) ? `${places.get(this)}[…]` : 'next'
       if (isObject(own) && own !== value) onConverted?.(own.constructor?.name ?? 'Object', place)
       const stored = plainValue(value)
@@ -66,7 +78,7 @@ function toJson(next: unknown, onConverted: OnConverted | undefined): string {
   }
 }
 
-/** Sorts the members of an object. Throws for a value that would come back as something else. */
+/** Sorts an object's properties by name. Throws for a value that would not survive a JSON round trip. */
 function plainValue(value: unknown): unknown {
   if (
     typeof value === 'function' ||
@@ -75,12 +87,16 @@ function plainValue(value: unknown): unknown {
   )
     throw new TypeError()
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return value
-  // A Map, a promise or an instance of a class.
+  // Reject objects that are not plain, such as a Map, a promise or a class instance.
   if (Object.getPrototypeOf(Object.getPrototypeOf(value) ?? Object.prototype) !== null) throw new TypeError()
   return Object.fromEntries(Object.entries(value).sort(([one], [other]) => (one < other ? -1 : 1)))
 }
 
-/** A document client accepts only its own class `NumberValue`, which this package cannot import. So the digits get another form. */
+/**
+ * Encodes the digits of a `NumberValue` losslessly, as a number, a tagged bigint or a tagged decimal. It cannot be
+ * restored as a `NumberValue`, because the document client accepts only its own class, which this package cannot
+ * import.
+ */
 function exactNumber(digits: string): unknown {
   const number = Number(digits)
   if (!Number.isFinite(number)) throw new TypeError()
@@ -88,7 +104,10 @@ function exactNumber(digits: string): unknown {
   return /^-?\d+$/.test(digits) ? { [BIGINT]: digits } : { [DECIMAL]: digits }
 }
 
-/** A `Number` object whose text has all digits. A document client sends that text, but refuses a value above 2⁵³. */
+/**
+ * Builds a `Number` object whose `toString` returns the exact digits, which is what the document client sends. Its
+ * numeric value is clamped, because the client rejects values above 2⁵³.
+ */
 function decimalOf(digits: string): object {
   const value = Math.max(Number.MIN_SAFE_INTEGER, Math.min(Number(digits), Number.MAX_SAFE_INTEGER))
   const text = (): string => digits

@@ -21,18 +21,18 @@ import type { Timeout } from './time-limit.ts'
 import { backoffStep } from './waits.ts'
 import { warnOnce } from './warn-once.ts'
 
-/** What a handler has done. */
+/** What happened during one handler call: whether it committed, threw or timed out. */
 export type HandlerEnd = {
   readonly commit: CommitState
   /** What the handler threw. It can be any value, even undefined. */
   readonly thrown: { readonly error: unknown } | undefined
-  /** Only if it has reached its time limit. */
+  /** Set only if the handler timed out. */
   readonly timeout: Timeout | undefined
-  /** No other handler can have used its time. */
+  /** True if no other handler ran concurrently, so none can have caused this handler's timeout. */
   readonly wasAlone: boolean
-  /** It still ran when the time of its function ended. */
+  /** True if the handler was still running at the Lambda invocation's deadline. */
   readonly isOutOfTime: boolean
-  /** It has a cursor, or has tried to store one. */
+  /** True if the handler is splitting its work into pages: it received a cursor, or passed `next` to `ctx.commit`. */
   readonly isPaging: boolean
 }
 
@@ -52,7 +52,8 @@ export function decideResult(dependencies: AttemptDependencies, attempt: Attempt
     }
     return commit
   }
-  // A commit that was refused is never temporary or permanent by itself. Only the handler can say so, by throwing.
+  // A failure is permanent only if the handler throws `permanentError`. A rejected commit alone does not make it
+  // permanent.
   const isPermanent = timeout === undefined && isOutboxError(thrown?.error, 'PERMANENT')
   const failed = thrown ?? (commit.status === 'open' ? undefined : commit)
   if (failed === undefined && timeout === undefined && !end.isPaging) return { status: 'succeeded' }
@@ -74,7 +75,10 @@ export function decideResult(dependencies: AttemptDependencies, attempt: Attempt
   }
 }
 
-/** The error of an aborted call rarely says why. 400 characters leave room for that. */
+/**
+ * Appends a note to the failure reason if the Lambda deadline aborted the handler, because abort errors rarely state
+ * their cause. Truncates the reason to 400 characters so that the note fits.
+ */
 function withDeadline(result: FailedResult, { isOutOfTime, timeout }: HandlerEnd): FailedResult {
   if (!isOutOfTime || timeout?.isCutShort === false) return result
   return { ...result, reason: failureReason(`${result.reason.slice(0, 400)} (the function's time ran out)`) }
@@ -88,7 +92,10 @@ const WRAPPED_RETRY_LATER =
 const WRAPPED_PERMANENT =
   'permanentError is only the cause of the thrown error, so it does not stop the retries; throw it without wrapping it in another error'
 
-/** Only the thrown error itself decides the result, because a handler may wrap an error on purpose. */
+/**
+ * Warns if a `retryLater` or `permanentError` is wrapped as the `cause` of another error. It has no effect there,
+ * because the handler may have wrapped it on purpose.
+ */
 function warnOfWrapped(dependencies: AttemptDependencies, attempt: Attempt, error: unknown): void {
   const causes = causesOf(error)
   if (causes.some(isRetryLater)) warnOnce(dependencies, attempt, WRAPPED_RETRY_LATER)
@@ -98,7 +105,7 @@ function warnOfWrapped(dependencies: AttemptDependencies, attempt: Attempt, erro
 const NO_PAGE =
   'The handler has more pages, and returned without a commit. Do not catch the errors of ctx.commit. To stop, commit without `next`.'
 
-/** What the handler threw shows which call hung. */
+/** Attaches the handler's error as the `cause` of the timeout error, because it shows which call was hanging. */
 function withCause(timeout: Error, thrown: unknown): Error {
   return thrown === undefined || [thrown, ...causesOf(thrown)].includes(timeout)
     ? timeout
@@ -115,12 +122,18 @@ export function failure(dependencies: AttemptDependencies, error: unknown): Fail
   }
 }
 
-/** The message of an error may contain data of the event. So it is only logged on request. */
+/**
+ * Builds the log fields for an error. Its message may contain event data, so it is included only with
+ * `logErrorMessages`.
+ */
 function errorFields({ logErrorMessages }: AttemptDependencies, error: unknown): Record<string, unknown> {
   return { ...thrownFields(error), ...(logErrorMessages && { reason: thrownReason(error) }) }
 }
 
-/** Undefined if the run uses up an attempt. */
+/**
+ * Decides whether to retry the event without using up an attempt: after `retryLater`, a transient error, or a timeout
+ * caused by a late start. Otherwise returns undefined.
+ */
 function decideWait(
   { clock }: AttemptDependencies,
   attempt: Attempt,
@@ -154,7 +167,10 @@ function decideWait(
   return { status: 'waits', due: clock.now(), reason }
 }
 
-/** A conflict, throttling, an outage, a lost claim or an unknown outcome. The handler is not the cause. */
+/**
+ * Error codes for failures that are not the handler's fault: a lost claim, a transaction conflict, throttling, an
+ * outage or an unknown outcome.
+ */
 const TRANSIENT_CODES: readonly ErrorCode[] = ['CLAIM_LOST', 'TRANSACTION_BUSY', 'UNAVAILABLE', 'OUTCOME_UNKNOWN']
 
 type TransientFailure = { readonly reason: string; readonly table?: string; readonly action?: string }
@@ -162,7 +178,8 @@ type TransientFailure = { readonly reason: string; readonly table?: string; read
 /** Returns the reason of a temporary error, with its table and the denied permission if they are known. Undefined for other errors. */
 function transientFailureOf(error: unknown): TransientFailure | undefined {
   if (!isOutboxError(error) || !TRANSIENT_CODES.some((code) => isOutboxError(error, code))) return undefined
-  // Any code can throw an error that looks like ours. So only text that can be a name is logged.
+  // User code can throw an error that imitates an `OutboxError`. To avoid leaking data, log only details that look like
+  // error or table names.
   const isName = (value: unknown): value is string => typeof value === 'string' && /^[\w.:/, -]{1,300}$/.test(value)
   const { reason, table } = error.details ?? {}
   const known = omitUndefined({

@@ -7,7 +7,10 @@ const DROPPED =
   'ctx.commit dropped a deliverAt, because the key of its event was used or canceled before. To move or repeat an event, give it a `timer` instead of a `key`'
 const SUPERSEDED = 'ctx.commit did not set the timer again, because it was moved or cleared after it fired'
 
-/** Logs each event of a commit that will not be delivered at its `deliverAt`. Few handlers read the result. */
+/**
+ * Logs each committed event that will not be delivered at its requested `deliverAt`. The result of `ctx.commit` reports
+ * this too, but few handlers check it.
+ */
 export function warnDropped(logger: Logger, events: readonly NewEvent[], result: CommitResult): void {
   for (const [n, written] of result.events.entries()) {
     const fields = { path: `events[${n}]`, state: written.state }

@@ -10,31 +10,43 @@ import type { Attempt, AttemptDependencies, TaskOutcome } from './task.ts'
 import { readTombstoneAfterRun, redactIfForgotten } from './tombstone.ts'
 import { endOutage } from './waits.ts'
 
-/** How an attempt has ended. Times are in ms since 1970. */
+/** The result of one attempt. Times are in epoch milliseconds. */
 export type AttemptResult = Success | FailedResult | WaitResult | Suspect
 
-/** It has run out of time, and another handler may be the cause. It uses up no attempt. */
+/**
+ * The handler timed out, but a concurrent handler may have been the cause. The event is retried in isolation, without
+ * using up an attempt.
+ */
 type Suspect = { readonly status: 'suspect' }
 
-/** `committed`: its transaction has stored that already. `paged`: it has stored a cursor instead. `declined`: by `when`. */
+/**
+ * A successful attempt. `committed`: `ctx.commit` has already marked the event as handled. `paged`: `ctx.commit` stored
+ * a cursor, and more pages follow. `declined`: the `when` filter skipped the event.
+ */
 type Success = { readonly status: 'succeeded' | 'declined' | 'committed' | 'paged' }
 
-/** It uses up an attempt. `fields` are for the log. */
+/** A failure that counts toward `maxAttempts`. `fields` are added to the log entry. */
 export type FailedResult = Pick<Failure, 'reason' | 'thrown'> & {
   readonly status: 'failed'
   readonly isPermanent: boolean
   readonly fields: Readonly<Record<string, unknown>>
 }
 
-/** It uses up no attempt. `asked`: the handler has asked for it, so the reason is a text of the handler. */
+/**
+ * A retry that does not count toward `maxAttempts`. The status `asked` means that the handler threw `retryLater`, so
+ * `reason` is user-supplied.
+ */
 export type WaitResult = Pick<Failure, 'due' | 'reason'> & {
   readonly status: 'waits' | 'asked'
-  /** The handler is also paused for all other events. */
+  /** If set, the handler is paused for all events until this time. */
   readonly pauseUntil?: number | undefined
   readonly mayBePoll?: boolean
 }
 
-/** Stores the result of an attempt, counts it, and returns what to do with the event. It needs the token of the claim. */
+/**
+ * Stores an attempt's result in the ledger, updates the metrics, and returns what to do with the event. The write is
+ * conditional on the claim's fencing token.
+ */
 export async function endAttempt(
   dependencies: AttemptDependencies,
   attempt: Attempt,
@@ -64,8 +76,8 @@ async function store(dependencies: AttemptDependencies, attempt: Attempt, result
 }
 
 /**
- * After the last attempt, the row is stored as failed before the event becomes a dead letter. So if the process crashes
- * in between, the next delivery continues there, and does not run the handler again.
+ * Records a failed attempt in the ledger. The last attempt is recorded before the event is dead-lettered. If the
+ * process crashes in between, the next delivery finishes the dead-lettering without running the handler again.
  */
 async function storeFailure(
   dependencies: AttemptDependencies,
@@ -95,7 +107,10 @@ async function storeFailure(
   return { status: 'exhausted', exhausted: { ...claim, status: 'failed', attempts, failure: texts.reason } }
 }
 
-/** Ends the lease, so the row looks as it does after a crash. If the write fails, that only takes longer. */
+/**
+ * Expires the lease now, so that the ledger row looks like a crash and the event is retried in isolation. If the write
+ * fails, the lease still expires on its own later.
+ */
 async function storeSuspect(dependencies: AttemptDependencies, attempt: Attempt): Promise<TaskOutcome> {
   const { ledger, clock, telemetry } = dependencies
   const written = await ledger.renew(attempt.claim, clock.now())
@@ -105,8 +120,8 @@ async function storeSuspect(dependencies: AttemptDependencies, attempt: Attempt)
 }
 
 /**
- * A release also decides a commit of unknown outcome. If the commit was written, the row is done. If it is still on its
- * way, its condition fails from now on.
+ * Releases the claim and postpones the event without using up an attempt. This also resolves a commit with an unknown
+ * outcome: if it succeeded, the release finds the row done, and if it is still in flight, its condition now fails.
  */
 async function storeWait(dependencies: AttemptDependencies, attempt: Attempt, wait: WaitResult): Promise<TaskOutcome> {
   const { ledger, telemetry } = dependencies

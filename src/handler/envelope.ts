@@ -4,7 +4,10 @@ import type { SqsAttribute } from '../ledger/letter.ts'
 
 type Members = Readonly<Record<string, unknown>>
 
-/** Everything that came with an event, as its sender wrote it. A part is missing if the event did not come that way. */
+/**
+ * The raw messages that an event arrived in, such as the SQS record and the SNS notification. A property is absent if
+ * the event did not pass through that service.
+ */
 export type Envelope = {
   /** The message from SQS, with its body and attributes. */
   readonly sqs: SqsRecord
@@ -36,7 +39,7 @@ export type SqsRecord = {
   readonly body: string
   readonly attributes: {
     readonly ApproximateReceiveCount: string
-    /** ms since 1970 */
+    /** When the message was sent, in epoch milliseconds. */
     readonly SentTimestamp?: string | undefined
     readonly MessageGroupId?: string | undefined
     readonly SequenceNumber?: string | undefined

@@ -1,6 +1,6 @@
 import { type Clock, realUptime } from '../base/clock.ts'
 
-/** How many intervals a handler's `timeoutSeconds` is divided into. */
+/** How many times the event loop's lag is sampled during a handler's `timeoutSeconds`. */
 const INTERVALS = 10
 
 /**
@@ -14,13 +14,13 @@ export function watchEventLoop(clock: Clock, limitMs: number, stop: AbortSignal)
   const probe = async (): Promise<void> => {
     for (let n = 0; n < INTERVALS && !wasLate; n += 1) {
       const [setAt, setAtUptime] = [clock.now(), realUptime(clock)]
-      // Fake timers make the clock jump while no real time passes. That is not a blocked loop.
+      // Check real time too, because fake timers can make the clock jump although the event loop was not blocked.
       isLate = () => Math.min(clock.now() - setAt, realUptime(clock) - setAtUptime) >= 2 * interval
       await clock.sleep(interval, stop)
       wasLate = isLate()
     }
   }
-  // It rejects when `stop` aborts.
+  // Ignore the rejection that aborting `stop` causes.
   probe().catch(() => {})
   return () => wasLate || isLate()
 }

@@ -4,13 +4,17 @@ import type { CompleteLedger } from './complete-ledger.ts'
 import { type AttemptDependencies, rateOf, type Task } from './task.ts'
 
 /*
- * `status` cannot see successful calls. So it cannot tell an outage from occasional failures of a handler that shares its rate
- * limit. Each process therefore counts a handler's consecutive failed calls, and stores that streak with each failure.
+ * The `status` command cannot see successful calls, so for a handler that shares a rate limit, it cannot tell an outage
+ * from occasional failures. Each process therefore counts a handler's consecutive failures, and stores that count with
+ * each failure.
  */
 
 const streaks = new WeakMap<CompleteLedger, Map<string, Series>>()
 
-/** Counts a failed call, and returns what to store with it: nothing without a rate limit. */
+/**
+ * Increments the handler's count of consecutive failures, and returns it for storing in the ledger row. Does nothing if
+ * the handler has no rate limit.
+ */
 export function countFailedCall(
   { ledger, clock }: AttemptDependencies,
   { job }: Task,
@@ -23,7 +27,7 @@ export function countFailedCall(
   return { limitedCall: { streak, ...how } }
 }
 
-/** Call it after a successful call of the handler. */
+/** Resets the handler's count of consecutive failures after a successful call. */
 export function endFailureStreak({ ledger }: AttemptDependencies, { job }: Task): void {
   streaks.get(ledger)?.delete(job.name)
 }

@@ -2,7 +2,10 @@ import { currentLedger } from '../ledger/former-ledger.ts'
 import type { Ledger } from '../ledger/ledger.ts'
 import type { Handler } from './handler.ts'
 
-/** Adapts the ledger in the options of a consumer or worker, and handlers that have a `type` instead of `types`. */
+/**
+ * Upgrades legacy consumer or worker options: a ledger with the old interface, and handlers that have `type` instead of
+ * `types`.
+ */
 export function currentParts<Options extends { readonly ledger?: Ledger; readonly handlers: readonly Handler[] }>(
   options: Options,
 ): Options {

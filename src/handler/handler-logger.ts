@@ -12,7 +12,7 @@ export type HandlerLogger = {
 /** Adds `fields` to each line. Never throws. */
 export function createHandlerLogger(logger: Logger, fields: Readonly<Record<string, unknown>>): HandlerLogger {
   const write = (level: keyof Logger, first: unknown, second: unknown): void => {
-    // Users of pino write the fields first, or only an error.
+    // Also accept pino's calling style, in which the first argument is the fields or an error.
     const [message, more] = typeof first === 'object' && first !== null ? [second, first] : [first, second]
     try {
       logger[level](String(message ?? ''), { ...fields, ...asFields(more) })
@@ -27,7 +27,7 @@ export function createHandlerLogger(logger: Logger, fields: Readonly<Record<stri
   }
 }
 
-/** For fields with a getter that throws. */
+/** The fallback if reading the log fields throws, for example in a getter. Returns the fields that can be read. */
 function readableFields(value: unknown): object {
   try {
     return writableFields(asFields(value))
@@ -36,7 +36,10 @@ function readableFields(value: unknown): object {
   }
 }
 
-/** Spreading would lose an error, and split a text into its characters. */
+/**
+ * Converts any value to an object of log fields. Spreading it directly would lose an error's message, or split a string
+ * into characters.
+ */
 function asFields(value: unknown): object {
   if (value === undefined || value === null) return {}
   if (isError(value)) return { error: describeThrown(value) }

@@ -33,9 +33,9 @@ export type Handler = {
   readonly onDeadLetter?: 'continue' | 'hold'
   readonly timeoutSeconds?: number
   readonly emits?: readonly string[]
-  /** Its `key` validates the data first. */
+  /** The `rateLimit` option, with `key` wrapped so that it validates the event's data first. */
   readonly rateLimit?: Omit<RateLimit, 'key'> & { readonly key?: (event: Event) => unknown }
-  /** Validates the data, then asks the option `when`. */
+  /** Validates the event's data, then calls the user's `when` filter. */
   readonly when?: (event: Event) => boolean | Promise<boolean>
   /** Validates the data, then runs the handler's function. */
   readonly run: (event: Event, context: HandlerContext) => Promise<void>
@@ -43,11 +43,12 @@ export type Handler = {
 
 export type HandlerOptions<Limited extends Event = Event> = {
   /**
-   * The types of events that it commits, also as timers. `[]` if it only cancels. `addConsumer` then lets its function write
-   * to the outbox. A commit of another type is not refused. Default: it commits no events or cancels.
+   * The event types that the handler passes to `ctx.commit`, including timers. Use `[]` if it only cancels events. With
+   * this option, `addConsumer` grants the function write access to the outbox. The list is not enforced at runtime.
+   * Default: it commits no events or cancels.
    */
   readonly emits?: readonly Handled[]
-  /** After so many failed attempts, the event becomes a dead letter. 1–100. Default: 8. */
+  /** The number of failed attempts after which the event becomes a dead letter. 1–100. Default: 8. */
   readonly maxAttempts?: number
   /** How long to wait between attempts. Default: 5 seconds, doubling up to 300. */
   readonly backoff?: Partial<Backoff>
@@ -57,15 +58,17 @@ export type HandlerOptions<Limited extends Event = Event> = {
    */
   readonly onDeadLetter?: 'continue' | 'hold'
   /**
-   * After this time, `ctx.signal` aborts, no commit can start, and the attempt fails with a `TimeoutError`. If the handler
-   * still runs two seconds later, a Lambda function ends its process. 1–3,600 seconds. Default: the time of the function.
+   * The handler's timeout. When it expires, `ctx.signal` aborts, no commit can start, and the attempt fails with a
+   * `TimeoutError`. On Lambda, the process exits if the handler is still running two seconds later. 1–3,600 seconds.
+   * Default: the function's timeout.
    */
   readonly timeoutSeconds?: number
-  /** How often the handler may start, in all processes together. Default: no limit. */
+  /** Limits how often the handler is called, across all processes. Default: no limit. */
   readonly rateLimit?: RateLimit<Limited>
   /**
-   * If it returns `false`, the event counts as handled, without a run and without a slot of the rate limit. If it throws, or
-   * returns anything but `true` or `false`, the attempt fails. Default: the handler runs for every event.
+   * Filters events. If it returns `false`, the handler is not called, and the event is marked as handled without
+   * counting toward the rate limit. If it throws or returns a non-boolean, the attempt fails. Default: the handler runs
+   * for every event.
    */
   readonly when?: (event: Limited) => boolean
 }
@@ -80,7 +83,10 @@ const OPTIONS = {
   when: true,
 } satisfies Record<keyof HandlerOptions, true>
 
-/** The events of a handler: a definition by `defineEvent`, or the name of a type. With a name alone, the data is `unknown`. */
+/**
+ * An event type that a handler subscribes to: a definition from `defineEvent`, or a type name. With only a name, the
+ * event's data is `unknown`.
+ */
 export type Handled = string | { readonly type: string; readonly schema: StandardSchema }
 
 /** The event that a handler gets. If the handler has several types of events, check `event.type` to tell them apart. */
@@ -91,9 +97,9 @@ export type HandledEvent<What extends Handled> = What extends string
     : never
 
 /**
- * Handles one event. If it throws, an attempt is used up, and the event is retried. After a `permanentError`, it is not
- * retried. After `retryLater`, it waits without using up an attempt. It may also return these two. Any other
- * result is a success.
+ * Handles one event. If it throws, an attempt is used up, and the event is retried. Throw `permanentError` to stop the
+ * retries, or `retryLater` to retry without using up an attempt. Returning either of these errors has the same effect
+ * as throwing it. Any other return value is a success.
  */
 export type HandleFunction<Handling extends Event = Event> = (event: Handling, context: HandlerContext) => unknown
 
@@ -140,7 +146,10 @@ export function on<const What extends Handled>(
   }
 }
 
-/** Returns `emits` as types, and the options for retries with their defaults. An error names the handler. */
+/**
+ * Validates a handler's options. Returns `emits` as type names, and the retry options with defaults applied. Error
+ * messages include the handler's name.
+ */
 function checkHandlerOptions(
   name: string,
   options: HandlerOptions<never>,
@@ -167,7 +176,7 @@ function checkEmits(emits: readonly Handled[]): string[] {
   const types = Array.isArray(emits)
     ? Array.from(emits, (one) => (typeof one === 'string' ? one : one?.type))
     : undefined
-  // A circular import gives undefined.
+  // An entry can be undefined if its event definition comes from a circular import.
   if (!types?.every(isText))
     throw invalidSetting('emits', 'must be an array of types, or of definitions made by defineEvent')
   return [...new Set(types.map((type) => checkName('emits', type, 'type')))]
@@ -175,7 +184,10 @@ function checkEmits(emits: readonly Handled[]): string[] {
 
 type Kind = { readonly type: string; readonly schema?: StandardSchema }
 
-/** Tries the schemas of the event's type, the last one first. If none fits, the error is about that one. */
+/**
+ * Validates the data against each schema for the event's type, last schema first, and returns the first match. If none
+ * matches, throws a permanent error with the invalid paths from the last schema.
+ */
 async function validated(kinds: readonly Kind[], { type, data }: Event): Promise<unknown> {
   let paths: readonly string[] | undefined
   for (const { schema } of kinds.filter((kind) => kind.type === type).reverse()) {
@@ -201,26 +213,27 @@ export type HandlerContext = {
   /** Aborts after `timeoutSeconds`, or shortly before the function times out. Pass it to your calls. */
   readonly signal: AbortSignal
   /**
-   * 64 hex digits that are the same for each attempt, and differ for each page. Pass them to other services, so that they do the work only
-   * once.
+   * An idempotency key of 64 hex digits, to pass to other services so that they do the work only once. It is the same
+   * for every attempt, but differs for each page of work.
    */
   readonly idempotencyKey: string
-  /** True if the event has been here before, and was sent again by a redrive or a replay. */
+  /** True if the event was sent again by a redrive or a replay. */
   readonly redriven: boolean
   /**
    * Writes your items and events, and marks the event as handled, in one transaction. So the effect happens exactly
    * once, unless you replay the event.
    *
-   * The items are in the form of the client of the ledger. Conflicts are retried until shortly before the timeout.
-   * A new event that exists already with the same content is skipped. A handler can commit once, and one call runs
-   * at a time. With `next`, the transaction stores that instead of "handled", and the handler runs again.
+   * Pass plain values, as with `DynamoDBDocumentClient`. If you gave `createLedger` a `client`, pass AttributeValues.
+   * Conflicts are retried until shortly before the timeout. A new event that already exists with the same content is
+   * skipped. A handler can commit successfully only once, and calls must not overlap. With `next`, the transaction
+   * stores that cursor instead of marking the event as handled, and the handler runs again.
    *
    * Throws `CONDITION_FAILED` (the handler may commit again, or return), `EVENT_CONFLICT`, `CLAIM_LOST`,
-   * `TRANSACTION_BUSY`, `UNAVAILABLE`, `OUTCOME_UNKNOWN`. After the last four, the event comes back later, and no
+   * `TRANSACTION_BUSY`, `UNAVAILABLE`, `OUTCOME_UNKNOWN`. After the last four, the event is retried later, and no
    * attempt is used up.
    */
   readonly commit: Commit
-  /** The `next` of the last page that was written. Undefined on the first page. */
+  /** The `next` value that the previous page of work passed to `ctx.commit`. Undefined on the first page. */
   // biome-ignore lint/suspicious/noExplicitAny: it goes back into the call that it came from, without a cast
   readonly cursor?: any
   /** Writes log lines with the id of the event and the name of the handler. After the message, pass fields or an error. */
@@ -242,8 +255,8 @@ export type Commit = <Given>(
     readonly events?: readonly NewEvent[]
     readonly cancels?: readonly Cancel[]
     /**
-     * Where the next page begins: JSON or a key of DynamoDB, of up to 8 KB. The handler then runs again, and gets it as
-     * `ctx.cursor`. `undefined`, `null`, `false` and `''` mean that this is the last page.
+     * The cursor for the next page of work: a JSON value or a DynamoDB key, up to 8 KB. The handler then runs again,
+     * and gets it as `ctx.cursor`. `undefined`, `null`, `false` and `''` mean that this is the last page.
      */
     readonly next?: unknown
   },

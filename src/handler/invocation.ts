@@ -1,45 +1,52 @@
 import { type Clock, startTimer } from '../base/clock.ts'
 
 /**
- * How long a lease lasts after the end of the process, in ms. It is more than clocks differ, and little enough for a
- * quick retry.
+ * How long a lease outlasts the Lambda timeout, in ms. It is long enough to cover clock skew, and short enough for a
+ * quick retry after a crash.
  */
 const LEASE_MARGIN_MS = 2000
 /**
- * The time at the end that is kept free for the ledger and the answer, in ms. In a short invocation, it is a fifth of
- * the time.
+ * The time reserved at the end of an invocation for writing to the ledger and responding to Lambda, in ms. It is capped
+ * at a fifth of the invocation's time.
  */
 const RESERVE_MS = 1000
 
-/** How long a handler may wait in its process for a slot of its rate limit, in ms. At most a quarter of the whole time. */
+/**
+ * The longest that a process sleeps to satisfy a handler's rate limit, in ms. It is capped at a quarter of the
+ * invocation's time.
+ */
 const SLEEP_MS = 2000
 
-/** The time of one invocation. */
+/** The time budget of one Lambda invocation: its deadline, lease expiry and abort signal. */
 export type Invocation = {
-  /** When its leases end, in ms since 1970. */
+  /** When the leases taken by this invocation expire, in epoch milliseconds. */
   readonly lease: number
-  /** When commits are no longer retried and {@link signal} aborts, in ms since 1970. */
+  /** When commits are no longer retried and {@link signal} aborts, in epoch milliseconds. */
   readonly deadline: number
   readonly signal: AbortSignal
-  /** Calls `listener` at the deadline, before the signal aborts. Returns a function that takes it back. */
+  /** Calls `listener` at the deadline, just before the signal aborts. Returns a function that removes the listener. */
   readonly onDeadline: (listener: () => void) => () => void
-  /** How long a handler may wait for a slot of its rate limit, in ms. */
+  /** The longest that the process may sleep to satisfy a handler's rate limit, in ms. */
   readonly sleepMs: number
-  /** From now on, no handler starts, because the process is going to end. */
+  /** Prevents any more handlers from starting, because the process is about to exit. */
   readonly stop: () => void
   readonly isStopped: () => boolean
   /**
-   * Whether a handler that starts now will probably end in time. The longest run so far decides. A handler that runs
-   * out of time would look like a crash. `waitMs`: what it may have to wait first.
+   * Whether a handler that starts now is likely to finish before the deadline, judging by the longest run so far. This
+   * avoids Lambda timeouts, which look like crashes. `waitMs` is how long the handler may have to wait before it
+   * starts.
    */
   readonly hasTime: (waitMs?: number) => boolean
-  /** Notes how long a run has taken, in ms. */
+  /** Records the duration of a handler call in ms, for the estimate in `hasTime`. */
   readonly noteRun: (ms: number) => void
-  /** Stops the timer of the signal. */
+  /** Cancels the deadline timer. Call it when the invocation finishes. */
   readonly end: () => void
 }
 
-/** `timeLeft` is in ms. `leaseSeconds`: for a lease that is longer than the time left. */
+/**
+ * Starts tracking an invocation that has `timeLeft` ms remaining. `leaseSeconds` can extend its leases beyond that
+ * time.
+ */
 export function beginInvocation(clock: Clock, timeLeft: number, leaseSeconds = 0): Invocation {
   const begun = clock.now()
   const whole = Math.max(0, timeLeft)

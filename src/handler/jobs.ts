@@ -13,25 +13,25 @@ import { describeRunning } from './manifest.ts'
 import { rateNamed } from './rate-limit-option.ts'
 import type { Registry } from './registry.ts'
 
-/** What to do with one event, under one name in the ledger. */
+/** The action to take for one event and one handler name: run the handler, or dead-letter the event. */
 export type Job = {
   /** `consumer/handler`, the row's sort key. */
   readonly name: string
   readonly maxAttempts: number
   readonly backoff: Backoff
-  /** After a dead letter, the later events of its group are parked. */
+  /** True for `onDeadLetter: 'hold'`: after a dead letter, the group's later events wait until it is resolved. */
   readonly holds?: boolean
-  /** The version of the consumer, for a new ledger row. */
+  /** The consumer's version (a hash of its handler list), which is recorded in a new ledger row. */
   readonly version?: string
-  /** The round in which a consumer runs it, if that is not the round of its message. */
+  /** Overrides the message's redrive round for this job. */
   readonly round?: number
-  /** Only if it gives its event up: why. */
+  /** The failure reason. Set only if the job dead-letters the event. */
   readonly reason?: string
 } & (
   | {
       readonly kind: 'run'
       readonly run: (context: HandlerContext) => Promise<unknown>
-      /** An event that is deeper in its chain becomes a dead letter. */
+      /** An event becomes a dead letter if the chain of events that caused it is longer than this. */
       readonly maxDepth?: number | undefined
       readonly timeoutSeconds?: number | undefined
       readonly rate?: Rate | undefined
@@ -40,11 +40,14 @@ export type Job = {
       /** Calls the option `when` with a copy of the event. */
       readonly when?: (() => unknown) | undefined
     }
-  /** The user of a claimer handles the event. */
+  /** The user's own loop handles the event, through `createClaimer`. */
   | { readonly kind: 'own-loop' }
-  /** The event becomes a dead letter. `early`: even if it is not due, or its handler is paused. */
+  /** Dead-letters the event. With `early`, it does so even if the retry is not due yet or the handler is paused. */
   | { readonly kind: 'give-up'; readonly early?: true }
-  /** The same, but a deployment may still bring the handler. `metric` is counted if it does not. */
+  /**
+   * No handler matches the event. It becomes a dead letter, and `metric` is incremented, unless a deployment adds the
+   * handler in time.
+   */
   | { readonly kind: 'no-handler'; readonly metric: MetricKey }
 )
 
@@ -56,22 +59,23 @@ export type HandlerJob = Extract<Job, { kind: 'run' }>
  */
 export const HANDLER_MISSING_MS = 600_000
 
-/** What a message or a row contains. */
+/** The parts of an SQS message or outbox row that determine which handlers run. */
 type Planned = {
   readonly content: DecodedBody
   readonly rerun?: Rerun
   readonly envelope?: Envelope
-  /** Only if the user's `decode` has made the event: calls it once more. */
+  /** Calls the user's `decode` again to get a fresh copy of the event. Set only if `decode` produced the event. */
   readonly decodeAgain?: () => DecodedBody
 }
 
 /**
- * Returns the jobs for a message. A malformed body, a type without a handler and a handler that no longer exists each get
- * a job that gives the event up. So they become dead letters like any other event.
+ * Returns the jobs for a message, one for each handler. If the body is malformed, no handler subscribes to the type, or
+ * a targeted handler no longer exists, the job dead-letters the event through the normal path.
  */
 export function planJobs(message: Planned, registry: Registry): readonly Job[] {
   const jobs = chooseJobs(message, registry)
-  // A message that names its handlers does not owe its event to the others of this version.
+  // Record the consumer's version only if the message is for all handlers. For a redrive or replay that targets
+  // specific handlers, the version would wrongly imply that the others should run too.
   const isForAll = message.rerun?.handlers.includes(`${registry.name}/-`) ?? true
   return isForAll ? jobs.map((job) => ({ ...job, version: describeRunning(registry).version })) : jobs
 }
@@ -79,20 +83,20 @@ export function planJobs(message: Planned, registry: Registry): readonly Job[] {
 function chooseJobs(message: Planned, registry: Registry): readonly Job[] {
   const { content, rerun } = message
   const { name: consumer, handlers, ignore = [] } = registry
-  /** Stands for "no handler" in the ledger and in a dead letter. */
+  /** The placeholder handler name that the ledger and dead letters use when no handler applies. */
   const noHandler = `${consumer}/-`
   if (!content.ok) return [deadLetterJob(noHandler, content.reason)]
   const { event } = content
   const nameOf = ({ name }: Handler): string => `${consumer}/${name}`
   const takers = new Set(handlers.filter(({ types }) => types.includes(event.type)).map(nameOf))
 
-  // A dead letter and a replay name their handlers. Any other event is for all handlers of its type, and so is a dead
-  // letter that had no handler.
+  // A redriven or replayed message lists its target handlers. Any other message goes to all handlers of its event type,
+  // as does a redriven dead letter that originally had no handler.
   const named = rerun?.handlers ?? [noHandler]
   const names = new Set(named.filter((name) => name !== noHandler))
   if (named.includes(noHandler)) for (const name of takers) names.add(name)
-  // A replay goes to all destinations of the event, so it may name handlers of other consumers or types. A dead letter
-  // goes to one queue, so it must not be lost if its handler is unknown.
+  // A replay is sent to all of the event's destinations, so ignore target handlers that belong to other consumers or
+  // event types. A redrive is sent only to this queue, so keep an unknown target, or the event would be lost.
   const isReplay = isReplayed(message)
   if (isReplay) {
     const known = new Set(handlers.map(nameOf))
@@ -104,12 +108,13 @@ function chooseJobs(message: Planned, registry: Registry): readonly Job[] {
   if (names.size === 0) return [withoutHandler(noHandler, 'no handler takes this type', 'unhandledType')]
   return [...names].map((name) => ({
     ...planJob(message, registry, name, names.size > 1),
-    // A dead letter that had no handler is new to each one. If a replay has brought it meanwhile, it is a duplicate.
+    // If a dead letter originally had no handler, treat its redrive as a first delivery. A handler that has since
+    // processed the event in a replay then skips it as a duplicate.
     ...(!isReplay && !named.includes(name) && { round: roundFrom(event.life, 0) }),
   }))
 }
 
-/** Whether a replay has sent the message. Only a dead letter has a number of attempts. */
+/** Whether the message comes from a replay. A redriven dead letter also has `rerun`, but with `attempts` set. */
 export function isReplayed({ rerun }: Planned): boolean {
   return rerun !== undefined && rerun.attempts === undefined
 }
@@ -128,7 +133,7 @@ export function planJob(
   if (taker === undefined) return withoutHandler(name, 'no handler of this name takes this type', 'unknownHandler')
   const { maxAttempts, backoff, onDeadLetter, timeoutSeconds, rateLimit, when } = taker
   const run = async (common: HandlerContext): Promise<void> => {
-    // A handler may change its event. The next handler must not see that.
+    // Give each handler its own copy of a shared event, so that one handler's mutations do not affect the next.
     const [own, wrappers] = isShared ? [copyEvent(event, decodeAgain), structuredClone(envelope)] : [event, envelope]
     const context = { ...common, ...omitUndefined({ envelope: wrappers }) }
     const handle = async () => checkResult(await taker.run(own, context), context.logger)
@@ -153,14 +158,17 @@ export function planJob(
   }
 }
 
-/** A clone has no classes, private fields or functions. Only `decode` can make such data again. */
+/**
+ * Deep-copies an event. `structuredClone` cannot preserve classes, private fields or functions, so if the user's
+ * `decode` returned such data, `decode` is called again instead.
+ */
 function copyEvent(event: Event, decodeAgain: Planned['decodeAgain']): Event {
   if (decodeAgain === undefined) return structuredClone(event)
   try {
     const copy = structuredClone(event)
     if (isDeepStrictEqual(copy, event)) return copy
   } catch {
-    // It has a function.
+    // `structuredClone` throws if the event contains a function. Fall back to decoding it again.
   }
   const again = decodeAgain()
   return { ...event, headers: { ...event.headers }, data: (again.ok ? again.event : event).data }
@@ -170,7 +178,10 @@ export function deadLetterJob(name: string, reason: string): Job {
   return { kind: 'give-up', name, reason, maxAttempts: 1, backoff: DEFAULT_BACKOFF }
 }
 
-/** Turns a job into one that gives its event up now, because its message cannot wait any longer. */
+/**
+ * Converts a job into one that dead-letters the event immediately, because its message is close to the SQS retention or
+ * receive limit.
+ */
 export function earlyDeadLetterJob(job: Job, reason: string): Job {
   return { ...job, kind: 'give-up', reason, early: true }
 }
@@ -179,7 +190,10 @@ function withoutHandler(name: string, reason: string, metric: MetricKey): Job {
   return { ...deadLetterJob(name, reason), kind: 'no-handler', metric }
 }
 
-/** Ends when the handler ends, with the same result, even if `around` did not wait for it. */
+/**
+ * Runs a handler inside the `around` hook. Waits for the handler and propagates its error, even if the hook does not
+ * await `next`.
+ */
 async function runWithin(around: (next: () => Promise<void>) => unknown, handle: () => Promise<void>): Promise<void> {
   let running: Promise<void> | undefined
   const next = (): Promise<void> => {

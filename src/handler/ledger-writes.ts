@@ -10,9 +10,12 @@ import { type Unavailable, unavailable } from '../ledger/unavailable.ts'
 import type { AttemptDependencies, Retry, Task, TaskOutcome } from './task.ts'
 import { backoffStep, dueAfterOutage } from './waits.ts'
 
-/* What both ends of an attempt write, and what they do if the ledger does not answer or refuses a write. */
+/* Ledger writes that `beginAttempt` and `endAttempt` share, and the handling of outages and failed conditions. */
 
-/** Tries again until the deadline while the ledger does not answer. Running the handler again would cost more. */
+/**
+ * Retries a ledger write until the deadline while the ledger is unavailable. That is cheaper than losing the result and
+ * running the handler again.
+ */
 export async function retryUntilDeadline<Outcome extends { readonly status: string }>(
   { clock }: AttemptDependencies,
   deadline: number,
@@ -27,7 +30,7 @@ export async function retryUntilDeadline<Outcome extends { readonly status: stri
   }
 }
 
-/** Ends a claim whose handler has not run. If that fails, the lease ends it. */
+/** Releases a claim whose handler was never called. If the write fails, the claim expires with its lease. */
 export async function releaseUnusedClaim(
   dependencies: AttemptDependencies,
   { time }: Task,
@@ -38,7 +41,10 @@ export async function releaseUnusedClaim(
   await retryUntilDeadline(dependencies, time.deadline, () => ledger.release(claim, { due: clock.now(), reason }))
 }
 
-/** The ledger did not say whether the handler is paused, or the event forgotten. So the event waits, and keeps its attempts. */
+/**
+ * Releases the claim when a failed ledger read leaves it unknown whether the handler is paused or the event was erased.
+ * The event is retried later without using up an attempt.
+ */
 export async function releaseUnchecked(
   dependencies: AttemptDependencies,
   task: Task,
@@ -50,7 +56,10 @@ export async function releaseUnchecked(
   return waitForLedger(dependencies, task, failure)
 }
 
-/** If the letter of a finished event cannot be emptied, the message comes back, and finds the row done. */
+/**
+ * Removes the message that the ledger stored for a now finished event. If that fails, returns a retry, so that the next
+ * delivery repeats the cleanup without running the handler.
+ */
 export async function dropLetter(
   dependencies: AttemptDependencies,
   task: Task,
@@ -62,11 +71,11 @@ export async function dropLetter(
 }
 
 /**
- * Returns what to do if a result could not be stored. Either the ledger did not answer, or another process has changed
- * the row.
+ * Decides what to do when an attempt's result could not be stored, because the ledger was unavailable or the row had
+ * changed.
  *
- * If the row is done, the event is finished. This is also the case if our own commit was written and its answer was
- * lost. Otherwise, the event waits for the process that has it now.
+ * If the row is done, the event is finished. That includes the case where our own commit succeeded but its response was
+ * lost. If another process has taken over the event, it is retried later.
  */
 export function notWritten(
   dependencies: AttemptDependencies,
@@ -102,7 +111,7 @@ export function waitForLedger(dependencies: AttemptDependencies, task: Task, fai
   return { status: 'retry', due: dueAfterOutage(dependencies, backoffStep(task)), because: 'ledger' }
 }
 
-/** Counts and logs that the ledger did not answer. */
+/** Logs a failed ledger request, and increments the `ledgerUnavailable` metric. */
 export function reportUnavailable(
   { telemetry, logger, ledger }: AttemptDependencies,
   { reason, detail }: Unavailable,

@@ -4,24 +4,24 @@ import type { Cancel, NewEvent } from '../event/event.ts'
 import type { ClientWrite } from '../outbox/item-forms.ts'
 
 /**
- * The name of a symbol. Under it, the test kit and `dev` put a function into the context of an invocation, and the consumer
- * reports to it. So it also works for a consumer inside middleware. The context on AWS never has it.
+ * The `Symbol.for` key under which the test kit and `dev` put a reporting callback on the Lambda context. Using the
+ * context lets this work even if the consumer is wrapped in middleware. It is never set on AWS.
  */
 export const REPORT = 'dynamodb-outbox.report'
 
 /**
- * The name of a symbol. The test kit's mapping puts it into the context: like Lambda, it does not mind if the consumer
- * deletes a finished message first.
+ * The `Symbol.for` key that the test kit's fake event source mapping sets on the Lambda context. It tells the consumer
+ * that it may delete finished messages early, as with a real mapping.
  */
 export const MAPPED = 'dynamodb-outbox.mapped'
 
 /** What a handler has written with `ctx.commit`. */
 export type Committed = {
-  /** Its own actions, as it has passed them. */
+  /** The transaction items, exactly as the handler passed them. */
   readonly items: readonly ClientWrite[]
-  /** The events that it has passed. */
+  /** The events that the handler passed. */
   readonly events: readonly NewEvent[]
-  /** The events and timers that it has asked to cancel. */
+  /** The events and timers that the handler asked to cancel. */
   readonly cancels: readonly Cancel[]
 }
 
@@ -30,14 +30,23 @@ export type Report =
   | { readonly id: string; readonly handler: string; readonly committed: Committed }
   /** How long one call of a handler took. */
   | { readonly id: string; readonly handler: string; readonly ms: number }
-  /** The ledger does not store this, because the event counts as handled. */
+  /**
+   * The handler threw after a successful commit. The ledger does not record this error, because the event counts as
+   * handled.
+   */
   | { readonly id: string; readonly handler: string; readonly threwAfterCommit: true }
-  /** A commit that DynamoDB has got. Its condition may have failed, but it needs its permissions all the same. */
+  /**
+   * A commit that was sent to DynamoDB. It is reported even if its condition failed, because it still shows which IAM
+   * permissions the handler needs.
+   */
   | { readonly handler: string; readonly sent: Committed }
 
 export type Reporter = (report: Report) => void
 
-/** If the context asks for reports: reports the outline, and returns the function that takes further reports. */
+/**
+ * Returns the reporting callback that the test kit or `dev` has put on the context, if any, after sending it the
+ * consumer's handlers and event types.
+ */
 export function beginReports(registry: ConsumerDeclaration, context: object): Reporter | undefined {
   const report = hookIn<Reporter>(context, Symbol.for(REPORT))
   if (report === undefined) return undefined

@@ -4,12 +4,15 @@ import type { Ledger } from '../ledger/ledger.ts'
 import type { Unavailable } from '../ledger/unavailable.ts'
 import { MAX_COUNT } from '../old-formats/hashed-id.ts'
 
-/** `begun`: the handler has run under `id`, and other services know the idempotency key that is made of it. */
+/**
+ * What the ledger has under an event's legacy id. `begun` means that the handler has already started under `id`, so
+ * retries must keep deriving the idempotency key from that id.
+ */
 type FormerRow = { readonly status: 'done' } | { readonly status: 'begun'; readonly id: string } | Unavailable
 
 /**
- * Commit a141603 takes an event with a hashed id for that of another program, and keeps its ledger rows under
- * `source/id`. This reads what a handler has done there.
+ * Reads a handler's progress under the legacy ledger id `source/id`. The release at commit a141603 stored events with
+ * hashed ids there, because it mistook them for events from another producer.
  */
 export async function readByLongId(
   ledger: Ledger,

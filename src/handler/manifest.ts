@@ -11,12 +11,15 @@ import type { Registry } from './registry.ts'
 
 const described = new WeakMap<ConsumerDeclaration, Running>()
 
-/** The outline of a consumer or worker, and its version. The order of handlers and types changes neither. */
+/**
+ * Returns the handler names and event types of a consumer or worker, and a version hash of them. Reordering handlers or
+ * types does not change the result.
+ */
 export function describeRunning(declaration: ConsumerDeclaration): Running {
   let running = described.get(declaration)
   if (running === undefined) {
     const outline = sorted(outlineOf(declaration))
-    // `emits` does not change which events a consumer owes, so it makes no new version.
+    // Exclude `emits` from the version hash, because it does not affect which events the consumer must handle.
     const hashed = JSON.stringify(outline, (key, value) => (key === 'emits' ? undefined : value))
     running = { outline, version: sha256(hashed).slice(0, 10) }
     described.set(declaration, running)
@@ -37,7 +40,10 @@ function sorted(outline: ConsumerOutline): ConsumerOutline {
 
 type ManifestDependencies = { readonly ledger: CompleteLedger; readonly clock: Clock; readonly logger: Logger }
 
-/** Stores the manifest if that is due. Never rejects: after a failure, the next call tries again. */
+/**
+ * Writes the consumer's manifest (its list of handlers) to the ledger, unless it was written recently. Never rejects:
+ * after a failure, the next call tries again.
+ */
 export type ManifestWriter = (dependencies: ManifestDependencies, queueUrl?: () => string | undefined) => Promise<void>
 
 function limitsOf({ name, handlers }: Registry): readonly DeclaredLimit[] | undefined {
@@ -71,10 +77,13 @@ export function createManifestWriter(declaration: Registry): ManifestWriter {
   }
 }
 
-/** How long an invocation that has finished its batch waits for its manifest, in ms. */
+/** How long an invocation waits for a pending manifest write after finishing its batch, in ms. */
 const LAST_WAIT_MS = 1000
 
-/** Lambda freezes a process after its answer. So wait for the write, but never let the function time out for it. */
+/**
+ * Waits briefly for the manifest write, because Lambda freezes the process once the invocation returns. Never waits
+ * past `deadline`.
+ */
 export async function awaitManifest(writing: Promise<unknown>, clock: Clock, deadline: number): Promise<void> {
   const timer = new AbortController()
   const limit = clock.sleep(Math.max(0, Math.min(LAST_WAIT_MS, deadline - clock.now())), timer.signal)

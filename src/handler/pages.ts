@@ -4,7 +4,10 @@ import type { Job } from './jobs.ts'
 
 const MAX_PAGES = 100_000
 
-/** Why an event with more pages must become a dead letter now. Undefined if it may go on. */
+/**
+ * Returns the dead-letter reason if the handler has reached `MAX_PAGES` pages of work for this event. Returns undefined
+ * if it may continue.
+ */
 export function pageLimitReason({ row, round }: Claim): string | undefined {
   const paged = cursorOf(row) === undefined ? undefined : row?.paged
   if (paged?.round !== round || paged.inRound < MAX_PAGES) return undefined
@@ -12,8 +15,8 @@ export function pageLimitReason({ row, round }: Claim): string | undefined {
 }
 
 /**
- * If a handler of an event has more pages: the jobs that run next. Others run in between when they are due. `plan` must read
- * the event anew, because the last page may have changed it.
+ * Returns the jobs to run next while any of an event's handlers has more pages of work: those handlers, plus any whose
+ * retry has become due. `plan` must parse the event again, because the previous page may have mutated it.
  */
 export function dueBetweenPages(
   outcomes: ReadonlyMap<string, { readonly status: string; readonly due?: number; readonly because?: string }>,

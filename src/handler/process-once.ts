@@ -15,42 +15,51 @@ import type { HandlerContext } from './handler.ts'
 export type ProcessOnceOptions = {
   /** The name of the consumer: 1–64 letters, digits, `.`, `_` and `-`. Never change it. */
   readonly consumer: string
-  /** The name of the handler, with the same rules. */
+  /** The name of the handler: 1–64 letters, digits, `.`, `_` and `-`. Never change it. */
   readonly handler: string
   /** Identifies the event: 1–1,024 bytes, the same for each delivery. */
   readonly eventId: string
   /**
-   * To run an event again that was handled or is dead, give a higher value than before: the time, in ms since 1970.
-   * Default: 0.
+   * To rerun an event that is already handled or dead, pass a higher value than before: the current time in epoch
+   * milliseconds. Default: 0.
    */
   readonly round?: number
   /** @deprecated Use `round`. */
   readonly life?: number | undefined
-  /** If `round` runs a handled event again, `ctx.commit` also writes its events and cancels again. Default: false. */
+  /**
+   * Whether `ctx.commit` writes its follow-up events and cancellations again when you rerun a handled event with
+   * `round`. Default: false.
+   */
   readonly eventsAgain?: boolean
-  /** How often the event was delivered. Waits that use up no attempt grow with it. Default: 1. */
+  /**
+   * How many times the event has been delivered. It drives the backoff for retries that do not use up an attempt.
+   * Default: 1.
+   */
   readonly receiveCount?: number
   /**
-   * How long others wait before they take over the event. Your function must take less time. 1–3,600 seconds.
-   * Default: 60.
+   * How long the event stays locked before another process may take it over. Your function must finish within this
+   * time. 1–3,600 seconds. Default: 60.
    */
   readonly leaseSeconds?: number
-  /** After so many failed attempts, the answer is `exhausted`. 1–100. Default: 8. */
+  /** The number of failed attempts after which `processOnce` returns `exhausted`. 1–100. Default: 8. */
   readonly maxAttempts?: number
   /** How long to wait between attempts. Default: 5 seconds, doubling up to 300. */
   readonly backoff?: Partial<Backoff>
   /**
-   * Whether nothing else runs in this process at the same time. Only then a crash counts as an attempt. Default:
-   * true.
+   * Whether this is the only event that the process is handling. A crash counts as a failed attempt only if this is
+   * true. Default: true.
    */
   readonly alone?: boolean
   /** Writes the events that you pass to `ctx.commit`. Default: none. */
   readonly outbox?: Committer
   /** Becomes the `signal` of the context. Default: one that never aborts. */
   readonly signal?: AbortSignal
-  /** Gets the log lines. It never gets data, keys or groups. Default: JSON lines on the console. */
+  /**
+   * Receives the log entries. Event payloads, keys and groups are never passed to it. Default: JSON lines on the
+   * console.
+   */
   readonly logger?: Logger
-  /** Counts what happens, for your metrics. Default: nothing is counted. */
+  /** Receives counts, such as handled events and failed attempts, for your metrics. Default: nothing is counted. */
   readonly telemetry?: Telemetry
   /** The clock to use. Set it in tests. Default: the system clock. */
   readonly clock?: Clock
@@ -86,7 +95,10 @@ export type OnceOutcome<Result> =
   | { readonly status: 'duplicate' }
   /** The event became a dead letter before. */
   | { readonly status: 'dead' }
-  /** Deliver the event again, but not before `due` (ms since 1970). `error` is what your function threw, if it did. */
+  /**
+   * Deliver the event again, but not before `due` (epoch milliseconds). If your function threw, `error` is the thrown
+   * value.
+   */
   | { readonly status: 'later'; readonly due: number; readonly error?: unknown }
   /**
    * The process crashed while it handled this event, and the event may be the cause. Deliver it again with `alone:
@@ -107,10 +119,10 @@ export type OnceOutcome<Result> =
     }
 
 /**
- * Runs a function once for each event, for batch loops of your own: `processOnce(ledger, options, fn)`.
+ * Runs a function once for each event, for use in your own batch loop: `processOnce(ledger, options, fn)`.
  *
- * The same event never runs twice at the same time. Throws only for wrong options. If the ledger is down, the
- * answer is `later`.
+ * The same event never runs twice at the same time. Throws only for invalid options. If the ledger is unavailable, it
+ * returns the status `later`.
  */
 export async function processOnce<Result>(
   ledger: Ledger,

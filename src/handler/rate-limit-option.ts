@@ -2,7 +2,10 @@ import { checkOptions, checkShortName, checkType, inRange } from '../base/option
 import type { Event } from '../event/event.ts'
 import type { Rate } from '../ledger/ledger-row.ts'
 
-/** Limits how often a handler starts, in all processes together. Retries and pages count. Events wait: none is dropped. */
+/**
+ * Limits how often a handler is called, across all processes. Retries and pages of work count as calls. Events over the
+ * limit are delayed, never dropped.
+ */
 export type RateLimit<Limited extends Event = Event> = {
   /** How many runs may start in `perSeconds`. They are spread evenly. At most 500 for each second. */
   readonly runs: number
@@ -14,18 +17,21 @@ export type RateLimit<Limited extends Event = Event> = {
    */
   readonly name?: string
   /**
-   * Each value has the whole limit for itself, for example each tenant. Events without a value share one. If it throws, the
-   * attempt fails. Default: one limit for all events.
+   * Applies the limit separately to each value that this function returns, such as a tenant id. Events without a value
+   * share one limit. If the function throws, the attempt fails. Default: one limit for all events.
    */
   readonly key?: (event: Limited) => string | number | bigint | null | undefined
 }
 
 const OPTIONS = { runs: true, perSeconds: true, name: true, key: true } satisfies Record<keyof RateLimit, true>
 const PERIOD = { min: 1, max: 86_400, default: 0, unit: 'seconds' }
-/** Each start writes one item, and DynamoDB writes an item at most 1,000 times in a second. */
+/**
+ * The highest rate allowed. Every handler call updates the same counter item, and DynamoDB supports at most 1,000
+ * writes per second to one item.
+ */
 const MAX_PER_SECOND = 500
 
-/** A limit without a name has that of its `consumer/handler`. */
+/** Fills in a rate limit's name, which defaults to `consumer/handler`. */
 export function rateNamed(handler: string, { name = handler, runs, perSeconds }: Omit<RateLimit, 'key'>): Rate {
   return { name, runs, perSeconds }
 }

@@ -12,21 +12,24 @@ import { dueWithJitter } from './retry-later.ts'
 import type { Attempt, AttemptDependencies, Retry, Task, TaskOutcome } from './task.ts'
 import { endOutage } from './waits.ts'
 
-/** The limit of a job, for its event. Rejects with what the user's `key` throws. */
+/** Adds the event's rate-limit key to `rate`. Rejects if the user's `key` function throws. */
 async function keyedRate({ rateKey }: HandlerJob, rate: Rate): Promise<KeyedRate> {
   const key = (await rateKey?.()) ?? ''
-  // All objects would have the same text.
+  // Reject objects, because they would all stringify to the same key.
   if (typeof key === 'object' || typeof key === 'function')
     throw invalidSetting('rateLimit.key', 'must return text or a number')
   return { ...rate, key: String(key) }
 }
 
-/** The handler may start until `startBy`, in ms since 1970. */
+/** Permission from the rate limiter to call the handler. It is valid until `startBy`, in epoch milliseconds. */
 export type Slot = { readonly status: 'free'; readonly startBy: number }
 
 const UNLIMITED: Slot = { status: 'free', startBy: Number.POSITIVE_INFINITY }
 
-/** Waits until the rate limit lets the handler start. If no slot is near, or `key` throws, it ends the attempt instead. */
+/**
+ * Waits until the rate limit allows the handler to start. If the wait would be long, postpones the event instead. If
+ * the user's `key` function throws, fails the attempt.
+ */
 export async function waitForSlot(
   dependencies: AttemptDependencies,
   attempt: Attempt,
@@ -42,10 +45,16 @@ export async function waitForSlot(
   }
 }
 
-/** How many slots an attempt may miss before its event goes back into the line. */
+/**
+ * How many reserved start times (slots) an attempt may miss before its event is moved to the end of the rate limit's
+ * backlog.
+ */
 const MAX_SLOTS = 3
 
-/** Rejects if the ledger does not answer. */
+/**
+ * Reserves a start time (slot) under the rate limit and sleeps until then, or postpones the event if none is available
+ * soon. Rejects if the ledger is unavailable.
+ */
 async function takeSlot(
   dependencies: AttemptDependencies,
   attempt: Attempt,
@@ -54,9 +63,9 @@ async function takeSlot(
   const { ledger, clock } = dependencies
   const { claim, time } = attempt
   const { sleepMs = 0 } = time
-  // However slow the ledger is, the handler keeps half of the time that is left.
+  // Cap the wait, so that the handler keeps half of the remaining time even if the ledger is slow.
   const latest = clock.now() + Math.max(sleepMs, (time.deadline - clock.now()) / 2)
-  // Every event takes a turn, so that a new one does not pass those that wait.
+  // Every event first reserves a place in the backlog (a turn), so that new events cannot overtake waiting ones.
   const turn = claim.turn?.at ?? (await ledger.limits.takeTurn(rate))
   if (turn > clock.now() + (claim.turn === undefined ? sleepMs / 2 : sleepMs))
     return awaitTurn(dependencies, attempt, rate, { ...claim.turn, at: turn })
@@ -66,21 +75,25 @@ async function takeSlot(
     if (slot === undefined || slot > latest) break
     const answeredAt = clock.now()
     if (answeredAt < slot) attempt.onTimeUsed?.()
-    // A timer can fire early.
+    // Sleep in a loop, because a timer can fire early.
     while (clock.now() < slot) await clock.sleep(Math.ceil(slot - clock.now()))
-    // With a long period, the tolerance outlasts the lease.
+    // Cap at the deadline: for a limit with a long period, the tolerance for starting late could extend past the lease.
     const startBy = Math.min(slot + toleranceOf(rate), time.deadline)
     if (clock.now() <= startBy) return { status: 'free', startBy }
     slept += clock.now() - answeredAt
   }
-  // An event that keeps losing its turn must not use up the receives that SQS allows.
+  // Enforce a growing minimum delay, so that an event that is rescheduled repeatedly does not reach the queue's
+  // `maxReceiveCount`.
   const least = Math.max(1, yieldSeconds(attempt.arrival.receiveCount ?? 1)) * 1000
   const missed = ledger.limits.fasterTaker(rate) && extendSeries(claim.turn?.missed, clock.now())
   const next = { at: await ledger.limits.takeTurn(rate), ...omitUndefined({ missed }) }
   return awaitTurn(dependencies, attempt, rate, next, least)
 }
 
-/** A slot comes a whole step after the last one. So while a faster handler keeps taking them, a slower one gets none. */
+/**
+ * Warns if this handler is being starved by one that uses the same rate limit name with a higher rate. A call must wait
+ * one full interval after the previous call, so the handler with the shorter interval always wins.
+ */
 function warnOfFasterLimit({ ledger }: AttemptDependencies, { logger }: Attempt, rate: KeyedRate): void {
   const faster = ledger.limits.fasterTaker(rate)
   if (faster === undefined) return
@@ -91,7 +104,10 @@ function warnOfFasterLimit({ ledger }: AttemptDependencies, { logger }: Attempt,
   )
 }
 
-/** The event comes back a little before its turn, because a queue counts in whole seconds. `leastMs`: its shortest wait. */
+/**
+ * Postpones a rate-limited event until its reserved time (turn), and by at least `leastMs`. It is scheduled slightly
+ * early, because SQS visibility timeouts are whole seconds.
+ */
 async function awaitTurn(
   dependencies: AttemptDependencies,
   attempt: Attempt,
@@ -113,16 +129,22 @@ async function awaitTurn(
   return scheduleRecheck(dependencies, attempt, due)
 }
 
-/** From this receive on, the usual wait is five minutes. */
+/** The receive count at which the standard backoff reaches five minutes. */
 const SLOW_RECEIVE = 7
 
-/** An event looks again every five or six minutes until it is due, because the limit may have changed. */
+/**
+ * Schedules the redelivery of a rate-limited event. During a long wait, it is redelivered every five or six minutes, in
+ * case the limit has changed.
+ */
 export function scheduleRecheck({ clock }: AttemptDependencies, { arrival }: Task, due: number): Retry {
   const next = dueWithJitter(waitSeconds(Math.max(SLOW_RECEIVE, arrival.receiveCount ?? 1)), clock)
   return { status: 'retry', due: Math.min(due, next), because: 'turn' }
 }
 
-/** Whether an event waits in a line that no longer moves, as after a purge. False if that is not known. */
+/**
+ * Whether the event's place in the rate limit's backlog is obsolete, because the backlog has stopped advancing, as
+ * after a queue purge. Returns false if the check fails.
+ */
 export async function isTurnLost({ ledger }: AttemptDependencies, { job }: Task, givenAt: number): Promise<boolean> {
   try {
     const rate = job.kind === 'run' && job.rate !== undefined ? await keyedRate(job, job.rate) : undefined

@@ -3,7 +3,7 @@ import type { Ledger } from '../ledger/ledger.ts'
 import type { Committer } from '../outbox/commit.ts'
 import type { Around, Handler } from './handler.ts'
 
-/** The handlers of a consumer or worker. The options of both fit. */
+/** The handlers and related options that consumers and workers have in common. */
 export type Registry = {
   /** The name of the consumer. */
   readonly name: string
@@ -17,7 +17,7 @@ export type Registry = {
 
 const DEPTH = { min: 1, max: 1_000_000, default: 0, unit: 'events' }
 
-/** Throws now for options that would fail at the first event. */
+/** Validates the options at startup, so that a mistake throws immediately instead of at the first event. */
 export function checkRegistry(
   { name, handlers, ignore, around, maxDepth, logErrorMessages }: Registry,
   ledger: Ledger,

@@ -17,10 +17,13 @@ export type RetryLaterOptions = {
 
 const OPTIONS = { seconds: true, all: true, reason: true } satisfies Record<keyof RetryLaterOptions, true>
 
-/** SQS keeps no message for longer. */
+/** The longest allowed delay: 14 days, the maximum message retention of SQS. */
 const MAX_SECONDS = 14 * 86_400
 const NAME = 'RetryLater'
-/** From here on, a number is a Unix time: September 2001 in seconds, and in milliseconds. */
+/**
+ * Values at or above these thresholds are read as Unix timestamps rather than delays. Both are September 2001, in
+ * seconds and in milliseconds.
+ */
 const UNIX = { seconds: 1e9, ms: 1e12 }
 
 /**
@@ -33,7 +36,8 @@ const UNIX = { seconds: 1e9, ms: 1e12 }
 export function retryLater(options: RetryLaterOptions = {}): Error {
   checkOptions('retryLater', options, OPTIONS)
   const { seconds = null, all = false, reason = 'the handler asked to retry later' } = options
-  // `Number(header)` is NaN for a date, and the time until a date can be negative. Neither may cost an attempt.
+  // Accept NaN and negative values, because throwing here would use up an attempt. Users get NaN from `Number(header)`
+  // if `Retry-After` is a date, and a negative delay if that date has passed.
   const isInRange =
     typeof seconds === 'number' &&
     (Number.isNaN(seconds) || seconds <= MAX_SECONDS || (seconds >= UNIX.seconds && seconds < 10 * UNIX.ms))
@@ -44,18 +48,23 @@ export function retryLater(options: RetryLaterOptions = {}): Error {
   return Object.assign(new Error(reason), { name: NAME, seconds, all })
 }
 
-/** Whether {@link retryLater} has made this, also in another copy of the package. */
+/**
+ * Whether the value was created by {@link retryLater}. The check is structural, so it works across multiple copies of
+ * the package.
+ */
 export function isRetryLater(value: unknown): boolean {
   return propertyOf(value, 'name') === NAME && typeof propertyOf(value, 'all') === 'boolean'
 }
 
-/** Times are in ms since 1970. */
+/** The delay that a handler has requested with `retryLater`. Times are in epoch milliseconds. */
 type Wait = {
   readonly due: number
-  /** Only with `all`. */
+  /** When the handler's pause ends. Set only if `retryLater` was called with `all`. */
   readonly pauseUntil: number | undefined
   readonly reason: string
-  /** The handler has set `seconds`, and only for this event. That is what polling looks like. */
+  /**
+   * True if the handler passed `seconds` without `all`, which suggests that it is polling rather than facing an outage.
+   */
   readonly mayBePoll: boolean
 }
 
@@ -65,7 +74,8 @@ export function planWait(thrown: unknown, receiveCount: number, clock: Clock): W
   if (!isRetryLater(thrown) || typeof message !== 'string') return undefined
   const now = clock.now()
   const asked = Math.min(MAX_SECONDS, Math.max(1, secondsOf(seconds, now) ?? waitSeconds(receiveCount)))
-  // The longer events have waited, the longer the pause. Otherwise most of them would come between two short pauses.
+  // With `all`, lengthen the pause as the backoff grows. Otherwise most redeliveries would arrive between two short
+  // pauses, and call the handler anyway.
   const least = all ? Math.max(asked, waitSeconds(receiveCount) / 10) : asked
   return {
     due: dueWithJitter(Math.max(least, yieldSeconds(receiveCount)), clock),
@@ -80,7 +90,7 @@ function secondsOf(given: unknown, now: number): number | undefined {
     if (typeof given !== 'number' || !Number.isFinite(given)) return undefined
     return given < UNIX.seconds ? given : (given < UNIX.ms ? given : given / 1000) - now / 1000
   }
-  // `Headers` joins the values of a repeated header with commas.
+  // Accept a list such as "120, 120" and use its first number, because `Headers` joins repeated headers with commas.
   if (/^\s*-?\d+(\.\d+)?\s*(,[\d\s.,]*)?$/.test(given)) return secondsOf(Number.parseFloat(given), now)
   const date = Date.parse(given)
   return Number.isNaN(date) ? undefined : (date - now) / 1000
@@ -88,7 +98,10 @@ function secondsOf(given: unknown, now: number): number | undefined {
 
 const MAX_JITTER_SECONDS = 60
 
-/** When a wait ends, in ms since 1970. It is up to a fifth longer, so that events do not all come back at once. */
+/**
+ * Returns the time `seconds` from now, in epoch milliseconds. Adds up to 20 % jitter, so that events are not all
+ * redelivered together.
+ */
 export function dueWithJitter(seconds: number, clock: Clock): number {
   return clock.now() + Math.ceil((seconds + clock.random() * Math.min(MAX_JITTER_SECONDS, seconds / 5)) * 1000)
 }

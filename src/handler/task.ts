@@ -24,20 +24,26 @@ export type AttemptDependencies = {
   readonly lambdaContext?: HandlerContext['lambdaContext']
 }
 
-/** An event as it has reached this process: in a message, in a row, or from the caller of `processOnce`. */
+/** One delivery of an event to this process: from an SQS message, an outbox row, or a `processOnce` call. */
 export type Arrival = Omit<Ordered, 'event'> & {
   /** The id in the ledger and in the log. */
   readonly id: string
   /** 0, or a higher number after a redrive or replay. */
   readonly round: number
-  /** Missing if it cannot be read, and in `processOnce`. */
+  /** The parsed event. Absent if the message is unparsable, and in `processOnce`. */
   readonly event?: Event | undefined
-  /** How often a queue has delivered it. Without a queue, its waits grow with its runs. */
+  /**
+   * The queue's receive count, which drives the backoff. Without a queue, the backoff uses the number of handler runs
+   * instead.
+   */
   readonly receiveCount?: number
   readonly redriven: boolean
-  /** A handler that has finished the event before writes its events and cancels again. */
+  /**
+   * If true, a handler that has already finished this event writes its follow-up events and cancellations again instead
+   * of skipping them.
+   */
   readonly eventsAgain?: boolean | undefined
-  /** Only for an event at the head of a hold: its row. */
+  /** The event's ledger row. Set only when running the first parked event of a held group. */
   readonly parked?: LedgerRow | undefined
 }
 
@@ -49,11 +55,17 @@ export type Task = {
     Partial<Pick<Invocation, 'sleepMs' | 'isStopped' | 'onDeadline'>>
   /** Whether this process runs nothing else until the handler has ended. */
   readonly alone: boolean
-  /** Other handlers have used a part of the time. So running out of time is not this one's failure. */
+  /**
+   * True if earlier handlers have used part of the invocation's time. Reaching the deadline then does not count as a
+   * failed attempt.
+   */
   readonly late?: boolean
-  /** Called if the handler has used a part of the time. */
+  /** Called when this task has used some of the invocation's time, so that later tasks can be marked as `late`. */
   readonly onTimeUsed?: () => void
-  /** Called if the handler ignores its time limit. The attempt then ends, and the caller must deal with what still runs. */
+  /**
+   * Called with the handler's pending promise if it keeps running after its timeout. The attempt then finishes without
+   * waiting, and the caller is responsible for that promise.
+   */
   readonly onIgnored?: (running: Promise<unknown>) => void
   /** Called right before each request that would mark the event as handled. A consumer then claims the next job early. */
   readonly onFinishing?: () => void
@@ -71,17 +83,26 @@ export type EarlyClaim = { readonly outcome: ClaimOutcome; readonly tombstone?: 
 export type Attempt = Task & {
   readonly status: 'begun'
   readonly claim: Claim
-  /** Adds the event, the handler and the number of the attempt to each line. */
+  /** A logger that adds the event id, handler name and attempt number to each entry. */
   readonly logger: Logger
-  /** The id of which the idempotency key is made. */
+  /** The event id from which `ctx.idempotencyKey` is derived. */
   readonly knownAs: string
 }
 
 export type Retry = {
   readonly status: 'retry'
-  /** In ms since 1970. */
+  /** When to retry, in epoch milliseconds. */
   readonly due: number
-  /** `stored`: this attempt has stored a failure or a wait. `row`: the row did not allow a run. `page`: more pages follow. */
+  /**
+   * Why the event needs a retry:
+   *
+   * - `stored`: this attempt recorded a failure or a delay.
+   * - `row`: the ledger row is claimed by another process, or is not due yet.
+   * - `pause`: the handler is paused.
+   * - `ledger`: the ledger is unavailable.
+   * - `turn`: the event is waiting for the rate limit.
+   * - `page`: more pages of work follow.
+   */
   readonly because: 'stored' | 'row' | 'pause' | 'ledger' | 'turn' | 'page'
 }
 
@@ -89,9 +110,9 @@ export type TaskOutcome =
   /** There is nothing left to do. The event was handled now, or was done or dead before. */
   | { readonly status: 'handled' | 'done' | 'dead' }
   | Retry
-  /** Its process crashed or was blocked before, so it may only run alone. */
+  /** The event may have crashed a process or blocked its event loop, so it must be retried in isolation. */
   | { readonly status: 'suspect' }
-  /** Make the event a dead letter, then mark the row as dead. */
+  /** All attempts are used up. The caller must dead-letter the event, then mark the ledger row as dead. */
   | { readonly status: 'exhausted'; readonly exhausted: Exhausted }
 
 export function claimRequest({ job, arrival, time, alone }: Task): ClaimRequest {
@@ -104,7 +125,10 @@ export function claimRequest({ job, arrival, time, alone }: Task): ClaimRequest 
 
 export const rateOf = (job: Job): ClaimRequest['rate'] => (job.kind === 'run' ? job.rate : undefined)
 
-/** Such a job waits for nothing: not for its row to be due, a pause, or the answer whether the event is forgotten. */
+/**
+ * Whether the job dead-letters its event immediately, because SQS is about to drop the message. Such a job ignores
+ * retry delays and pauses, and skips the check for erased events.
+ */
 export function isEarlyDeadLetterJob(job: Job): boolean {
   return job.kind === 'give-up' && job.early === true
 }

@@ -6,23 +6,32 @@ import type { Task } from './task.ts'
 /** How long a handler may go on after its signal has aborted, in ms. */
 const GRACE_MS = 2000
 
-/** How a run has reached its time limit. */
+/** Describes a handler's timeout after it has occurred. */
 export type Timeout = {
   readonly error: Error
-  /** The deadline of its function or lease came before its `timeoutSeconds`. */
+  /** True if the Lambda or lease deadline arrived before the handler's `timeoutSeconds` had elapsed. */
   readonly isCutShort: boolean
   readonly wasBlocked: boolean
 }
 
-/** The `timeoutSeconds` of one run. The deadline of the invocation ends it too. */
+/**
+ * Tracks the timeout of one handler call. It expires after `timeoutSeconds` or at the invocation's deadline, whichever
+ * comes first.
+ */
 export type TimeLimit = {
   /** Aborts when the limit is reached. */
   readonly signal: AbortSignal
-  /** When the limit is reached, in ms since 1970. */
+  /** When the timeout expires, in epoch milliseconds. */
   readonly end: number
-  /** Undefined until the limit is reached. It asks the clock, because a busy handler delays the timer. */
+  /**
+   * Returns the timeout once it has expired, and undefined before that. It checks the clock, because a handler that
+   * blocks the event loop delays the timer.
+   */
   readonly reached: () => Timeout | undefined
-  /** Resolves if the handler still runs two seconds after its whole `timeoutSeconds`, and after `committed`. Otherwise never. */
+  /**
+   * Resolves if the handler ignores its timeout: it is still running two seconds after `timeoutSeconds` has elapsed and
+   * any in-flight commit has finished. Otherwise it never settles.
+   */
   readonly ignored: (committed: () => Promise<unknown> | undefined) => Promise<'ignored'>
   readonly stop: () => void
 }
@@ -47,10 +56,11 @@ export function startTimeLimit(clock: Clock, seconds: number, time: Task['time']
     abort.abort(error)
     return timeout
   }
-  // The timer starts before the handler, which may block at once.
+  // Start the timer before the handler is called, because the handler may block the event loop immediately.
   const expired = clock.sleep(Math.max(0, end - begun), timer.signal).then(expire)
   const ignored: TimeLimit['ignored'] = async (committed) => {
-    // The function or lease ends sooner than the grace would.
+    // Skip the grace period if the deadline caused the timeout, because the invocation or lease would end before it is
+    // over.
     if ((await expired).isCutShort) return never()
     await committed()
     await clock.sleep(GRACE_MS, timer.signal)
@@ -60,7 +70,7 @@ export function startTimeLimit(clock: Clock, seconds: number, time: Task['time']
     signal: AbortSignal.any([time.signal, abort.signal]),
     end,
     reached: () => (clock.now() > end || time.signal.aborted ? expire() : timeout),
-    // It rejects when the timer is stopped.
+    // `stop` makes the pending sleep reject. In that case, never settle.
     ignored: (committed) => ignored(committed).catch(never),
     stop: () => timer.abort(ENDED),
   }

@@ -3,7 +3,10 @@ import { type Unavailable, unavailable, wasDenied } from '../ledger/unavailable.
 import { retryUntilDeadline } from './ledger-writes.ts'
 import { type AttemptDependencies, isEarlyDeadLetterJob, type Task, type Tombstone } from './task.ts'
 
-/* An attempt asks twice whether its event is forgotten: before the handler starts, and before its texts are stored. */
+/*
+ * An attempt checks twice whether `forget` has erased its event: before the handler starts, and before its error
+ * messages are stored.
+ */
 
 const NONE = { status: 'none' } as const
 
@@ -14,10 +17,14 @@ function ask(read: Promise<boolean>): Promise<Tombstone> {
 }
 
 const FRESH_MS = 5000
-/** SQS keeps no message for longer, so an older time is missing or made up. */
+/** The maximum message retention of SQS. A message that appears older has a missing or fake timestamp. */
 const OLDEST_MS = 14 * 86_400_000
 
-/** `forget` cannot close the row of a handler that has not started yet. A message that has not waited saves this read. */
+/**
+ * Checks whether `forget` has erased the event, before its handler runs. This needs the tombstone, because a handler
+ * that has not started has no ledger row for `forget` to mark. To save a read, the check is skipped for a fresh first
+ * delivery.
+ */
 export async function readTombstoneBeforeRun(
   { ledger, clock }: AttemptDependencies,
   { job, arrival: { parked, receiveCount = 1, redriven, sentAt = 0 } }: Task,
@@ -28,10 +35,13 @@ export async function readTombstoneBeforeRun(
   return hasWaited && parked === undefined && !isEarlyDeadLetterJob(job) ? ask(ledger.letters.isEnded(id)) : NONE
 }
 
-/** How long a failed read is repeated after a run, in ms. */
+/** How long to retry a failed tombstone read after the handler has run, in ms. */
 const ASK_AGAIN_MS = 5000
 
-/** If the event is forgotten after this read, its row is closed, and the write of the texts is refused. */
+/**
+ * Checks whether `forget` has erased the event, before the handler's error messages are stored. If `forget` runs after
+ * this read, it closes the ledger row, so the conditional write of those messages fails.
+ */
 export async function readTombstoneAfterRun(
   dependencies: AttemptDependencies,
   { job, arrival, time }: Task,
@@ -40,13 +50,17 @@ export async function readTombstoneAfterRun(
   if (isEarlyDeadLetterJob(job)) return NONE
   const deadline = Math.min(time.deadline, clock.now() + ASK_AGAIN_MS)
   const tombstone = await retryUntilDeadline(dependencies, deadline, () => ask(ledger.letters.isForgotten(arrival.id)))
-  // The role of a user's own loop needs no reads, and the reason is all that is known of its failure.
+  // Ignore a denied read for `createClaimer` loops. Their IAM role needs no read permission, and redacting the reason
+  // would remove the only information about the failure.
   return tombstone.status === 'denied' && job.kind === 'own-loop' ? NONE : tombstone
 }
 
 type Texts = Pick<Failure, 'reason' | 'thrown'>
 
-/** The texts of a handler may contain data of its event. They are only stored if that is known not to be forgotten. */
+/**
+ * Replaces a handler's error messages with a placeholder, unless we know that `forget` has not erased the event. The
+ * messages may contain the event's data.
+ */
 export function redactIfForgotten(texts: Texts, { status }: Tombstone): Texts {
   if (status === 'none') return texts
   if (status === 'forgotten') return { reason: 'the event is forgotten, so the reason is not stored' }

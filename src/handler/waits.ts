@@ -4,17 +4,25 @@ import { cursorOf } from '../ledger/state.ts'
 import type { CompleteLedger } from './complete-ledger.ts'
 import { type AttemptDependencies, rateOf, type Task } from './task.ts'
 
-/* How long an event waits if that uses up no attempt. */
+/* Calculates the backoff for retries that do not count as failed attempts. */
 
-/** One message brings all parked events of a hold. The rest, up to its last receive, still last for 14 days. */
+/**
+ * How many receives the backoff ignores in a held group, where one SQS message triggers all parked events. Later
+ * receives lengthen the backoff, so that the remaining ones last for 14 days.
+ */
 const SHARED_RECEIVES = 470
-/** Under a rate limit, an event is received several times although nothing is wrong. */
+/**
+ * How many receives the backoff ignores for a rate-limited handler, whose messages are redelivered several times even
+ * when nothing fails.
+ */
 const TURN_RECEIVES = 10
 
 /**
- * The number with which a wait grows: how often the event has come without getting on. That is the receives of its message,
- * less those that have another cause. An event without a message of its own also counts its runs. Both count from the last
- * page. `claim`: if the handler has asked for the wait or caused it.
+ * Returns the step of the exponential backoff: how many times the event has been delivered without progress.
+ *
+ * That is the SQS receive count, minus the receives due to paging, rate limiting or other parked events. For an event
+ * without its own SQS message, handler runs count too. Both counts restart after each committed page of work. Pass
+ * `claim` if the handler requested or caused the delay.
  */
 export function backoffStep({ job, arrival: { receiveCount = 0, parked } }: Task, claim?: Claim): number {
   const paged = cursorOf(claim?.row) === undefined ? undefined : claim?.row?.paged
@@ -26,12 +34,13 @@ export function backoffStep({ job, arrival: { receiveCount = 0, parked } }: Task
   return Math.max(1, runs, receiveCount - (isShared ? SHARED_RECEIVES : forPages + forTurns))
 }
 
-/** Since when this process has seen each ledger fail, in ms since 1970. */
+/** When each ledger's current outage began, as observed by this process, in epoch milliseconds. */
 const outages = new WeakMap<CompleteLedger, number>()
 
 /**
- * When an event comes back after a failed request to the ledger, in ms since 1970. The wait grows with the outage, because
- * receives say nothing about the ledger: turns, pages and suspects cause them too. `number` only sets its bounds.
+ * Returns when to retry an event after a failed ledger request, in epoch milliseconds. The delay grows with the
+ * duration of the outage. The backoff step `number` only sets its minimum and maximum, because rate limits, paging and
+ * crashes also raise the receive count.
  */
 export function dueAfterOutage({ ledger, clock }: AttemptDependencies, number: number): number {
   const now = clock.now()
@@ -41,7 +50,10 @@ export function dueAfterOutage({ ledger, clock }: AttemptDependencies, number: n
   return now + Math.max(ms, yieldSeconds(number) * 1000)
 }
 
-/** Call it when an attempt has stored its result. A claim alone says too little: the next request may still fail. */
+/**
+ * Resets the ledger's outage backoff. Call it once an attempt's result is stored. A successful claim is not enough,
+ * because the next request could still fail.
+ */
 export function endOutage({ ledger }: AttemptDependencies): void {
   outages.delete(ledger)
 }

@@ -1,6 +1,8 @@
 import type { Attempt, AttemptDependencies } from './task.ts'
 
-/** The warnings that this process has logged, by the ledger of their consumer or worker. */
+/**
+ * The warnings that have already been logged. The key is the ledger object, which identifies the consumer or worker.
+ */
 const logged = new WeakMap<object, Set<string>>()
 
 /** Warns of a mistake in a handler's code once for each handler and process, because every event would repeat it. */

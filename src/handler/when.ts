@@ -6,8 +6,9 @@ import type { HandlerJob } from './jobs.ts'
 import type { Attempt, AttemptDependencies } from './task.ts'
 
 /**
- * Asks the option `when`. Returns how the attempt ends, or undefined if the handler may run. Once pages have begun, it is
- * not asked: work that is half done would count as handled.
+ * Evaluates the handler's `when` filter. Returns undefined if the handler should run, and otherwise the attempt's
+ * result. The filter is skipped once a page of work is committed, because `false` would mark a half-finished event as
+ * handled.
  */
 export async function evaluateWhen(
   dependencies: AttemptDependencies,

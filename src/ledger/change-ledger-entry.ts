@@ -26,13 +26,13 @@ import {
   type Unfinished,
 } from './transitions.ts'
 
-/* What operators write to the rows and letters of a ledger. */
+/* The ledger writes behind operator commands such as `redrive`, `discard` and `forget`. */
 
 const TRIES = 8
 
 /**
- * Writes the transaction that `plan` returns. If the row has changed since it was read, reads it and plans again.
- * Returns what the last plan saw. Throws `UNAVAILABLE` if the row keeps changing.
+ * Updates a ledger entry with optimistic locking: writes the changes that `plan` returns, and on a conflict rereads the
+ * entry and calls `plan` again. Returns the entry as it was last read. Throws `UNAVAILABLE` if the conflicts persist.
  */
 async function changeLedgerEntry(
   first: LedgerEntry,
@@ -50,8 +50,9 @@ async function changeLedgerEntry(
 }
 
 /**
- * Ends a row without its handler, and deletes its letter. `takes` is asked again whenever the row has changed. `handled`:
- * the handler has finished first.
+ * Marks a ledger row as discarded, and deletes its stored message. The predicate `takes` decides whether the row
+ * qualifies, and is reevaluated if the row changes concurrently. Returns `handled` if the handler finished the event
+ * first.
  */
 export async function discardLedgerEntry(
   ledgerEntry: LedgerEntry,
@@ -66,12 +67,12 @@ export async function discardLedgerEntry(
   return last === undefined || isClosed(last.row) || takes(last) ? 'closed' : 'refused'
 }
 
-/** The most actions of a transaction. */
+/** The maximum number of actions in one DynamoDB transaction. */
 const MAX_ACTIONS = 100
 
 /**
- * Discards these rows as they were read, in one transaction with `update`. False if nothing was written: something has
- * changed, or there are no rows or too many.
+ * Discards these ledger rows and applies `update` in one transaction. Returns false and writes nothing if an item has
+ * changed since it was read, or if the list is empty or too long for a transaction.
  */
 export async function discardTogether(
   ledgerEntries: readonly LedgerEntry[],
@@ -85,17 +86,21 @@ export async function discardTogether(
   return first !== undefined && updates.length < MAX_ACTIONS && transact(first.ledger, [], [...updates, update])
 }
 
-/** With the parts of their letters, so many rows fit into a transaction. */
+/** How many ledger rows to discard in one transaction. This leaves room for the items of their stored messages. */
 const ROWS_TOGETHER = 25
-/** The transaction was too large, or kept meeting other writes. */
+/** Errors that mean that the transaction was too large, or kept conflicting with other writes. */
 const TOO_MUCH: ReadonlySet<string> = new Set(['ValidationException', 'TransactionCanceledException'])
 
-/** `last`: the row as it was read last. If it is closed, that was before the write, and only its pages can be newer. */
+/**
+ * The result of discarding one ledger row. `last` is the entry as it was last read. If `isClosed`, that read preceded
+ * the discard, and only its paging progress can have changed in between.
+ */
 export type Stopped = { readonly last: LedgerEntry; readonly isClosed: boolean }
 
 /**
- * Discards rows, and creates those that are missing: 25 in a transaction, and singly after a refusal. `takes` is asked
- * again for a row that has changed. The results are in the order of `rows`.
+ * Marks ledger rows as discarded, and creates those that are missing. Writes 25 rows per transaction, and falls back to
+ * one at a time if that fails. The predicate `takes` is reevaluated for a row that has changed. The results are in the
+ * order of `rows`.
  */
 export async function stopLedgerEntries(
   rows: readonly Unfinished[],
@@ -125,18 +130,20 @@ export async function stopLedgerEntries(
   return (await allEnded(chunksOf(rows, ROWS_TOGETHER).map(stopTogether))).flat()
 }
 
-/** Like `Promise.all`, but no write goes on after it has rejected. */
+/**
+ * Like `Promise.all`, but waits for all promises to settle first, so that no write is still in flight when it rejects.
+ */
 async function allEnded<Result>(writes: readonly Promise<Result>[]): Promise<Result[]> {
   await Promise.allSettled(writes)
   return Promise.all(writes)
 }
 
-/** The mark of a redrive. `undo` takes it back, unless somebody has changed the row. */
+/** The result of `markRedriven`. `undo` reverts the write, unless another process has changed the row since. */
 export type Mark = { readonly last: LedgerEntry | undefined; readonly undo: () => Promise<void> }
 
 /**
- * Records a redrive, and marks the dead letter if it is still the one that was read. Call it before the message is sent.
- * `last`: the row before the mark.
+ * Records a redrive in the row's history, and marks the row as redriven if it is still the same dead letter as when it
+ * was read. Call it before sending the message. The result's `last` is the entry before this write.
  */
 export async function markRedriven(ledgerEntry: LedgerEntry, act: HistoryEntry): Promise<Mark> {
   const now = ledgerEntry.ledger.clock.now()
@@ -154,8 +161,9 @@ export async function markRedriven(ledgerEntry: LedgerEntry, act: HistoryEntry):
 }
 
 /**
- * Closes the row of an event whose message was sent under another id, or to the handler `movedTo`. With `keepsLetter`,
- * the same transaction stores its letter under that name, unless the handler has the event already.
+ * Marks a ledger row as moved, after its message was redriven under another event id or to the handler `movedTo`. With
+ * `keepsLetter`, the same transaction stores the message under the new handler name, unless that handler already has
+ * the event.
  */
 export async function moveLedgerEntry(
   ledgerEntry: LedgerEntry,
@@ -179,8 +187,9 @@ export async function moveLedgerEntry(
 }
 
 /**
- * Copies the cursor of a row to the handler `movedTo`, unless that one has ended the event, or is as far. Call it before
- * the message is sent, or that would start at the first page. False if the row has ended, or the event is forgotten.
+ * Copies a row's paging cursor to the handler `movedTo`, unless that handler has finished the event or has committed at
+ * least as many pages. Call it before sending the message, or the new handler would start at the first page. Returns
+ * false if the source row is done, or `forget` has erased the event.
  */
 export async function moveCursor(ledgerEntry: LedgerEntry, movedTo: string): Promise<boolean> {
   const { ledger, id } = ledgerEntry
@@ -199,7 +208,10 @@ export async function moveCursor(ledgerEntry: LedgerEntry, movedTo: string): Pro
   return last !== undefined && !isDone(last.row) && !isForgotten
 }
 
-/** Deletes the letter of a row that is done. A consumer leaves it if it crashes, or if it is of an older version. */
+/**
+ * Deletes the stored message of a finished ledger row. A consumer leaves it behind if it crashes, or if it runs an
+ * older release.
+ */
 export async function deleteStaleLetter(ledgerEntry: LedgerEntry): Promise<void> {
   await changeLedgerEntry(ledgerEntry, withoutLetter)
 }
@@ -209,8 +221,8 @@ function withoutLetter(found: LedgerEntry): ReturnType<typeof finishLetter> {
 }
 
 /**
- * Records an operator's act in a row, without disturbing a handler that is running. Only the last few acts are kept,
- * because each delivery reads the whole row.
+ * Appends an operator action to a row's history, without invalidating a running handler's claim. Only the last few
+ * actions are kept, because each delivery reads the whole row.
  */
 export async function recordOperatorAction(ledgerEntry: LedgerEntry, act: HistoryEntry): Promise<void> {
   await changeLedgerEntry(ledgerEntry, (found) => withOperatorAction(found, act))
@@ -221,20 +233,25 @@ function withOperatorAction({ row, storedHistory: history }: LedgerEntry, act: H
   return [{ key: rowKey(row), set: { history: withEntry(row.history, act) }, expect: { pk: row.id, history } }]
 }
 
-/** Takes back {@link withOperatorAction}. A row that is not dead has no other mark of a redrive. */
+/**
+ * Reverts {@link withOperatorAction}. If the row was not dead, that history entry is all that a redrive has written.
+ */
 function withoutOperatorAction({ row, storedHistory: history }: LedgerEntry, act: HistoryEntry): readonly ItemChange[] {
   if (row === undefined) return []
   return [{ key: rowKey(row), set: { history }, expect: { history: withEntry(row.history, act) } }]
 }
 
-/** Starts the next round in the row of a dead letter. False if the row has changed. */
+/**
+ * Resets a dead letter's ledger row, so that the event gets a fresh set of attempts. Returns false if the row has
+ * changed since it was read.
+ */
 export function reopen(ledger: LedgerTable, row: LedgerRow): Promise<boolean> {
   return transact(ledger, toReopened(row, ledger.clock.now()))
 }
 
 /**
- * Stores the letter of a dead row that has none, because an older version gave it up. Does nothing if the row has
- * changed, or if the event was forgotten in the meantime.
+ * Stores the message of a dead letter in the ledger, if an older release sent it only to the DLQ. Does nothing if the
+ * row has changed, or if `forget` has erased the event in the meantime.
  */
 export async function addLetter(found: LedgerEntry, letter: Letter, names: EventNames | undefined): Promise<void> {
   if (!isDead(found.row)) return
@@ -245,19 +262,25 @@ export async function addLetter(found: LedgerEntry, letter: Letter, names: Event
   await transact(found.ledger, storeLetter(found, letter, { place, set, now: clock.now() }))
 }
 
-/** Ends the wait of a row for its next attempt. False if it does not wait. */
+/** Makes a ledger row's next attempt due now. Returns false if the row is not waiting for a retry. */
 export async function makeDue(table: LedgerTable, key: LedgerKey): Promise<boolean> {
   const [row] = await readRows(table, [key])
   if (row === undefined || !isActive(row) || isClaimed(row)) return false
   return transact(table, [changeRow({ ...key, row }, { due: Math.min(row.due, table.clock.now()) })])
 }
 
-/** Marks an event as forgotten, so that no letter of it is stored any more. `undelivered`: it must not run either. */
+/**
+ * Writes the tombstone of an erased event, which prevents its message from being stored again. With `undelivered`, it
+ * also prevents handlers from running the event.
+ */
 export async function writeTombstone(ledger: LedgerTable, id: string, at: number, undelivered: boolean): Promise<void> {
   await transact(ledger, tombstone(id, at, undelivered))
 }
 
-/** Deletes the letter and the error texts of a row, and closes it. False if `mayClose` refuses, or the row is gone. */
+/**
+ * Erases a ledger row's stored message and error messages, and closes the row so that it is not retried. Returns false
+ * if `mayClose` returns false, or the row no longer exists.
+ */
 export async function forgetLedgerEntry(
   ledgerEntry: LedgerEntry,
   act: HistoryEntry,
@@ -267,7 +290,10 @@ export async function forgetLedgerEntry(
   return last !== undefined && mayClose(last)
 }
 
-/** Moves the head of a hold past the events that have left it. An empty hold expires. It stops if a consumer is faster. */
+/**
+ * Advances the head of a held group's event list past the events that were removed from it. An empty list gets a TTL.
+ * Stops if a consumer changes the list concurrently.
+ */
 export async function trimHold(table: LedgerTable, id: string): Promise<void> {
   let hold = await readHold(table, id)
   while (hold.head < hold.tail && (await readPosition(table, id, hold.head))?.letter === undefined) {

@@ -1,7 +1,7 @@
 import { nextImmediate } from '../base/clock.ts'
 
 type CoalesceOptions<Job, Answer> = {
-  /** The most jobs in one request. */
+  /** The maximum number of jobs in one request. */
   readonly maxJobs: number
   /** Jobs with the same key are never in the same request, and never run at the same time. */
   readonly keyOf: (job: Job) => string
@@ -19,10 +19,10 @@ type Waiting<Job, Answer> = {
 }
 
 /**
- * Combines single calls into few requests. It needs no timer, so no call waits for one.
+ * Batches individual calls into as few requests as possible, without a timer that would add latency.
  *
- * The first request contains all calls of one iteration of the event loop. Calls that arrive while requests are running
- * go into the next ones.
+ * The first request contains all calls from one iteration of the event loop. Calls that arrive while requests are in
+ * flight go into the next batch.
  */
 export function coalesce<Job, Answer>(options: CoalesceOptions<Job, Answer>): (job: Job) => Promise<Answer> {
   let waiting: Waiting<Job, Answer>[] = []

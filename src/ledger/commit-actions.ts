@@ -18,7 +18,10 @@ export function completionAction(tableName: string, claim: Claim, written: Writt
   return action(tableName, rowKey(claim), toCommitted(claim, written, times), claim)
 }
 
-/** Stores the cursor instead, under the same condition. The names of the page's events get an item of their own. */
+/**
+ * Builds the transaction actions that commit one page of work. They store the cursor in the ledger row, conditional on
+ * the claim's fencing token, and list the page's follow-up events in a separate item.
+ */
 export function pageActions(
   tableName: string,
   claim: Claim,
@@ -31,13 +34,13 @@ export function pageActions(
   const { now, keepSeconds } = times
   const expires = seconds(Math.max(now, written.lastDeliverAt ?? 0)) + keepSeconds
   const names = { wrote: JSON.stringify(written.events), changed: now, expires }
-  // Each page has a claim of its own, so `runs` also tells the pages of a replay from earlier ones.
+  // Key the item by `runs`, which grows with every claim. Each page thus gets its own item, even in a replay.
   return [row, action(tableName, pageKey(claim, formatSequence(claim.runs)), names)]
 }
 
 function action(tableName: string, key: ItemKey, changes: Item, owner?: Claim): InternalWrite {
   const remove = Object.keys(changes).filter((name) => changes[name] === undefined)
-  // `paged` is a map. Both clients marshal that too.
+  // The cast is safe although `paged` is a nested map, because maps are marshalled for both kinds of DynamoDB client.
   const set = Object.fromEntries(Object.entries(changes).filter(([, value]) => value !== undefined)) as InternalItem
   const expect = owner === undefined ? {} : { token: owner.token, status: owner.status }
   const update = asUpdate<InternalItem[string]>(tableName, key, { set, remove, expect })

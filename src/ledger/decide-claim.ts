@@ -9,62 +9,75 @@ import { turnOf } from './state.ts'
 /** A request to run one handler for one event. */
 export type ClaimRequest = LedgerKey & {
   /**
-   * The round of the message, in ms since 1970. If it is later than the round of a done or dead row, the event is
-   * handled again.
+   * The message's round number, which a redrive or replay raises. If it is higher than the round of a done or dead row,
+   * the event is handled again.
    */
   readonly round: number
-  /** When the lease ends, in ms since 1970. The process must have ended by then. */
+  /** When the lease expires, in epoch milliseconds. The process must have stopped by then. */
   readonly lease: number
   /** Whether this process runs nothing else until the handler has ended. */
   readonly alone: boolean
   /** After this many attempts, the event becomes a dead letter. 1–100. */
   readonly maxAttempts: number
   readonly backoff: Backoff
-  /** The event's names, and what orders it in listings. */
+  /** The event's identifying fields, and the values by which the CLI sorts it in lists. */
   readonly about?: Ordered | undefined
-  /** @deprecated It is not stored. The manifests say which types a handler takes. */
+  /** @deprecated This value is ignored. The consumer's manifest records each handler's event types. */
   readonly takes?: string | undefined
-  /** The version of the consumer, for a new row. A replay has none: it runs only the handlers that it names. */
+  /**
+   * The consumer's version, to record in a new row. Absent for a replay, which runs only the handlers that it targets.
+   */
   readonly version?: string | undefined
-  /** Only for an event with a hashed id. Rounds before this one belong to an earlier event with the same id. */
+  /**
+   * The event's creation time. Set only for legacy ids that are a hash of the key, and so can be reused. A row with a
+   * lower round number belongs to an earlier event with the same id.
+   */
   readonly life?: number | undefined
-  /** The handler holds a group behind its dead letter. Then a row with a position only runs as `parked`. */
+  /**
+   * True for `onDeadLetter: 'hold'`. A row that is queued in a held group can then be claimed only by passing it as
+   * `parked`.
+   */
   readonly holds?: boolean | undefined
-  /** The row, as it was read at the head of its hold. */
+  /** The ledger row that was read for this event, if it is the first event of a held group. */
   readonly parked?: LedgerRow | undefined
-  /** Claims a failed row before it is due, in order to give the event up. */
+  /** Allows claiming a row before its retry is due, in order to dead-letter the event. */
   readonly early?: boolean | undefined
-  /** The rate limit of the handler. A row that waits for its turn under another one is claimed at once. */
+  /**
+   * The handler's current rate limit. If the row was postponed under a different limit, it can be claimed immediately.
+   */
   readonly rate?: Rate | undefined
 }
 
 /** What a claim writes, apart from its token, lease and times. */
 export type ClaimedState = Pick<LedgerRow, 'attempts' | 'round' | 'runs'> & { readonly status: 'running' | 'alone' }
 
-/** The right to run one handler for one event until `lease`, in ms since 1970. */
+/** The exclusive right to run one handler for one event until `lease`, in epoch milliseconds. */
 export type Claim = Pick<LedgerRow, 'id' | 'name' | 'token' | 'lease'> &
   ClaimedState & {
     readonly about?: Ordered
-    /** The row after this claim. Only if there was a row before. */
+    /** The ledger row as this claim has updated it. Absent if the claim created the row. */
     readonly row?: LedgerRow
-    /** The turn for which the event has waited, under the rate limit of the request. */
+    /** The event's reserved time in the rate limit's backlog, if it has already waited under the current limit. */
     readonly turn?: Turn
   }
 
 export type Failure = {
   /** The attempts so far, including this one. */
   readonly attempts: number
-  /** When the event may be claimed again, in ms since 1970. `NEVER`: this was the last attempt. */
+  /** When the event may be claimed again, in epoch milliseconds. `NEVER` means that this was the last attempt. */
   readonly due: number
   /** 1–512 bytes without control characters. */
   readonly reason: string
-  /** What the handler threw. The row keeps it for the last attempts. */
+  /** The error that the handler threw. The ledger row keeps the errors of the most recent attempts. */
   readonly thrown?: Thrown
-  /** Set if the handler was called under a rate limit. The row keeps this for `status`. */
+  /** Set if the handler has a rate limit. It is stored so that the `status` command can detect outages. */
   readonly limitedCall?: LimitedCall
 }
 
-/** `isRequested`: the handler threw `retryLater`. `mayBePoll`: it did so with `seconds`, and without `all`. */
+/**
+ * Details of an unsuccessful call of a rate-limited handler. `streak` counts consecutive failures. `isRequested` means
+ * that the handler threw `retryLater`, and `mayBePoll` that it did so with `seconds` but without `all`.
+ */
 export type LimitedCall = { readonly streak: Series; readonly isRequested: boolean; readonly mayBePoll: boolean }
 
 /**
@@ -76,31 +89,37 @@ export type Exhausted = Pick<LedgerRow, 'id' | 'name' | 'token' | 'status' | 'at
 }
 
 /**
- * How the claim before this one ended. `lapsed`: its lease ended, and other events may have run in the same process.
- * `crashed`: it ran alone and crashed the process, so one attempt is used up.
+ * Why an expired claim was taken over. `lapsed`: its process may have been running other events too, so no attempt is
+ * counted. `crashed`: the event crashed the process while running in isolation, which uses up an attempt.
  */
 export type TakenOver = 'lapsed' | 'crashed'
 
 /** Why a handler may not run now. */
 export type Refusal =
-  /** The event was done or dead in this round or a later one. `letter`: it still has one, which can go. */
+  /**
+   * The message is a duplicate, because the event is already done or dead. `letter` is set if the ledger still has a
+   * stored message, which can now be deleted.
+   */
   | { readonly status: 'done'; readonly letter?: LedgerKey }
   | { readonly status: 'dead' }
   /**
-   * Another process runs the handler, or the event waits for its next attempt. No attempt is used up. `until` is in ms
-   * since 1970. `turnGivenAt`: only if it waits for its turn.
+   * Another process is running the handler, or the next attempt is not due yet. No attempt is used up. `until` is in
+   * epoch milliseconds. If the event is waiting for the rate limit, `turnGivenAt` is when it was scheduled.
    */
   | { readonly status: 'deferred'; readonly until: number; readonly turnGivenAt?: number }
   /**
-   * The process crashed while this handler ran, and this handler may be the cause. Now it may only run alone. If the
-   * process crashes again, this handler was the cause.
+   * A process crashed while this handler was running, so the event must be retried in isolation. A second crash then
+   * proves that this handler is the cause.
    */
   | { readonly status: 'suspect' }
-  /** Copy the event to the dead-letter queue, then call `markDead`. `crashed`: this claim found the last crash. */
+  /**
+   * All attempts are used up: copy the event to the DLQ, then call `markDead`. `crashed` is set if this claim
+   * discovered that the last attempt had crashed.
+   */
   | { readonly status: 'exhausted'; readonly exhausted: Exhausted; readonly crashed?: true }
 
 export type ClaimDecision =
-  /** The handler may run. First write `state`, if the row has not changed since it was read. */
+  /** The handler may run, once `state` has been written on the condition that the row is unchanged. */
   { readonly status: 'free'; readonly state: ClaimedState; readonly takenOver?: TakenOver } | Refusal
 
 const CRASHED = 'the process ended while only this handler was running'
@@ -108,20 +127,26 @@ const OUT_OF_TIME =
   "the function's time ran out while only this handler was running; give it `timeoutSeconds`, or raise the timeout"
 const UNKNOWN_FAILURE = 'no reason stored'
 
-/** If a row was changed more than this far in the future, a wrong clock wrote its times. In ms. */
+/**
+ * The maximum tolerated clock skew, in ms. If a row's write timestamp is further in the future, its lease and retry
+ * time are ignored.
+ */
 export const MAX_SKEW_MS = 600_000
 
-/** Whether something was written at a time that is too far in the future. Times are in ms since 1970. */
+/**
+ * Whether a write timestamp is so far in the future that the writer's clock must be wrong. Times are in epoch
+ * milliseconds.
+ */
 export const isFromWrongClock = (writtenAt: number, now: number): boolean => writtenAt > now + MAX_SKEW_MS
 
 /** How long an event waits after another process has changed its row, in ms. */
 export const CONTENDED_MS = 1000
 
 /**
- * Decides from a ledger row whether the handler may run. The decision is then written under the condition that the row
- * still has the same token and status. docs/internals/ledger.md draws the states.
+ * Decides from a ledger row whether the handler may run. The caller then writes the claim on the condition that the
+ * row's token and status are unchanged. See docs/internals/ledger.md for the state diagram.
  *
- * A later round starts a done or dead row again. An expired row counts as missing.
+ * A redrive or replay (a higher `round`) restarts a done or dead row. An expired row counts as missing.
  */
 export function decideClaim(row: LedgerRow | undefined, request: ClaimRequest, now: number): ClaimDecision {
   if (request.holds && row?.position !== request.parked?.position)
@@ -131,7 +156,10 @@ export function decideClaim(row: LedgerRow | undefined, request: ClaimRequest, n
   return { ...decision, letter: { id: row.id, name: row.name } }
 }
 
-/** If the row belongs to an event of another source with the same id, returns the id that this event gets instead. */
+/**
+ * Detects an id collision: if the row belongs to an event from another source, returns a source-qualified id to use for
+ * this event instead.
+ */
 export function idAfterCollision(
   row: LedgerRow | undefined,
   { id, about }: Pick<ClaimRequest, 'id' | 'about'>,
@@ -153,12 +181,14 @@ function decideByStatus(row: LedgerRow | undefined, request: ClaimRequest, now: 
   // Ignore times from a wrong clock. Otherwise a clock that is a day ahead would block the event for a day.
   const wait = (until: number): Refusal | undefined =>
     until > now && !isFromWrongClock(row.changed, now) ? { status: 'deferred', until } : undefined
-  // A message of an older round is a second copy of the same work. It never sets the row back to the older round.
+  // A message from an earlier redrive round is a duplicate, so it must never lower the row's round number.
   const state = { attempts: row.attempts, round: Math.max(row.round, round), runs }
   if (turnOf(row) !== undefined) {
-    // Nothing runs while a row waits for its turn, even if it is that of a suspect.
+    // No handler runs while a row waits for the rate limit. The status `running` here only records that a crash
+    // interrupted the event.
     const isSuspect = row.status === 'running' && !request.early
-    // A request that gives the event up has no rate limit.
+    // Keep waiting only if the same rate limit still applies. A request to dead-letter the event has no limit, so it
+    // proceeds.
     if (turnUnder(row, request, now) && wait(row.due))
       return { status: 'deferred', until: row.due, turnGivenAt: row.changed }
     if (isSuspect && !request.alone) return { status: 'suspect' }
@@ -175,8 +205,8 @@ function decideByStatus(row: LedgerRow | undefined, request: ClaimRequest, now: 
       if (!request.alone) return wait(row.lease) ?? { status: 'suspect' }
       return wait(row.lease) ?? { status: 'free', state: { ...state, status: 'alone' }, takenOver: 'lapsed' }
     case 'alone': {
-      // Only this handler can have caused the crash. This counts as a failed attempt at the end of the lease, and the
-      // usual wait follows.
+      // The handler ran in isolation, so it must have caused the crash. Count a failed attempt, and start the normal
+      // backoff from the lease's expiry.
       const attempts = row.attempts + 1
       const atLimit = attempts >= request.maxAttempts
       const held = wait(row.lease)
@@ -189,7 +219,10 @@ function decideByStatus(row: LedgerRow | undefined, request: ClaimRequest, now: 
   }
 }
 
-/** The turn of a row, if it is in the line of the request's rate limit, and no wrong clock has given it. */
+/**
+ * Returns the row's rate-limit reservation (turn) if it is still valid: the limit is unchanged, and the row was not
+ * written with a skewed clock.
+ */
 export function turnUnder(row: LedgerRow | undefined, { rate }: ClaimRequest, now: number): Turn | undefined {
   if (row === undefined || isFromWrongClock(row.changed, now)) return undefined
   const turn = turnOf(row)

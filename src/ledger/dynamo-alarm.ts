@@ -4,8 +4,9 @@ import { type LedgerTable, rowKey } from './items.ts'
 import type { LedgerKey } from './ledger-row.ts'
 
 /**
- * Raises the alarm for a dead letter that has no copy. A consumer has no metrics of its own, but DynamoDB counts each
- * kind of request to a table: see `ALARM_OPERATION`. Rejects with the error of the AWS SDK.
+ * Triggers the dead-letter alarm when a message could not be sent to the DLQ. A consumer has no custom metrics by
+ * default, so this sends a `TransactGetItems` request purely as a signal: the alarm watches DynamoDB's metric for that
+ * operation (see `ALARM_OPERATION`). Rejects with the AWS SDK's error.
  */
 export async function raiseAlarm({ client, tableName }: LedgerTable, key: LedgerKey): Promise<void> {
   const Get = { TableName: tableName, Key: marshalItem(rowKey(key)) }

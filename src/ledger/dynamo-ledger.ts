@@ -63,11 +63,11 @@ const KEEP_DAYS: Range = { min: 1, max: 3650, default: 30, unit: 'days' }
 const TABLE_NAME = /^[A-Za-z0-9_.-]{3,255}$/
 
 /**
- * Creates the ledger, which remembers in DynamoDB which handler has handled which event. On Lambda, it needs no
- * options.
+ * Creates the ledger, the DynamoDB idempotency store that records which handler has handled which event. On Lambda, it
+ * needs no options.
  *
- * The ledger table must be in the account and Region of the tables that your handlers write to. The kind of client
- * decides how the items of `ctx.commit` look.
+ * The ledger table must be in the account and Region of the tables that your handlers write to. `ctx.commit` takes
+ * plain values by default, or AttributeValues if you pass a `client`.
  */
 export function createLedger(options: LedgerOptions = {}): Ledger & FormerMembers {
   markConsumer()
@@ -75,13 +75,16 @@ export function createLedger(options: LedgerOptions = {}): Ledger & FormerMember
   const { tableName, clock = systemClock } = options
   if (tableName === undefined) return withVariable(TABLE, (name) => createLedger({ ...options, tableName: name }))
   const chosen = chooseClient(options)
-  // Users can call this committer themselves, so its outcomes have advice.
+  // Add troubleshooting advice to this committer's outcomes, because users can call it directly.
   const committer = committerOf(withAdvice(createSession(chosen)), clock)
   const [ledger, writes] = openLedger(chosen, tableName, clock, options.keepDays)
   return allowEarlyClaims(withFormerMembers({ ...ledger, committer }), writes)
 }
 
-/** Like `createLedger({ clock })`. A consumer that uses it has no code for other options and clients in its bundle. */
+/**
+ * Equivalent to `createLedger({ clock })`. It is separate so that bundlers can drop the code for other options and
+ * clients.
+ */
 export function defaultLedger(clock: Clock): Ledger {
   return withVariable(TABLE, (tableName) => allowEarlyClaims(...openLedger(defaultClient(), tableName, clock)))
 }
@@ -132,19 +135,22 @@ function openLedger(chosen: ChosenClient, tableName: string, clock: Clock, days?
   return [ledger, { claimNew, withdraw }]
 }
 
-/** The most statements in one `BatchExecuteStatement`. Each must be for another item. */
+/** The maximum number of statements in one `BatchExecuteStatement`. Each must target a different item. */
 const MAX_STATEMENTS = 25
 
-/** An INSERT says `DuplicateItem`. An UPDATE says `ConditionalCheckFailed`, also if there is no row. */
+/**
+ * The PartiQL error codes for a failed condition. An INSERT returns `DuplicateItem`. An UPDATE returns
+ * `ConditionalCheckFailed`, even if the row does not exist.
+ */
 const REFUSED: ReadonlySet<unknown> = new Set(['ConditionalCheckFailed', 'DuplicateItem'])
 /** Codes of temporary errors. With any other code, the same statement would fail again. */
 const TRANSIENT_CODES: ReadonlySet<string> = new Set([...BUSY, ...THROTTLING])
 
 /**
- * Stores the ledger in DynamoDB. Up to 25 writes share one request.
+ * Stores the ledger in DynamoDB, batching up to 25 writes into one request.
  *
- * If a write is refused, the answer contains the current row. Some local engines leave it out. Then one consistent
- * `BatchGetItem` reads the rows of all refused writes.
+ * If a write's condition fails, DynamoDB returns the current row. Some local emulators omit it, so those rows are then
+ * fetched with one strongly consistent `BatchGetItem`.
  */
 export function createDynamoStore(options: LedgerTable): LedgerStore {
   const send = async (writes: readonly LedgerWrite[]): Promise<readonly WriteAnswer[]> => {
@@ -170,7 +176,10 @@ export function createDynamoStore(options: LedgerTable): LedgerStore {
   }
 }
 
-/** A successful answer has one response for each statement. A missing response counts as not applied. */
+/**
+ * Converts the response for one PartiQL statement into a write result. DynamoDB should return one response per
+ * statement, so a missing one counts as a retryable failure.
+ */
 function toAnswer(
   response: BatchStatementResponse | undefined,
   statement: BatchStatementRequest | undefined,
@@ -192,7 +201,7 @@ function toAnswer(
     : { status: 'refused', entry }
 }
 
-/** Names contain no space, so the last space ends the id. */
+/** Joins a key into one string. It is unambiguous, because handler names contain no spaces. */
 function keyText({ id, name }: LedgerKey): string {
   return `${id} ${name}`
 }

@@ -11,8 +11,9 @@ import { type Item, type ItemKey, type LedgerTable, slotCounterKey, turnCounterK
 import type { Rate } from './ledger-row.ts'
 
 /*
- * Two items hand out times, a step apart. The gate gives slots, at which handlers start: only it keeps the limit. The line
- * gives turns, at which waiting events come back: a wrong line costs only time. Each item stores the last time that it gave.
+ * A rate limit uses two atomic counters, each of which stores the last time it handed out. The slot counter (`gate`)
+ * reserves start times for handlers, and enforces the limit. The turn counter (`line`) schedules the redelivery of
+ * waiting events, so an error in it can only cause delay.
  */
 
 /** A rate limit, for one value of its `key`. */
@@ -20,59 +21,84 @@ export type KeyedRate = Rate & { readonly key: string }
 
 type Pace = Pick<Rate, 'runs' | 'perSeconds'>
 
-/** Times are in ms since 1970. The functions reject if DynamoDB does not answer. That may waste a time, but never doubles one. */
+/**
+ * Reserves times under a rate limit, in epoch milliseconds. The functions reject if DynamoDB is unavailable. A lost
+ * response can waste a reservation, but no time is handed out twice.
+ */
 export type Limits = {
-  /** The next free place in the line. */
+  /** Reserves a redelivery time (turn) at the end of the rate limit's backlog. */
   readonly takeTurn: (rate: KeyedRate) => Promise<number>
-  /** The next free slot. Undefined if that is later than `latest`, plus the time that DynamoDB takes to answer. */
+  /**
+   * Reserves the next free start time (slot). Returns undefined if it would be later than `latest` plus an allowance
+   * for DynamoDB's latency.
+   */
   readonly takeSlot: (rate: KeyedRate, latest: number) => Promise<number | undefined>
-  /** Whether a turn that was given at this time belongs to a line that no longer moves. */
+  /**
+   * Whether a backlog reservation made at `givenAt` is obsolete, because the backlog was reset or has stopped
+   * advancing.
+   */
   readonly isTurnLost: (rate: KeyedRate, givenAt: number) => Promise<boolean>
-  /** The limit of the handler that took the last slot, as far as this process knows, if it allows more than `rate`. */
+  /**
+   * Returns the rate of the handler that last used this shared limit, if it is higher than `rate`. Uses only cached
+   * data.
+   */
   readonly fasterTaker?: (rate: KeyedRate) => Pace | undefined
 }
 
 /**
- * How long after its slot a handler may start, in ms. With a step of 1.05 × period ÷ runs, one start too many is at least
- * 102 % of the period away. The 2 % are for clocks that differ.
+ * How long after its reserved time a handler may still start, in ms: 3 % of the limit's period. Reservations are 1.05 ×
+ * period ÷ runs apart, so even with this delay, `runs` + 1 calls span at least 102 % of the period. The remaining 2 %
+ * allows for clock skew.
  */
 export const toleranceOf = ({ perSeconds }: Rate): number => perSeconds * 30
-/** The time between two slots, or two turns, in ms. */
+/** The interval between two handler calls under a rate limit, in ms. It includes a 5 % safety margin. */
 export const intervalOf = ({ runs, perSeconds }: Pace): number => (perSeconds * 1050) / runs
 
-/** Stored times are in µs, because a step can be 2.1 ms. */
+/** The counters store microseconds, because the interval between calls can be as short as 2.1 ms. */
 const MICRO = 1000
 const KEEP_SECONDS = 2 * 86_400
-/** A line starts anew if its gate has been idle for this time and two steps, in ms. */
+/** A rate limit's backlog counter is reset if no handler has started for this many ms plus two call intervals. */
 const IDLE_MS = 60_000
-/** How much clocks may differ before a turn looks older than its line, and how long a read of a line holds. In ms. */
+/**
+ * How long a cached counter value counts as fresh, in ms. Also the clock skew allowed when checking whether a
+ * reservation predates a counter reset.
+ */
 const FRESH_MS = 5000
-/** A round trip that takes longer is slow, in ms. */
+/** The DynamoDB latency above which a request counts as slow, in ms. */
 const SLOW_MS = 100
-/** How far ahead a time is taken at most, in ms: after one slow round trip, and after two. */
+/**
+ * Caps how far ahead a start time is reserved to allow for DynamoDB's latency, in ms: after one slow request, and after
+ * two in a row.
+ */
 const LONGEST_LEAD_MS = { once: 1000, twice: 5000 }
-/** How often a take is planned while other processes keep moving the time. */
+/** How many times to try a reservation while other processes keep updating the counter. */
 const MAX_TRIES = 6
 const MAX_RESERVATIONS = 100
-/** For how many items a process remembers what it has seen. */
+/** The maximum number of counter items that a process caches. */
 const MAX_ITEMS = 10_000
 
-/** `withinMs`: how long after the answer the time may be. */
+/** A request to reserve a time that is at most `withinMs` after DynamoDB's expected response. */
 type Reservation = { readonly rate: Rate; readonly withinMs: number }
 
-/** One item, as this process saw it last. `last` is in µs, the other times in ms. */
+/**
+ * The cached state of one rate-limit counter item. `last` is the latest reserved time in microseconds. The other times
+ * are in ms.
+ */
 type Schedule = {
   readonly key: ItemKey
   last: number
-  /** When it last started from the present, because it had no time to continue from. */
+  /** When the counter was last reset to the current time, for example after being idle. */
   began: number
   seenAt: number
-  /** The limit of its last taker. Older versions do not store it. */
+  /** The rate of the handler that made the last reservation. Older releases do not store it. */
   taker?: Pace | undefined
   reading?: Promise<void> | undefined
 }
 
-/** How far ahead a time must be, so that it has not passed when the answer comes. A slow table also varies more. */
+/**
+ * Returns how far ahead to reserve a time, so that it is still in the future when DynamoDB responds. Takes the last two
+ * latencies, and adds 50 % if both were slow, because a slow table's latency varies more.
+ */
 function leadTimeOf([last, before]: readonly [number, number]): number {
   if (Math.min(last, before) <= SLOW_MS) return Math.min(LONGEST_LEAD_MS.once, last)
   return Math.min(LONGEST_LEAD_MS.twice, 1.5 * Math.max(last, before))
@@ -81,8 +107,8 @@ function leadTimeOf([last, before]: readonly [number, number]): number {
 const hashOf = ({ name, key }: KeyedRate): string => sha256(JSON.stringify([name, key])).slice(0, 32)
 
 /**
- * Empties the waiting line of a rate limit. Each event that still waits takes a new turn when it is next received. The gate
- * is not changed, so the limit holds. Does nothing if the line does not exist.
+ * Resets a rate limit's backlog counter, if it exists. Each waiting event reserves a new time when it is next
+ * delivered. The limit is still enforced, because the separate counter of start times is unchanged.
  */
 export async function restartLine({ client, tableName, clock }: LedgerTable, rate: KeyedRate): Promise<void> {
   const change = { set: marshalItem({ last: 0, began: clock.now() }), condition: 'attribute_exists(#last)' }
@@ -104,7 +130,7 @@ export function createLimits(table: LedgerTable): Limits {
   const learn = (schedule: Schedule, { last = 0, began = 0, taker }: Item = {}): void => {
     Object.assign(schedule, { last: Number(last), began: Number(began), taker, seenAt: clock.now() })
   }
-  /** The events of a batch share one read. */
+  /** Refreshes the cached counters from DynamoDB. Concurrent callers share one request. */
   const read = (first: Schedule, ...more: readonly Schedule[]): Promise<void> => {
     const all = [first, ...more]
     first.reading ??= readItems(
@@ -118,7 +144,10 @@ export function createLimits(table: LedgerTable): Limits {
     return first.reading
   }
 
-  /** Returns the new `last`, or undefined if the condition failed. Either way, `schedule` then has what is stored. */
+  /**
+   * Updates a counter item. Returns its new `last`, or undefined if the condition failed. In both cases, refreshes
+   * `schedule` with the stored values.
+   */
   const update = async (schedule: Schedule, change: Change): Promise<number | undefined> => {
     const sentAt = clock.now()
     const set = { ...change.set, ...marshalItem({ expires: seconds(sentAt) + KEEP_SECONDS }) }
@@ -139,7 +168,10 @@ export function createLimits(table: LedgerTable): Limits {
     }
   }
 
-  /** Takes up to `count` times with one write. A write that is sent twice only wastes times. */
+  /**
+   * Reserves up to `count` consecutive times with one write. If the write is applied twice, the extra reservations just
+   * go unused.
+   */
   const reserve = async (
     schedule: Schedule,
     { rate, withinMs }: Reservation,
@@ -151,9 +183,9 @@ export function createLimits(table: LedgerTable): Limits {
       const now = clock.now()
       const earliest = Math.ceil(now + leadTimeOf(roundTrips)) * MICRO
       const end = Math.min(LAST_TURN * MICRO, earliest + Math.max(0, Math.floor(withinMs)) * MICRO)
-      // A time that has only just passed can still be used. So one late start does not delay all that follow.
+      // Allow reserving a time that is slightly in the past, so that one late call does not shift all later ones.
       const oldest = earliest - step - (toleranceOf(rate) / 2) * MICRO
-      // No gate is so far ahead, unless a wrong clock has set it.
+      // A counter beyond this time must have been written with a skewed clock, and is reset.
       const wrong = Math.min(Number.MAX_SAFE_INTEGER, end + MAX_SKEW_MS * MICRO)
       const isIdle = schedule.last < oldest || schedule.last > wrong
       const room = Math.floor((end - (isIdle ? earliest : schedule.last + step)) / step) + 1
@@ -178,7 +210,8 @@ export function createLimits(table: LedgerTable): Limits {
   }
 
   const open = (key: ItemKey, rate: Rate): NonNullable<ReturnType<typeof known.get>> => {
-    // Handlers of one name may have different limits during a deployment. Each keeps its own step.
+    // Include the rate in the cache key. During a deployment, handlers can share a limit name but have different rates,
+    // and each needs its own interval.
     const id = `${key.pk} ${rate.runs} ${rate.perSeconds}`
     const found = known.get(id)
     if (found !== undefined) return found
@@ -201,7 +234,10 @@ export function createLimits(table: LedgerTable): Limits {
     return { gate: open(slotCounterKey(hash), rate), line: open(turnCounterKey(hash, rate), rate) }
   }
 
-  /** Whether the events in this line have stopped coming for their turns, as after a purge, or a wrong clock has begun it. */
+  /**
+   * Whether the rate limit's backlog counter should be reset: its events have stopped arriving, as after a queue purge,
+   * or it was started with a skewed clock.
+   */
   const isAbandoned = async (rate: KeyedRate): Promise<boolean> => {
     const { gate, line } = itemsOf(rate)
     const looksIdle = (): boolean => {
@@ -222,7 +258,7 @@ export function createLimits(table: LedgerTable): Limits {
       const turn = await take()
       const { began } = line
       if (turn < clock.now() + FRESH_MS || !(await isAbandoned(rate).catch(() => false))) {
-        // Another event of this process may have started the line anew meanwhile.
+        // If a concurrent call has reset the counter in the meantime, reserve again.
         return line.began === began ? turn : take()
       }
       await update(line, { set: marshalItem({ last: 0, began: clock.now() }), expect: marshalItem({ began }) })
@@ -240,5 +276,8 @@ export function createLimits(table: LedgerTable): Limits {
   }
 }
 
-/** In the year 2223. In µs, JavaScript still counts exactly up to it. */
+/**
+ * The latest time that can be reserved, in epoch milliseconds (the year 2223). Converted to microseconds, it is still a
+ * safe integer.
+ */
 const LAST_TURN = 8e12

@@ -9,7 +9,10 @@ import { readPartition } from './dynamo-reads.ts'
 import { type Item, type LedgerTable, manifestKey } from './items.ts'
 import type { Rate } from './ledger-row.ts'
 
-/** The rate limit of `consumer/handler` for these types. `isForAll`: it has no `key`, and the handler has no `when`. */
+/**
+ * A handler's rate limit for these event types. `isForAll` is true if every event counts against the same limit: there
+ * is no `key` and no `when` filter.
+ */
 export type DeclaredLimit = {
   readonly handler: string
   readonly types: readonly string[]
@@ -17,33 +20,54 @@ export type DeclaredLimit = {
   readonly isForAll: boolean
 }
 
-/** One version of a consumer or worker, as it has run on one queue. Times are in ms since 1970. */
+/**
+ * A ledger item that lists the handlers of one version of a consumer or worker, and records when and on which queue it
+ * ran. Times are in epoch milliseconds.
+ */
 export type Manifest = ConsumerOutline & {
-  /** A hash of the outline. The ledger rows that it creates have it too. */
+  /**
+   * A hash of the consumer's handler names and event types. It is also stored in the ledger rows that this version
+   * creates.
+   */
   readonly version: string
-  /** Absent for workers. */
+  /** The URL of the consumer's queue. Absent for workers, which have no queue. */
   readonly queueUrl?: string
-  /** How long it keeps ledger rows. */
+  /** The retention period of the ledger rows that this version writes. */
   readonly keepSeconds: number
   readonly firstSeen: number
-  /** It may have run for up to {@link MANIFEST_EVERY_MS} longer. */
+  /**
+   * When this version last updated its manifest. It may have kept running for up to {@link MANIFEST_EVERY_MS} after
+   * that.
+   */
   readonly lastSeen: number
-  /** When it was last seen with each version of this package. */
+  /** Maps each version of this package to the time when the consumer was last seen using it. */
   readonly packageVersions?: Readonly<Record<string, number>>
-  /** Those of the process that was last seen. They are not part of the version. Absent if it has none, or is older. */
+  /**
+   * The rate limits of the process that last wrote the manifest. They do not affect `version`. Absent if that process
+   * has no limits or runs an older release.
+   */
   readonly limits?: readonly DeclaredLimit[]
 }
 
 export type Running = Pick<Manifest, 'version' | 'queueUrl' | 'limits'> & { readonly outline: ConsumerOutline }
 
-/** Notes that a version runs, unless this process has done so within the last hour. Rejects if DynamoDB does not answer. */
+/**
+ * Records in the ledger that a consumer version is running, at most once an hour per process. Rejects if DynamoDB is
+ * unavailable.
+ */
 export type NoteManifest = (running: Running) => Promise<void>
 
 export const MANIFEST_EVERY_MS = 3_600_000
-/** A consumer that seldom gets an event must still be known when its queue is purged. */
+/**
+ * The minimum TTL of a manifest. It is long so that `verify` still knows a rarely invoked consumer if that consumer's
+ * queue is purged.
+ */
 const MIN_KEEP_SECONDS = 400 * 86_400
 
-/** Each version of the package has its own attribute, so two that run side by side do not overwrite each other. */
+/**
+ * The prefix of the last-seen attributes. Each package version has its own attribute, so that versions running side by
+ * side do not overwrite each other.
+ */
 const SEEN_WITH = 'v:'
 
 export function createManifests(
@@ -58,7 +82,8 @@ export function createManifests(
     if (now < (noted.get(name) ?? 0) + MANIFEST_EVERY_MS) return
     const expires = Math.floor(now / 1000) + Math.max(keepSeconds + MANIFEST_EVERY_MS / 1000, MIN_KEEP_SECONDS)
     const set = { outline: JSON.stringify(outline), version, queueUrl, keepSeconds, lastSeen: now, expires }
-    // A change of `keepDays` gets an item of its own, because rows with the former time are still there.
+    // Include the retention in the key. After `keepDays` changes, rows with the old TTL still exist, so the old
+    // manifest must remain too.
     const key = manifestKey(sha256(`${name} ${keepSeconds}`).slice(0, 32))
     const change = {
       set: marshalItem({
@@ -85,7 +110,8 @@ function parseManifest(item: Item): Manifest | undefined {
   if (outline === undefined || !isText(version) || ![keepSeconds, firstSeen, lastSeen].every(Number.isFinite))
     return undefined
   const seen = Object.entries(item).filter(([name, at]) => name.startsWith(SEEN_WITH) && Number.isFinite(at))
-  // A process without limits leaves those of an earlier one in the item.
+  // A process without rate limits does not clear the stored ones, so they are current only if their timestamp equals
+  // `lastSeen`.
   const { at, all } = Object(item['limits'])
   return {
     ...outline,

@@ -4,15 +4,19 @@ import { pageKey } from './items.ts'
 import type { LedgerEntry } from './ledger-entries.ts'
 import { parseDetails, type WrittenEvent } from './ledger-row.ts'
 
-/** An event that a handler has committed. `at`: when, or a later time, in ms since 1970. */
+/** A follow-up event that a handler has committed. `at` is an upper bound on the commit time, in epoch milliseconds. */
 export type Effect = { readonly names: WrittenEvent; readonly writtenBy: string; readonly at: number }
 
-/** A page has up to 100 events, and most callers need only the first ones. */
+/**
+ * How many page items to read per query. It is small, because each item lists up to 100 events and most callers need
+ * only the first few.
+ */
 const PAGES_PER_QUERY = 25
 
 /**
- * Yields the events that handlers have committed, page by page. The row has those of the last page. The other pages are
- * read only for a row that has some, and only as far as the caller iterates. Rejects with the errors of the AWS SDK.
+ * Yields the follow-up events that handlers have committed. The ledger row lists the events of the final commit. If the
+ * work was split into pages, the earlier pages are separate items, which are queried lazily. Rejects with the AWS SDK's
+ * errors.
  */
 export async function* readEffects(ledgerEntries: readonly LedgerEntry[]): AsyncGenerator<Effect> {
   for (const ledgerEntry of ledgerEntries) {

@@ -8,13 +8,13 @@ import { NEVER } from './ledger-row.ts'
 import { operatorSpans, ownSpans, type Span, withOwnPause } from './pause-spans.ts'
 import { type Unavailable, unavailable, wasDenied } from './unavailable.ts'
 
-/** The pauses that are in force for a handler or a consumer. Times are in ms since 1970. */
+/** The active pauses of a handler or a consumer. Times are in epoch milliseconds. */
 export type Pause = {
   /** `consumer/handler`, or `consumer` for all its handlers. */
   readonly name: string
-  /** Without `until`, it lasts until an operator ends it. */
+  /** A pause that an operator has set. Without `until`, it lasts until an operator ends it. */
   readonly operator?: { readonly by: string; readonly reason?: string; readonly since: number; readonly until?: number }
-  /** The handler has paused itself until then. */
+  /** When the pause ends, if the handler has paused itself with `retryLater({ all: true })`. */
   readonly until?: number
   readonly reason?: string
 }
@@ -34,7 +34,10 @@ export async function listPauses(table: LedgerTable): Promise<readonly Pause[]> 
   return pauses.filter((pause) => pause !== undefined)
 }
 
-/** A handler's reason may contain data of its event. So only that event's row has it, where `forget` deletes it. */
+/**
+ * Parses a pause, and looks up its reason if the handler paused itself. The reason may contain event data, so it is
+ * stored only in the event's ledger row, where `forget` can erase it.
+ */
 async function withReason(table: LedgerTable, item: Item): Promise<Pause | undefined> {
   const pause = parsePause(item, table.clock.now())
   const { eventId } = item
@@ -49,7 +52,7 @@ export async function setPause(
   operator: NonNullable<Pause['operator']>,
 ): Promise<void> {
   const item = await readPause(table, name)
-  // A pause that has run out is replaced here, and one that is repeated goes on.
+  // Save an expired operator pause to the history before overwriting it. A pause that is still active simply continues.
   const hasRunOut = item['operator'] !== undefined && parsePause(item, table.clock.now())?.operator === undefined
   const set = { operator, ...(hasRunOut && { operatorSpans: operatorSpans(item) }) }
   await table.client.send(new UpdateItemCommand(toUpdate(table.tableName, { key: pauseKey(name), set })))
@@ -60,7 +63,7 @@ async function readPause(table: LedgerTable, name: string): Promise<Item> {
   return (await readPartition(table, pk)).find((item) => item['sk'] === sk) ?? {}
 }
 
-/** Ends the pause of an operator, and that of the handler. */
+/** Resumes a handler or consumer, whether an operator paused it or the handler paused itself. */
 export async function endPause(table: LedgerTable, name: string): Promise<void> {
   const item = await readPause(table, name)
   const resumed = table.clock.now()
@@ -69,7 +72,10 @@ export async function endPause(table: LedgerTable, name: string): Promise<void> 
   await table.client.send(new UpdateItemCommand(toUpdate(table.tableName, { key: pauseKey(name), set })))
 }
 
-/** When the last pause of a handler or consumer ends or has ended, in ms since 1970, and its recent pauses. */
+/**
+ * The pause history of a handler or consumer. `end` is the end of its latest pause in epoch milliseconds, and `spans`
+ * lists its recent pauses.
+ */
 export type PauseEnd = { readonly name: string; readonly end: number; readonly spans: readonly Span[] }
 
 export async function readPauseEnds(table: LedgerTable): Promise<readonly PauseEnd[]> {
@@ -83,31 +89,40 @@ export async function readPauseEnds(table: LedgerTable): Promise<readonly PauseE
   })
 }
 
-/** What one process knows about pauses. Names are `consumer/handler`. */
+/** A process's cache of which handlers are paused. Names are `consumer/handler`. */
 export type Pauses = {
-  /** Reads the pauses again, unless the last answer is recent. If that fails, the last answer holds for a while. */
+  /**
+   * Rereads the pauses from the ledger, unless the cache is fresh. If the read fails, cached values stay valid until
+   * they are 30 seconds old.
+   */
   readonly refresh: (names: readonly string[]) => Promise<void>
-  /** When the pause of a handler ends, by the last answer, in ms since 1970. 0: it had none. */
+  /** Returns the cached end of a handler's pause in epoch milliseconds, or 0 if it is not paused. */
   readonly until: (name: string) => number
-  /** The error of the last read, if there was no answer in the last 30 seconds. The handler must not start then. */
+  /**
+   * Returns the last read error if no read has succeeded for 30 seconds. The handler must not start in that case,
+   * because it might be paused.
+   */
   readonly failure?: (name: string) => Unavailable | undefined
-  /** Pauses a handler, and never shortens a pause. If it rejects, the pause may only hold in this process. */
+  /**
+   * Pauses a handler until `until`, but never shortens an existing pause. If the write fails, the pause may apply only
+   * in this process.
+   */
   readonly extend: (name: string, until: number, eventId: string) => Promise<void>
 }
 
-/** How late a process may notice that a pause has begun or ended. */
+/** How often a process rereads the pauses, which is how long it can take to notice a pause or resume. */
 export const REFRESH_MS = 10_000
 
-/** How long an answer holds while later reads fail. */
+/** How long cached pauses stay valid while refreshing them fails. */
 const TRUSTED_MS = 30_000
 
 type Known = {
-  /** A handler, or a whole consumer. */
+  /** What the pause applies to: `consumer/handler`, or `consumer` for all its handlers. */
   readonly scope: string
   until: number
   readAgainAt: number
   trustedUntil: number
-  /** Of the last read. */
+  /** The error from the last read, if it failed. */
   failure?: Unavailable | undefined
   reading?: Promise<void> | undefined
   extensions: number
@@ -123,13 +138,19 @@ export function createPauses(table: LedgerTable): Pauses {
     return found
   }
   const byHandler = new Map<string, readonly Known[]>()
-  /** What is known of a handler and of its consumer. Each event asks for it several times. */
+  /**
+   * Returns the cached pause entries of a handler and of its consumer. Memoized, because it is called several times per
+   * event.
+   */
   const knownOf = (name: string): readonly Known[] => {
     const found = byHandler.get(name) ?? [known(name), known(name.replace(/\/.*/, ''))]
     byHandler.set(name, found)
     return found
   }
-  /** At the end of a pause it is read at once, because another process may have made it longer. */
+  /**
+   * Updates a cached pause. The entry goes stale no later than when the pause ends, because another process may have
+   * extended it.
+   */
   const learn = (one: Known, until: number): void => {
     one.until = until > clock.now() ? until : 0
     one.readAgainAt = Math.min(clock.now() + REFRESH_MS, one.until || NEVER)
@@ -143,7 +164,7 @@ export function createPauses(table: LedgerTable): Pauses {
       stale.map(({ scope }) => pauseKey(scope)),
     ).catch(unavailable)
     const items = 'status' in answer ? undefined : answer
-    // A role that may not read pauses has none. Its handlers must not stop for good.
+    // Treat a read that IAM denies as "not paused". Otherwise a role without that permission could never run a handler.
     const failure = 'status' in answer && !wasDenied(answer) ? answer : undefined
     for (const [n, one] of stale.entries()) {
       const { operator, until = 0 } = parsePause(items?.[n] ?? {}, clock.now()) ?? {}

@@ -18,9 +18,12 @@ import { type LedgerKey, type LedgerRow, parseDetails, parseLedgerRow } from './
 import { type Letter, unpackLetter } from './letter.ts'
 import { isDone } from './state.ts'
 
-/* Consistent reads of the ledger table. They reject with the errors of the AWS SDK. Only operators may query. */
+/*
+ * Strongly consistent reads of the ledger table, which reject with the AWS SDK's errors. Only operator commands may use
+ * the queries, because a consumer's IAM role may not allow `Query`.
+ */
 
-/** How often items are requested that DynamoDB left unprocessed because of throttling. */
+/** The maximum number of `BatchGetItem` attempts for keys that DynamoDB leaves unprocessed because of throttling. */
 const MAX_READS = 4
 
 /** Returns the items in the order of their keys, and undefined where there is none. */
@@ -32,7 +35,7 @@ export async function readItems(table: LedgerTable, keys: readonly ItemKey[]): P
   return keys.map((key) => found.get(textOf(key)))
 }
 
-/** Also returns rows that have expired and still exist. */
+/** Reads ledger rows by key, including expired rows that TTL has not deleted yet. */
 export async function readRows(
   table: LedgerTable,
   keys: readonly LedgerKey[],
@@ -66,10 +69,15 @@ export async function readHold(table: LedgerTable, id: string): Promise<Hold> {
   return parseHold(id, item)
 }
 
-/** What stands at a position of a hold. A letter without a row has an unknown outcome. */
+/**
+ * One event in a held group's list. If it has a stored message (`letter`) but no `row`, it is unknown whether the
+ * handler finished it.
+ */
 export type Held = LedgerKey & { readonly row: LedgerRow | undefined; readonly letter: Letter | undefined }
 
-/** Undefined if the event has left this position. */
+/**
+ * Reads the event at one position of a held group's list. Returns undefined if the event is no longer at that position.
+ */
 export async function readPosition(table: LedgerTable, hold: string, position: number): Promise<Held | undefined> {
   const [{ id, name } = {}] = await readItems(table, [positionKey(hold, position)])
   if (typeof id !== 'string' || typeof name !== 'string') return undefined
@@ -80,7 +88,7 @@ export async function readPosition(table: LedgerTable, hold: string, position: n
   return { ...key, row, letter: await wholeLetter(table, key, first) }
 }
 
-/** The first event of a hold that is not finished. Undefined if none is left. */
+/** Returns the first unfinished event of a held group, or undefined if there is none. */
 export async function firstInHold(table: LedgerTable, hold: string): Promise<Held | undefined> {
   const { head, tail } = await readHold(table, hold)
   for (let position = head; position < tail; position++) {
@@ -129,11 +137,11 @@ export async function* scanRows(
 const SAMPLE = 25
 
 /**
- * How long the ledger keeps a row after its last claim, in ms: the shortest time in a sample. Undefined if it has no
- * rows.
+ * Estimates the ledger's retention period in ms, as the shortest one in a sample of rows. Returns undefined if the
+ * table has no rows.
  */
 export async function sampleRetention(client: LedgerTable['client'], tableName: string): Promise<number | undefined> {
-  // A row with a letter never expires. It has `keep` instead.
+  // A row with a stored message never expires, so its normal retention period is saved in `keep`.
   const timeOf = ({ keep, expires, changed }: LedgerRow): number =>
     keep === undefined ? expires * 1000 - changed : keep * 1000
   for await (const { rows } of scanRows({ client, tableName }, SAMPLE))

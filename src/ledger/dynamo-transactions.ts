@@ -7,8 +7,8 @@ import { type Hold, holdKey, type Item, type ItemKey, type LedgerTable, position
 import { FOREVER, type LedgerKey } from './ledger-row.ts'
 
 /**
- * A change of one item. It is always sent as an update, because a consumer's role may allow nothing else. To delete an
- * item is to empty it and let it expire.
+ * A change to one ledger item. It is always sent as an update, because a consumer's IAM role may not allow puts or
+ * deletes. To delete an item, remove its attributes and set a TTL.
  */
 export type ItemChange = {
   readonly key: ItemKey
@@ -20,12 +20,15 @@ export type ItemChange = {
   readonly mayLack?: readonly string[]
 }
 
-/** Longer than a message can stay in a queue and its dead-letter queue together. */
+/** The default TTL of ledger items: longer than a message can stay in a queue and its DLQ combined. */
 export const KEEP_SECONDS = 30 * 86_400
 
 export const seconds = (ms: number): number => Math.floor(ms / 1000)
 
-/** Marks an event as forgotten, so that no letter of it is stored any more. `undelivered`: it must not run either. */
+/**
+ * Builds the tombstone of an erased event, which prevents its message from being stored again. With `undelivered`, it
+ * also prevents handlers from running the event.
+ */
 export function tombstone(id: string, now: number, undelivered = false): readonly ItemChange[] {
   return [
     {
@@ -35,14 +38,19 @@ export function tombstone(id: string, now: number, undelivered = false): readonl
   ]
 }
 
-/** Changes a hold if it is still as it was read. An empty hold expires. */
+/**
+ * Builds an update of a held group's event list, conditional on the list being unchanged since it was read. An empty
+ * list gets a TTL.
+ */
 export function changeHold(hold: Hold, change: Partial<Hold> & { readonly token: string }, now: number): ItemChange {
   const { id, ...next } = { ...hold, ...change }
   const expires = next.head < next.tail ? FOREVER : seconds(now) + KEEP_SECONDS
   return { key: holdKey(id), set: { ...next, expires }, expect: { token: hold.token } }
 }
 
-/** Puts an event at a position of a hold, or frees the position. */
+/**
+ * Builds the write that puts an event at a position in a held group's list. Without `event`, it clears the position.
+ */
 export function setPosition(hold: Hold, position: number, event: LedgerKey | undefined, now: number): ItemChange {
   const expires = event === undefined ? seconds(now) : FOREVER
   return { key: positionKey(hold.id, position), set: { id: event?.id, name: event?.name, expires } }
@@ -51,8 +59,9 @@ export function setPosition(hold: Hold, position: number, event: LedgerKey | und
 const MAX_TRIES = 5
 
 /**
- * Applies all changes or none. False: a condition failed, perhaps because an earlier request of this call was applied.
- * Read again, and decide again. Retries conflicts and throttling, then rejects with the error of the AWS SDK.
+ * Applies the changes in one transaction. Returns false if a condition failed, and the caller should then reread and
+ * decide again. The cause can be an earlier request of this same call that succeeded. Retries conflicts and throttling,
+ * then rejects with the AWS SDK's error.
  */
 export async function transact(
   { client, tableName, clock }: LedgerTable,
@@ -78,7 +87,7 @@ export function toUpdate(tableName: string, { key, ...change }: ItemChange): Upd
   return asUpdate(tableName, marshalItem(key), marshalChange(change))
 }
 
-/** Converts the values of a change to DynamoDB's own form. */
+/** Marshals the values of a change to AttributeValues. */
 export function marshalChange({ set, expect = {}, mayLack = [] }: Omit<ItemChange, 'key'>): Change {
   const remove = Object.keys(set).filter((name) => set[name] === undefined)
   const stored = marshalItem(expect)

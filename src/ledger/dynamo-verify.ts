@@ -11,11 +11,14 @@ import { eventFrom, type LedgerEvent } from './ledger-entries.ts'
 import { type LedgerKey, type LedgerRow, parseLedgerRow } from './ledger-row.ts'
 import { isDone, placeInHold } from './state.ts'
 
-/* What only `verify` reads and writes in a ledger. All calls reject with the errors of the AWS SDK. */
+/* The ledger reads and writes that only the `verify` command uses. They reject with the AWS SDK's errors. */
 
 const CONCURRENT_READS = 8
 
-/** The rows that exist, in any order and perhaps a moment old. That costs half as much as `readRows`. */
+/**
+ * Reads rows with eventual consistency, at half the cost of `readRows`. Omits missing rows, and returns the others in
+ * any order.
+ */
 export async function readRowsEventuallyConsistent(
   table: LedgerTable,
   keys: readonly LedgerKey[],
@@ -29,15 +32,24 @@ export async function readRowsEventuallyConsistent(
   return rows
 }
 
-/** What an operator has done about the loss of an event in a queue. It is an item beside the event's rows. */
+/**
+ * How an operator has resolved an event that was lost from a queue: by accepting the loss, or by resending the event.
+ * It is stored as a separate item in the event's ledger partition.
+ */
 export type LossResolution = 'accepted' | 'repaired'
 
 type ResolvedLoss = { readonly id: string; readonly queue: string; readonly keepUntil?: number }
 
-/** An acceptance must outlive the outbox row. A repair's message is in its queue for at most 14 days. */
+/**
+ * The TTL of each kind of resolution. An accepted loss must outlive the event's outbox row. A repair matters only while
+ * the resent message can be in the queue, which is at most 14 days.
+ */
 const KEEP_SECONDS = { accepted: 400 * 86_400, repaired: 14 * 86_400 } satisfies Record<LossResolution, number>
 
-/** No row changes, so a queued event still runs. */
+/**
+ * Records that an operator has accepted or repaired a lost event. It changes no ledger row, so the event still runs if
+ * it is in the queue after all.
+ */
 export async function writeLossResolution(
   { client, tableName }: LedgerTable,
   note: LossResolution,
@@ -48,7 +60,10 @@ export async function writeLossResolution(
   await client.send(new UpdateItemCommand(toUpdate(tableName, { key: { pk: id, sk: `! ${note} ${queue}` }, set })))
 }
 
-/** Reads an event, and when each note was last written for one of these queues, in ms since 1970. It is one query. */
+/**
+ * Reads an event's ledger entries in one query. Also returns when its loss from any of these queues was last accepted
+ * or repaired, in epoch milliseconds.
+ */
 export async function readEventWithResolutions(
   table: LedgerTable,
   id: string,
@@ -62,20 +77,27 @@ export async function readEventWithResolutions(
   return { ...eventFrom(table, id, items), accepted: timeOf('accepted'), repaired: timeOf('repaired') }
 }
 
-/** The first unfinished event of a hold. `since`: when the last event before it has left, in ms since 1970, or 0. */
+/**
+ * The first unfinished event of a held group. `since` is when it became the first, in epoch milliseconds, or 0 if that
+ * is unknown.
+ */
 export type HoldHead = LedgerKey & { readonly since: number }
 
-/** Reads no letter. Undefined if the hold is empty. */
+/**
+ * Finds the first unfinished event of a held group, without reading stored messages. Returns undefined if there is
+ * none.
+ */
 export async function readHoldHead(table: LedgerTable, hold: string): Promise<HoldHead | undefined> {
   const { head, tail } = await readHold(table, hold)
-  // A consumer frees a position by letting it expire at once.
+  // A consumer frees a position by setting its TTL to the current time. So the previous position's TTL shows when its
+  // event left the list.
   const [freed] = head === 0 ? [] : await readItems(table, [positionKey(hold, head - 1)])
   let since = Number(freed?.['expires'] ?? 0) * 1000
   for (let position = head; position < tail; position++) {
     const [{ id, name } = {}] = await readItems(table, [positionKey(hold, position)])
     if (typeof id !== 'string' || typeof name !== 'string') continue
     const [row] = await readRows(table, [{ id, name }])
-    // An operator closes a row, and leaves its position to the consumer.
+    // Skip finished rows. An event that an operator has discarded stays in the list until a consumer removes it.
     if (isDone(row)) since = Math.max(since, row?.changed ?? 0)
     else if (row === undefined || placeInHold(row)?.position === position) return { id, name, since }
   }

@@ -4,13 +4,21 @@ import { asUpdate } from '../aws/update.ts'
 import { sha256 } from '../event/event.ts'
 import { type LedgerTable, manifestKey } from './items.ts'
 
-/** Stores the name of a worker that starts on a source. Returns the name of the one that started before it, if any. */
+/**
+ * Records the name of the worker that is starting for an event source. Returns the previously recorded name, if any.
+ */
 export type SwapWorkerName = (outboxTable: string, source: string, name: string) => Promise<string | undefined>
 
-/** A worker writes its name only when it starts, and can run for a long time. */
+/**
+ * The TTL of a recorded worker name. It is long, because a worker writes its name only at startup and may run for a
+ * long time.
+ */
 const KEEP_SECONDS = 400 * 86_400
 
-/** It uses one `UpdateItem`, because a worker's role may not query the ledger. Readers of manifests skip the item. */
+/**
+ * Swaps the recorded worker name with a single `UpdateItem`, because a worker's IAM role may not allow queries. The
+ * item is in the `manifests` partition, where `readManifests` ignores it.
+ */
 export function createWorkerNames({ client, tableName, clock }: LedgerTable): SwapWorkerName {
   return async (outboxTable, source, worker) => {
     const key = marshalItem(manifestKey(`worker ${sha256(`${outboxTable} ${source}`).slice(0, 32)}`))

@@ -1,7 +1,10 @@
 import type { Claim, ClaimRequest } from './decide-claim.ts'
 import type { ClaimOutcome, Ledger, LedgerWriteOutcome } from './ledger.ts'
 
-/* In commit cf28da9, a ledger has `bury`, no `look`, and other words. These adapters lead both ways. */
+/*
+ * Adapters in both directions between the current `Ledger` and the legacy interface (commit cf28da9), which has `bury`
+ * instead of `markDead`, no `look`, and different status names.
+ */
 
 /** @deprecated Use the members of `Ledger`. */
 export type FormerMembers = {
@@ -9,11 +12,13 @@ export type FormerMembers = {
   readonly kind: Ledger['committer']['kind']
   /** @deprecated Use `markDead`. */
   readonly bury: Ledger['markDead']
-  /** @deprecated Give `{ due, reason }`. */
+  /** @deprecated Pass `{ due, reason }` as the second argument. */
   readonly release: (claim: Claim, due: number) => Promise<LedgerWriteOutcome>
 }
 
-/** Lets a program call a ledger of today with the former names. */
+/**
+ * Adds the deprecated method names and signatures to a ledger, so that code written for older releases keeps working.
+ */
 export function withFormerMembers(ledger: Ledger): Ledger & FormerMembers {
   return {
     ...ledger,
@@ -27,7 +32,7 @@ export function withFormerMembers(ledger: Ledger): Ledger & FormerMembers {
 
 const STATUSES: Readonly<Record<string, string>> = { settled: 'written', lost: 'stale', 'wait-alone': 'suspect' }
 
-/** Translates the status of an outcome, and gives the row in it a `round`. */
+/** Converts an outcome from a legacy ledger: maps the old status names, and copies each row's `life` to `round`. */
 function fromLegacyOutcome<Outcome extends ClaimOutcome | LedgerWriteOutcome>(outcome: Outcome): Outcome {
   const rows = Object.entries(outcome).flatMap(([name, row]) =>
     row?.life === undefined ? [] : [[name, { round: row.life, runs: 1, ...row }]],
@@ -35,11 +40,14 @@ function fromLegacyOutcome<Outcome extends ClaimOutcome | LedgerWriteOutcome>(ou
   return { ...outcome, ...Object.fromEntries(rows), status: STATUSES[outcome.status] ?? outcome.status }
 }
 
-/** Lets today's code use a ledger that a user wrote with the former names. Returns any other ledger as it is. */
+/**
+ * Adapts a custom ledger that implements the legacy interface to the current one. Returns any other ledger unchanged.
+ */
 export function currentLedger(ledger: Ledger): Ledger {
   const former = ledger as Ledger & FormerMembers
   if (typeof former?.bury !== 'function' || typeof ledger.markDead === 'function') return ledger
-  // Such a ledger names a suspect only when it is claimed. The next delivery to this process then runs it alone.
+  // A legacy ledger has no `look`, and reports a crash suspect only from `claim`. Remember those events, so that their
+  // next delivery to this process runs in isolation.
   const suspects = new Set<string>()
   const keyOf = ({ id, name }: ClaimRequest): string => `${id} ${name}`
   return {

@@ -9,7 +9,7 @@ import type { LedgerKey, Rate } from './ledger-row.ts'
  */
 
 export type LedgerTable = {
-  /** A document client works too: the requests contain AttributeValues. */
+  /** A `DynamoDBDocumentClient` works too, because the ledger sends only low-level commands with AttributeValues. */
   readonly client: Pick<DynamoDBClient, 'send'>
   readonly tableName: string
   readonly clock: Clock
@@ -17,7 +17,7 @@ export type LedgerTable = {
 
 export type ItemKey = { readonly pk: string; readonly sk: string }
 
-/** An item with native values. */
+/** An unmarshalled DynamoDB item. */
 export type Item = Readonly<Record<string, unknown>>
 
 export const rowKey = ({ id, name }: LedgerKey): ItemKey => ({ pk: id, sk: name })
@@ -26,12 +26,18 @@ export const tombstoneKey = (id: string): ItemKey => ({ pk: id, sk: '! forgotten
 export const pauseKey = (name: string): ItemKey => ({ pk: 'pause', sk: `! ${name}` })
 export const manifestKey = (hash: string): ItemKey => ({ pk: 'manifests', sk: `! ${hash}` })
 export const slotCounterKey = (hash: string): ItemKey => ({ pk: `gate ${hash}`, sk: '! gate' })
-/** A changed limit has a new line, and the same gate. */
+/**
+ * The key of a rate limit's backlog counter. It includes the rate, so that changing the limit starts a new backlog. The
+ * slot counter, which enforces the limit, keeps its key.
+ */
 export const turnCounterKey = (hash: string, { runs, perSeconds }: Rate): ItemKey => ({
   pk: `line ${hash}`,
   sk: `! ${runs} in ${perSeconds}`,
 })
-/** Not in the partition of its event, which the commands read as a whole. */
+/**
+ * The key of the item that lists the events written by one page of work. These items have their own partition, because
+ * the CLI reads an event's partition in full.
+ */
 export const pageKey = ({ id, name }: LedgerKey, run: string): ItemKey => ({
   pk: `pages ${id}`,
   sk: `! ${name} ${run}`,
@@ -45,19 +51,22 @@ export function parsePartKey({ pk, sk }: Item): (LedgerKey & { readonly part: nu
   return name === undefined ? undefined : { id: String(pk), name, part: Number(part) }
 }
 
-/** Identifies the hold of one handler on one message group. */
+/** Returns the id of the list of events that wait behind a dead letter, for one handler and message group. */
 export function holdId(name: string, groupId: string): string {
   return sha256(`${name} ${groupId}`).slice(0, 32)
 }
 
-/** The events of a group that wait for one handler: the positions from `head` to before `tail`. */
+/**
+ * The ordered list of a group's events that a dead letter is holding up for one handler. It spans the positions from
+ * `head` (inclusive) to `tail` (exclusive).
+ */
 export type Hold = {
   readonly id: string
   readonly head: number
   readonly tail: number
-  /** New for each change. Undefined if the hold is not stored. */
+  /** An optimistic-locking token that changes with every write. Undefined if the item does not exist yet. */
   readonly token: string | undefined
-  /** When its dead letter was last copied to the dead-letter queue, in ms since 1970. */
+  /** When the dead letter that blocks the group was last resent to the DLQ, in epoch milliseconds. */
   readonly copied: number
 }
 

@@ -13,39 +13,48 @@ import { redrivenAt } from './state.ts'
  */
 export type HandlerState = LedgerRow & {
   readonly history: readonly HistoryEntry[]
-  /** How many pages the handler has written. Only in results, which have the `cursor` only with the event's data. */
+  /**
+   * How many pages of work the handler has committed. It is computed for the results of operations, which include
+   * `cursor` only if they include the event's data.
+   */
   readonly pages?: number
-  /** It counts as handled without a run, because `when` was false. Only in results. */
+  /**
+   * True if the `when` filter skipped the event, so it counts as handled although the handler never ran. It is computed
+   * for the results of operations, not stored.
+   */
   readonly declined?: true
   /** @deprecated Use `round`. */
   readonly life?: number
 }
 
-/** What a ledger has about one event and handler: a row, a letter, or both. */
+/** Everything that the ledger stores for one event and handler: a row, a stored SQS message, or both. */
 export type LedgerEntry = LedgerKey &
   Pick<LedgerRow, 'event' | 'queue' | 'since' | 'openKey'> & {
     readonly ledger: LedgerTable
     readonly row: HandlerState | undefined
-    /** The row's history as it is stored, for a condition. */
+    /** The raw `history` attribute, for use in a condition expression. */
     readonly storedHistory?: unknown
-    /** The parts of its letter. 0: it has none. */
+    /** The number of items that the stored message is split into, or 0 if no message is stored. */
     readonly parts: number
-    /** When it was redriven, if no consumer has claimed it since. In ms since 1970. */
+    /** When the event was redriven, in epoch milliseconds. Undefined once a consumer has claimed it. */
     readonly redrivenAt?: number | undefined
-    /** Unpacks the letter. Throws `UNAVAILABLE` if its parts do not fit together. */
+    /** Decompresses the stored message. Throws `UNAVAILABLE` if its parts are corrupt or inconsistent. */
     readonly letter: () => Letter | undefined
   }
 
 export type LedgerEvent = {
   readonly ledgerEntries: readonly LedgerEntry[]
   readonly forgotten: boolean
-  /** When, in ms since 1970. A later life of a hashed id is not forgotten. */
+  /**
+   * When `forget` erased the event, in epoch milliseconds. A newer event that reuses the same legacy hashed id is not
+   * affected.
+   */
   readonly forgottenAt?: number
-  /** It was forgotten with `undelivered`, so no handler starts it. */
+  /** True if the event was erased with `forget --undelivered`, so no handler may run it. */
   readonly isEnded?: true
 }
 
-/** DynamoDB refuses a longer partition key. */
+/** The maximum size of a DynamoDB partition key. */
 const MAX_ID_BYTES = 2048
 
 /** Reads everything about an event with one consistent query, which every operator's role allows. */
@@ -53,7 +62,7 @@ export async function readEvent(ledger: LedgerTable, id: string): Promise<Ledger
   return eventFrom(ledger, id, Buffer.byteLength(id) > MAX_ID_BYTES ? [] : await readPartition(ledger, id))
 }
 
-/** `items`: the whole partition of the event. */
+/** Builds an event's ledger entries from `items`, the contents of its partition. */
 export function eventFrom(ledger: LedgerTable, id: string, items: readonly Item[]): LedgerEvent {
   const rows = new Map(items.flatMap(handlerState).map((row) => [row.name, row]))
   const filled = items.filter((item) => item['data'] !== undefined && parsePartKey(item) !== undefined)
@@ -75,7 +84,8 @@ export function eventFrom(ledger: LedgerTable, id: string, items: readonly Item[
       letter,
     }
   })
-  // The `forget` of older versions leaves no tombstone. A later round may be another event with the same hashed id.
+  // Older releases record `forget` only in the row's history, without a tombstone. Ignore entries that predate the
+  // row's round, because a newer event may have reused the same hashed id.
   const cleared = [...rows.values()].flatMap(({ history, round }) =>
     history.filter(({ action, at }) => action === 'forget' && at >= round).map(({ at }) => at),
   )
@@ -92,7 +102,10 @@ export async function readLedgerEntry(ledger: LedgerTable, { id, name }: LedgerK
   return (await readEvent(ledger, id)).ledgerEntries.find((one) => one.name === name)
 }
 
-/** Reads those of these rows that exist, 100 in a request. It reads no letters, so `letter` returns nothing. */
+/**
+ * Batch-reads ledger rows, 100 per request, and omits missing ones. It does not read stored messages, so `letter()`
+ * returns undefined.
+ */
 export async function readLedgerEntries(
   ledger: LedgerTable,
   keys: readonly LedgerKey[],
@@ -103,7 +116,7 @@ export async function readLedgerEntries(
     .map((found) => ({ ...found, parts: found.row?.letter ?? 0 }))
 }
 
-/** Reads only whether these events are forgotten, 100 in a request. */
+/** Batch-reads only the tombstones, which show whether `forget` has erased these events. Reads 100 per request. */
 export async function readTombstones(
   ledger: LedgerTable,
   ids: readonly string[],
@@ -126,7 +139,7 @@ function unpack({ tableName }: LedgerTable, parts: readonly Item[]): Letter {
   }
 }
 
-/** Stands for a handler that has neither a row nor a letter. */
+/** Returns a placeholder entry for an event and handler that the ledger has no record of. */
 export function emptyLedgerEntry(ledger: LedgerTable, { id, name }: LedgerKey): LedgerEntry {
   return { id, name, ledger, row: undefined, parts: 0, letter: () => undefined }
 }

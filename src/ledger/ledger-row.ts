@@ -5,131 +5,183 @@ import { type Event, sha256, uniqueId } from '../event/event.ts'
 import type { Series } from './series.ts'
 
 /**
- * One row of the ledger. It says what happened to one event in one handler. In the table, `pk` is the event id (of a
- * foreign message, the SQS message id), and `sk` is `consumer/handler`.
+ * One row of the ledger, which records the state of one event for one handler. In the table, `pk` is the event id (or
+ * the SQS message id if the message is not a recognized event), and `sk` is `consumer/handler`.
  */
 export type LedgerRow = LedgerKey & {
   /**
-   * `running`: claimed, while the process may run other handlers too. `alone`: claimed, and the process runs nothing
-   * else. So if it crashes, this handler was the cause. `failed`: retrying, waiting or parked, or on its way to the
-   * dead-letter queue. `dead`: dead or redriven. `done`: handled, unless `closed` says otherwise.
+   * The stored status. `running`: claimed by a process that may be running other handlers too. `alone`: claimed for a
+   * run in isolation, so a crash is this handler's fault. `failed`: retrying, waiting, parked, or about to be sent to
+   * the DLQ. `dead`: a dead letter, possibly already redriven. `done`: handled, unless `closed` is set.
    */
   readonly status: 'running' | 'alone' | 'failed' | 'dead' | 'done'
-  /** Random, and new for each claim. Together with `status`, it identifies one version of the row. */
+  /**
+   * The fencing token, a new random value for each claim. Together with `status`, it identifies one version of the row.
+   */
   readonly token: string
-  /** When the lease ends, in ms since 1970. Only used while the status is `running` or `alone`. */
+  /** When the lease expires, in epoch milliseconds. Only used while the status is `running` or `alone`. */
   readonly lease: number
-  /** Failed attempts, and crashes while the handler ran alone. A crash is stored by the next claim. */
+  /**
+   * The number of failed attempts, including crashes during a run in isolation. A crash is counted when the row is next
+   * claimed.
+   */
   readonly attempts: number
-  /** How often the handler has run, also in redrives and replays. */
+  /** How many times the handler has run for this event, including redrives and replays. */
   readonly runs: number
   /**
-   * When a `failed` row may be claimed again, in ms since 1970. `Number.MAX_SAFE_INTEGER`: never, because it goes to
-   * the dead-letter queue.
+   * When a `failed` row may be claimed again, in epoch milliseconds. `Number.MAX_SAFE_INTEGER` means never, because the
+   * event is being dead-lettered.
    */
   readonly due: number
-  /** When a process last changed the row, in ms since 1970. */
+  /** When the row was last changed, in epoch milliseconds. */
   readonly changed: number
-  /** The round of the event, in ms since 1970. 0: the first one. */
+  /**
+   * Distinguishes a redrive or replay from a duplicate. It normally starts at 0. A redrive increments it, and a replay
+   * sets it to its start time in epoch milliseconds.
+   */
   readonly round: number
-  /** Why it last failed or had to wait: 1–512 bytes without control characters. The next claim keeps it. */
+  /**
+   * The reason for the last failure or postponement: 1–512 bytes without control characters. A new claim does not clear
+   * it.
+   */
   readonly failure?: string
   /**
-   * When DynamoDB may delete the row, in **seconds** since 1970. From then on, the row counts as missing, even if it
-   * still exists.
+   * The TTL, in epoch **seconds**. After this time the row is treated as missing, even if DynamoDB has not deleted it
+   * yet.
    */
   readonly expires: number
 } & Partial<RowDetails>
 
-/** What a row may have besides its state. A row that an older version wrote has none of it. */
+/** The optional attributes of a ledger row. Rows written by older releases do not have them. */
 type RowDetails = {
   readonly event: EventNames
   /** @deprecated Only old rows have it. `verify` and `showEvent` say which handlers have to run an event. */
   readonly takes: string
-  /** The version of the consumer that created the row. All its handlers of that type have to run the event. */
+  /**
+   * The version of the consumer that created the row. Every handler in that version that subscribes to the event's type
+   * is expected to handle it.
+   */
   readonly version: string
   /** The last failed attempts, oldest first. */
   readonly errors: readonly FailedAttempt[]
-  /** When the event first failed or had to wait, in ms since 1970. */
+  /** When the event first failed or was postponed, in epoch milliseconds. */
   readonly since: number
-  /** The last run gave the event back without using up an attempt. */
+  /** Set if the last run postponed the event without using up an attempt. */
   readonly waits: true
-  /** The message is stored as a letter of so many parts. Then the row does not expire. */
+  /**
+   * The number of items that the event's stored SQS message is split into. While this is set, the row does not expire.
+   */
   readonly letter: number
-  /** The name of the queue that the letter came from. */
+  /** The name of the queue that the stored message came from. */
   readonly queue: string
   /** How long its consumer keeps a row, in seconds. Only stored if this one may expire at another time. */
   readonly keep: number
-  /** The handler has set a timer, and `forget` finds it by this row. So it stays until then, in seconds since 1970. */
+  /**
+   * The row's minimum TTL, in epoch seconds. Set if the handler has scheduled a timer, because `forget` needs this row
+   * to find that timer.
+   */
   readonly keepUntil: number
-  /** The hold that the event is in, and its position there. */
+  /**
+   * If the event's group is held behind a dead letter, the id of the group's event list. `position` is the event's
+   * index in that list.
+   */
   readonly hold: string
   readonly position: number
-  /** A replay came while the event was in the hold. Once it has ended, it is parked again here. */
+  /**
+   * A second position in the held group's list, set if the event was replayed while it was parked. After the event
+   * finishes, it is parked again at this position.
+   */
   readonly again: { readonly position: number; readonly openKey: string }
   /** The events that the handler has committed. Stored as JSON text. */
   readonly wrote: readonly WrittenEvent[]
   /** The handler had finished this event before a redrive or replay. */
   readonly finished: true
-  /** The token of a claim that ended because `when` was false. Read it with `isDeclined`. */
+  /** The fencing token of the claim in which the `when` filter skipped the event. Read it with `isDeclined`. */
   readonly declinedBy: string
-  /** It has ended, but not by its handler. `moved`: the event goes on under another id or name. */
+  /**
+   * Why the row is done although the handler did not finish the event. `moved` means that the event continues under
+   * another id or handler name.
+   */
   readonly closed: 'discarded' | 'forgotten' | 'moved'
   /** The handler's new name, if an operator has moved the event to it. */
   readonly movedTo: string
   /** The sort key of the index `open`. */
   readonly openKey: string
-  /** Where the next page begins, as JSON text. It may contain personal data. Read it with `cursorOf`. */
+  /** The cursor for the next page of work, as JSON. It may contain personal data. Read it with `cursorOf`. */
   readonly cursor: string
-  /** A short hash of the first cursor of this pass, until a later one equals it. Ask `repeatsFirstCursor`. */
+  /**
+   * A short hash of the first page's cursor, which `repeatsFirstCursor` uses to detect loops. It is removed once a loop
+   * is detected.
+   */
   readonly firstCursor: string
-  /** The last page that had a `next`. */
+  /** The paging progress as of the last `ctx.commit` that passed a `next` cursor. */
   readonly paged: Paged
-  /** Its place in the line of a rate limit. Read it with `turnOf`. */
+  /** The event's reserved time in a rate limit's backlog. Read it with `turnOf`. */
   readonly turn: Turn
-  /** The token of a claim whose handler still ran when the time of its function ended. */
+  /**
+   * The fencing token of a claim whose handler was still running at the Lambda deadline. It distinguishes a timeout
+   * from other crashes.
+   */
   readonly outOfTime: string
-  /** Only under a rate limit, where the wait for the next turn overwrites `failure`. Read it with `deferralOf`. */
+  /**
+   * Records the failed calls that used up no attempt. Stored only for rate-limited handlers, where waiting for the
+   * limit overwrites `failure`. Read it with `deferralOf`.
+   */
   readonly deferral: Deferral
-  /** Only under a rate limit: the handler's consecutive failed calls in one process, up to this event's last one. */
+  /**
+   * How many consecutive calls of the handler had failed in the process when this event last failed. Stored only for
+   * rate-limited handlers.
+   */
   readonly streak: Series
 }
 
-/** The calls for one event that failed without using up an attempt. The other properties describe the last of them. */
+/**
+ * Counts the handler calls for one event that failed without using up an attempt. `reason` and the properties after it
+ * describe the latest call.
+ */
 export type Deferral = Series & {
   readonly reason: string
-  /** True for `retryLater`. False for a commit that DynamoDB denied or throttled, for example. */
+  /** True if the handler threw `retryLater`. False for other causes, such as a denied or throttled commit. */
   readonly isRequested: boolean
-  /** If the handler has chosen its own delays with `seconds`: their sum, in ms. */
+  /** The total delay that the handler has requested with `retryLater({ seconds })`, in ms. */
   readonly pollMs?: number
   readonly round: number
   readonly runs: number
 }
 
-/** At most `runs` handlers start in `perSeconds`. All that have the same `name` count together. */
+/** A rate limit of `runs` handler calls per `perSeconds` seconds. Handlers with the same limit `name` share it. */
 export type Rate = { readonly name: string; readonly runs: number; readonly perSeconds: number }
 
-/** `at` is in ms since 1970. It only holds while the row has this `token`. */
+/**
+ * An event's reservation in a rate limit's backlog. `at` is the reserved time in epoch milliseconds. It is valid only
+ * while the ledger row still has this `token`.
+ */
 export type Turn = Rate & {
   readonly at: number
   readonly token: string
-  /** The turns that the event has missed in a row, because a handler with a higher limit of the same name took the slots. */
+  /**
+   * Counts the consecutive deliveries in which the event could not run, because a handler with a higher rate used up
+   * the shared limit.
+   */
   readonly missed?: Series
 }
 
-/** `token`, `round` and `runs` are those of the page's claim. */
+/**
+ * The progress of work that is split into pages. `token`, `round` and `runs` come from the claim that committed the
+ * latest page.
+ */
 export type Paged = {
   readonly token: string
   readonly round: number
   readonly runs: number
-  /** How many pages are written, and how many of them in that round. */
+  /** The total number of committed pages. `inRound` counts only those since the last redrive or replay. */
   readonly count: number
   readonly inRound: number
-  /** How often its message had been delivered. */
+  /** The message's SQS receive count when the page was committed. */
   readonly receives: number
 }
 
-/** The names of an event. They lead from a ledger row to the event's row in the outbox table. */
+/** The fields that identify an event. A ledger row stores them so that the event's outbox row can be found. */
 export type EventNames = Pick<Event, 'source' | 'type' | 'key' | 'group' | 'sequence'> & {
   /** The event's own id, if it is not the id in the ledger. */
   readonly id?: string
@@ -139,22 +191,28 @@ export type EventNames = Pick<Event, 'source' | 'type' | 'key' | 'group' | 'sequ
 
 export type WrittenEvent = EventNames & { readonly id: string }
 
-/** What a commit writes besides the items of its handler. */
+/** The follow-up events that a `ctx.commit` writes along with the handler's items. */
 export type Written = {
   readonly events: readonly WrittenEvent[]
-  /** When the last of the events fires, in ms since 1970. */
+  /** The latest `deliverAt` among the events, in epoch milliseconds. */
   readonly lastDeliverAt?: number | undefined
 }
 
-/** A page that is not the last. `cursor` is JSON text. `receives`: how often its message was delivered. */
+/** The checkpoint to store when more pages of work follow: the cursor as JSON, and the message's SQS receive count. */
 export type NextPage = { readonly cursor: string; readonly receives: number }
 
-/** The error of one attempt. `at` is in ms since 1970. `attempt` counts from 1, and again after a redrive or replay. */
+/**
+ * The error of one attempt. `at` is in epoch milliseconds. `attempt` starts at 1, and restarts after a redrive or
+ * replay.
+ */
 export type FailedAttempt = Thrown & { readonly at: number; readonly attempt: number }
 
 const MAX_NAME_BYTES = 512
 
-/** Names an event. A foreign event can have names of any length: a long one is stored as its hash. */
+/**
+ * Extracts an event's identifying fields. Events from other producers have no length limits, so long values are
+ * replaced by their hash.
+ */
 export function nameEvent(event: Event): EventNames {
   const short = (name: string): string =>
     Buffer.byteLength(name) > MAX_NAME_BYTES ? sha256(name) : name.toWellFormed()
@@ -172,22 +230,25 @@ export function nameEvent(event: Event): EventNames {
   }
 }
 
-/** The `expires` of an item that must stay: the end of the year 9999. */
+/** The TTL of an item that must never expire: the end of the year 9999. */
 export const FOREVER = 253_402_300_799
 
 /** The token of a row whose early claim was withdrawn. Its handler never started, so the row counts as missing. */
 export const WITHDRAWN = 'withdrawn'
 
-/** Whether a row counts as missing. Older versions give a row with a letter an expiry, which does not count. */
+/**
+ * Whether a row's TTL has passed, so that it counts as missing. A row with a stored message never counts as expired,
+ * even if an older release has set a TTL on it.
+ */
 export function isExpired(row: LedgerRow, now: number): boolean {
   return row.token === WITHDRAWN || (row.expires * 1000 <= now && row.letter === undefined)
 }
 
-/** The `due` of a row after its last attempt. */
+/** The `due` value that marks a row as having no attempts left. */
 export const NEVER = Number.MAX_SAFE_INTEGER
 
 export type LedgerKey = {
-  /** The event id, or the SQS message id of a foreign message. */
+  /** The event id, or the SQS message id if the message is not a recognized event. */
   readonly id: string
   /** `consumer/handler`. A renamed handler has no rows, so it cannot recognize duplicates of earlier events. */
   readonly name: string
@@ -216,14 +277,19 @@ export function parseStoredRow(row: Readonly<Record<string, unknown>>): LedgerRo
 
 const LONGEST_LEASE_MS = 3_600_000
 
-/** Rows of commit cf28da9 call the round `life`. They do not say how often or when the handler ran, so that is estimated. */
+/**
+ * Upgrades a legacy row (commit cf28da9), which stores `round` as `life`. Such rows lack `runs` and `changed`, so both
+ * are estimated.
+ */
 function withRound(row: Readonly<Record<string, unknown>>): Readonly<Record<string, unknown>> {
   const { life, round = 0, attempts, lease, status } = row as Partial<LedgerRow> & { readonly life?: unknown }
   if (typeof life !== 'number') return row
   const runs = Number(attempts) + (status === 'failed' || status === 'dead' ? 0 : 1)
-  // Not the end of the lease: a change in the future would look like a wrong clock.
+  // Estimate the start of the lease. Using its end could put `changed` in the future, which would be mistaken for clock
+  // skew.
   const changed = Math.max(life, Number(lease) - LONGEST_LEASE_MS)
-  // That commit leaves the time of the next try in a dead row, which would look like the mark of a redrive.
+  // The legacy release leaves the last retry time in a dead row's `due`. Reset it, or the row would appear to have been
+  // redriven.
   const isOldDeath = status === 'dead' && row['changed'] === undefined
   return { runs, changed, ...row, ...(isOldDeath && { due: NEVER }), round: Math.max(life, round) }
 }
@@ -264,7 +330,7 @@ const DETAILS = Object.entries({
   streak: isSeries,
 } satisfies Record<keyof RowDetails, (value: unknown) => boolean>)
 
-/** Reads the details of a row or a letter. Leaves out those that have another form. */
+/** Parses the optional attributes of a ledger row or stored message. Omits malformed ones. */
 export function parseDetails(stored: Readonly<Record<string, unknown>>): Partial<RowDetails> {
   const item = isText(stored['wrote']) ? { ...stored, wrote: parseJson(stored['wrote']) } : stored
   return Object.fromEntries(DETAILS.filter(([name, fits]) => fits(item[name])).map(([name]) => [name, item[name]]))
@@ -290,7 +356,7 @@ export type LedgerWrite = LedgerKey & {
   readonly set: Change
 }
 
-/** Undefined removes an attribute. */
+/** The attributes to write to a ledger row. An undefined value removes the attribute. */
 export type Change = Readonly<Record<string, unknown>> & Pick<LedgerRow, 'status'>
 
 export type WriteAnswer =
@@ -298,14 +364,14 @@ export type WriteAnswer =
   /** The condition failed. `entry` is the current row, or undefined if there is none. */
   | { readonly status: 'refused'; readonly entry: LedgerRow | undefined }
   /**
-   * There was no answer, or an unclear one, so the write may have been applied. `retryable`: the same write may succeed
-   * soon. `detail`: what DynamoDB said, without values.
+   * The response was missing or ambiguous, so the write may have been applied. `retryable` means that a retry may
+   * succeed. `detail` is DynamoDB's error message, with item values removed.
    */
   | { readonly status: 'failed'; readonly reason: string; readonly retryable: boolean; readonly detail?: string }
 
 /** Stores the rows of the ledger. */
 export type LedgerStore = {
-  /** Never throws. */
+  /** Applies one conditional write. It returns failures instead of throwing. */
   readonly write: (write: LedgerWrite) => Promise<WriteAnswer>
   /** Returns the current rows, in the order of the keys. Rejects if some could not be read. */
   readonly read: (keys: readonly LedgerKey[]) => Promise<readonly (LedgerRow | undefined)[]>

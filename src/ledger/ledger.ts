@@ -48,10 +48,11 @@ import {
 import { type Unavailable, unavailable } from './unavailable.ts'
 
 /**
- * Decides who may run which handler for which event, and stores the results. `createLedger` returns it.
+ * The idempotency store that `createLedger` returns. It decides which process may run a handler for an event, and
+ * records the results.
  *
- * Its functions never throw: in an outage, they return `unavailable`. Only `fail`, and a crash while a handler ran
- * alone, use up an attempt.
+ * Its functions never throw: in an outage, they return `unavailable`. An attempt is used up only by `fail`, or by a
+ * crash while the handler was running in isolation.
  * @opaque
  */
 export type Ledger = {
@@ -60,15 +61,15 @@ export type Ledger = {
   readonly look: (requests: readonly ClaimRequest[]) => Promise<readonly ClaimDecision[] | Unavailable>
   /** Claims the event for a handler in this process, or returns why it may not run. */
   readonly claim: (request: ClaimRequest) => Promise<ClaimOutcome>
-  /** Extends the lease of a claim until `lease`, in ms since 1970. */
+  /** Extends a claim's lease until `lease`, in epoch milliseconds. */
   readonly renew: (claim: Claim, lease: number) => Promise<LedgerWriteOutcome>
   /** Marks the event as handled for this handler. */
   readonly complete: (claim: Claim) => Promise<LedgerWriteOutcome>
-  /** Like `complete`, but notes that the handler has not run. Without it, no handler can have `when`. */
+  /** Like `complete`, but records that the `when` filter skipped the event. Required if any handler uses `when`. */
   readonly decline?: (claim: Claim) => Promise<LedgerWriteOutcome>
-  /** Gives the event back after a failed attempt. */
+  /** Records a failed attempt, and releases the claim. */
   readonly fail: (claim: Claim, failure: Failure) => Promise<LedgerWriteOutcome>
-  /** Gives the event back without using up an attempt. */
+  /** Releases the claim without using up an attempt. */
   readonly release: (claim: Claim, wait: Omit<Failure, 'attempts'>) => Promise<LedgerWriteOutcome>
   /**
    * Marks the row as dead. Call it when the event is in the dead-letter queue. `stale`: another process has changed the
@@ -76,32 +77,45 @@ export type Ledger = {
    */
   readonly markDead: (exhausted: Exhausted) => Promise<LedgerWriteOutcome>
   /**
-   * Does the same as `complete`, but as part of a transaction. Its condition only holds for the owner of the claim.
-   * The row is kept until after `lastDeliverAt`, when the last of the events fires, in ms since 1970.
+   * Builds a transaction action that marks the event as handled, on the condition that the caller still owns the claim.
+   * The row's TTL is extended past `lastDeliverAt`, the latest delivery time of the committed events in epoch
+   * milliseconds.
    */
   readonly completion: (claim: Claim, wrote?: readonly WrittenEvent[], lastDeliverAt?: number) => InternalWrite
-  /** Like `completion`, for a page that is not the last. `written`: only if the commit has events. */
+  /**
+   * Like `completion`, but stores a cursor because more pages of work follow. Pass `written` only if the commit
+   * includes events.
+   */
   readonly nextPage?: (claim: Claim, page: NextPage, written?: Written) => readonly InternalWrite[]
-  /** Notes that the time of the function ends while the handler still runs. The claim goes on. */
+  /** Records that the handler was still running at the Lambda deadline. The claim stays valid. */
   readonly noteOutOfTime?: (claim: Claim) => Promise<LedgerWriteOutcome>
-  /** Without it, no handler can have a rate limit. */
+  /** Reserves start times under rate limits. Required if any handler has a `rateLimit`. */
   readonly limits?: Limits & Pick<Claims, 'awaitTurn'>
   /**
-   * Writes the items of `ctx.commit` if the consumer has no outbox. It cannot write events. The items have the form of
-   * its client.
+   * Writes the items of `ctx.commit` if the consumer has no outbox. It cannot write events. Items are plain values for
+   * a document client, and AttributeValues for a low-level client.
    */
   readonly committer: Committer
-  /** Without it, dead letters are only in the dead-letter queue, and no handler can hold a group. */
+  /**
+   * Stores the messages of dead and parked events. If it is absent, dead letters go only to the DLQ, and `onDeadLetter:
+   * 'hold'` is unavailable.
+   */
   readonly letters?: Letters
-  /** Without it, no handler is paused. */
+  /** Tracks which handlers are paused. If it is absent, pausing has no effect. */
   readonly pauses?: Pauses
-  /** Without it, the commands do not know the handlers, and `verify` cannot check them. */
+  /**
+   * Records the consumer's list of handlers. If it is absent, the CLI does not know the handlers, and `verify` cannot
+   * check them.
+   */
   readonly noteManifest?: NoteManifest
-  /** Without it, workers with different names on one source get no warning. */
+  /**
+   * Records a worker's name at startup. If it is absent, there is no warning when differently named workers compete for
+   * one event source.
+   */
   readonly swapWorkerName?: SwapWorkerName
 }
 
-/** A failed attempt. Without `retryAt`, it was the last one. */
+/** Builds the `Failure` for a failed attempt. An undefined `retryAt` means that no attempts are left. */
 export function failureOf({
   retryAt,
   ...rest
@@ -113,8 +127,8 @@ export type ClaimOutcome =
   | { readonly status: 'claimed'; readonly claim: Claim; readonly takenOver?: TakenOver }
   | Refusal
   /**
-   * `claim` may have been written, although there was no answer. If it is a claim to run alone, give it back. Otherwise
-   * it counts as a crash when its lease ends, and uses up an attempt.
+   * The request failed, but `claim` may still have been written. If its status is `alone`, the caller must release it.
+   * Otherwise its expired lease would count as a crash, and use up an attempt.
    */
   | (Unavailable & { readonly claim?: Claim })
 
@@ -124,9 +138,9 @@ export type LedgerWriteOutcome =
   | { readonly status: 'stale'; readonly entry: LedgerRow | undefined }
   | Unavailable
 
-/** How often a claim is tried while other processes keep changing the row. */
+/** How many times to try a claim while other processes keep changing the row. */
 const MAX_CLAIM_TRIES = 5
-/** How often one write is sent after throttling, a conflict or no answer. */
+/** How many times to try a write that fails with throttling, a conflict or a missing response. */
 const MAX_TRIES = 5
 
 type Stale = Extract<LedgerWriteOutcome, { status: 'stale' }>
@@ -146,7 +160,7 @@ type Claims = EarlyClaimWrites &
       'look' | 'claim' | 'renew' | 'complete' | 'decline' | 'fail' | 'release' | 'markDead' | 'noteOutOfTime'
     >
   > & {
-    /** Gives the event back until its turn under a rate limit. It comes back at `due`. */
+    /** Postpones a rate-limited event until `due`, and stores its reserved time (`turn`) in the row. */
     readonly awaitTurn: (claim: Claim, turn: Omit<Turn, 'token'>, due: number) => Promise<LedgerWriteOutcome>
   }
 
@@ -158,10 +172,10 @@ type ClaimsOptions = {
 }
 
 /**
- * Creates the functions of a ledger for any store.
+ * Implements the ledger's claim operations on top of any `LedgerStore`.
  *
- * Each write has the condition that the row has not changed since it was read. So a process that was frozen for too
- * long changes nothing. If a write was applied and its answer was lost, the token and status of the row show it.
+ * Each write is conditional on the row being unchanged since it was read, so a process that resumes after a long freeze
+ * cannot overwrite newer state. If a write's response is lost, the row's token and status show whether it succeeded.
  */
 export function createClaims(options: ClaimsOptions): Claims {
   const { store, clock, keepSeconds } = options
@@ -182,11 +196,11 @@ export function createClaims(options: ClaimsOptions): Claims {
   }
 
   /**
-   * If two processes read the same row, only one of them gets the claim. Its new token makes the condition of the other
-   * fail:
+   * Claims an event with a conditional write. If two processes read the same row, only one wins, because its new token
+   * makes the other's condition fail:
    *
    *     A: reads (t0, failed) ───────── set t1 if t0, failed ──▶ applied
-   *     B: reads (t0, failed) ── set t2 if t0, failed ─────────────────▶ refused: the row has t1
+   *     B: reads (t0, failed) ── set t2 if t0, failed ─────────────────▶ rejected: the row has t1
    */
   const claim = async (request: ClaimRequest): Promise<ClaimOutcome> => {
     const token = clock.id()
@@ -248,10 +262,11 @@ export function createClaims(options: ClaimsOptions): Claims {
   }
 
   /**
-   * Ends the claim of a last run that seems to have crashed, before its event becomes a dead letter. Otherwise:
+   * Revokes the claim of a last attempt that appears to have crashed, before the event is dead-lettered. The process
+   * may only be frozen, and without this step the event could be committed twice:
    *
-   *     A: runs alone (t1) ── frozen ──────────────── commits if t1, alone ──▶ written
-   *     B:                    lease ends ── copies ────────────────────────── the copy is redriven, and commits again
+   *     A: claims (token t1) ── frozen ──────────────────── resumes and commits with t1
+   *     B:                      lease expires ── sends to DLQ ───────────────── a redrive commits again
    */
   const fence = async (
     row: LedgerRow,
@@ -268,11 +283,11 @@ export function createClaims(options: ClaimsOptions): Claims {
   }
 
   /**
-   * Sends a write until there is an answer. If it is refused because our own earlier try was applied, that is a
-   * success:
+   * Sends a conditional write, and retries transient failures. If the condition fails because our own earlier request
+   * was applied, that counts as success:
    *
-   *     us  ── write (token t) ──▶ applied, but the answer is lost
-   *     us  ── write (token t) ──▶ refused: the row has token t and our status, so the first write was applied
+   *     request 1 (token t) ──▶ applied, but the response is lost
+   *     request 2 (token t) ──▶ rejected: the row has token t and our status, so request 1 was applied
    */
   const write = async (change: LedgerWrite): Promise<LedgerWriteOutcome> => {
     const { token = change.expect?.token, status, due } = change.set

@@ -4,17 +4,18 @@ import { transact } from './dynamo-transactions.ts'
 import type { ItemKey, LedgerTable } from './items.ts'
 
 /*
- * SQS shows ten messages of a group. So a dead letter can be resolved while its copy is out of reach. The ledger notes
- * such a leftover. Otherwise later commands could not tell it from a hidden message that somebody has to look at.
+ * SQS returns only the first ten messages of a FIFO group, so a dead letter can be redriven or discarded while its DLQ
+ * copy cannot be deleted. The ledger records these stale copies, so that later commands can tell them from DLQ messages
+ * that still need attention.
  */
 
-/** A copy that should be in a dead-letter queue. */
+/** Identifies the message that a dead letter is expected to have in the DLQ. */
 export type ExpectedCopy = {
   readonly copyId: string
-  /** Of the event. */
+  /** The event id. */
   readonly id: string
   readonly groupHash: string
-  /** When it was sent, in ms since 1970. */
+  /** When the message was sent to the DLQ, in epoch milliseconds. */
   readonly since: number
   readonly bodyHash?: string | undefined
 }
@@ -25,16 +26,18 @@ const keyOf = (queue: string, copyId = ''): ItemKey => ({
 })
 
 const PER_TRANSACTION = 25
-/** No queue keeps a message for longer. */
+/** The maximum message retention of SQS. */
 const KEEP_MS = 14 * 86_400_000
 
-/** `queue`: the name of the dead-letter queue. */
+/**
+ * Lists the messages that are still in the DLQ named `queue` although their dead letters were redriven or discarded.
+ */
 export async function readLeftovers(ledger: LedgerTable, queue: string): Promise<readonly ExpectedCopy[]> {
   const items = await readPartition(ledger, keyOf(queue).pk)
   return items.flatMap(({ copy }) => (copy === undefined ? [] : [copy as ExpectedCopy]))
 }
 
-/** Notes copies that were left in a queue, and deletes the notes of those that are gone. */
+/** Records the stale messages that are `left` in a DLQ, and clears the records of those that are `gone`. */
 export async function noteLeftovers(
   ledger: LedgerTable,
   queue: string,

@@ -4,9 +4,12 @@ import { FOREVER, type LedgerKey, type LedgerRow, WITHDRAWN } from './ledger-row
 import { type Letter, packLetter } from './letter.ts'
 import { letterSortKey, OPEN_KEYS, openKeys } from './open-index.ts'
 
-/* A letter is stored and emptied in one transaction with a change of its row. */
+/* A stored message is always written or deleted in the same transaction as an update of its ledger row. */
 
-/** A row as it was read, which is the condition of its change. `parts`: of its letter, if the row does not say. */
+/**
+ * A ledger row as it was last read, for use in a conditional write. `parts` is the number of items in its stored
+ * message, in case the row does not record it.
+ */
 export type Found = LedgerKey & { readonly row?: LedgerRow | undefined; readonly parts?: number | undefined }
 
 export const removed = (...names: readonly string[]): Item => Object.fromEntries(names.map((name) => [name, undefined]))
@@ -19,7 +22,10 @@ function retentionSecondsOf(row: LedgerRow | undefined): number {
     : Math.max(KEEP_SECONDS, row.expires - seconds(row.changed))
 }
 
-/** Changes a row if it is as it was read. A letter is stored without a new token, so the condition names it too. */
+/**
+ * Builds an update that is conditional on the row being unchanged. The condition includes `letter`, because storing a
+ * message does not change the row's token.
+ */
 export function changeRow({ row, ...key }: Found, set: Item): ItemChange {
   // A withdrawn row is read as missing, so the condition for a missing row must hold for it too.
   const { token = WITHDRAWN, status = 'failed', letter } = row ?? {}
@@ -34,14 +40,19 @@ function emptyParts(found: Found, now: number): readonly ItemChange[] {
 }
 
 type Storing = {
-  /** Its place in the index, unless the row has one. */
+  /** The sort key for the GSI `open`, used if the row does not have one yet. */
   readonly place: string
-  /** More changes of the row. If there is no row, all its attributes. */
+  /**
+   * Additional attributes to set on the row. If the row does not exist yet, this must contain all of its attributes.
+   */
   readonly set?: Item
   readonly now: number
 }
 
-/** Stores a letter, and keeps its row from expiring. The transaction fails if the event is forgotten. */
+/**
+ * Builds the writes that store an SQS message in the ledger and keep its row from expiring. The transaction fails if
+ * `forget` has erased the event.
+ */
 export function storeLetter(
   found: Found,
   letter: Letter,
@@ -71,7 +82,10 @@ export function storeLetter(
   ]
 }
 
-/** Empties the letter of a row that is done. The row leaves its hold, and expires again. */
+/**
+ * Builds the writes that delete a finished row's stored message, remove the row from its held group, and restore its
+ * TTL.
+ */
 export function dropLetter(found: Found, now: number, set: Item = {}): readonly [ItemChange, ...ItemChange[]] {
   const gone = removed('letter', 'queue', 'hold', 'position', 'again', ...OPEN_KEYS)
   const { keepUntil = 0 } = found.row ?? {}

@@ -7,7 +7,7 @@ export type Letter = {
   readonly groupId: string
   readonly messageId: string
   readonly queueArn: string
-  /** In ms since 1970. */
+  /** When the message was sent to the queue, in epoch milliseconds. */
   readonly sentAt: number
 }
 
@@ -18,17 +18,22 @@ export type SqsAttribute = {
   readonly binaryValue?: string | undefined
 }
 
-/** An item takes 400 KB. The rest is for keys and names. */
+/**
+ * The size of each part of a stored message. It leaves room for keys and other attributes within DynamoDB's 400 KB item
+ * limit.
+ */
 const PART_BYTES = 390_000
 
-/** Compresses a letter, and cuts it into parts that each fit into an item. */
+/** Gzips a message, and splits it into parts that each fit in a DynamoDB item. */
 export function packLetter({ body, attributes, groupId, messageId, queueArn, sentAt }: Letter): readonly Uint8Array[] {
   const bytes = gzipSync(JSON.stringify({ body, attributes, groupId, messageId, queueArn, sentAt }))
   const length = Math.ceil(bytes.length / PART_BYTES)
   return Array.from({ length }, (_, n) => bytes.subarray(n * PART_BYTES, (n + 1) * PART_BYTES))
 }
 
-/** Throws if the parts do not belong together: gzip has a checksum. */
+/**
+ * Reassembles and decompresses a stored message. The gzip checksum makes it throw if the parts do not belong together.
+ */
 export function unpackLetter(parts: readonly Uint8Array[]): Letter {
   return JSON.parse(gunzipSync(Buffer.concat(parts)).toString())
 }

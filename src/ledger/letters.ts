@@ -13,34 +13,48 @@ import { indexSortKey } from './open-index.ts'
 import { hasLetter, isClaimed, isDone, isGivenUp } from './state.ts'
 import { finishLetter, toClosed, toParked } from './transitions.ts'
 
-/** What a consumer does with letters and holds. Each call can be repeated, and rejects if DynamoDB does not answer. */
+/**
+ * A consumer's operations on stored messages, and on groups that are held behind a dead letter. Each call is safe to
+ * retry, and rejects if DynamoDB is unavailable.
+ */
 export type Letters = {
   readonly isForgotten: (id: string) => Promise<boolean>
-  /** Whether the event was forgotten with `undelivered`, so that no handler should start it. */
+  /** Whether the event was erased with `forget --undelivered`, so that no handler may run it. */
   readonly isEnded: (id: string) => Promise<boolean>
-  /** Stores a dead letter, and holds its group if the handler asks for that. A forgotten event is closed instead. */
+  /**
+   * Stores a dead letter's message, and blocks its group if the handler has `onDeadLetter: 'hold'`. If `forget` has
+   * erased the event, marks the row as forgotten instead.
+   */
   readonly store: (exhausted: Exhausted & Wanted, letter: Letter) => Promise<Storing>
   /** Raises the alarm for a dead letter that has no copy in the dead-letter queue. */
   readonly raiseAlarm?: (key: LedgerKey) => Promise<void>
-  /** Empties the letter of a row that is done, unless a replay still needs it. */
+  /** Deletes the stored message of a finished row, unless a pending replay still needs it. */
   readonly drop: (key: LedgerKey) => Promise<void>
-  /** Closes a dead row whose event has run in a later round, under another id or name. */
+  /** Marks a dead row as moved, after its event was redriven and has run under another id or handler name. */
   readonly closeMoved: (key: LedgerKey, round: number) => Promise<void>
-  /** If the group is held, parks the event, unless it is finished or parked already. A replay always comes last. */
+  /**
+   * If the group is held behind a dead letter, appends the event to the group's list, unless it is finished or already
+   * listed. A replayed event is always appended at the end.
+   */
   readonly park: (request: ClaimRequest, letter: Letter, isReplay?: boolean) => Promise<Parking>
   readonly holdOf: (request: Wanted, groupId: string) => Promise<Hold>
-  /** The event at the head of a hold. Undefined if it has left, or the hold is empty. */
+  /**
+   * Returns the first event in a held group's list. Returns undefined if that event was removed, or the list is empty.
+   */
   readonly head: (hold: Hold) => Promise<Held | undefined>
-  /** Moves on to the next position, unless the hold has changed. Returns the hold as it is now. */
+  /**
+   * Advances a held group's list to its next event, unless another process has changed the list. Returns the current
+   * list.
+   */
   readonly advance: (hold: Hold) => Promise<Hold>
-  /** Notes that the dead letter at the head was copied to the dead-letter queue again. */
+  /** Records that the dead letter that blocks this group was resent to the DLQ. */
   readonly markCopied: (hold: Hold) => Promise<void>
 }
 
 type Wanted = Pick<ClaimRequest, 'id' | 'name' | 'about' | 'holds'>
 
 type Storing =
-  /** `givenUpAt`: when the last attempt ended, in ms since 1970. */
+  /** The message was stored. `givenUpAt` is when the last attempt failed, in epoch milliseconds. */
   | { readonly status: 'written'; readonly givenUpAt?: number }
   | { readonly status: 'forgotten' }
   | { readonly status: 'stale'; readonly entry: LedgerRow | undefined }
@@ -48,19 +62,22 @@ type Storing =
 type Parking =
   | { readonly status: 'free' }
   | { readonly status: 'held'; readonly hold: Hold }
-  /** Another process runs the event, at most until then. */
+  /** Another process is running the event. Try again at `until`. */
   | { readonly status: 'deferred'; readonly until: number }
 
 type RowAndHold = Wanted & { readonly row: LedgerRow | undefined; readonly hold: Hold; readonly forgotten: boolean }
 
-/** How often a change is planned while other processes keep changing its items. */
+/** How many times to try a read-modify-write while other processes keep changing the same items. */
 const MAX_TRIES = 5
 
-/** `keepSeconds`: how long a row is kept once its letter is gone. */
+/**
+ * Creates the operations on stored messages and held groups. `keepSeconds` is a row's retention period after its stored
+ * message is deleted.
+ */
 export function createLetters(table: LedgerTable, keepSeconds: number): Letters {
   const { clock } = table
 
-  /** Reads, decides and writes until the conditions of the write hold. */
+  /** Runs an optimistic read-modify-write: calls `plan`, writes its changes, and starts over if a condition fails. */
   const settle = async <Result>(plan: () => Promise<readonly [Result, (readonly ItemChange[])?]>): Promise<Result> => {
     for (let tries = 0; tries < MAX_TRIES; tries++) {
       const [result, changes] = await plan()
@@ -75,7 +92,8 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
     const row = parseLedgerRow(item)
     const id = idAfterCollision(row, wanted, clock.now())
     if (id !== undefined) return find({ ...wanted, id }, groupId)
-    // An event stays in its hold, even if it comes again in another message group.
+    // If the event is already parked in a held group, use that group, even if this message has a different
+    // `MessageGroupId`.
     const hold =
       row?.hold === undefined || row.hold === own ? parseHold(own, holdItem) : await readHold(table, row.hold)
     return { ...wanted, row, hold, forgotten: isTombstone(stone) }
@@ -88,7 +106,10 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
       now: clock.now(),
     })
 
-  /** Stores the letter at a position of the hold. Returns the new hold too. */
+  /**
+   * Builds the writes that store the message and add its event to the held group's list, by default at the end. Also
+   * returns the updated list.
+   */
   const holding = (
     found: RowAndHold,
     letter: Letter,
@@ -98,7 +119,8 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
     const { hold } = found
     const next = { ...hold, tail: Math.max(hold.tail, position + 1), token: clock.id() }
     const changes = [changeHold(hold, next, clock.now()), setPosition(hold, position, found, clock.now())]
-    // An older version leaves `again` behind when the row leaves its hold.
+    // Clear `again` when the row joins the list. An older release can leave that attribute behind from an earlier time
+    // that the event was parked.
     const entering = positionOf(found) === undefined && { again: undefined }
     return [next, [...storing(found, letter, { hold: hold.id, position, ...entering, ...set }), ...changes]]
   }
@@ -118,12 +140,13 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
       if (step === undefined) return [{ status: 'held', hold }]
       if ('until' in step) return [{ status: 'deferred', until: step.until }]
       if (found.forgotten) return [{ status: 'held', hold }, forgetting(found)]
-      // A letter that has lost its row keeps its place at the head when it is redriven.
+      // A redriven event that is first in the list keeps that position, even if its ledger row has expired.
       const isHead = row === undefined && request.round > 0 && (await head(hold))?.id === found.id
-      // The new token stops a claim that has read the row before it had a position.
+      // Change the token, so that a concurrent claim fails if it read the row before the event was parked.
       const set = { ...step.set, token: clock.id() }
       const position = isHead ? hold.head : positionOf(found)
-      // The replay may have parked older events behind this one. They must not be the last to run.
+      // A replay may have parked older events behind this one. Give it a second position at the end, so that the
+      // handler does not finish with outdated data.
       const again = { position: hold.tail, openKey: row?.openKey ?? indexSortKey({ ...found, ...found.about }) }
       const [next, changes] =
         isReplay && position !== undefined && position < hold.tail - 1
@@ -181,7 +204,10 @@ function positionOf({ row, hold }: RowAndHold): number | undefined {
   return position >= hold.head && position < hold.tail ? position : undefined
 }
 
-/** Returns how parking changes the row, or until when it has to wait. Undefined if there is nothing to do. */
+/**
+ * Decides how to park an event in a held group. Returns the row attributes to set, a time to wait until if another
+ * process is running the event, or undefined if there is nothing to do.
+ */
 function decideParking(
   found: RowAndHold,
   request: ClaimRequest,
@@ -190,7 +216,8 @@ function decideParking(
   const { row } = found
   if (row === undefined) return { set: toParked(row, request, now) }
   const decision = decideClaim(row, { ...request, holds: false }, now)
-  // A duplicate of a finished event must not be parked: its row could expire before its turn, and it would run twice.
+  // Do not park a duplicate of a finished event. Its ledger row could expire during the wait, and the handler would
+  // then run twice.
   if (decision.status === 'done' || decision.status === 'dead') return undefined
   const isNew = isExpired(row, now) || request.round > row.round
   if (!isNew && positionOf(found) !== undefined) return undefined

@@ -18,24 +18,33 @@ import {
 } from './open-index.ts'
 import { isDone, type OpenState, openState, redrivenAt } from './state.ts'
 
-/** An event that a handler has not finished, or whose letter is still stored. */
+/** An event that a handler has not finished, or whose message is still stored in the ledger. */
 export type OpenEntry = LedgerKey &
   Pick<LedgerRow, 'event' | 'queue'> & {
-    /** `unknown`: a letter without a row. `done`: a letter that is no longer needed. */
+    /**
+     * The event's state. `unknown` means a stored message without a ledger row, and `done` a stored message that is no
+     * longer needed.
+     */
     readonly state: OpenState | 'unknown'
-    /** As the index has it: perhaps a moment old, and without some details. Read it again before you change it. */
+    /**
+     * The row as read from the GSI, so it may be stale and lacks some attributes. Reread it from the table before
+     * changing it.
+     */
     readonly row?: LedgerRow
-    /** When the event first failed or had to wait, in ms since 1970. */
+    /** When the event first failed or was postponed, in epoch milliseconds. */
     readonly since: number
-    /** When it was redriven, if no consumer has claimed it since. In ms since 1970. */
+    /** When the event was redriven, in epoch milliseconds. Absent once a consumer has claimed it. */
     readonly redrivenAt?: number
-    /** When the message was sent with which it got into the index, if the index knows that. In ms since 1970. */
+    /**
+     * The send time of the SQS message that first put this event in the GSI, in epoch milliseconds. Absent if the sort
+     * key does not contain it.
+     */
     readonly sentAt?: number
-    /** The parts of its letter. 0: it has none. */
+    /** The number of items that the stored message is split into, or 0 if no message is stored. */
     readonly parts: number
-    /** The same for all events that have to stay in order. */
+    /** A hash of the event's group. Events with the same hash must stay in order. */
     readonly groupHash: string
-    /** Pass it as `after` to go on behind this entry. */
+    /** The pagination cursor. Pass it as `after` to continue after this entry. */
     readonly cursor: string
   }
 
@@ -45,17 +54,17 @@ type ListOptions = {
   readonly handler?: string | undefined
   readonly group?: { readonly source: string; readonly group: string } | undefined
   readonly after?: string | undefined
-  /** Index items in one request. A dead letter has two. */
+  /** How many GSI items to read per query. A dead letter has two: its row and its stored message. */
   readonly pageSize?: number | undefined
   readonly signal?: AbortSignal | undefined
 }
 
-/** Sorts behind all characters of a place. */
+/** Sorts after every character that can occur in a GSI sort key, so it can be the upper bound of a prefix range. */
 const END = '\u007f'
 
 /**
- * Lists the index `open`, shard by shard. The events of one handler and group come together, in their order. It reads
- * only as far as the caller iterates, and rejects if the signal aborts.
+ * Lists unfinished events from the GSI `open`, shard by shard. The events of one handler and group are consecutive and
+ * in order. Queries lazily, and rejects if the signal aborts.
  */
 export async function* listOpen(table: LedgerTable, options: ListOptions): AsyncGenerator<OpenEntry> {
   const { list, handler, after = '0 ', pageSize = 500, signal } = options
@@ -82,24 +91,27 @@ export async function* listOpen(table: LedgerTable, options: ListOptions): Async
   }
 }
 
-/** The `after` that skips the other entries of this handler in this shard. */
+/** Returns an `after` cursor that skips this handler's remaining entries in the current shard. */
 export const behindHandler = ({ cursor, name }: OpenEntry): string => `${cursor[0]} ${name} ${END}`
 
-/** The index has neither turns nor pages, but a row with a cursor does not expire. */
+/**
+ * Whether the event may be rate-limited or partway through pages of work. The GSI does not project those attributes, so
+ * this infers it: a rate-limited row has `waits`, and a row with a cursor never expires.
+ */
 export const mayHaveTurnOrPages = ({ row }: OpenEntry): boolean => row?.waits === true || row?.expires === FOREVER
 
 type GroupRange = {
   readonly list: OpenList
   readonly group: { readonly source: string; readonly group: string }
-  /** The lowest sequence. */
+  /** The first sequence number to read. */
   readonly from: number
-  /** How many sequences to read for each handler. */
+  /** The maximum number of events to read for each handler. */
   readonly limit: number
 }
 
 /**
- * Lists the next events of one group for each handler. Without a handler's name, {@link listOpen} reads the entries of
- * all groups in the shard. This jumps from one handler to the next instead, with two queries for each.
+ * Lists the next unfinished events of one group, for every handler. Without a handler name, {@link listOpen} would read
+ * every group in the shard. This function instead skips from one handler to the next, with two queries for each.
  */
 export async function listOpenInGroup(
   table: LedgerTable,
@@ -135,7 +147,10 @@ export async function listOpenInGroup(
   return found
 }
 
-/** Gets the items of a shard in order. Keeps open rows, and letters that do not stand behind such a row. */
+/**
+ * Creates a stateful filter for a shard's GSI items, which must be passed in sort order. It keeps unfinished rows, and
+ * stored messages whose row was not already kept.
+ */
 function createFilter(group: string | undefined, now: number): (item: Item) => boolean {
   let listedLetter: string | undefined
   return (item) => {
@@ -154,7 +169,10 @@ function prefixOf(handler: string | undefined, group = ''): string {
   return handler.includes('/') ? `${handler} ${group}` : `${handler}/`
 }
 
-/** The row of a letter that stands alone is being retried, or done, or gone. The table says which. */
+/**
+ * Converts GSI items to entries. If a stored message is listed without its row, reads the row from the table to find
+ * out whether it is being retried, done or missing.
+ */
 async function entriesOf(table: LedgerTable, items: readonly Item[], shard: number): Promise<readonly OpenEntry[]> {
   const rows = (
     await readRows(

@@ -1,22 +1,25 @@
 import { formatSequence, sha256 } from '../event/event.ts'
 import type { EventNames, LedgerKey } from './ledger-row.ts'
 
-/** The index `open` has two lists. `dead` also has parked events, and all letters. */
+/** The two sets of partitions in the GSI `open`. `dead` also contains parked events and all stored messages. */
 export type OpenList = 'retrying' | 'dead'
 
 export const OPEN_SHARDS = 8
 export const OPEN_KEYS = ['openShard', 'openKey'] as const
 
-/** What says where an event stands in its group. */
+/** The fields that determine an event's order within its group. */
 export type Ordered = {
   readonly event?: EventNames | undefined
-  /** Group, time and number of its message in SQS. They order events that have no group or sequence of their own. */
+  /**
+   * The SQS message's group id, send time and sequence number. They order events that have no group or sequence number
+   * of their own.
+   */
   readonly groupId?: string | undefined
   readonly sentAt?: number | undefined
   readonly sequenceNumber?: string | undefined
 }
 
-/** The number that SQS gives a message has 128 bits. */
+/** The maximum number of digits in an SQS `SequenceNumber`, which has 128 bits. */
 const SQS_DIGITS = 39
 
 /** The sort key of a row in the index: by handler, then by group, then in the order of the group. */
@@ -37,18 +40,21 @@ export function indexSortKey({
   return `${name} ${group} ${order} ${shortHash(id)}`
 }
 
-/** A letter stands right behind its row. */
+/** Returns the GSI sort key of a stored message, which sorts directly after its row's key, `place`. */
 export const letterSortKey = (place: string): string => `${place} letter`
 
-/** The index keys for a place. All events of a group are in one shard. */
+/** Returns both GSI key attributes for the sort key `place`. All events of a group are in the same shard. */
 export function openKeys(list: OpenList, place: string): Record<(typeof OPEN_KEYS)[number], string> {
   return { openShard: shardName(list, shardOf(groupAt(place))), openKey: place }
 }
 
 export const groupAt = (place: string): string => place.split(' ')[1] ?? ''
-/** Sorts the events of one handler and group. */
+/** Extracts the part of a GSI sort key that orders events within one handler and group. */
 export const orderAt = (place: string): string => place.split(' ')[2] ?? ''
-/** When the message was sent, in ms since 1970. Undefined for an event of a group, which is ordered by its sequence. */
+/**
+ * Extracts the message's send time from a GSI sort key, in epoch milliseconds. Returns undefined for a grouped event,
+ * whose key has its sequence number instead.
+ */
 export const sentAtOf = (place: string): number | undefined => Number(orderAt(place).split('.')[1]) || undefined
 export const shardOf = (group: string): number => Number.parseInt(group.slice(0, 2), 16) % OPEN_SHARDS
 export const shardName = (list: OpenList, shard: number): string => `${list[0]}#${shard}`

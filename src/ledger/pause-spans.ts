@@ -1,12 +1,18 @@
 import type { Item } from './items.ts'
 import { NEVER } from './ledger-row.ts'
 
-/* When a handler or a consumer was paused. `verify` does not count that time against an event. */
+/*
+ * The pause history of a handler or consumer. `verify` excludes paused time when it decides whether an event is
+ * overdue.
+ */
 
-/** From when until when, in ms since 1970. It begins at 0 if an older version has not stored its start. */
+/** The start and end of a pause, in epoch milliseconds. The start is 0 if an older release did not record it. */
 export type Span = readonly [since: number, until: number]
 
-/** The attributes of a pause's item. Handlers write `spans`, and operators `operatorSpans`, so neither undoes the other. */
+/**
+ * The attributes of a pause item. Handlers write their pause history to `spans` and operators to `operatorSpans`, so
+ * that they cannot overwrite each other.
+ */
 type Stored = {
   readonly until?: number
   readonly resumed?: number
@@ -15,19 +21,22 @@ type Stored = {
   readonly operatorSpans?: readonly Span[]
 }
 
-/** Each consumer reads the item every 10 seconds, so it stays small. */
+/** The maximum length of a pause history. It keeps the item small, because every consumer reads it every 10 seconds. */
 const MAX_SPANS = 8
-/** In an outage, the event that has paused its handler is back within six minutes, and pauses it again. */
+/**
+ * Pauses that are at most this far apart count as one outage. During an outage, the event that paused the handler is
+ * redelivered within six minutes and pauses it again.
+ */
 const SAME_OUTAGE_MS = 420_000
 
-/** The pauses that the handler has set itself, the last one last. */
+/** Returns the periods during which the handler paused itself, oldest first. */
 export function ownSpans(item: Item): readonly Span[] {
   const { until = 0, resumed = 0, spans = [] } = item as Stored
   const known = spans.map(([since, end]): Span => [since, Math.min(end, Math.max(until, resumed))])
   return until > (known.at(-1)?.[1] ?? 0) ? [...known, [0, until]] : known
 }
 
-/** The pauses of operators. `end`: when the last one ends at the latest. */
+/** Returns the periods of the pauses that operators have set. `end` caps the end of the current pause. */
 export function operatorSpans(item: Item, end = NEVER): readonly Span[] {
   const { operator, resumed = 0, operatorSpans: ended = [] } = item as Stored
   const isKnown = resumed === 0 || [...ended, ...ownSpans(item)].some(([, until]) => until >= resumed)
@@ -35,16 +44,23 @@ export function operatorSpans(item: Item, end = NEVER): readonly Span[] {
   return operator ? withSpan(earlier, [operator.since, Math.min(end, operator.until ?? NEVER)]) : earlier
 }
 
-/** Adds a pause of the handler. The pauses of one outage become one. */
+/**
+ * Adds a pause that the handler has set itself to its history. Merges it with the previous pause if both belong to the
+ * same outage.
+ */
 export function withOwnPause(spans: readonly Span[], now: number, until: number): readonly Span[] {
   const [since, end] = spans.at(-1) ?? [0, 0]
-  // In a long outage, a wait grows to a hundredth of the time so far, and a pause to a tenth of the wait.
+  // Allow larger gaps in a long outage. The retry delay then grows to 1 % of the outage so far, while each pause covers
+  // only a tenth of that delay.
   const growth = Math.min((end - since) / 50, (until - now) * 10)
   const goesOn = end > 0 && now - end <= SAME_OUTAGE_MS + growth
   return goesOn ? [...spans.slice(0, -1), [since, Math.max(end, until)]] : withSpan(spans, [now, until])
 }
 
-/** If there are too many, the shortest of those that can still matter goes. */
+/**
+ * Appends a pause to the history. Drops pauses older than 14 days, and then the shortest ones, to stay within
+ * `MAX_SPANS`.
+ */
 function withSpan(spans: readonly Span[], last: Span): readonly Span[] {
   const recent = spans.filter(([, until]) => last[0] - until < 14 * 86_400_000)
   const longest = [...recent].sort((a, b) => b[1] - b[0] - (a[1] - a[0]) || b[1] - a[1]).slice(0, MAX_SPANS - 1)

@@ -41,24 +41,28 @@ import {
 } from './state.ts'
 
 /*
- * Every change of a row's state, as data. `state.ts` names the states, and docs/internals/ledger.md draws the edges.
+ * Pure functions that build the write for each state transition of a ledger row. `state.ts` defines the states, and
+ * docs/internals/ledger.md has the diagram.
  *
- * Each has the condition that the row still has the token and status that were read. A process that was frozen for too
- * long, or an operator who saw an older state, changes nothing.
+ * Each write is conditional on the token and status that were last read, so a stalled process or an operator with stale
+ * data changes nothing.
  *
- * Engines differ in how one PartiQL statement removes several attributes. So a `LedgerWrite` only removes `openShard`,
- * and a detail that no longer holds becomes null.
+ * DynamoDB and its emulators differ in how one PartiQL statement removes several attributes. So a `LedgerWrite` removes
+ * only `openShard`, and sets other obsolete attributes to null.
  */
 
-/** `now` is in ms since 1970. `keepSeconds`: how long a row is kept after its last claim. */
+/** The current time in epoch milliseconds, and how many seconds a ledger row is kept after its last claim. */
 export type Times = { readonly now: number; readonly keepSeconds: number }
 
 const UNLISTED: Item = { openShard: undefined }
 const LEASE_ENDED = 'the process crashed or timed out while this handler was running'
 
-// By a consumer or worker, in one statement
+// Transitions that a consumer or worker writes with a single PartiQL statement
 
-/** To `running` or `alone`, if `decideClaim` has allowed it for the row `seen`. */
+/**
+ * Builds the write that claims a row, setting it to `running` or `alone`. Call it after `decideClaim` has allowed the
+ * claim for the row `seen`.
+ */
 export function toClaimed(
   seen: LedgerRow | undefined,
   request: ClaimRequest,
@@ -79,13 +83,19 @@ export function toClaimed(
   return { id, name, expect: seen, set }
 }
 
-/** Only a new row gets the version. A later one must not hide the handlers that the first had. */
+/**
+ * Records the consumer's version, but only when the event is new to this row. Overwriting it with a later version would
+ * lose track of which handlers existed when the event first arrived.
+ */
 function versioned(row: LedgerRow | undefined, { version, life = 0 }: ClaimRequest, now: number): Item {
   if (row === undefined) return omitUndefined({ version })
   return isExpired(row, now) || row.round < life ? { version: version ?? null } : {}
 }
 
-/** A crash writes nothing, so the claim that takes over puts the row into the index. */
+/**
+ * Returns the extra attributes for claiming an existing row. This adds an unfinished row to the GSI `open`, because a
+ * process that crashed could not do so itself.
+ */
 function claimedAgain(row: LedgerRow, { about, life }: ClaimRequest, now: number): Item {
   const changes = reopened(row, now, life)
   if ((isDone(row) || isExpired(row, now)) && !isText({ ...row, ...changes }.cursor)) return changes
@@ -96,18 +106,20 @@ function claimedAgain(row: LedgerRow, { about, life }: ClaimRequest, now: number
   }
 }
 
-/** From `running` or `alone`. `ctx.commit` does the same with `toCommitted`. */
+/** Builds the write that marks a claimed row as handled. `ctx.commit` uses `toCommitted` instead. */
 export function toHandled(claim: Claim, now: number): LedgerWrite {
   return byOwner(claim, { status: 'done', ...(claim.row && UNLISTED) }, now)
 }
 
-/** From `running` or `alone` to `handled`, if `when` was false. */
+/** Builds the write that marks a claimed row as handled because the `when` filter skipped the event. */
 export function toDeclined(claim: Claim, now: number): LedgerWrite {
   const write = toHandled(claim, now)
   return { ...write, set: { ...write.set, declinedBy: claim.token, runs: claim.runs - 1 } }
 }
 
-/** From `running` or `alone` to `retrying`, or after the last attempt to `exhausted`. */
+/**
+ * Builds the write that records a failed attempt. The row becomes `retrying`, or `exhausted` after the last attempt.
+ */
 export function toFailed(claim: Claim, failure: Failure, times: Times): LedgerWrite {
   const { attempts, thrown, limitedCall } = failure
   const errors = thrown && withAttempt(claim.row?.errors ?? [], { ...thrown, at: times.now, attempt: attempts })
@@ -115,7 +127,7 @@ export function toFailed(claim: Claim, failure: Failure, times: Times): LedgerWr
   return toReleased(claim, failure, { attempts, ...details, ...(claim.row?.waits && { waits: null }) }, times)
 }
 
-/** From `running` or `alone`, without using up an attempt. */
+/** Builds the write that releases a claim and postpones the event, without using up an attempt. */
 export function toWaiting(claim: Claim, wait: Omit<Failure, 'attempts'>, times: Times): LedgerWrite {
   if (wait.limitedCall === undefined) return toReleased(claim, wait, { waits: true }, times)
   const { streak, isRequested, mayBePoll } = wait.limitedCall
@@ -144,12 +156,16 @@ export function toWithdrawn(claim: Claim, { now, keepSeconds }: Times): LedgerWr
   return { ...byOwner(claim, set, now), lacks: 'keep' }
 }
 
-/** How long a suspect that waits for its turn keeps its lease at most, in ms. No handler runs under it, so a timeout may be longer. */
+/**
+ * The maximum lease, in ms, of an event that a crash interrupted and that now waits for the rate limit. No handler runs
+ * during this lease, so it need not cover the function's timeout.
+ */
 const LONGEST_LEASE_MS = 3_600_000
 
 /**
- * From `running` to `waiting`, before the handler has started. From `alone` to `running`, so that a suspect stays one.
- * Otherwise its crashes would never use up an attempt.
+ * Builds the write that postpones an event for the rate limit, before its handler has started. The row normally becomes
+ * `waiting`. A row that was claimed for a retry in isolation (`alone`) goes back to `running` instead. That preserves
+ * the evidence of its crash, without which a poison message would never use up its attempts.
  */
 export function toAwaitingTurn(claim: Claim, turn: Omit<Turn, 'token'>, due: number, times: Times): LedgerWrite {
   const reason = `waits for its turn under the rate limit ${turn.name}: ${turn.runs} runs in ${turn.perSeconds} s`
@@ -158,21 +174,21 @@ export function toAwaitingTurn(claim: Claim, turn: Omit<Turn, 'token'>, due: num
   return toReleased(claim, { due, reason }, more, times)
 }
 
-/** From `exhausted`, once the dead-letter queue has the copy. */
+/** Builds the write that marks a row as dead, after its attempts are used up and its message was sent to the DLQ. */
 export function toDead(exhausted: Exhausted, now: number): LedgerWrite {
   const { status, attempts, failure } = exhausted
   return byOwner(exhausted, { status: 'dead', attempts, ...(status !== 'failed' && { failure }) }, now)
 }
 
 /**
- * Writes only if the row still has the same token and status. So a process that was frozen for too long changes
- * nothing:
+ * Builds a write that is conditional on the row's fencing token and status, so that a stalled process cannot overwrite
+ * newer state. Two examples:
  *
- *     A: claims (t1) ── frozen ─────────────────────────── set done if t1, running ──▶ refused
- *     B:                  lease ends ── claims (t2) ── runs …
+ *     A: claims (t1) ── frozen ─────────────────────────── set done if t1, running ──▶ rejected
+ *     B:                  lease expires ── claims (t2) ── runs …
  *
- *     A: reads (t1, failed, last attempt) ── copies ─────────── set dead if t1, failed ──▶ refused
- *     B:                  the copy is redriven: a later round ── claims (t2) ── runs …
+ *     A: reads (t1, failed, last attempt) ── sends to DLQ ───────── set dead if t1, failed ──▶ rejected
+ *     B:                                     DLQ message is redriven ── claims (t2) ── runs …
  */
 export function byOwner({ id, name, token, status }: Claim | Exhausted, set: Change, now: number): LedgerWrite {
   return { id, name, expect: { token, status }, set: { ...set, changed: now } }
@@ -180,19 +196,25 @@ export function byOwner({ id, name, token, status }: Claim | Exhausted, set: Cha
 
 function toReleased(claim: Claim, { due, reason }: Omit<Failure, 'attempts'>, more: Item, times: Times): LedgerWrite {
   const { now, keepSeconds } = times
-  // A row must not expire while it waits.
+  // Extend the TTL for a long delay, so that the row does not expire before the retry is due.
   const isLong = due !== NEVER && due - now > (keepSeconds * 1000) / 2
   const kept = isLong ? { expires: expiry(claim.row, { now: due, keepSeconds }) } : {}
   return byOwner(claim, { status: 'failed', due, failure: reason, ...listed(claim, due, now), ...kept, ...more }, now)
 }
 
-/** A row does not expire while it has a letter, or an unfinished handler has a cursor. */
+/**
+ * Returns a row's TTL in epoch seconds. A row never expires while it has a stored message, or the cursor of unfinished
+ * work.
+ */
 export function expiry(row: LedgerRow | undefined, { now, keepSeconds }: Times): number {
   if (row?.letter !== undefined || (isText(row?.cursor) && !isDone(row))) return FOREVER
   return Math.max(seconds(now) + keepSeconds, row?.keepUntil ?? 0)
 }
 
-/** `keep` says how long a row with a cursor is kept once that is gone. */
+/**
+ * Returns a row's TTL attributes. A row with a cursor does not expire, so its normal retention period is saved in
+ * `keep` for later.
+ */
 function keptUntil(row: LedgerRow | undefined, times: Times): Item {
   return { expires: expiry(row, times), ...(isText(row?.cursor) && { keep: times.keepSeconds }) }
 }
@@ -208,7 +230,7 @@ function listed(
   }
 }
 
-/** What changes when an event starts in a row that is there already. */
+/** Returns the attributes to reset when a finished or expired row is reused, for example by a replay. */
 function reopened(row: LedgerRow, now: number, life = 0): Item {
   const ended = { closed: null, since: null, waits: null, ...(row.deferral && { deferral: null }), ...UNLISTED }
   const anew = row.cursor !== undefined && { cursor: null }
@@ -217,7 +239,7 @@ function reopened(row: LedgerRow, now: number, life = 0): Item {
   return { ...ended, ...(wasHandled(row) && { finished: true }), ...(restartsPages(row) && anew) }
 }
 
-/** Each write of a row costs one unit for each KB. */
+/** Caps the size of a row's error history, because every update of the row costs one write unit per KB. */
 const MAX_ERRORS_BYTES = 4096
 
 /** Adds an attempt, and drops the oldest ones that do not fit. */
@@ -227,12 +249,15 @@ function withAttempt(errors: readonly FailedAttempt[], attempt: FailedAttempt): 
   return kept
 }
 
-// In the transaction of `ctx.commit`
+// Transitions that are written as part of the `ctx.commit` transaction
 
-/** Replays can add events to a row. So many fit into an item, even with the longest names. */
+/**
+ * The maximum number of follow-up events listed in a row, since each replay can add more. This many fit in a DynamoDB
+ * item even with the longest allowed fields.
+ */
 const MAX_WRITTEN = 200
 
-/** From `running` or `alone` to `handled`. */
+/** Returns the attributes with which `ctx.commit` marks a claimed row as handled. */
 export function toCommitted({ row }: Claim, { events, lastDeliverAt }: Written, times: Times): Item {
   const all = new Map([...(row?.wrote ?? []), ...events].map((event) => [event.id, event]))
   const done = row && { ...row, status: 'done' as const }
@@ -246,7 +271,10 @@ export function toCommitted({ row }: Claim, { events, lastDeliverAt }: Written, 
   }
 }
 
-/** From `running` or `alone` to `waiting`, due at once. The next page has all its attempts. */
+/**
+ * Returns the attributes that checkpoint one page of work. The row becomes `waiting` and is due immediately, and its
+ * attempt count is reset for the next page.
+ */
 export function toNextPage(claim: Claim, page: NextPage, lastDeliverAt: number | undefined, times: Times): Item {
   const { row, token, round, runs } = claim
   const { now, keepSeconds } = times
@@ -267,20 +295,26 @@ export function toNextPage(claim: Claim, page: NextPage, lastDeliverAt: number |
   }
 }
 
-/** What a commit adds to the row if it writes an event that fires at `deliverAt`, in ms since 1970. */
+/**
+ * If a commit schedules an event, returns the attributes that extend the row's TTL past that event's `deliverAt` (epoch
+ * milliseconds).
+ */
 function keptForTimer(row: LedgerRow | undefined, deliverAt: number | undefined, times: Times): Item {
   if (deliverAt === undefined) return {}
   const keepUntil = Math.max(seconds(deliverAt) + times.keepSeconds, row?.keepUntil ?? 0)
   return { keep: times.keepSeconds, keepUntil, expires: Math.max(expiry(row, times), keepUntil) }
 }
 
-// In a transaction with the row's letter
+// Transitions that are written in one transaction with the row's stored message
 
 const PARKED: Item = { status: 'failed', due: 0, lease: 0, attempts: 0 }
 
 const nextToken = (row: LedgerRow | undefined, now: number): string => sha256(`${row?.token} ${now}`).slice(0, 32)
 
-/** From no row, or in a later round. `storeLetter` writes it, together with a position in the hold. */
+/**
+ * Returns the attributes that park a new, redriven or replayed event behind its group's dead letter. `storeLetter`
+ * writes them along with the event's position in the group's list.
+ */
 export function toParked(row: LedgerRow | undefined, request: ClaimRequest, now: number): Item {
   const { round, life } = request
   return {
@@ -293,7 +327,10 @@ export function toParked(row: LedgerRow | undefined, request: ClaimRequest, now:
   }
 }
 
-/** For a row that is done: empties its letter, or parks it again if a replay has given it a later position. */
+/**
+ * Cleans up a finished row by deleting its stored message. If a replay has queued the event a second time in its held
+ * group, parks it again at that position instead.
+ */
 export function finishLetter(found: Found, now: number): readonly ItemChange[] {
   const { row } = found
   if (row?.again === undefined || row.position === undefined || row.again.position <= row.position)
@@ -303,7 +340,10 @@ export function finishLetter(found: Found, now: number): readonly ItemChange[] {
   return [changeRow(found, { ...state, position, again: undefined, since: now, ...openKeys('dead', openKey) })]
 }
 
-/** From `dead` to `retrying` in the next round, for a message that has no room for the attribute that starts one. */
+/**
+ * Resets a dead row to `retrying` with a fresh set of attempts. This is used to redrive a message that is too large to
+ * carry the redrive attribute.
+ */
 export function toReopened(row: LedgerRow, now: number): readonly ItemChange[] {
   const set = {
     status: 'failed',
@@ -319,10 +359,12 @@ export function toReopened(row: LedgerRow, now: number): readonly ItemChange[] {
 export type Closing = { readonly as: NonNullable<LedgerRow['closed']>; readonly now: number; readonly set?: Item }
 
 /**
- * From any state to `discarded`, `forgotten` or `moved`. It empties the letter. A row that is done keeps its state.
+ * Closes a row as `discarded`, `forgotten` or `moved`, and deletes its stored message. A row that is already done keeps
+ * its state.
  *
- * The new token stops a process that is running the handler. The next round stops the copy in the dead-letter queue.
- * Only `discarded` keeps the texts of errors and the cursor: the new id of a `moved` event would not lead `forget` to them.
+ * Replacing the fencing token keeps a running handler from committing. Raising the round number makes the consumer drop
+ * the DLQ copy if it is redriven. Only a discarded row keeps its error messages and cursor. A moved row must not,
+ * because `forget` could not find that data from the event's new id.
  */
 export function toClosed(found: Found, { as, now, set }: Closing): readonly ItemChange[] {
   const { row } = found
@@ -342,8 +384,9 @@ export function toClosed(found: Found, { as, now, set }: Closing): readonly Item
 }
 
 /**
- * Pages change the token faster than a command reads and writes. So the condition for such a row is only that it is still
- * unfinished: the last page takes it out of the index, and a dead letter moves it to the other list.
+ * Returns a looser write condition for a row whose handler is working through pages. Its token changes with every page,
+ * faster than the CLI can read and write. So the condition only checks that the row is still in the GSI's `retrying`
+ * partition, which it leaves when it finishes or is dead-lettered.
  */
 function whilePaging(row: LedgerRow | undefined): Pick<ItemChange, 'expect'> | undefined {
   if (row?.cursor === undefined || row.openKey === undefined || !isActive(row) || stateOf(row) === 'parked')
@@ -354,18 +397,27 @@ function whilePaging(row: LedgerRow | undefined): Pick<ItemChange, 'expect'> | u
     : undefined
 }
 
-/** No message of this round or an earlier one runs the closed row. */
+/**
+ * Returns the round number to store when closing a row. The consumer drops every message with this round number or a
+ * lower one.
+ */
 function closingRound({ id, row }: Found, as: Closing['as'], now: number): number {
-  // Without a row, the round of the copy is not known. It is earlier than now.
+  // Without a row, the DLQ copy's round number is unknown. Round numbers never exceed the current time, so `now` blocks
+  // it.
   if (row === undefined) return now
-  // A hashed id comes again if its key is used again, with the time of that write as its round. That event must run.
+  // With legacy hashed ids, reusing a key creates a new event with the same id, whose round number is its creation
+  // time. That event must not be blocked.
   const mayComeAgain = row.event !== undefined && id === hashedId(row.event.source, row.event.key ?? '')
-  // The round of a replay is the time when it began. So a replay that is in the queue does not undo a discard.
+  // A replay uses its start time as its round number. Storing `now` thus keeps an already queued replay from undoing
+  // the discard.
   const stopsReplays = as === 'discarded' && !wasHandled(row) && !mayComeAgain
   return Math.max(row.round + 1, stopsReplays ? now : 0)
 }
 
-/** What `discard` does. For a letter without a row, the condition is that no redrive has marked it since it was read. */
+/**
+ * Builds the writes for the `discard` command. For a stored message without a row, they are conditional on no redrive
+ * having happened since it was read.
+ */
 export function toDiscarded(
   found: LedgerEntry,
   act: HistoryEntry,
@@ -380,12 +432,15 @@ export function toDiscarded(
   )
 }
 
-/** A handler that has not finished an event. `dueAt`: when the event is sent, in ms since 1970. `keepSeconds`: of its ledger. */
+/**
+ * The ledger entry of a handler that has not finished an event. `dueAt` is when the event will be sent, in epoch
+ * milliseconds. `keepSeconds` is the ledger's retention period.
+ */
 export type Unfinished = LedgerEntry & { readonly dueAt: number; readonly keepSeconds: number }
 
 /**
- * From `none` or an unfinished state to `discarded`, while the event may still be on its way. The row notes when its
- * message is due. A new one must outlive that message, even if the event is scheduled for next year.
+ * Discards an event whose SQS message may still arrive, and records when that message is due. If there is no row yet,
+ * creates one with a TTL past that time, even if the event is scheduled for next year.
  */
 export function toStopped(found: Unfinished, act: HistoryEntry, now: number): readonly ItemChange[] {
   if (found.row !== undefined) return toDiscarded(found, act, now, { due: nextMessage(found.row, now) })
@@ -395,21 +450,21 @@ export function toStopped(found: Unfinished, act: HistoryEntry, now: number): re
 }
 
 /**
- * From `exhausted`, `dead` or `redriven`, before the message is sent. The row stays in its round, so it still blocks its
- * hold until that message comes. The new token stops a discard that has read it as dead.
+ * Marks a dead letter as `redriven`, before its message is sent. The round number is unchanged, so a held group stays
+ * blocked until the message arrives. Replacing the token makes a concurrent discard fail its condition.
  */
 export function toRedriven(found: LedgerEntry, act: HistoryEntry, now: number): readonly ItemChange[] {
   const { row } = found
   if (row === undefined) return [{ key: partKey(found, 0), set: { due: now }, expect: { letter: found.parts } }]
-  // A row of commit cf28da9 has no `changed` yet, and only counts as redriven with one.
+  // Write `changed` explicitly. Legacy rows (commit cf28da9) lack it, and are not recognized as redriven without it.
   const { changed } = row
   const mark = { status: 'dead', changed, due: Math.max(now, changed + 1), token: nextToken(row, now) }
   return [changeRow(found, { ...mark, history: withEntry(row.history, act) })]
 }
 
 /**
- * From `redriven` back to `dead`, or to the time of an earlier redrive, if the message was not sent after all. Its condition
- * is the token of `toRedriven`.
+ * Reverts `toRedriven` when the message could not be sent. The row becomes `dead` again, or gets back the time of its
+ * previous redrive. The write is conditional on the token that `toRedriven` set.
  */
 export function toUnsent(unmarked: LedgerEntry, markedAt: number): readonly ItemChange[] {
   const { row, redrivenAt } = unmarked
@@ -419,8 +474,8 @@ export function toUnsent(unmarked: LedgerEntry, markedAt: number): readonly Item
 }
 
 /**
- * From `none` or `moved` to `redriven`: stores the letter of `from` under the handler's new name, once its message was
- * sent. The row stands one round before that message.
+ * Stores the message of `from` under a renamed handler, after that message was redriven. The new row is marked as
+ * `redriven`, with a round number just below the message's, so that the message runs.
  */
 export function toRenamed(
   from: LedgerEntry,
@@ -443,15 +498,16 @@ export function toRenamed(
 }
 
 /**
- * Gives the cursor of `from` to the handler's new name, before its message is sent. A row that is `none` or `moved` there
- * becomes `dead`, with the letter. So the cursor does not expire, and a listing shows it if the message never follows.
+ * Copies the paging cursor of `from` to a renamed handler's row, before the message is redriven. If that row is missing
+ * or `moved`, it becomes a dead letter with the stored message. The cursor then cannot expire, and the CLI lists the
+ * event if the redrive is interrupted.
  */
 export function toCursorMoved(from: LedgerEntry, to: LedgerEntry, letter: Letter | undefined): readonly ItemChange[] {
   const { row, id, name } = to
   const now = from.ledger.clock.now()
   const { cursor, firstCursor, paged, finished, round = 0, attempts = 0, keep = KEEP_SECONDS } = from.row ?? {}
   const runs = row?.runs ?? 0
-  // The new token stops a run that has begun at an earlier page.
+  // Replace the fencing token, so that a handler that has already started at an earlier page cannot commit.
   const token = nextToken(row, now)
   const place = {
     cursor,
@@ -464,7 +520,8 @@ export function toCursorMoved(from: LedgerEntry, to: LedgerEntry, letter: Letter
   if (row !== undefined && !isDone(row)) return [changeRow(to, { ...place, keep, expires: FOREVER }), unforgotten]
   const set = {
     ...removed('closed', 'movedTo', 'waits'),
-    // In a round before the `life` of its message, the row would belong to an earlier event, and lose the cursor.
+    // Carry over the round number. If it were below the event's creation time (`life`), the row would be mistaken for
+    // an older event with the same hashed id, and the cursor would be cleared.
     ...{ status: 'dead', round: Math.max(round, row?.round ?? 0), changed: now, due: NEVER, lease: 0, attempts, runs },
     ...{ ...place, keep, since: now, failure: `moved from ${from.name}`, ...omitUndefined({ event: from.event }) },
   }
@@ -477,17 +534,24 @@ function placeUnder(name: string, from: LedgerEntry, letter: Letter): string {
   return [name, ...order].join(' ')
 }
 
-/** What `forget` does to a row. It notes when the row's message comes next: see `messageDue` in `state.ts`. */
+/**
+ * Builds the writes that erase a row's data for `forget`. Also records when its SQS message is next due: see
+ * `messageDue` in `state.ts`.
+ */
 export function toForgotten(found: LedgerEntry, act: HistoryEntry): readonly ItemChange[] {
   const { row } = found
   const due = row !== undefined && !isDone(row) && { due: nextMessage(row, act.at) }
   return toClosed(found, { as: 'forgotten', now: act.at, set: { history: [act], ...due } })
 }
 
-/** When the row's message is received next, and then deleted. 0: it has none. */
+/**
+ * Estimates when SQS will next deliver the row's message, at which point the consumer deletes it. Returns 0 if no
+ * message is in the queue.
+ */
 function nextMessage(row: HandlerState, now: number): number {
   if (stateOf(row) === 'redriven') return now
-  // Parked events, and the redrives of older versions, have no mark.
+  // Check the history too. A redrive does not change the state of a parked event, and older releases never set the
+  // state `redriven`.
   const wasSent = row.history.some(({ action, at }) => action === 'redrive' && at >= row.changed)
   if (isDead(row) || stateOf(row) === 'parked') return wasSent ? now : 0
   return Math.max(now, nextTry(row) ?? row.lease)

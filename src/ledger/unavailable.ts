@@ -1,14 +1,14 @@
 import { errorName } from '../base/errors.ts'
 
 /**
- * The ledger did not answer, or its answer was unclear. The write may have been applied. The next read of the row shows
- * it.
+ * A ledger request got no response, or an ambiguous one. A write may still have been applied, which only rereading the
+ * row can tell.
  */
 export type Unavailable = {
   readonly status: 'unavailable'
   /** Name of the AWS error. */
   readonly reason: string
-  /** Why DynamoDB refused the statement, in its own words. Values are hidden, so it can be logged. */
+  /** DynamoDB's error message for the statement. Item values are redacted, so it is safe to log. */
   readonly detail?: string
 }
 
@@ -16,7 +16,7 @@ export function unavailable(error: unknown): Unavailable {
   return { status: 'unavailable', reason: errorName(error) }
 }
 
-/** Whether the role lacks a permission. Then waiting does not help. */
+/** Whether IAM denied the request, in which case retrying does not help. */
 export function wasDenied({ reason }: Unavailable): boolean {
   return reason.startsWith('AccessDenied')
 }

@@ -1,9 +1,12 @@
-/* The rounds of events with hashed ids. `src/event/life.ts` reads their `life`. */
+/* Round numbers for events with legacy hashed ids. `src/event/life.ts` reads their creation time, `life`. */
 
-/** A higher round is a time in ms. */
+/** Round numbers below this value are redrive counts. Higher ones are timestamps in epoch milliseconds. */
 export const MAX_COUNT = 1_000_000
 
-/** The round in the ledger. `round` is a time, or a count of redrives: then it counts from `life`. */
+/**
+ * Returns the round number to use in the ledger. For an event with a legacy hashed id, a redrive count is added to the
+ * event's creation time (`life`). A `round` that is already a timestamp is returned unchanged.
+ */
 export function roundFrom(life: number | undefined, round: number): number {
   return life !== undefined && round < MAX_COUNT ? life + round : round
 }

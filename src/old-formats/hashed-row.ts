@@ -4,8 +4,9 @@ import type { Event, NewEvent } from '../event/event.ts'
 import { canonicalJson } from '../event/json.ts'
 
 /**
- * Returns the event in a row with a hashed id, if the draft repeats it. Such a row has no `id` and no `hash`, so its body
- * is compared. A sequence that the caller gave counts as its key.
+ * Checks whether a new event duplicates the one in a legacy outbox row, and if so returns the stored event's id and
+ * sequence number. Legacy rows have no `id` or `hash` attribute, so the body is compared. If the new event has no key,
+ * its group and caller-supplied sequence number serve as the key.
  */
 export function repeatedEvent(
   body: unknown,

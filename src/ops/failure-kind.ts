@@ -1,14 +1,17 @@
 import { CAUSED_BY, SHORTENED } from '../base/stored-texts.ts'
 
 /**
- * The reason of a failure without ids, numbers, quoted names and addresses. So a thousand dead letters with one cause
- * are one group. HTTP statuses (400–599) stay, because they show different causes.
+ * Normalizes an error message by masking ids, numbers, quoted names and email addresses, so that dead letters with the
+ * same cause can be grouped. HTTP status codes (400–599) are kept, because they distinguish causes.
  */
 export function failureKind(reason: string): string {
   return reason.split(CAUSED_BY).map(kindOfError).join(CAUSED_BY)
 }
 
-/** Where an error was shortened depends on the length of its ids and of its cause. So only its beginning is compared. */
+/**
+ * How many leading characters of a truncated error are compared, before and after masking. The end is ignored, because
+ * the truncation point varies with the length of ids and of the error's cause.
+ */
 const COMPARED = { before: 200, afterMasking: 100 }
 
 function kindOfError(text: string, n: number, all: readonly string[]): string {
@@ -19,10 +22,13 @@ function kindOfError(text: string, n: number, all: readonly string[]): string {
   return [...withoutOpenQuote].slice(0, COMPARED.afterMasking).join('') + SHORTENED
 }
 
-/** A property in JSON or in the output of `util.inspect`, with its value if that is a string or a number, or a list that begins with one. */
+/**
+ * Matches a property in JSON or `util.inspect` output. Also captures its value, or the first element of an array, if
+ * that is a string or number.
+ */
 const PROPERTY =
   /(?<=[{,]\s*)["']?([\w@$.-]+)["']?\s*:\s*(\[\s*)?(?:"((?:\\.|[^"\\])*)(?:"|\\?$)|'([^']*)'|(-?\d[\d.]*)\b(?!-))?/g
-/** The properties in which APIs say what went wrong. The values of all others are data. */
+/** Matches property names that APIs use to describe an error. The values of other properties are masked as data. */
 const NAMES_CAUSE =
   /(code|type|errors?|err|reason|status|message|msg|title|details?|description|kind|category|cause|issue|result|outcome|summary)$/i
 /** These end like the name of a cause, as `zipCode` does, but contain data. */
@@ -32,7 +38,10 @@ const NAMES_CODE = /^(error|err|status|http|response|result|reason|decline)?[_-]
 /** For example `CARD_EXPIRED` or `ValidationError`. */
 const ERROR_NAME = /^([A-Z]+(_[A-Z]+)+|[A-Za-z]+(Error|Exception))$/
 
-/** In JSON, every word is quoted. So this keeps the names of properties, and the values that name a cause. */
+/**
+ * Masks the variable parts of an error message. In embedded JSON, it keeps property names and error descriptions,
+ * because masking all quoted strings would leave nothing to compare.
+ */
 function kindOfText(text: string): string {
   if (!/\{\s*["']|\{.*: ["']/.test(text)) return maskValues(text)
   let kind = ''
@@ -55,8 +64,8 @@ function kindOfValue(name: string, value: string): string {
 }
 
 /**
- * Replaces each quoted text, address and number. Up to 0.4.0, this was the kind of a failure. Users have its results in
- * their `--failure` filters, so they must not change.
+ * Masks quoted strings, email addresses and numbers. The output must not change: releases up to 0.4.0 printed it as the
+ * kind of failure, and users have copied it into `--failure` filters.
  */
 export function maskValues(reason: string): string {
   return reason
@@ -69,7 +78,8 @@ export function maskValues(reason: string): string {
 }
 
 /**
- * Text before an HTTP status: nothing, punctuation or a word like these. So the number in "order 450" is not a status.
+ * Matches the text that can precede an HTTP status code: the start of the message, punctuation, or a word such as
+ * "status". This keeps "order 450" from being read as a status.
  */
 const SAYS_STATUS =
   /(?:^|[:(=,]|\b(?:http|https|status|code|answer|answered|returned|response|responded|with|got))\s*$/i

@@ -3,17 +3,20 @@ import { count, duration } from './words.ts'
 
 /* How the command and the console write a rate limit and its backlog. This file also runs in the browser. */
 
-/** The backlog under a rate limit. Times are in ms since 1970. */
+/** The backlog under a rate limit. Times are in epoch milliseconds. */
 export type Backlog = {
-  /** The events that wait for a turn, and those that are still queued or pending. */
+  /** The number of events that are waiting for the rate limit, or are still queued or pending. */
   readonly backlog: number
-  /** Those of `backlog` that are still pending in the outbox table. Absent if there are none. */
+  /** How many events in `backlog` are still pending in the outbox table. Absent if there are none. */
   readonly pending?: number
-  /** `at most`: it is not known whether all queued events need a turn in the same line. `at least`: not all were counted. */
+  /**
+   * Set if `backlog` is inexact. `at most`: some queued events may not fall under this rate limit. `at least`: not all
+   * events were counted.
+   */
   readonly bound?: 'at most' | 'at least'
-  /** When the last of them starts. Absent if there are none, or if they do not move. */
+  /** When the last event of the backlog is expected to start. Absent if the backlog is empty or stalled. */
   readonly endAt?: number
-  /** Why they do not move. `late`: events were not run at their turn. */
+  /** Why the backlog is stalled. `late` means that events did not run at their reserved time. */
   readonly stopped?: 'paused' | 'late'
 }
 
@@ -27,13 +30,13 @@ export function backlogText({ backlog, bound }: Backlog): string {
   return [bound, backlog.toLocaleString('en')].filter(Boolean).join(' ')
 }
 
-/** Follows the word "ends". For example `in 2 h 5 min`. */
+/** Describes when the backlog ends, for example `in 2 h 5 min`. The caller prints "ends" before it. */
 export function endText({ endAt = 0, bound, stopped }: Backlog, now: number): string {
   if (stopped !== undefined) return stopped === 'paused' ? 'after its pause' : 'at an unknown time: it is late'
   return `in ${bound === 'at most' ? 'at most ' : ''}${duration(Math.max(1000, endAt - now))}`
 }
 
-/** For an item of `listRetries`: whether it has failed, and its retry waits for a turn. */
+/** Whether an item of `listRetries` has failed, and its retry is now waiting for a rate limit. */
 export function failedBeforeTurn(retry: {
   readonly turn?: Rate
   readonly planned?: string

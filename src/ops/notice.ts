@@ -1,16 +1,19 @@
 import { pastable } from './command-line.ts'
 
-/** Something that a result tells a person, as data. Code asks for its `kind`, and never reads its text. */
+/** A message for the operator. Code should branch on `kind`, and never parse `text`. */
 export type Notice<Kind extends string = string> = {
   readonly kind: Kind
   readonly text: string
-  /** A `commandLine`. The text leads up to it. */
+  /** A suggested CLI command, built with `commandLine`. It is printed after `text`. */
   readonly command?: string
-  /** It names a possible fault of which there is no sign. Results have it, but people are not shown it. */
+  /**
+   * Marks a possible problem for which there is no evidence. It is included in API and JSON results, but not in text
+   * output or the console.
+   */
   readonly isGuess?: boolean
 }
 
-/** For results that have their notices as strings. */
+/** Formats a notice and its suggested command as one string. */
 export function noticeText({ text, command }: Notice, systemFlags = ''): string {
   return command === undefined ? text : `${text} ${pastable(command, systemFlags)}`
 }
@@ -34,11 +37,14 @@ export type Concern = {
   readonly text: string
   /** Only for `queue` and `stuck`: the name of the consumer. */
   readonly consumer?: string
-  /** In ms since 1970. */
+  /** When the problem began, in epoch milliseconds. */
   readonly since?: number
   /** What to run next, without `dynamodb-outbox` in front. */
   readonly command?: string
 }
 
-/** A concern, with what the console needs to find its cause. Results leave that out. */
+/**
+ * A concern with an internal `about` field, which the console uses to group problems by root cause. Public results omit
+ * the field.
+ */
 export type NotedConcern = Concern & { readonly about?: 'workers' | 'verifier' }

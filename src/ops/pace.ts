@@ -1,15 +1,15 @@
 import type { Clock } from '../base/clock.ts'
 import type { Range } from '../base/options.ts'
 
-/** The option `perSecond` of a rerun. */
+/** The valid range of the `perSecond` option for redrives and replays. */
 export const PER_SECOND: Range = { min: 1, max: 1000, default: 100, unit: 'events a second' }
 
-/** Await it before you send `events` events. Default: one. */
+/** Waits until the rate limit allows sending this many events. Default: one. */
 export type Pace = (events?: number) => Promise<void>
 
 /**
- * Spreads events evenly, at most `perSecond` in a second, also over several callers. Without `perSecond`, it never
- * waits. If `signal` aborts, a wait ends early, so check the signal afterwards.
+ * Creates a rate limiter that spaces events evenly at `perSecond`, across all its callers. Without `perSecond`, it
+ * never waits. An abort ends the wait without throwing, so check `signal` afterward.
  */
 export function createPace(clock: Clock, perSecond = Number.POSITIVE_INFINITY, signal?: AbortSignal): Pace {
   let next = clock.now()

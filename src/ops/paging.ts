@@ -1,16 +1,19 @@
 import { invalidSetting, omitUndefined } from '../base/options.ts'
 
 export type PageOptions = {
-  /** Most items to return. */
+  /** The maximum number of items to return. */
   readonly limit?: number
-  /** `next` of the page before. Default: the first page. */
+  /** The `next` cursor from the previous page. Default: the first page. */
   readonly after?: string
 }
 
-/** One part of a listing. It yields each item with its position, and goes on behind a position that it is given. */
+/**
+ * One data source of a paginated listing. It yields each item with its cursor position, and resumes after the position
+ * `after`.
+ */
 export type ListPart<Item> = (after: string | undefined) => AsyncIterable<readonly [item: Item, position: string]>
 
-/** Reads one page of a listing whose parts follow each other. Throws `INVALID_SETTING` for a wrong limit or cursor. */
+/** Reads one page from the concatenation of `parts`. Throws `INVALID_SETTING` for an invalid limit or cursor. */
 export async function readPage<Item>(
   parts: readonly ListPart<Item>[],
   limit: number,

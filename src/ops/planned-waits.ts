@@ -24,11 +24,11 @@ import { count, time } from './words.ts'
  * see such a row. It may have failed before its turn, and that failure comes first. It needs the whole row: the index `open` has neither turns nor pages.
  */
 
-/** How far a handler with a rate limit or pages is. Other handlers have none of this. */
+/** The progress of a handler that has a rate limit or commits its work in pages. Empty for other handlers. */
 export type Headway = {
-  /** The rate limit that the event waits for. `at`: its turn, in ms since 1970. */
+  /** The rate limit that the event is waiting for. `at` is when the event is due to run, in epoch milliseconds. */
   readonly turn?: Rate & { readonly at: number }
-  /** How many pages the handler has written. */
+  /** How many pages of work the handler has committed. */
   readonly pages?: number
 }
 
@@ -39,7 +39,10 @@ export function headwayOf(row: LedgerRow | undefined): Headway {
 
 export const rateOf = ({ name, runs, perSeconds }: Rate): Rate => ({ name, runs, perSeconds })
 
-/** `paged` stays in a row when a replay starts anew, and does not count the last page. */
+/**
+ * Returns how many pages of work the handler has committed. `paged.count` needs adjusting: it excludes the final page,
+ * and may be left over from before a replay.
+ */
 function pagesWritten(row: LedgerRow): number | undefined {
   const { paged } = row
   if (paged === undefined) return undefined
@@ -48,7 +51,10 @@ function pagesWritten(row: LedgerRow): number | undefined {
   return isDone(row) || cursorOf(row) !== undefined ? paged.count : undefined
 }
 
-/** What a row waits for without a failure, or has waited for before the run that is going on. */
+/**
+ * Returns `turn` if the event is waiting for a rate limit, or `page` if it is between pages of work. For a running
+ * event, returns what it waited for just before this run.
+ */
 export function plannedWait(row: LedgerRow): 'turn' | 'page' | undefined {
   if (turnOf(row) !== undefined) return 'turn'
   if (isBetweenPages(row)) return 'page'
@@ -57,17 +63,23 @@ export function plannedWait(row: LedgerRow): 'turn' | 'page' | undefined {
   return row.turn && 'turn'
 }
 
-/** What the state of a row is called. A suspect that waits for its turn is stored as running. */
+/**
+ * Returns the display name of a row's state. A row that waits for a rate limit is always shown as waiting, although
+ * after a crash it is stored as running.
+ */
 export function nameOfRow(row: LedgerRow): NameInHandler {
   return nameInHandler(turnOf(row) === undefined ? stateOf(row) : 'waiting')
 }
 
-/** When a row is tried next, in ms since 1970. While it runs: when its lease ends. */
+/** Returns the time of the next attempt, in epoch milliseconds. For a running event, this is when its lease expires. */
 export function nextRunOf(row: LedgerRow | undefined): number | undefined {
   return turnOf(row) === undefined ? nextTry(row) : row && lastDue(row)
 }
 
-/** Why the last call failed, for a row that now waits for its turn. That wait has overwritten the row's `failure`. */
+/**
+ * Returns why the last handler call failed, if the retry is now waiting for a rate limit. The row's `failure` cannot be
+ * used, because it now describes the wait.
+ */
 export function failureBeforeTurn(row: LedgerRow): string | undefined {
   const error = errorBeforeTurn(row)
   const deferral = plannedWait(row) === 'turn' ? deferralOf(row) : undefined
@@ -87,16 +99,19 @@ export function errorBeforeTurn(row: LedgerRow): string | undefined {
   return reasonWithCause(texts)
 }
 
-/** When the first stored attempt of a row has failed, or else when it first had to wait. In ms since 1970. */
+/** Returns when the event started failing, or else when it first had to wait, in epoch milliseconds. */
 export function failingSince({ turn, paged, errors, since, changed }: LedgerRow): number {
-  // Turns and pages begin `since` without any failure.
+  // With a rate limit or pages of work, `since` may mark a normal wait, so prefer the time of the first stored error.
   return ((turn ?? paged) && errors?.[0]?.at) ?? since ?? changed
 }
 
-/** Why a row last failed or had to wait. A turn or a page that is over is no reason. */
+/**
+ * Returns why the event last failed or had to wait. Ignores completed waits for a rate limit or between pages of work.
+ */
 export function reasonOf(row: LedgerRow): string | undefined {
   if (isBetweenPages(row)) return 'more pages follow'
-  // Only a suspect runs alone. If it had to wait for a turn first, `failure` describes that wait.
+  // An event runs in isolation (`alone`) only after a crash. Report the crash, because a wait for the rate limit may
+  // have overwritten `failure`.
   if (stateOf(row) === 'alone' && hasWaited(row) && (row.turn !== undefined || row.attempts > 0))
     return 'its process ended while it ran'
   const wasPlanned = isDone(row)
@@ -105,7 +120,10 @@ export function reasonOf(row: LedgerRow): string | undefined {
   return failureBeforeTurn(row) ?? (wasPlanned ? undefined : row.failure)
 }
 
-/** A row as results have it. Its cursor is often the key of a person, so it comes only with the event's data. */
+/**
+ * Converts a ledger row for public results. The cursor often contains a customer's key, so it is included only with
+ * `data`.
+ */
 export function shownRow(row: HandlerState, data = false): HandlerState {
   const { cursor, firstCursor: _, streak: __, turn, failure, deferral, ...rest } = row
   const current = { failure: reasonOf(row), deferral: deferralOf(row), turn: turnOf(row), pages: pagesWritten(row) }

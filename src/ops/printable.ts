@@ -3,7 +3,10 @@ export function printable(text: string): string {
   return escapeBidi(text).replace(/[^\P{Cc}\n]/gu, '?')
 }
 
-/** Escapes right-to-left overrides and the other characters that reorder the text around them. JSON keeps its value. */
+/**
+ * Escapes bidirectional control characters, such as right-to-left overrides, as `\uXXXX`. Escaped JSON still parses to
+ * the same value.
+ */
 export function escapeBidi(text: string): string {
   return text.replace(/\p{Bidi_Control}/gu, unicodeEscape)
 }

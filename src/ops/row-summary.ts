@@ -5,20 +5,23 @@ import { type HistoryEntry, type OperatorAction, readHistory } from '../table/hi
 import { identify, keyOf, numberOf, type RowImage } from '../table/read-row.ts'
 import { isOrderedKey, type RowKey, type RowNames, type RowState, rowNames, rowState } from '../table/row.ts'
 
-/** A row of the outbox table without its data. Times are in ms since 1970, unless noted. */
+/** An outbox row without its payload. Times are in epoch milliseconds, unless noted. */
 export type RowSummary = RowKey &
   PulledRow & {
-    /** The event's id. For a row of another program: the id in its message. */
+    /** The event's id. For a row written by another program, this is the id that its message carries. */
     readonly id: string
-    /** `waiting`: scheduled. `worker`: pending for workers. */
+    /** The row's state. `waiting` means scheduled, and `worker` means pending for a worker. */
     readonly state: RowState
     readonly source?: string
-    /** The event's key, or its id if it has none. For an event in a group: "group sequence". */
+    /**
+     * The event's key, or its id if it has none. For an event in a group, this is the group and sequence number, such
+     * as `orders 7`.
+     */
     readonly key?: string
     readonly group?: string
     readonly type?: string
     readonly created?: number
-    /** When the sweeper may send it. Absent for relayed and canceled rows. */
+    /** The earliest time at which the sweeper may send the event. Absent for relayed and canceled rows. */
     readonly due?: number
     /** @hidden */
     readonly shard?: string
@@ -27,13 +30,13 @@ export type RowSummary = RowKey &
     readonly redrives: number
     /** Destinations that have accepted the event while others have not. */
     readonly accepted: readonly string[]
-    /** The shard in which a dead row waited for workers. @hidden */
+    /** For a worker's dead row: its previous shard, to which a redrive returns it. @hidden */
     readonly origin?: string
     /** Why the row became dead. It stays after a redrive. */
     readonly failure?: string
-    /** When DynamoDB deletes a relayed or canceled row, in seconds since 1970. */
+    /** The TTL of a relayed or canceled row, in epoch seconds. */
     readonly expires?: number
-    /** When the data was deleted on request. */
+    /** When `forget` erased the event's data. */
     readonly forgotten?: number
     readonly history: readonly HistoryEntry[]
   }
@@ -64,7 +67,10 @@ export const SUMMARY_ATTRIBUTES = [
   'note',
 ] as const
 
-/** If the row only keeps the key of an ordered event: the names of that event. */
+/**
+ * An event with both a key and a group has a second row that reserves the key. For such a row, returns the source,
+ * group and sequence number that it points to.
+ */
 export function orderedNames(image: RowImage): RowNames | undefined {
   const key = keyOf(image)
   const source = key === undefined ? undefined : rowNames(key)?.source
@@ -76,8 +82,8 @@ export function orderedNames(image: RowImage): RowNames | undefined {
 }
 
 /**
- * Summarizes an item of the outbox table. Undefined if it is not an event: a row that only keeps a key, the sweeper's
- * heartbeat, or an item whose keys are not text.
+ * Summarizes an item of the outbox table. Returns undefined if it is not an event: a row that only reserves a key, the
+ * sweeper's heartbeat, or an item with non-string keys.
  */
 export function summarizeRow(image: RowImage, history: unknown): RowSummary | undefined {
   const key = keyOf(image)
@@ -116,7 +122,7 @@ export function historyEntry(action: OperatorAction, who: Parameters<typeof sign
   return { action, ...signature(who) }
 }
 
-/** Who does something, when and why. Throws like {@link historyEntry}. */
+/** Validates and returns the operator, time and reason of an action. Throws like {@link historyEntry}. */
 export function signature({
   by,
   reason,

@@ -5,33 +5,41 @@ import { anyOf, checkSeveral, valuesOf } from './several.ts'
 import { covers } from './system.ts'
 
 /**
- * Selects the dead letters that match all of these. Set at least one. A list selects each of its values, but `discard`
- * takes a list only for `ids`. A comma is part of a name.
+ * Selects the dead letters that match all the given fields. Set at least one. An array matches any of its values, but
+ * `discard` accepts several values only for `ids`. Strings are not split at commas.
  */
 export type Selection = {
-  /** Whole event ids. Line ends, quotes and upper case from pasting do no harm. */
+  /** Full event ids. Line endings, quotes and uppercase letters from copy and paste are tolerated. */
   readonly ids?: readonly string[]
-  /** `consumer/handler`, or `consumer`. For all dead rows: `relay` or `worker`. For messages that SQS moved: `sqs`. */
+  /**
+   * A handler as `consumer/handler`, or a whole `consumer`. Use `relay` or `worker` for dead outbox rows, and `sqs` for
+   * messages that SQS itself moved to the DLQ.
+   */
   readonly handler?: string | readonly string[]
-  /** A part of the reason, or of `failure` in the groups of `listDeadLetters`. */
+  /**
+   * A substring of the error message, or of the normalized `failure` in the `groups` that `listDeadLetters` returns.
+   */
   readonly failure?: string | readonly string[]
   /** The source of the events. */
   readonly source?: string | readonly string[]
   /** The group of the events. */
   readonly group?: string | readonly string[]
-  /** The whole id of an event. Selects it and all its effects, and theirs. That takes about one request for a hundred. */
+  /**
+   * The full id of an event. Selects that event and all its direct and indirect follow-up events. Finding them takes
+   * about one request per 100 events.
+   */
   readonly cause?: string
   /** Selects every dead letter. */
   readonly all?: true
 }
 
-/** The part of a selection that narrows a listing. Each filter is a flag too. */
+/** The filter fields of a selection. Each has a CLI flag with the same name. */
 export type Filter = Omit<Selection, 'ids' | 'cause' | 'all'>
 
-/** A selection whose `cause` was looked up. `tree`: the ids of that event and of its effects. */
+/** A selection whose `cause` has been resolved. `tree` contains the ids of that event and its follow-up events. */
 export type ReadSelection = Selection & { readonly tree?: ReadonlySet<string> }
 
-/** An item of any listing. It fits no filter for which it lacks the member. */
+/** An item that a selection can be applied to. If it lacks a field, it does not match a filter on that field. */
 export type Selectable = Partial<Pick<EventNames, 'type' | 'source' | 'key' | 'group'>> & {
   readonly id: string
   readonly where?: 'row' | 'message'
@@ -85,13 +93,16 @@ export function isSelected(selection: ReadSelection, item: Selectable): boolean 
   return FILTER_NAMES.every((field) => anyOf(selection[field], (value) => FILTERS[field].fits(item, value)))
 }
 
-/** Throws `INVALID_SETTING` for a list of names. What destroys data takes one name at a time. */
+/** Throws `INVALID_SETTING` if a filter has several values. Destructive operations accept only one value per filter. */
 export function refuseLists(owner: string, selection: Selection): void {
   const field = FILTER_NAMES.find((name) => valuesOf(selection[name]).length > 1)
   if (field !== undefined) throw invalidSetting(`${owner}.${field}`, 'must be one value. Call it once for each')
 }
 
-/** Messages never name `relay` or `worker`. */
+/**
+ * Whether the selection can match only dead outbox rows. The handler names `relay` and `worker` never apply to SQS
+ * messages.
+ */
 export function selectsRowsOnly({ handler }: Selection): boolean {
   return handler !== undefined && valuesOf(handler).every((name) => name === 'relay' || name === 'worker')
 }

@@ -1,7 +1,7 @@
 import { invalidSetting } from '../base/options.ts'
 import { covers } from './system.ts'
 
-/** One name, or a list that selects each of its names. A comma is part of a name. */
+/** One name, or an array that matches any of its names. Strings are not split at commas. */
 export type Several = string | readonly string[]
 
 /** The names without duplicates. Empty for undefined. */
@@ -9,7 +9,7 @@ export function valuesOf(names: Several | undefined): readonly string[] {
   return names === undefined ? [] : [...new Set([names].flat())]
 }
 
-/** Whether one of `names` fits. Without names, everything does. */
+/** Whether any of `names` satisfies `fits`. Returns true if `names` is undefined, which means no filter. */
 export function anyOf(names: Several | undefined, fits: (name: string) => boolean): boolean {
   if (names === undefined) return true
   return typeof names === 'string' ? fits(names) : names.some(fits)
@@ -22,8 +22,8 @@ export function checkSeveral(path: string, names: Several | undefined, check: (n
 }
 
 /**
- * The ranges of the index `open` that a selection of handlers needs, each handler in only one. Undefined stands for all
- * handlers. The order is fixed, so that a cursor fits the next call.
+ * Returns the handler or consumer names to query in the ledger's GSI `open`, with overlaps removed. `undefined` means
+ * all handlers. The result is sorted, so that pagination cursors stay valid between calls.
  */
 export function handlerRanges(handlers: Several | undefined): readonly (string | undefined)[] {
   if (handlers === undefined) return [undefined]

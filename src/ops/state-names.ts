@@ -37,37 +37,46 @@ export type NameInHandler = (typeof IN_HANDLER)[State]
 
 type Row = Pick<RowSummary, 'state'> & Partial<Pick<RowSummary, 'history' | 'forgotten'>>
 
-/** What an event's state in the outbox table is called. Without `history` and `forgotten`, it only knows the row's state. */
+/**
+ * Returns the display name of an outbox row's state. It needs `history` and `forgotten` to recognize discarded and
+ * erased rows.
+ */
 export function nameInOutbox({ state, history, forgotten }: Row): NameInOutbox {
   if (forgotten !== undefined) return 'forgotten'
   return state === 'relayed' && history?.at(-1)?.action === 'discard' ? 'discarded' : IN_OUTBOX[state]
 }
 
-/** What an event's state in one handler is called. Pass `stateOf(row)`. */
+/** Returns the display name of an event's state in a handler. Pass `stateOf(row)`. */
 export function nameInHandler(state: State): NameInHandler {
   return IN_HANDLER[state]
 }
 
 type ListingItem = { readonly state?: OpenState | 'unknown' | undefined; readonly redriven?: unknown }
 
-/** The same for an item of `listRetries` or `listDeadLetters`. `unknown`: its ledger row is gone. */
+/**
+ * Returns the display name of the state of a `listRetries` or `listDeadLetters` item. `unknown` means that its ledger
+ * row is gone.
+ */
 export function nameInListing({ state = 'dead', redriven }: ListingItem): NameInHandler | 'unknown' {
   if (redriven) return 'redriven'
   return state === 'done' ? 'handled' : state
 }
 
-/** The same for a key of the counts that a command has for each handler, and for `outbox`. Other keys are not states. */
+/**
+ * Returns the display name for a key in a command's counts by state. `where` is a handler name or `outbox`. Keys that
+ * are not states are returned unchanged.
+ */
 export function nameInCounts(where: string, key: string): string {
   const names: Readonly<Record<string, string>> =
     where === 'outbox' ? IN_OUTBOX : { ...IN_HANDLER, new: IN_HANDLER.none, done: IN_HANDLER.handled }
   return names[key] ?? key
 }
 
-/** Counts that are not states, and so must not have the name of one. */
+/** Display names for counts that are not event states. They must differ from all state names, to avoid confusion. */
 export const COUNT_NAMES = {
-  /** The messages that a queue offers to its consumer. */
+  /** SQS messages that are available to be received. */
   visible: 'queued',
-  /** The `waiting` of `verify`: deliveries that are not finished, for a known reason. */
+  /** The `waiting` count in a `verify` result: deliveries that are unfinished for a known reason. */
   excused: 'on the way',
 } as const
 

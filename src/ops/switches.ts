@@ -4,12 +4,13 @@ import { invalidSetting } from '../base/options.ts'
 
 const ON = /^(true|yes|y|on|1)$/
 const OFF = /(^|=)(false|no|n|off|0|disabled?)$|^--no-/
-/** These drop and repeat nothing, so a doubtful value does no harm. */
+/** Options that cannot drop or repeat events, so an ambiguous truthy value is accepted for them. */
 const HARMLESS: readonly string[] = ['dryRun', 'data', 'listEvents', 'scanLedgers']
 
 /**
- * Throws `INVALID_SETTING` for text such as `'false'`, which would turn the option on. An option that can drop or repeat
- * something needs a value that says on, or its own flag, such as `'--with-events'`.
+ * Validates boolean options. Throws `INVALID_SETTING` for a truthy string that means off, such as `'false'`. An option
+ * that can drop or repeat events is stricter: its value must clearly mean on, such as `'yes'` or its own flag name
+ * (`'--with-events'`).
  */
 export function checkSwitches<Options extends object>(
   options: Options,

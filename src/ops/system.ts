@@ -10,18 +10,21 @@ import { workerShards } from '../table/row.ts'
 
 /** The resources of a deployed consumer. Several consumers can share a ledger or a queue. */
 export type ConsumerResources = {
-  /** Any name that is unique here, usually its `name` in `createConsumer`. */
+  /** A name that is unique among `consumers`, usually the `name` given to `createConsumer`. */
   readonly name: string
   readonly ledgerTable: string
   readonly queueUrl: string
   readonly deadLetterQueueUrl: string
-  /** All its handlers, if the deployment declares them: `['shipping/ship']`. Default: they are not known. */
+  /** All of the consumer's handlers, if the deployment declares them: `['shipping/ship']`. Default: unknown. */
   readonly handlers?: readonly string[]
-  /** The types that each of `handlers` takes: `{ 'shipping/ship': ['order.paid'] }`. Default: those with which it last ran. */
+  /**
+   * The event types that each of `handlers` subscribes to: `{ 'shipping/ship': ['order.paid'] }`. Default: the types
+   * recorded when the consumer last ran.
+   */
   readonly takes?: Readonly<Record<string, readonly string[]>>
   /** Replaces `takes` in the SSM parameter of a large consumer. Copy it from there, or omit it. */
   readonly takesHash?: string
-  /** Whether it is deployed with the option `decodeFirst`. Default: as it last ran. */
+  /** Whether the consumer is deployed with the option `decodeFirst`. Default: the value recorded when it last ran. */
   readonly decodeFirst?: boolean
 }
 
@@ -42,19 +45,21 @@ export type OutboxSystem = {
   readonly dynamo: DynamoDBClient
   /** An SQS client. */
   readonly sqs: SQSClient
-  /** Leave it out if the table is in another account. Then only consumers are looked at. */
+  /**
+   * The name of the outbox table. Omit it if the table is in another account. Operations then cover only the consumers.
+   */
   readonly outboxTable?: string
   /** The consumers, each with its `name`, `ledgerTable`, `queueUrl` and `deadLetterQueueUrl`. */
   readonly consumers: readonly ConsumerResources[]
-  /** Sources whose events are handled by workers. Default: rows that wait for workers are not looked at. */
+  /** The sources whose events are handled by workers. Default: rows that are pending for workers are not checked. */
   readonly workerSources?: readonly string[]
   /** @deprecated Use `workerSources`. */
   readonly pullSources?: readonly string[]
-  /** The ledger tables of workers. Default: what their handlers did is not looked at. */
+  /** The ledger tables of workers. Default: the states of workers' handlers are not checked. */
   readonly ledgerTables?: readonly string[]
   /**
-   * Returns the age of the oldest message of a queue in ms, or undefined if it is not known. SQS tells it only to
-   * CloudWatch, as `ApproximateAgeOfOldestMessage`. Default: the age is not looked at.
+   * Returns the age of a queue's oldest message in ms, or undefined if it is unknown. SQS exposes this only as the
+   * CloudWatch metric `ApproximateAgeOfOldestMessage`. Default: the age is not checked.
    */
   readonly readOldestMessage?: (queueUrl: string) => Promise<number | undefined>
   /** The clock to use. Set it in tests. Default: the system clock. */
@@ -73,10 +78,10 @@ const SYSTEM = {
   clock: true,
 } satisfies Record<keyof OutboxSystem, true>
 
-/** A system that was checked, with its clock. */
+/** An `OutboxSystem` that `checkSystem` has validated, with `clock` always set. */
 export type CheckedSystem = OutboxSystem & { readonly clock: Clock }
 
-/** Throws `INVALID_SETTING` for a wrong system, before the first request. */
+/** Validates the system's configuration without calling AWS, and fills in defaults. Throws `INVALID_SETTING`. */
 export function checkSystem(owner: string, system: OutboxSystem): CheckedSystem {
   checkOptions(owner, system, SYSTEM)
   const { dynamo, sqs, outboxTable, consumers, clock = systemClock } = system
@@ -111,7 +116,7 @@ function checkConsumer(path: string, consumer: ConsumerResources): void {
     )
 }
 
-/** The shards in which rows of `workerSources` wait. */
+/** Returns the GSI shards that hold the pending rows of `workerSources`. */
 export function knownWorkerShards({ workerSources = [] }: OutboxSystem): readonly string[] {
   return workerSources.flatMap(workerShards)
 }

@@ -1,10 +1,13 @@
 import { errorName } from '../base/errors.ts'
 
-/** Collects what a call could not look at, each as "what: why". Its result then says so. */
+/**
+ * Collects the checks that an operation had to skip, each as "what: why". They are returned in the result's `unchecked`
+ * field.
+ */
 export type Unchecked = Set<string>
 
 export type MaybeUnchecked = {
-  /** What could not be looked at, and why. Absent if everything was. */
+  /** What could not be checked, and why. Absent if nothing was skipped. */
   readonly unchecked?: readonly string[]
 }
 
@@ -12,7 +15,7 @@ export function isDenied(error: unknown): boolean {
   return errorName(error).startsWith('AccessDenied')
 }
 
-/** Awaits a read that the role may not allow. Then it returns undefined, and adds `what` to `unchecked`. */
+/** Awaits a read. If IAM denies it, adds `what` to `unchecked` and returns undefined. */
 export async function ifAllowed<Result>(
   read: Promise<Result>,
   what: string,
@@ -27,15 +30,15 @@ export async function ifAllowed<Result>(
   }
 }
 
-/** For optional lists in a result: undefined instead of an empty one. */
+/** Returns the items as an array, or undefined if there are none, so that results can omit empty lists. */
 export function ifAny<Item>(items: Iterable<Item>): readonly Item[] | undefined {
   const list = [...items]
   return list.length === 0 ? undefined : list
 }
 
 /**
- * For people: entries that differ only in one name become one entry with all these names. Otherwise each consumer, queue
- * or table would repeat the same sentence. This also runs in the browser.
+ * Merges messages that differ only in one name into a single message that lists all the names. Otherwise the same
+ * sentence would be shown for each consumer, queue or table. Also used in the browser.
  */
 export function mergeAlike(unchecked: readonly string[]): readonly string[] {
   const merged: { readonly words: readonly string[]; at?: number; readonly names: string[] }[] = []

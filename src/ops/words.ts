@@ -41,7 +41,10 @@ export function shellWord(text: string): string {
   return `$'${text.replace(/['\\]/g, '\\$&').replace(UNPRINTABLE, bytes)}'`
 }
 
-/** Names a group in a sentence. A foreign message may have a group that only SQS knows. */
+/**
+ * Formats a group's name for use in a sentence. Falls back to "a group", because another program's message may have
+ * only an SQS message group.
+ */
 export function groupText({ source = '', group }: { readonly source?: string; readonly group?: string }): string {
   return group === undefined ? 'a group' : `group ${shellWord(group)} of ${shellWord(source)}`
 }

@@ -1,11 +1,12 @@
 import type { Clock } from '../base/clock.ts'
 
 /**
- * Runs `work` when all earlier work with one of the same names has ended. At `deadline` (ms of the clock), it
- * stops waiting.
+ * An in-process lock by name. Runs `work` once all earlier work that shares one of its `names` has finished, or at
+ * `deadline` (epoch milliseconds) at the latest.
  *
- * After a conflict, `work` calls `rejoin`. If it was started together with all that waited, it then waits in line again.
- * That happens only once, so that a call still ends soon during an outage.
+ * If several calls in a row hang, all waiting calls are released together, and may then conflict. After a conflict,
+ * `work` calls `rejoin`, which puts such a released call back in the queue. A call rejoins only once, so that it still
+ * finishes promptly during an outage.
  */
 export type CallOrder = <Result>(
   names: readonly string[],
@@ -13,23 +14,32 @@ export type CallOrder = <Result>(
   work: (rejoin?: () => Promise<void>) => Promise<Result>,
 ) => Promise<Result>
 
-/** How long a call that hangs can keep the next one waiting. Milliseconds. */
+/** How long a hanging call can block the next call in the queue, in milliseconds. */
 const HANG_MS = 1000
-/** If so many calls in a row hang, DynamoDB is the cause, and all that wait start at once. */
+/**
+ * After this many consecutive calls have hung, DynamoDB is assumed to be the cause, and all waiting calls start
+ * concurrently.
+ */
 const MAX_HUNG = 3
 
 type QueuedCall = {
-  /** Resolves when the call begins, with the number of calls that hung just before it. */
+  /** Resolves when this call may start. The value is the number of consecutive calls directly before it that hung. */
   readonly begun: Promise<number>
   readonly ended: Promise<void>
 }
 
-/** `isCrowded`: all calls that waited have started at once. */
+/**
+ * A call that has left the queue and started. `isCrowded` is true if all waiting calls were released together, because
+ * several earlier calls hung.
+ */
 type Begun = { readonly isCrowded: boolean; readonly end: () => void }
 
 const shared = new WeakMap<Clock, CallOrder>()
 
-/** The order of the calls of all outbox objects with this clock. Outside tests, a process has only one clock. */
+/**
+ * Returns the call queue that all outbox instances with this clock share. Outside tests, a process has only one clock,
+ * and therefore one queue.
+ */
 export function callOrderOf(clock: Clock): CallOrder {
   const order = shared.get(clock) ?? createCallOrder(clock)
   shared.set(clock, order)
@@ -37,8 +47,9 @@ export function callOrderOf(clock: Clock): CallOrder {
 }
 
 /**
- * Runs calls for one group or timer one at a time, in the order in which they came. Side by side, they would all read
- * the same number, and all but one would fail. This only saves requests: conditions in the table keep the rows right.
+ * Creates a queue that runs the writes to one group or timer one at a time, in arrival order. Concurrent writes would
+ * all pick the same sequence number, and all but one would fail. The queue only avoids wasted requests: correctness
+ * comes from the conditional writes.
  */
 export function createCallOrder(clock: Clock): CallOrder {
   const last = new Map<string, QueuedCall>()
@@ -56,7 +67,7 @@ export function createCallOrder(clock: Clock): CallOrder {
   }
 
   const begin = async (names: readonly string[], deadline: number | undefined): Promise<Begun> => {
-    // A call joins all its lines in one step, so two calls never wait for each other.
+    // Join the queues for all names in one synchronous step, so that two calls cannot deadlock.
     const before = names.flatMap((name) => last.get(name) ?? [])
     const { promise: ended, resolve: end } = Promise.withResolvers<void>()
     const call = { ended, begun: Promise.all(before.map(waitFor)).then((counts) => Math.max(0, ...counts)) }
@@ -66,7 +77,7 @@ export function createCallOrder(clock: Clock): CallOrder {
     }
     const isLate = before.length > 0 && deadline !== undefined && !(await isInTime(call.begun, deadline - clock.now()))
     const isCrowded = !isLate && (await call.begun) >= MAX_HUNG
-    // Later calls form a new line.
+    // All waiting calls have been released together, so let later calls start a new queue.
     if (isCrowded) leave()
     return {
       isCrowded,

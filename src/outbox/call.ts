@@ -18,7 +18,7 @@ import { type TimerUse, timersOf } from './timer-uses.ts'
 /** Who delivers the events: relay and sweeper, or workers. `pull` is the deprecated name of `worker`. */
 export type DeliveryKind = 'relay' | 'worker' | 'pull'
 
-/** What every call needs. Without `outbox`, a call cannot write events. */
+/** The dependencies for committing a transaction. Without `outbox`, the transaction cannot include events. */
 export type CommitDeps = {
   readonly session: Session
   readonly clock: Clock
@@ -28,19 +28,22 @@ export type CommitDeps = {
     readonly delivery?: DeliveryKind
     readonly inOrder: CallOrder
     readonly logger?: Logger | undefined
-    /** Returns the current `traceparent` header of W3C Trace Context. Each event gets it. */
+    /** Returns the current W3C `traceparent` header, which is added to each event. */
     readonly traceparent?: (() => string | undefined) | undefined
   }
 }
 
-/** One call, checked. It stays the same for all tries. */
+/** A validated `transact` or `commit` call. It holds the values that stay the same across retries. */
 export type Call = Drafts & {
   readonly request: CommitRequest
   readonly cancels: readonly Cancel[]
   readonly timers: readonly TimerUse[]
-  /** A random id. It is stored in the pointers and canceled rows, so that a repeated request recognizes its own. */
+  /**
+   * A random id for this call. It is stored on the timer pointers and canceled rows that the call writes, so that a
+   * retry can recognize its own earlier writes.
+   */
   readonly id: string
-  /** When the call began, in ms: `created` of its rows. */
+  /** When the call began, in epoch milliseconds. It is stored on the call's rows as `created`. */
   readonly created: number
   readonly region: string
   readonly delivery: DeliveryKind
@@ -61,9 +64,9 @@ const OPTIONS = {
 } satisfies Record<keyof CommitRequest, true>
 
 /**
- * Checks a request, and sets what all its tries share: ids, time and Region. Returns undefined if two of its events
- * have the same key but different content. Throws `INVALID_EVENT`, `INVALID_TRANSACTION`, `INVALID_SETTING` or
- * `INVALID_USE`.
+ * Validates a request, and fixes the values that all its retries share: ids, time and Region. Returns undefined if two
+ * of its events have the same key but different content. Throws `INVALID_EVENT`, `INVALID_TRANSACTION`,
+ * `INVALID_SETTING` or `INVALID_USE`.
  */
 export async function openCall(
   { session, clock, outbox }: CommitDeps,
@@ -72,7 +75,8 @@ export async function openCall(
   checkRequest(given)
   // Everything is copied before the first await, because the caller may change its objects from then on.
   const request = { ...given, writes: snapshot(given.writes.map(plainWrite)) }
-  // The type of `ctx.commit` cannot know the client, and allows both forms.
+  // `ctx.commit`, which always passes guards, accepts both plain values and AttributeValues, because its TypeScript
+  // type cannot know which client is in use.
   const takesBothForms = request.guards !== undefined && request.send === undefined
   for (const [n, write] of request.writes.entries()) checkForm(write, n, takesBothForms ? undefined : session.kind)
   const hasEvents = request.events.length > 0
@@ -138,24 +142,31 @@ function currentTrace(outbox: CommitDeps['outbox']): string | undefined {
   }
 }
 
-/** An event of a call, checked and ready to be stored. Only the number of an `auto` event is still missing. */
+/**
+ * A validated event that is ready to be stored. With `sequence: 'auto'`, its sequence number has yet to be assigned.
+ */
 export type Draft = {
   readonly event: ValidEvent
   /** Where the event is in the call, for error messages: `events[1]`. */
   readonly path: string
-  /** Created once for the call, so that all tries write the same event. */
+  /** The event's id. It is generated once, so that every retry writes the same event. */
   readonly id: string
   readonly dataText: string
-  /** ms. Only if the event is delivered later. */
+  /** The delivery time in epoch milliseconds. Only set if it is in the future. */
   readonly deliverAt?: number
-  /** Only with a key: the same key with the same hash is a duplicate. */
+  /**
+   * A hash of the event's content, set only if the event has a key. An event with the same key and hash is a duplicate.
+   */
   readonly hash?: string
 }
 
-/** The events of one call. Equal events with the same key become one draft. */
+/** The validated events of one call. Events with the same key and content are merged into one draft. */
 type Drafts = {
   readonly drafts: readonly Draft[]
-  /** For each event of the call, in order: the index of its draft, and whether an earlier event has the same draft. */
+  /**
+   * Maps each input event, in order, to its index in `drafts`. `twin` is true if the event duplicates an earlier event
+   * of the same call.
+   */
   readonly draftOf: readonly { readonly draft: number; readonly twin: boolean }[]
 }
 
@@ -166,7 +177,7 @@ type Around = {
   readonly logger?: Logger | undefined
 }
 
-/** One year, also if it is a leap year. Milliseconds. */
+/** How far in the future `deliverAt` may be, in milliseconds: one year, allowing for leap years. */
 const MAX_AHEAD_MS = 366 * 86_400_000
 
 /**
@@ -202,14 +213,15 @@ function draftEvent(given: NewEvent, path: string, around: Around): { draft: Dra
   const later = deliverAt > now ? { deliverAt } : {}
   const draft = { event: { ...valid, headers }, path, id: newId(), dataText, ...later }
   if (valid.key === undefined) return { draft, check }
-  // Headers, times and the order of members are not part of the hash: they may differ when a call is repeated.
+  // The hash ignores headers, timestamps and property order, because they may differ when the producer repeats the
+  // call.
   const content = canonicalJson([valid.type, valid.group ?? null, JSON.parse(dataText)])
   return { draft: { ...draft, hash: hash('sha256', content, 'base64url') }, check }
 }
 
 /**
- * Refuses `auto` and given numbers in one group. An `auto` number follows the highest stored one, and would ignore
- * those that are given in the same call.
+ * Throws if a call mixes `auto` and explicit sequence numbers in one group. An `auto` number follows the highest stored
+ * number, so it would not take the explicit numbers of the same call into account.
  */
 function checkNumbering(drafts: readonly Draft[]): void {
   if (drafts.length < 2) return

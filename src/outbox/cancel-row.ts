@@ -3,10 +3,13 @@ import { KEEP_CANCELED_SECONDS, type RowKey, rowState, rowVersion, WAITING } fro
 import type { Call } from './call.ts'
 import type { InternalItem, InternalWrite } from './item-forms.ts'
 
-/** What a cancel finds. `canceled`: another call was first. `unknown`: no event is stored there. */
+/**
+ * The state of an event that a caller wants to cancel. `waiting`: it is still scheduled. `canceled`: another call has
+ * already canceled it. `too-late`: it has fired, or was never scheduled. `unknown`: no such event is stored.
+ */
 export type CancelState = 'waiting' | 'canceled' | 'too-late' | 'unknown'
 
-/** `row`: with native values. */
+/** Returns whether the event in an unmarshalled outbox row can still be canceled, as a `CancelState`. */
 export function cancelStateOf(row: Readonly<Record<string, unknown>> | undefined): CancelState {
   if (row === undefined) return 'unknown'
   const state = rowState(row['shard'] as string | undefined, row['canceled'])
@@ -15,10 +18,12 @@ export function cancelStateOf(row: Readonly<Record<string, unknown>> | undefined
 }
 
 /**
- * Cancels the event of a key, if the row is as expected. So a transaction that succeeds also tells what was there.
+ * Builds the update that cancels the event with this key. It is conditional on the `expected` state, so a successful
+ * transaction also confirms whether the event existed.
  *
- * For an `unknown` event this leaves a row without an `id`, so that a request that arrives late cannot write the event
- * as waiting. Neither condition holds after this call has written the row, so only one of its attempts is applied.
+ * If the event does not exist (`unknown`), the update creates a placeholder row without an `id`, which stops a delayed
+ * request from scheduling the event afterwards. The condition fails once this call has written the row, so a retry is
+ * never applied twice.
  */
 export function cancelByKey(call: Call, key: RowKey, expected: CancelState): InternalWrite {
   const byAnother = 'attribute_exists(#canceled) AND #canceled <> :canceled'
@@ -28,18 +33,23 @@ export function cancelByKey(call: Call, key: RowKey, expected: CancelState): Int
   return cancelIf(call, key, condition, { ':waiting': WAITING })
 }
 
-/** Cancels this very event while it waits. After its row has expired, another event may have the same key. */
+/**
+ * Builds the update that cancels a scheduled event, on the condition that the row has this event id. The key alone is
+ * not enough, because another event may reuse it after the row has expired.
+ */
 export function cancelById(call: Call, key: RowKey, id: string): InternalWrite {
   return cancelIf(call, key, '#id = :id AND begins_with(#shard, :waiting)', { ':id': id, ':waiting': WAITING })
 }
 
 /**
- * The event may be fired at the same time. Only the first of the two writes succeeds:
+ * Builds the conditional update that cancels an event. The event may fire concurrently, and only the first of the two
+ * writes succeeds:
  *
- *     fired first:   t# → p# ────────▶ the cancel is refused: too late
- *     cancel first:  t# → canceled ──▶ the firing is refused
+ *     fired first:     scheduled → pending  ──▶ the cancel fails: too late
+ *     canceled first:  scheduled → canceled ──▶ the firing fails
  *
- * The data goes at once, because nothing leads `forget` to a replaced event. The `hash` stays, to recognize a duplicate.
+ * The payload is removed immediately, because `forget` could not find and erase an event whose timer has been set
+ * again. The `hash` is kept, so that duplicates are still recognized.
  */
 function cancelIf(
   { id, created, tableName }: Call,

@@ -15,24 +15,31 @@ export const MAX_TRANSACTION_BYTES = 4 * 1024 * 1024
  */
 export const ROW_RESERVE_BYTES = 2048
 
-/** The actions of one transaction in DynamoDB's own form, in the order in which they are sent. */
+/** The actions of one transaction, marshalled to AttributeValues, in the order in which they are sent. */
 export type TransactionParts = {
   readonly writes: readonly AttributeWrite[]
   readonly guards: readonly AttributeWrite[]
-  /** Actions on the outbox table. `path`: the part of the call that each is for, such as `events[1]`. */
+  /**
+   * The actions on the outbox table. For error messages, `path` identifies the input that each action came from, such
+   * as `events[1]`.
+   */
   readonly rows: readonly { readonly path: string; readonly write: AttributeWrite }[]
   /**
-   * Groups with `auto` numbers. Around midnight, each of them needs one more action, so there must always be room for
-   * it.
+   * The number of groups that use `auto` sequence numbers. Around midnight UTC, each needs an extra ConditionCheck.
+   * That action is always counted, so that a transaction cannot exceed the limit only at midnight.
    */
   readonly numbered: number
-  /** Timers that have no event to cancel now. They may have one the next time, so there must always be room for it. */
+  /**
+   * The number of named timers that currently have no scheduled event to cancel. A cancel action is counted for each
+   * anyway, because the same call may need it next time.
+   */
   readonly idleTimers?: number
 }
 
 /**
- * Throws `INVALID_TRANSACTION` if DynamoDB would refuse the transaction. The message shows the calculation. What cannot
- * be known here is left to DynamoDB: the size of an `Update`, and the key of a single `Put`.
+ * Throws `INVALID_TRANSACTION` if the transaction breaks one of DynamoDB's limits. The message shows the calculation.
+ * Checks that need information from the table are left to DynamoDB: an item's size after an `Update`, and which
+ * attributes of a lone `Put` form its key.
  */
 export function checkTransaction(parts: TransactionParts): void {
   const { writes, guards, rows, numbered, idleTimers = 0 } = parts
@@ -41,7 +48,7 @@ export function checkTransaction(parts: TransactionParts): void {
   checkTargets(parts)
 }
 
-/** Throws `INVALID_TRANSACTION` if these numbers of actions do not fit into one transaction. */
+/** Throws `INVALID_TRANSACTION` if the total number of actions exceeds DynamoDB's limit for one transaction. */
 export function checkActionCount(counts: Readonly<Record<keyof TransactionParts, number>>): void {
   const { writes, guards, rows, numbered, idleTimers } = counts
   const count = writes + guards + rows + numbered + idleTimers
@@ -56,7 +63,10 @@ export function checkActionCount(counts: Readonly<Record<keyof TransactionParts,
   throw refused(`${sum} = ${count} actions. A transaction can have at most ${MAX_ACTIONS}. ${splitAdvice(guards > 0)}`)
 }
 
-/** What to do about a transaction that is too large. A handler commits once in each run. */
+/**
+ * Returns the advice for an error about an oversized transaction. A handler can commit only once per run, so it is told
+ * to paginate instead of using several transactions.
+ */
 export function splitAdvice(isOfHandler: boolean): string {
   return isOfHandler
     ? 'Commit one page at a time: pass `next` to ctx.commit, and the handler runs again with it as ctx.cursor'
@@ -86,12 +96,14 @@ function checkSizes({ writes, guards, rows }: TransactionParts): void {
   )
 }
 
-/** The bytes that an item has at least: all bytes of a `Put`, otherwise those of the key. */
+/**
+ * Returns a lower bound for the size of an action's item, in bytes: the whole item for a `Put`, otherwise only the key.
+ */
 function knownSize(write: AttributeWrite): number {
   return itemSize(write.Put?.Item ?? write.Update?.Key ?? write.Delete?.Key ?? write.ConditionCheck?.Key ?? {})
 }
 
-/** DynamoDB allows one action for each item. */
+/** Throws if two actions target the same item, which DynamoDB does not allow in a transaction. */
 function checkTargets({ writes, guards, rows }: TransactionParts): void {
   const tables = [...writes, ...guards, ...rows.map(({ write }) => write)].map(tableOfWrite)
   if (new Set(tables).size === tables.length) return
@@ -102,8 +114,8 @@ function checkTargets({ writes, guards, rows }: TransactionParts): void {
   ]
   for (const together of Map.groupBy(targets, ({ table }) => table).values()) {
     if (together.length === 1) continue
-    // An action with a key says which attributes are the key of the table. If there is none, only equal items are
-    // certain to have the same key.
+    // Infer the table's key attributes from any action that has a `Key`. If there are only Puts, the key schema is
+    // unknown, and only identical items can be detected as duplicates.
     const key = together.find(({ isKey }) => isKey)?.attributes
     const seen = new Map<string, string>()
     for (const { path, attributes } of together) {
@@ -119,12 +131,15 @@ function checkTargets({ writes, guards, rows }: TransactionParts): void {
   }
 }
 
-/** The item that an action is for. A `Put` has all attributes, but does not say which of them are the key. */
+/**
+ * The item that an action targets. For a `Put`, `attributes` is the whole item, because the request does not say which
+ * attributes form the key.
+ */
 type Target = {
   readonly path: string
   readonly table: string
   readonly attributes: AttributeItem
-  /** Whether these are only the key. */
+  /** Whether `attributes` is just the primary key, rather than the whole item. */
   readonly isKey: boolean
 }
 
@@ -134,7 +149,10 @@ function targetOf(path: string, { Put, Update, Delete, ConditionCheck }: Attribu
   return { path, table: tableOf(body?.TableName), attributes: body?.Key ?? {}, isKey: true }
 }
 
-/** The key attributes of the outbox table are known, so a `Put` has a key here too. */
+/**
+ * Returns the target of an action on the outbox table. That table's key is known to be `pk` and `sk`, so it can be
+ * extracted even from a `Put`.
+ */
 function rowTarget(path: string, write: AttributeWrite): Target {
   const { table, attributes } = targetOf(path, write)
   const { pk, sk } = attributes
@@ -145,12 +163,15 @@ function tableOfWrite({ Put, Update, Delete, ConditionCheck }: AttributeWrite): 
   return tableOf((Put ?? Update ?? Delete ?? ConditionCheck)?.TableName)
 }
 
-/** The name of a table, also from its ARN (`arn:aws:dynamodb:region:account:table/name`). */
+/** Returns a table's name, given its name or its ARN (`arn:aws:dynamodb:region:account:table/name`). */
 function tableOf(nameOrArn: string | undefined): string {
   return nameOrArn?.slice(nameOrArn.lastIndexOf('/') + 1) ?? ''
 }
 
-/** One text for equal values. Numbers that are written differently, such as 1 and 1.0, are equal keys. */
+/**
+ * Normalizes an AttributeValue so that keys can be compared. For example, DynamoDB treats the numbers 1 and 1.0 as the
+ * same key.
+ */
 function valueText(value: AttributeValue | undefined): unknown {
   if (value?.N !== undefined) return ['N', Number.isSafeInteger(Number(value.N)) ? String(Number(value.N)) : value.N]
   if (value?.B !== undefined) return ['B', Buffer.from(value.B).toString('base64')]
@@ -165,8 +186,9 @@ function refused(text: string, path?: string): OutboxError {
 const ACTIONS = ['Put', 'Update', 'Delete', 'ConditionCheck'] as const
 
 /**
- * Throws `INVALID_TRANSACTION` if a write is not exactly one action, or if its values are in the other client's form. A
- * document client would store AttributeValues as maps, without an error. Without `kind`, both forms are allowed.
+ * Throws `INVALID_TRANSACTION` if a write is not exactly one action, or if its values do not suit the client: plain
+ * values for a document client, AttributeValues for a `DynamoDBClient`. Without this check, a document client would
+ * silently store AttributeValues as maps. If `kind` is omitted, both formats are accepted.
  */
 export function checkForm(write: ClientWrite, index: number, kind?: ClientKind): void {
   const names = Object.keys(omitUndefined(write ?? {}))
@@ -191,7 +213,8 @@ export function checkForm(write: ClientWrite, index: number, kind?: ClientKind):
       path,
       'must have AttributeValues such as { S: "text" }, because the outbox was created with `client`. For native values, as ElectroDB makes them, create it with `documentClient`',
     )
-  // The key of an item is text, a number or bytes. So if all values look like AttributeValues, they are not native.
+  // A plain key attribute is a string, a number or binary, never a map. So if every value looks like an AttributeValue,
+  // the item must already be marshalled.
   if (kind === 'documentClient' && isAttributeItem(body[main]))
     throw fail(
       path,
@@ -199,7 +222,10 @@ export function checkForm(write: ClientWrite, index: number, kind?: ClientKind):
     )
 }
 
-/** Removes what dynamodb-toolbox adds to an action for its own use. So you can pass on the result of its `params()`. */
+/**
+ * Removes the property `ToolboxItem` that dynamodb-toolbox adds to an action, so that users can pass the result of its
+ * `params()` directly.
+ */
 export function plainWrite(write: ClientWrite): ClientWrite {
   if (!isObject(write) || !('ToolboxItem' in write)) return write
   const { ToolboxItem: _, ...action } = write
@@ -230,8 +256,8 @@ function valueSize(value: AttributeValue): number {
 }
 
 /**
- * Two significant digits take one byte. The number itself takes one more, and so does a minus sign. Leading and
- * trailing zeros are free.
+ * Returns the size of a DynamoDB number: one byte per two significant digits, plus one byte of overhead, plus one if it
+ * is negative. Leading and trailing zeros do not count.
  */
 function numberSize(text: string): number {
   let [digits, seen] = [0, 0]

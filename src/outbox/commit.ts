@@ -10,7 +10,9 @@ export type OnExisting = 'cancel' | 'commit'
 
 /** One transaction: your own writes, conditions on this package's tables, and events. */
 export type CommitRequest = {
-  /** Your own actions, in the form of your client. */
+  /**
+   * Your own transaction actions. Use plain values with a document client, and AttributeValues with a `DynamoDBClient`.
+   */
   readonly writes: readonly ClientWrite[]
   /**
    * Conditional actions on tables of this package, such as marking a ledger row as done. If one fails, nothing is
@@ -18,19 +20,22 @@ export type CommitRequest = {
    */
   readonly guards?: readonly InternalWrite[]
   /**
-   * Returns `guards` again, for guards that store which events the transaction writes. `lastDeliverAt`: when the last
-   * of them fires, in ms since 1970.
+   * Builds a replacement for `guards` once it is known which events the transaction writes, so that a guard can record
+   * those events. `lastDeliverAt` is the latest delivery time among them, in epoch milliseconds.
    */
   readonly guardsFor?: (written: readonly WrittenEvent[], lastDeliverAt?: number) => readonly InternalWrite[]
   readonly events: readonly NewEvent[]
-  /** The event whose handler commits. Its own timer is set again only if nobody has moved or cleared it. */
+  /**
+   * The event being handled, if a handler is committing. If a named timer fired this event, the handler can reschedule
+   * that timer only if no other caller has rescheduled or cleared it since.
+   */
   readonly handled?: Pick<Event, 'id' | 'source' | 'timer'>
   /** Events with `deliverAt` to cancel in the same transaction. */
   readonly cancels?: readonly Cancel[]
   readonly onExisting: OnExisting
   /**
-   * Until when conflicts, throttling and taken numbers are retried: ms of the clock, at most 2 minutes from now.
-   * Default: 25 tries, about 5 s.
+   * When to stop retrying after conflicts, throttling and sequence number collisions, in epoch milliseconds. Retries
+   * stop after 2 minutes in any case. Default: 25 attempts, about 5 s.
    */
   readonly deadline?: number
   /** Sends the request, for frameworks that must send it themselves. Default: your client sends it. */
@@ -39,130 +44,165 @@ export type CommitRequest = {
   readonly token?: string
 }
 
-/** The names of an event that a transaction writes. */
+/** The identifying fields of an event that a transaction writes. */
 export type WrittenEvent = Pick<Event, 'id' | 'source' | 'type' | 'key' | 'group' | 'sequence'>
 
 /** The result for one event of a call. */
 export type EnqueuedEvent = {
   /** The event's id. Missing only if its state is `skipped` or `superseded`. */
   readonly id?: string
-  /** False: it was stored before, by an earlier call or by an equal event in this one, or it was left out. */
+  /**
+   * Whether the event was newly written. False if it was skipped, or if it duplicates an event of an earlier call or of
+   * the same call.
+   */
   readonly inserted: boolean
-  /** The number of the event in its group. */
+  /** The event's sequence number within its group. */
   readonly sequence?: number
   /**
-   * The state of the stored event. Only a `pending` or `waiting` (scheduled) one is still to be sent. `stored`: a
-   * duplicate in a group, whose row was not read. `skipped`: the call was a duplicate or a replay. `superseded`: a
-   * handler set its own timer, which was moved or cleared after it fired.
+   * The state of the stored event. Only `pending` and `waiting` (scheduled) events are still to be sent. `stored` means
+   * that the event is a duplicate in a group, and its exact state was not read. `skipped` means that it was not
+   * written, because the call was a duplicate or a replay. `superseded` means that a handler tried to reschedule the
+   * timer that triggered it, but another caller had already rescheduled or cleared that timer.
    */
   readonly state?: 'pending' | 'waiting' | 'relayed' | 'dead' | 'canceled' | 'stored' | 'skipped' | 'superseded'
-  /** The stored time of a scheduled event, as RFC 3339 text. For a duplicate, this is the time of the first call. */
+  /**
+   * The stored delivery time of a scheduled event, as an RFC 3339 string. For a duplicate, this is the `deliverAt` of
+   * the original event.
+   */
   readonly deliverAt?: string
-  /** Only if a timer was set: what has become of its previous event. `unknown`: there was none. */
+  /**
+   * If the event has a `timer`: what happened to the event that was previously scheduled under that name. `unknown`
+   * means that there was none.
+   */
   readonly previous?: Exclude<CancelResult['status'], 'skipped'>
 }
 
-/** The result for one cancel of a call. */
+/** The result for one entry in `cancels`. */
 export type CancelResult = Cancel & {
   /**
-   * `canceled`: the event is never delivered. `too-late`: it waits no longer, or never did. `unknown`: it was never
-   * written, or so long ago that it is not remembered. `skipped`: not applied, in a duplicate call or a replay.
+   * `canceled`: the event will never be delivered. `too-late`: it has already fired, or was never scheduled. `unknown`:
+   * it was never written, or its row has expired. `skipped`: the cancellation was not applied, because the call was a
+   * duplicate or a replay.
    */
   readonly status: 'canceled' | 'too-late' | 'unknown' | 'skipped'
 }
 
 /** The result for all events of a call. */
 export type CommitResult = {
-  /** One for each event, in the same order. */
+  /** One result for each event that you passed, in the same order. */
   readonly events: readonly EnqueuedEvent[]
-  /** One for each cancel, in the same order. Missing if the call has none. */
+  /** One result for each entry in `cancels`, in the same order. Missing if the call has no `cancels`. */
   readonly cancels?: readonly CancelResult[]
-  /** The events of all cancels that were `too-late`. One that is not listed can also be `unknown`, so prefer `cancels`. */
+  /**
+   * The events that could not be canceled because it was too late. Prefer `cancels`, because this list does not
+   * distinguish canceled events from `unknown` ones.
+   */
   readonly tooLate: readonly EventKey[]
 }
 
 type Unproven = {
-  /** Only if a request with guards got no answer: its result, in case a guard's item shows that it was applied. */
+  /**
+   * The result to use if the transaction turns out to have been committed, which the caller can tell from a guard's
+   * item. Only set if a request with `guards` got no response.
+   */
   readonly ifApplied?: CommitResult
 }
 
 /**
- * The outcome of a transaction. Only `committed` means that this call has written something. After `unknown`, it may
- * have. After all others, it has written nothing.
+ * The outcome of a transaction. `committed` means that it was written, and `unknown` that it may have been. With any
+ * other status, this call has written nothing.
  */
 export type CommitOutcome =
   | ({ readonly status: 'committed' } & CommitResult)
   /** Every event with a key is stored already, with the same content: an earlier call did this work. */
   | ({ readonly status: 'duplicate' } & CommitResult)
   /**
-   * The key of an event is stored with other content, or its `sequence` is taken. Or, with `cancel`, the call has both
-   * new events and duplicates. `reason`: what to change.
+   * An event's key is already stored with different content, or its `sequence` is already used, or the call mixes new
+   * events and duplicates with `onExisting: 'cancel'`. `reason` explains how to fix the call.
    */
   | { readonly status: 'conflict'; readonly reason: string }
-  /** The condition of `guards[index]` failed. `item`: what is stored there, with native values. */
+  /** The condition of `guards[index]` failed. `item` is the stored item, unmarshalled. */
   | ({
       readonly status: 'guard-failed'
       readonly index: number
       readonly item?: Readonly<Record<string, unknown>>
     } & Unproven)
-  /** The condition of `writes[index]` failed. `item`: what is stored there, if the write asked for `ALL_OLD`. */
+  /** The condition of `writes[index]` failed. `item` is the stored item, if the write requested it with `ALL_OLD`. */
   | { readonly status: 'condition-failed'; readonly index: number; readonly item?: unknown; readonly cause: unknown }
-  /** Conflicts, throttling or taken numbers went on until the retries were used up. `reason`: the AWS code. */
+  /**
+   * Conflicts, throttling or sequence number collisions persisted through all retries. `reason` is the AWS error code.
+   */
   | { readonly status: 'busy'; readonly reason: string; readonly cause: unknown }
   /**
-   * Refused, but it may succeed later: permission, missing table, credentials. `reason`: name of the AWS error.
-   * `advice`: what to do.
+   * The request failed because of a missing permission, table or credentials, and may succeed later. `reason` is the
+   * name of the AWS error, and `advice` explains how to fix it.
    */
   | { readonly status: 'unavailable'; readonly reason: string; readonly advice: string; readonly cause: unknown }
   /**
-   * DynamoDB did not answer, and no row proves that the transaction was applied. `advice`: the cause, if it is known.
+   * DynamoDB did not respond, and reading the outbox rows did not show whether the transaction was committed. `advice`
+   * describes the cause, if it is known.
    */
   | ({ readonly status: 'unknown'; readonly advice: string; readonly cause: unknown } & Unproven)
 
 /**
- * An outbox from `createOutbox`, as a consumer or worker takes it.
+ * The part of an outbox that a consumer or worker needs. You get one from `createOutbox`.
  *
- * Its `commit` throws only if the request is wrong (`INVALID_EVENT`, `INVALID_TRANSACTION`, `INVALID_SETTING`,
- * `INVALID_USE`). Then nothing was written.
+ * Its `commit` throws only if the request is invalid (`INVALID_EVENT`, `INVALID_TRANSACTION`, `INVALID_SETTING`,
+ * `INVALID_USE`). In that case, nothing was written.
  * @opaque
  */
 export type Committer = {
-  /** Which of the two clients it uses. @hidden */
+  /** Whether the outbox uses a `DynamoDBClient` or a document client. @hidden */
   readonly kind: ClientKind
   /** Writes a transaction and returns the outcome. `transact` is easier to use. @hidden */
   readonly commit: (request: CommitRequest) => Promise<CommitOutcome>
 }
 
-/** Access to DynamoDB: what differs between the two clients, and the reads that writing needs. */
+/**
+ * The producer's access to DynamoDB. It hides the differences between `DynamoDBClient` and the document client, and
+ * provides the reads that a commit needs.
+ */
 export type Session = {
   readonly kind: ClientKind
   /** Region of the client. */
   readonly region: () => Promise<string>
   /**
-   * Converts an action of the caller to DynamoDB's own form, to check and send it. Throws if a value cannot be
-   * converted.
+   * Marshals one of the caller's actions to AttributeValues, so that it can be validated and sent. Throws if a value
+   * cannot be marshalled.
    */
   readonly toAttributes: (write: ClientWrite) => AttributeWrite
-  /** Converts an action of this package to the form of the client. */
+  /**
+   * Converts one of this package's internal actions to the format that the user's client expects: plain values or
+   * AttributeValues.
+   */
   readonly fromOwn: (action: InternalWrite) => ClientWrite
-  /** Converts the old item of a failed condition to the form of the client. It may have this form already. */
+  /**
+   * Converts the item that a failed condition returned (`ALL_OLD`) to the format of the user's client. An item already
+   * in that format is returned unchanged.
+   */
   readonly toClientForm: (item: Readonly<Record<string, unknown>>) => unknown
   readonly send: (input: { TransactItems: AttributeWrite[]; ClientRequestToken: string }) => Promise<unknown>
   /**
-   * Reads from the outbox table whose rows these are, in one snapshot. The result has the order of the keys, and
-   * undefined where there is no row. Rejects while a transaction is writing one of them.
+   * Reads outbox rows in one consistent snapshot, with the attributes that show which call wrote them. The result is in
+   * the order of `keys`, with undefined for a missing row. Rejects if another transaction is writing one of the rows.
    */
   readonly readRows: (
     tableName: string,
     keys: readonly RowKey[],
   ) => Promise<readonly (Readonly<Record<string, unknown>> | undefined)[]>
-  /** These two give the `advice` of an outcome. Without them, it is empty. Without `attempt`, a read before it has failed. */
+  /**
+   * `explainRefusal` and `explainSilence` produce the `advice` text for a rejected request and for a missing response.
+   * If they are not set, `advice` is empty. `attempt` is omitted if a read failed before the transaction was sent.
+   */
   readonly explainRefusal?: (
     error: unknown,
     call: { readonly request: CommitRequest; readonly tableName: string },
     attempt?: { readonly actions: readonly { readonly holds: string; readonly write: object }[] },
   ) => Promise<string>
   readonly explainSilence?: (error: unknown) => string
-  /** The highest number of a group, undefined if the group is empty. A consistent read that costs one read unit. */
+  /**
+   * Returns a group's highest sequence number, or undefined if the group is empty. This is a strongly consistent read
+   * that costs one read unit.
+   */
   readonly highestSequence: (tableName: string, pk: string) => Promise<number | undefined>
 }

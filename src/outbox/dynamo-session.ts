@@ -29,7 +29,10 @@ export type ChosenClient =
   | { readonly kind: 'client'; readonly client: DynamoDBClient }
   | { readonly kind: 'documentClient'; readonly client: DocumentClient }
 
-/** Returns the given client with a time limit, or a new one. Throws `INVALID_SETTING` if it is not a DynamoDB client. */
+/**
+ * Returns the user's client wrapped with a timeout, or a default client if none was given. Throws `INVALID_SETTING` if
+ * the user's client is not a DynamoDB client.
+ */
 export function chooseClient({ client, documentClient }: ClientChoice): ChosenClient {
   if (client === undefined) {
     if (documentClient === undefined) return defaultClient()
@@ -46,8 +49,8 @@ export function defaultClient(): ChosenClient {
 }
 
 /**
- * The same client, but for native values, like a `DynamoDBDocumentClient`. It does not need @aws-sdk/lib-dynamodb.
- * Members that are undefined are left out.
+ * Makes a `DynamoDBClient` look like a `DynamoDBDocumentClient`, so that this package accepts plain values for it
+ * without depending on @aws-sdk/lib-dynamodb. Undefined properties are omitted when marshalling.
  */
 export function nativeClient(client: DynamoDBClient): DocumentClient {
   const translateConfig = { marshallOptions: { removeUndefinedValues: true } }
@@ -63,7 +66,7 @@ export function createSession({ kind, client: chosen }: ChosenClient): Session {
     kind,
     toAttributes,
     fromOwn: kind === 'client' ? marshalAction : (action) => action as ClientWrite,
-    // The SDK leaves the items of a failed condition in DynamoDB's own form.
+    // Even a document client returns the item of a failed condition as AttributeValues, so unmarshal it here.
     toClientForm: (item) =>
       kind === 'documentClient' && isAttributeItem(item) ? unmarshalNative(item, unmarshallOptions) : item,
     send: (input) => client.send(new TransactWriteItemsCommand(input)),
@@ -71,7 +74,10 @@ export function createSession({ kind, client: chosen }: ChosenClient): Session {
   }
 }
 
-/** Both clients read rows of this package as AttributeValues. */
+/**
+ * Implements the session's reads. They use low-level commands, so rows are returned as AttributeValues with either kind
+ * of client.
+ */
 function reads(client: DocumentClient): Pick<Session, 'region' | 'readRows' | 'highestSequence'> {
   return {
     region: async () => client.config.region(),
@@ -99,7 +105,7 @@ function reads(client: DocumentClient): Pick<Session, 'region' | 'readRows' | 'h
   }
 }
 
-/** The attributes by which a writer recognizes a row, and those of a timer's pointer. */
+/** The attributes that a producer reads to identify an existing event row, or the pointer row of a named timer. */
 const ATTRIBUTES = [
   'pk',
   'id',
@@ -121,7 +127,10 @@ const IDENTITY = {
   ExpressionAttributeNames: Object.fromEntries(ATTRIBUTES.map((name) => [`#${name}`, name])),
 }
 
-/** Rows for each further read, if the first row was not an event. */
+/**
+ * The page size of the follow-up queries for a group's newest event, which are needed if the first row returned was not
+ * an event.
+ */
 const FURTHER_ROWS = 100
 const MAX_PAGES = 20
 

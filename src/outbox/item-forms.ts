@@ -2,8 +2,9 @@ import type { DynamoDBClient, TransactWriteItem, TransactWriteItemsInput } from 
 import { isAttributeItem, type MarshallOptions, marshalItem, type UnmarshallOptions } from '../aws/marshal.ts'
 
 /**
- * A `DynamoDBDocumentClient`. The type has only the parts that this package uses, so you need `@aws-sdk/lib-dynamodb`
- * only if you use such a client. It also sends the commands of the plain client.
+ * A `DynamoDBDocumentClient`. This type declares only the parts that this package uses, so you need
+ * `@aws-sdk/lib-dynamodb` only if you pass such a client. The package sends low-level `DynamoDBClient` commands through
+ * it.
  * @opaque
  */
 export type DocumentClient = Pick<DynamoDBClient, 'send'> & {
@@ -16,7 +17,9 @@ export type DocumentClient = Pick<DynamoDBClient, 'send'> & {
   }
 }
 
-/** The DynamoDB client, which also decides how your items look. */
+/**
+ * The DynamoDB client to use. Your choice determines whether you write items with plain values or with AttributeValues.
+ */
 export type ClientChoice =
   | {
       /** A `DynamoDBDocumentClient`. Your items have native values: `'text'`. Default: a new one. */
@@ -31,10 +34,10 @@ export type ClientChoice =
 
 export type ClientKind = 'client' | 'documentClient'
 
-/** One action as `client` takes it: values are AttributeValues (`{ S: 'text' }`). */
+/** One entry of `TransactItems` for a `DynamoDBClient`, with AttributeValues (`{ S: 'text' }`). */
 export type AttributeWrite = TransactWriteItem
 
-/** One item of `TransactItems`, as `documentClient` takes it: values are native (`'text'`). @opaque */
+/** One entry of `TransactItems` for a `DynamoDBDocumentClient`, with plain values (`'text'`). @opaque */
 export type DocumentWrite = { [Name in keyof TransactWriteItem]: Native<TransactWriteItem[Name]> }
 
 type Native<Action> = {
@@ -43,33 +46,43 @@ type Native<Action> = {
     : Action[Part]
 }
 
-/** One action of your own, in the form of your client: exactly one of `Put`, `Update`, `Delete`, `ConditionCheck`. */
+/**
+ * One of your own transaction actions: exactly one of `Put`, `Update`, `Delete`, `ConditionCheck`. It has plain values
+ * or AttributeValues, depending on your client.
+ */
 export type ClientWrite = AttributeWrite | DocumentWrite
 
 /**
- * An action whose body is a `Record<string, any>`, as `.params()` of ElectroDB is in a variable or a spread.
+ * Lets you pass an action whose body is typed `Record<string, any>`. ElectroDB's `.params()` has that type when you
+ * store it in a variable or spread it.
  *
- * Only `any` fits `undefined` here. A mock of the function sees `never`, so it still gets typed actions.
+ * The check for `Record<string, undefined>` detects such a body, because `any` is assignable to `undefined`. In a mock
+ * of the function, this type resolves to `never`, so the mock's actions stay typed.
  * @opaque
  */
 export type Untyped<Given> = Given &
   // biome-ignore lint/suspicious/noExplicitAny: the compiler leaves only an `any` branch out of what a mock must accept
   (Given extends { readonly [Name in keyof TransactWriteItem]?: Record<string, undefined> } ? any : never)
 
-/** What your own `send` gets: the whole request in the form of your client, with its `ClientRequestToken`. */
+/**
+ * The argument of a custom `send` function: the complete `TransactWriteItems` input, including its
+ * `ClientRequestToken`. The values are in the format that your client expects.
+ */
 export type TransactionInput = Omit<TransactWriteItemsInput, 'TransactItems'> & {
   TransactItems: ClientWrite[]
   ClientRequestToken: string
 }
 
 /**
- * Sends one `TransactWriteItems` request. Do not change the request, or the error of the AWS SDK. The answer is not
- * used. After a conflict, throttling or no answer, it is called again with the same token.
+ * Sends one `TransactWriteItems` request. Do not modify the request, or any error that the AWS SDK throws. The return
+ * value is ignored. After a conflict, throttling or a lost response, the function is called again with the same
+ * `ClientRequestToken`.
  */
 export type SendTransaction = (input: TransactionInput) => Promise<unknown>
 
 /**
- * A value in this package's own rows: text, a number, a boolean, bytes or a set of text. Never undefined or empty.
+ * An attribute value in this package's own rows: a string, a number, a boolean, binary data or a string set. Never
+ * undefined or empty.
  * @hidden
  */
 export type InternalValue = string | number | boolean | Uint8Array | ReadonlySet<string>
@@ -81,13 +94,13 @@ type Conditional = {
   readonly TableName: string
   readonly ExpressionAttributeNames?: Readonly<Record<string, string>>
   readonly ExpressionAttributeValues?: InternalItem
-  /** If the condition fails, the answer shows whose row is stored there. */
+  /** Makes a failed condition return the existing item, which shows which call wrote it. */
   readonly ReturnValuesOnConditionCheckFailure: 'ALL_OLD'
 }
 
 /**
- * An action on a table of this package, with native values. A `documentClient` sends it as it is. For a `client`, the
- * values become AttributeValues.
+ * A transaction action on one of this package's tables, with plain values. A document client can send it unchanged. For
+ * a `DynamoDBClient`, it is first marshalled to AttributeValues.
  * @hidden
  */
 export type InternalWrite =
@@ -102,7 +115,7 @@ export type InternalWrite =
   | { readonly Delete: Conditional & { readonly Key: InternalItem; readonly ConditionExpression: string } }
   | { readonly ConditionCheck: Conditional & { readonly Key: InternalItem; readonly ConditionExpression: string } }
 
-/** Converts an action of this package to DynamoDB's own form. */
+/** Marshals one of this package's internal actions to AttributeValues. */
 export function marshalAction(action: InternalWrite): AttributeWrite {
   return marshalParts(action, marshalItem)
 }
@@ -120,12 +133,15 @@ function marshalParts(write: ClientWrite | InternalWrite, marshal: (values: obje
   return marshalled
 }
 
-/** Converts an action with native values to DynamoDB's own form, as the document client with these options does. */
+/** Marshals an action's plain values to AttributeValues, as a document client with these options would. */
 export function marshalNative(write: ClientWrite, options: MarshallOptions = {}): AttributeWrite {
   return marshalParts(write, (values) => marshalItem(values, options))
 }
 
-/** Returns whether an action is in DynamoDB's own form. A native key is never an object, so this cannot be mistaken. */
+/**
+ * Returns whether an action is already marshalled to AttributeValues. The test is unambiguous, because a plain key
+ * attribute is never a map.
+ */
 export function isAttributeWrite(write: ClientWrite): write is AttributeWrite {
   return isAttributeItem(write.Put?.Item ?? (write.Update ?? write.Delete ?? write.ConditionCheck)?.Key)
 }

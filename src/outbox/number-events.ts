@@ -1,31 +1,37 @@
 import { invalidEvent } from '../event/validate.ts'
 import { type Draft, groupOf } from './call.ts'
 
-/** How the `auto` events of one group are numbered. */
+/** The sequence numbers to use for a group's new events that have `sequence: 'auto'`. */
 export type Numbering = {
-  /** The number of the first event. The others follow. */
+  /** The sequence number of the first new event. Further events are numbered consecutively. */
   readonly next: number
-  /** The highest number that is stored, 0 if there is none. */
+  /** The group's highest stored sequence number, or 0 if there is none. */
   readonly highest: number
-  /** Numbers that a writer with another clock would take next. They must still be free. */
+  /**
+   * The sequence numbers that a producer whose clock is on the other side of midnight would use next. The transaction
+   * must check that they are still unused.
+   */
   readonly others: readonly number[]
 }
 
-/** The clocks of two writers may differ by this much. Milliseconds. */
+/** The maximum clock skew between two producers that is tolerated, in milliseconds. */
 const CLOCK_DIFFERENCE_MS = 5 * 60_000
 
-/** Lower numbers were given by the caller: since 1997, the automatic numbers of every day are higher. */
+/**
+ * A sequence number below this must have been supplied by the caller. Automatic numbers encode the date, and are higher
+ * than this for every day since 1997.
+ */
 const LOWEST_AUTO = 1e13
 
 /**
- * The next number is one more than the highest stored number, but at least the first number of the day. Rows of earlier
- * days may have expired, and their numbers must not be used again.
+ * Chooses a group's next sequence number: the highest stored number plus one, but at least today's first number. Each
+ * day starts a higher range, so numbers are never reused even after a group's rows have expired.
  *
- * Around midnight, two writers may want different numbers. Each one also checks that the other's number is free, so
- * only one succeeds:
+ * Around midnight UTC, two producers may therefore choose different numbers. Each also checks that the other candidate
+ * is unused, so only one of them succeeds:
  *
- *     A, 23:59  reads: highest 57 ── writes 58, if the first of the day is free too ───────────▶ refused, reads again
- *     B, 00:01  reads: highest 57 ───── writes the first of the day, if 58 is free too ──▶ applied
+ *     A, 23:59  reads: highest 57 ── writes 58, if the new day's first number is unused ───────▶ fails, reads again
+ *     B, 00:01  reads: highest 57 ───── writes the new day's first number, if 58 is unused ──▶ committed
  */
 export function numberingAfter(highest: number | undefined, now: number): Numbering {
   if (highest !== undefined && highest < LOWEST_AUTO)
@@ -33,26 +39,26 @@ export function numberingAfter(highest: number | undefined, now: number): Number
       'events',
       'cannot have "auto" numbers in this group, because its earlier events have numbers of your own. Give a sequence',
     )
-  // The first number of a day is: days since 1970 × 10⁹ + 1.
+  // A day's first sequence number is (days since the Unix epoch) × 10⁹ + 1.
   const nextAt = (time: number) => Math.max((highest ?? 0) + 1, Math.floor(time / 86_400_000) * 1e9 + 1)
   const next = nextAt(now)
   const others = [now - CLOCK_DIFFERENCE_MS, now + CLOCK_DIFFERENCE_MS].map(nextAt).filter((other) => other !== next)
   return { next, highest: highest ?? 0, others }
 }
 
-/** An event's number, and the number of the event before it if this call knows it. */
+/** An event's position in its group: its sequence number, and the previous event's sequence number if that is known. */
 export type Place = { readonly sequence: number; readonly prev?: number }
 
 /**
- * The place of each draft, in order. Undefined for an event without a group, and for one that is `stored` already.
- * Events with `auto` get the next numbers of their group.
+ * Returns each event's position in its group, in the order of `drafts`. Events with `sequence: 'auto'` get their
+ * group's next sequence numbers. The entry is undefined for an event that has no group or is already `stored`.
  */
 export function placeEvents(
   drafts: readonly Draft[],
   numberings: ReadonlyMap<string, Numbering>,
   stored: ReadonlyMap<number, unknown>,
 ): (Place | undefined)[] {
-  /** The number of the last event so far, by group. */
+  /** The most recently assigned sequence number in each group. */
   const last = new Map<string, number>()
   return drafts.map((draft, n) => {
     const group = groupOf(draft)

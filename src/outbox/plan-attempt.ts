@@ -32,22 +32,34 @@ import { type Numbering, type Place, placeEvents } from './number-events.ts'
 import type { RowAction } from './row-action.ts'
 import { isSuperseded, type StoredTimer, timerActions } from './timers.ts'
 
-/** An event that an earlier call has stored under a key of this call. */
+/** An existing event that an earlier call wrote with the same idempotency key as one of this call's events. */
 export type StoredEvent = Pick<EnqueuedEvent, 'id' | 'sequence' | 'state' | 'deliverAt'>
 
-/** What earlier tries of a call found at the keys of its rows. */
+/**
+ * What a call's failed attempts have learned about existing outbox rows. The next attempt is planned with this
+ * information.
+ */
 export type Findings = {
-  /** By draft: events that are stored already. They are left out. */
+  /** The events that are already stored, by index in `drafts`. The next attempt omits them. */
   readonly stored: ReadonlyMap<number, StoredEvent>
-  /** Drafts whose key was canceled before they were written. They replace the row that the cancel has left. */
+  /**
+   * The indexes in `drafts` of events whose key was canceled before they were written. These events overwrite the
+   * placeholder row that the cancellation left.
+   */
   readonly canceled: ReadonlySet<number>
-  /** By `pk`: what the cancel of a key has found. Until then, its event is expected to wait. */
+  /**
+   * The observed state of each event to cancel, by partition key. An event without an entry is assumed to be still
+   * scheduled.
+   */
   readonly cancels: ReadonlyMap<string, CancelState>
 }
 
 export const NOTHING_FOUND: Findings = { stored: new Map(), canceled: new Set(), cancels: new Map() }
 
-/** Actions that are sent with one token, once or several times. Other actions are another attempt. */
+/**
+ * One version of the transaction: its actions and its `ClientRequestToken`. It may be sent several times. If the
+ * actions have to change, a new `WriteAttempt` is planned.
+ */
 export type WriteAttempt = {
   readonly token: string
   readonly guards: readonly InternalWrite[]
@@ -58,13 +70,13 @@ export type WriteAttempt = {
 }
 
 type Plan = Pick<WriteAttempt, 'token' | 'findings' | 'timers'> & {
-  /** For each group with `auto` events. */
+  /** The next sequence numbers of each group that has events with `sequence: 'auto'`, by partition key. */
   readonly numberings: ReadonlyMap<string, Numbering>
 }
 
 /**
- * Plans the actions of a call on the outbox table. Events that are stored already are left out. The others get the next
- * numbers, without gaps.
+ * Plans a call's actions on the outbox table. Events that are already stored are omitted, and the remaining events of
+ * each group get consecutive sequence numbers.
  */
 export function planAttempt(call: Call, { token, findings, numberings, timers }: Plan): WriteAttempt {
   const places = placeEvents(call.drafts, numberings, findings.stored)
@@ -75,7 +87,8 @@ export function planAttempt(call: Call, { token, findings, numberings, timers }:
   for (const [pk, { others }] of numberings)
     for (const sequence of others) actions.push(freeNumber(call.tableName, { pk, sk: formatSequence(sequence) }))
   if (call.cancels.length > 0) actions.push(...cancelActions(call, findings))
-  // Only an event that will be delivered replaces the one that waits.
+  // Update a named timer only if its new event will be delivered. A duplicate or already canceled event must not
+  // replace the scheduled event.
   const isDelivered = (n: number): boolean => written.includes(n) && !isCanceledBefore(call, findings, n)
   for (const timer of timers)
     if (timer.event === undefined || isDelivered(timer.event)) actions.push(...timerActions(call, timer, actions))
@@ -91,23 +104,29 @@ function namesOf({ id, event: { source, type, key, group } }: Draft, place: Plac
   return { id, source, type, ...omitUndefined({ key, group, sequence: place?.sequence }) }
 }
 
-/** A cancel can overtake the write of its event. It then still counts, but only for an event with `deliverAt`. */
+/**
+ * Whether an event was canceled before it was written, which can happen if the cancellation overtakes the write. Such
+ * an early cancellation applies only to events with `deliverAt`.
+ */
 export function isCanceledBefore({ drafts }: Call, { canceled }: Findings, event: number): boolean {
   return canceled.has(event) && drafts[event]?.event.deliverAt !== undefined
 }
 
-/** The row of an event. An event with a key and a group also has a row for the key. */
+/**
+ * Builds the `Put` actions for one event. An event with both a key and a group needs a second row, which reserves the
+ * key.
+ */
 function eventActions(call: Call, findings: Findings, event: number, place: Place | undefined): RowAction[] {
   const replacesCancel = findings.canceled.has(event)
   const draft = call.drafts[event] as Draft
   const { path, event: content } = draft
   const row = buildRow(call, draft, place)
   /**
-   * The condition allows each key and each number only once:
+   * Builds a conditional Put, which ensures that each event key and each sequence number is used only once:
    *
-   *     call A: Put row                       → stored
-   *     call B: Put row, same key             → ConditionalCheckFailed, with A's row as the old item
-   *     call A: again, as no answer had come  → the same. The old item has A's event id, so A knows that it was applied
+   *     call A: Put                          → stored
+   *     call B: Put with the same key        → ConditionalCheckFailed, which returns A's row
+   *     call A: retry after a lost response  → fails too, but the returned row has A's event id, so A knows it succeeded
    */
   const put = (item: Omit<OutboxRow, 'body'> | KeyRow, holds: RowAction['holds']): RowAction => {
     const Put = {
@@ -119,7 +138,8 @@ function eventActions(call: Call, findings: Findings, event: number, place: Plac
     return { event, path, holds, key: { pk: item.pk, sk: item.sk }, write: { Put } }
   }
   if (isCanceledBefore(call, findings, event)) return [put(asCanceled(row), 'key')]
-  // The stream gives the relay only new rows. So the sweeper sends this one, and need not wait for the relay.
+  // Overwriting the cancellation's placeholder row is not an INSERT, so the stream will not invoke the relay. Make the
+  // row due immediately, so that the sweeper sends it without the usual grace period.
   if (replacesCancel && place === undefined) return [put({ ...row, due: call.created }, 'key')]
   if (place === undefined) return [put(row, content.key === undefined ? 'own' : 'key')]
   const own = put(row, content.sequence === 'auto' ? 'number' : 'own')
@@ -127,7 +147,7 @@ function eventActions(call: Call, findings: Findings, event: number, place: Plac
   return keyRow === undefined ? [own] : [own, put(keyRow, 'key')]
 }
 
-/** The pending row of an event. */
+/** Builds the outbox row for a new event. */
 export function buildRow(
   call: Pick<Call, 'created' | 'region' | 'delivery'>,
   draft: Draft,
@@ -156,12 +176,16 @@ export function buildRow(
       path,
       `has ${bytes} bytes as JSON. A message can have at most ${MAX_BODY_BYTES}. ${LARGE_DATA} event`,
     )
-  // JSON is larger than the item, and quicker to measure. Most rows are too small for compression to save anything.
+  // Skip compression if the row fits in one write unit anyway, as most rows do. Its JSON size is a quick upper bound
+  // for its DynamoDB item size.
   if (bytes + Buffer.byteLength(JSON.stringify(row)) + MARK_BYTES <= UNIT_BYTES) return { ...row, body: text }
   return { ...row, body: packBody(text, itemSize(marshalItem({ ...row, body: '' })) + MARK_BYTES) }
 }
 
-/** The keys of a new row in the index. A worker may take the row at once. The sweeper first gives the relay time. */
+/**
+ * Returns a new row's keys in the GSI `pending`. A row for a worker is due immediately. A row for the relay is due only
+ * after a grace period, so that the relay can send it before the sweeper does.
+ */
 function indexKeys(
   key: RowKey,
   { created, delivery }: Pick<Call, 'created' | 'delivery'>,
@@ -180,12 +204,15 @@ function buildKeyRow({ created }: Call, { event, id, hash }: Draft, sequence: nu
   return { ...at, id, v: rowVersion(at), created, hash, group, sequence, expires }
 }
 
-/** The event is stored without its data, and is never sent. */
+/** Turns a new row into a canceled row. It has no payload and no index keys, so it is never sent. */
 function asCanceled({ shard: _, due: __, body: ___, ...row }: OutboxRow): Omit<OutboxRow, 'body'> {
   return { ...row, canceled: row.id, expires: Math.ceil(row.created / 1000) + KEEP_CANCELED_SECONDS }
 }
 
-/** One action for each key to cancel. Those that are too late are left out. */
+/**
+ * Builds one action for each event that is canceled by key. Skips the events for which an earlier attempt found that it
+ * is too late.
+ */
 function cancelActions(call: Call, findings: Findings): Iterable<RowAction> {
   const actions = new Map<string, RowAction>()
   for (const [n, cancel] of call.cancels.entries()) {

@@ -7,7 +7,7 @@ import type { CancelResult, CommitResult, EnqueuedEvent } from './commit.ts'
 import { isCanceledBefore, type WriteAttempt } from './plan-attempt.ts'
 import { isSuperseded } from './timers.ts'
 
-/** The result if the attempt was applied. */
+/** Builds the caller's result for a transaction that was committed. */
 export function committed(call: Call, attempt: WriteAttempt): { readonly status: 'committed' } & CommitResult {
   const events = call.draftOf.map(({ draft, twin }) => {
     const event = eventResult(call, attempt, draft)
@@ -16,7 +16,10 @@ export function committed(call: Call, attempt: WriteAttempt): { readonly status:
   return { status: 'committed', events, ...cancelResults(call, attempt, 'canceled') }
 }
 
-/** The result if an earlier call did this work. Events without a key cannot be found, so they have no id here. */
+/**
+ * Builds the result for a call that duplicates an earlier call. Events without a key have no id in this result, because
+ * their originals cannot be looked up.
+ */
 export function duplicate(call: Call, attempt: WriteAttempt): { readonly status: 'duplicate' } & CommitResult {
   const events = call.draftOf.map(
     ({ draft }): EnqueuedEvent => ({ inserted: false, state: 'skipped', ...attempt.findings.stored.get(draft) }),
@@ -37,7 +40,10 @@ function eventResult(call: Call, { places, findings, timers }: WriteAttempt, n: 
   return { ...written, state: 'waiting', deliverAt: new Date(deliverAt).toISOString() }
 }
 
-/** `ifWaiting`: what has become of an event that was waiting. */
+/**
+ * Builds the results of a call's cancellations. `ifWaiting` is the status to report for events that were still
+ * scheduled.
+ */
 function cancelResults(
   call: Call,
   attempt: WriteAttempt,

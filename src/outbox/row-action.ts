@@ -4,16 +4,28 @@ import type { InternalWrite } from './item-forms.ts'
 /** One action on the outbox table. */
 export type RowAction = {
   readonly key: RowKey
-  /** The part of the call that it is for, such as `events[1]`. Undefined for the check that a number is free. */
+  /**
+   * The part of the caller's input that this action came from, such as `events[1]`. Undefined for the ConditionCheck
+   * that a sequence number is unused.
+   */
   readonly path?: string
-  /** The draft that it is for. */
+  /** The index in `call.drafts` of the event that this action writes. */
   readonly event?: number
   /**
-   * What the row is for. `key`: it makes the key of an event unique. `number`: it has an `auto` number. `cancel`: it
-   * belongs to a key to cancel. `pointer`, `replaced`: a timer and its previous event. `own`: all others.
+   * The role of the action's row:
+   *
+   * - `key`: makes an event's idempotency key unique.
+   * - `number`: is stored under an automatically assigned sequence number.
+   * - `cancel`: an event that is canceled by its key.
+   * - `pointer`: points to a named timer's current event.
+   * - `replaced`: a named timer's previous event, which is canceled.
+   * - `own`: any other event row.
    */
   readonly holds: 'key' | 'number' | 'cancel' | 'pointer' | 'replaced' | 'own'
-  /** What its condition expects. `cancel`: the state of the row. `pointer`: its last call. `replaced`: the event's id. */
+  /**
+   * The value that the action's condition expects, which depends on `holds`. For `cancel`, it is the row's state. For
+   * `pointer`, it is the id of the call that last changed the timer. For `replaced`, it is the event's id.
+   */
   readonly expected?: string | undefined
   readonly write: InternalWrite
 }

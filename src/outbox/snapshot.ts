@@ -4,12 +4,15 @@ import { copyData } from '../event/check-data.ts'
 import type { Cancel, NewEvent } from '../event/event.ts'
 import { checkCancel, validateEvent } from '../event/validate.ts'
 
-/** Deeper than the deepest item of DynamoDB, also as AttributeValues. What lies below is refused later. */
+/**
+ * The depth at which copying stops. It exceeds the depth of any valid DynamoDB item, even in AttributeValue format, so
+ * deeper values are rejected later anyway.
+ */
 const MAX_DEPTH = 100
 
 /**
- * Copies an action, so that later changes of the caller's objects do not reach the request. Objects keep their class,
- * because it decides how they are stored.
+ * Deep-copies an action, so that the request is unaffected if the caller later mutates its objects. Prototypes are
+ * preserved, because an object's class determines how it is marshalled.
  */
 export function snapshot<Value>(value: Value): Value {
   const ancestors: object[] = []
@@ -38,7 +41,10 @@ function copyObject(value: object, copy: Copy): object {
   return Object.setPrototypeOf(copyMembers(value, copy), Object.getPrototypeOf(value))
 }
 
-/** A set as ElectroDB makes it without a client, and as version 2 of the AWS SDK does. No document client of version 3 knows it. */
+/**
+ * Recognizes the set wrapper of AWS SDK v2, which ElectroDB also produces when it has no client. SDK v3 document
+ * clients do not support that wrapper.
+ */
 function isWrappedSet(value: object): value is { readonly values: readonly unknown[] } {
   return 'wrapperName' in value && value.wrapperName === 'Set' && 'values' in value && Array.isArray(value.values)
 }
@@ -49,7 +55,10 @@ function copyMembers(value: object, copy: Copy): object {
   return members
 }
 
-/** Copies an event, with its data as JSON reads it now. A wrong event is refused later, with its place in the call. */
+/**
+ * Copies an event and its data, so that later mutations by the caller have no effect. An invalid event is returned
+ * unchanged, and is rejected later, when the error can state its index in the call.
+ */
 export function snapshotEvent(event: NewEvent): NewEvent {
   try {
     const { headers, data, ...valid } = validateEvent(event, 'event')
@@ -59,7 +68,10 @@ export function snapshotEvent(event: NewEvent): NewEvent {
   }
 }
 
-/** Copies the names of cancels. A wrong list is refused later, with the place of its mistake. */
+/**
+ * Copies the identifying fields of each cancellation. An invalid list is returned unchanged, and is rejected later,
+ * when the error can state which entry is wrong.
+ */
 export function snapshotCancels(cancels: readonly Cancel[]): readonly Cancel[] {
   try {
     return cancels.map((cancel) => checkCancel(cancel, 'cancel'))

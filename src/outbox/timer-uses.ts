@@ -4,13 +4,22 @@ import { invalidEvent, type ValidEvent } from '../event/validate.ts'
 import { timerRowKey } from '../table/timer-row.ts'
 import { splitAdvice } from './check-transaction.ts'
 
-/** A timer that a call sets to the draft `event`, or clears. `path`: where the call names it. */
+/**
+ * A named timer that a call sets or clears. `event` is the index in `drafts` of the event to schedule, and is missing
+ * if the timer is cleared. `path` locates the timer in the caller's input, such as `events[1]`.
+ */
 export type TimerUse = TimerKey & { readonly path: string; readonly event?: number }
 
-/** Each needs two of the 100 actions of a transaction. This is checked first, because a read has the same limit. */
+/**
+ * The maximum number of named timers in one call. Each timer needs at least two of a transaction's 100 actions. The
+ * limit is checked before the timers are read, because `TransactGetItems` is also limited to 100 items.
+ */
 const MAX_TIMERS = 50
 
-/** The timers of a call. Throws `INVALID_EVENT` if it sets one twice, or sets and clears it. */
+/**
+ * Lists the named timers that a call sets or clears. Throws `INVALID_EVENT` if the call sets the same timer twice, or
+ * both sets and clears it.
+ */
 export function timersOf(
   drafts: readonly { readonly event: ValidEvent; readonly path: string }[],
   cancels: readonly Cancel[],

@@ -9,12 +9,16 @@ import type { Session } from './commit.ts'
 import type { RowAction } from './row-action.ts'
 import type { TimerUse } from './timer-uses.ts'
 
-/** A timer as it is stored. `state`: that of the event to which it points. */
+/**
+ * A named timer as read from the table. `pointer` is the row that refers to the timer's current event, and `state` is
+ * that event's state.
+ */
 export type StoredTimer = TimerUse & { readonly pointer: TimerRow | undefined; readonly state: CancelState }
 
 /**
- * Reads the pointers, and then the rows that they name. Both reads are transactions. A plain read could show a new
- * pointer before the row that was written with it, and that event would never be canceled.
+ * Reads each named timer's pointer row, and then the event row that it points to. Both reads use `TransactGetItems`.
+ * During another producer's transaction, plain reads could return the new pointer but not yet its event, and that event
+ * would then never be canceled.
  */
 export async function readTimers(session: Session, { tableName, timers }: Call): Promise<readonly StoredTimer[]> {
   const read = async (wanted: readonly RowKey[]): Promise<Map<string, Record<string, unknown> | undefined>> => {
@@ -29,7 +33,8 @@ export async function readTimers(session: Session, { tableName, timers }: Call):
     const event = eventOf(timer)
     if (event === undefined) return { ...timer, state: timer.pointer?.cleared ?? 'unknown' }
     const row = rows.get(event.key.pk)
-    // A row that waits never expires. So if it is gone, it waits no longer.
+    // A scheduled row has no TTL. So if the event's row is gone, the event is no longer scheduled, and it is too late
+    // to cancel it.
     return { ...timer, state: row?.['id'] === event.id ? cancelStateOf(row) : 'too-late' }
   })
 }
@@ -43,10 +48,12 @@ function eventOf({
 }
 
 /**
- * Returns whether a handler sets the timer of its own event, although somebody has moved or cleared it since it fired.
- * Their decision is the later one, so it stands. A pointer never names an event again, so this needs no condition.
+ * Returns whether a handler is trying to reschedule the timer that triggered it, although another caller has
+ * rescheduled or cleared that timer since it fired. The other caller's change is newer, so it wins. This check needs no
+ * condition in the transaction, because a timer's pointer row never goes back to an earlier event.
  *
- * A dead letter can outlive its pointer. Then nobody has decided anything, because that would have kept the pointer.
+ * The pointer row may have expired, for example if the event was a dead letter for a long time. The handler may then
+ * reschedule the timer, because any other caller's change would have extended the row's TTL.
  */
 export function isSuperseded(call: Call, timer: StoredTimer): boolean {
   return isOwnTimer(call, timer) && timer.pointer !== undefined && timer.pointer.eventId !== call.request.handled?.id
@@ -58,13 +65,14 @@ export function isOwnTimer({ request: { handled } }: Call, { source, timer, even
 }
 
 /**
- * Writes the pointer, and cancels the event that it named. Of two calls that have read the same pointer, one succeeds:
+ * Builds the actions that update a named timer's pointer row, and cancel the timer's previous event. The update is
+ * conditional on the id of the call that last wrote the pointer, so only one of two concurrent calls succeeds:
  *
- *     A: reads (c0, e0) ── cancels e0, writes e1, pointer (cA, e1) if c0 ──▶ applied
- *     B: reads (c0, e0) ───── cancels e0, writes e2, pointer (cB, e2) if c0 ──▶ refused: reads again, and cancels e1
+ *     A: reads pointer to e0 ── cancels e0, writes e1, updates pointer ──▶ committed
+ *     B: reads pointer to e0 ───── cancels e0, writes e2, updates pointer ──▶ fails, reads again, and cancels e1
  *
- * `others`: the call's other actions. One of them may be for the old event's row. It then cancels that row itself, or
- * fails because the key is stored.
+ * `others` are the call's other actions. If one of them already targets the previous event's row, no cancellation is
+ * added: that action either cancels the row itself, or fails because the key exists.
  */
 export function timerActions(call: Call, timer: StoredTimer, others: readonly RowAction[]): RowAction[] {
   const { path, pointer, state } = timer
@@ -90,7 +98,8 @@ function nextPointer({ id, created, drafts }: Call, timer: StoredTimer): TimerRo
   const { event, pointer, state } = timer
   const draft = event === undefined ? undefined : drafts[event]
   const now = Math.ceil(created / 1000)
-  // A dead letter outlives its pointer. So a timer that is cleared without one may have fired too.
+  // A timer that is being cleared may have fired even if it has no pointer row, because the row can expire while the
+  // fired event is still a dead letter.
   const mayHaveFired = state === 'too-late' || (pointer === undefined && draft === undefined)
   const keepUntil = mayHaveFired ? now + KEEP_SUPERSEDED_SECONDS : pointer?.keepUntil
   const dataUntil = pointer === undefined ? 0 : (pointer.dataUntil ?? now + KEEP_CANCELED_SECONDS)

@@ -7,31 +7,45 @@ import { keyText, type RowKey, type RowState, rowState } from '../table/row.ts'
 import { readImages } from './read-images.ts'
 import type { RelayRun } from './run.ts'
 
-/** How many groups are checked in one request. It reads two rows of each. */
+/** How many groups one `BatchGetItem` checks. Each group needs up to two of the 100 allowed keys. */
 const GROUPS_PER_READ = 50
 /**
- * How many groups with pending rows a batch sends itself. Throttled marks leave such rows in quiet groups too, and after a
- * hand-over these would wait behind hundreds of busy ones.
+ * While the table is throttled, how many low-traffic groups with a backlog the stream invocation sends directly,
+ * instead of passing them to the hand-over queue. Throttling gives even quiet groups a backlog, and in that queue they
+ * would wait behind hundreds of busy groups.
  */
 const MAX_INLINE_GROUPS = 4
-/** For how long after a throttled mark the queue of hand-overs counts as slow, in ms. */
+/**
+ * How long the hand-over queue is assumed to be backed up after DynamoDB has throttled a write that marks rows as
+ * relayed, in milliseconds.
+ */
 const SLOW_MS = 60_000
-/** How many rows back it is measured how quiet a group is. Among a hundred busy groups, a few gaps are often long by chance. */
+/**
+ * A group's traffic is estimated from the time that this many of its latest events span. With a smaller sample, some of
+ * a hundred busy groups would look quiet by chance.
+ */
 const QUIET_ROWS = 8
 
-/** Rows of stream records that follow each other. They can be sent if `first` is pending and `before` is settled. */
+/**
+ * Consecutive rows of a group, taken from stream records. They can be sent if the table shows that `first` is still
+ * pending and that `before` is relayed or dead.
+ */
 export type KnownRows = GroupRows & {
   readonly first: RowKey
-  /** The row right before them. Undefined if there was none. */
+  /** The key of the group's row just before `first`, or undefined if there was none. */
   readonly before: RowKey | undefined
 }
 
-/** `next`: the rows can be sent. `behind`: the row before them is pending, and the group is to be handed over. */
+/**
+ * Whether a group's new rows can be sent. `next`: they are next in order. `behind`: the previous row is still pending,
+ * so the group should go to the hand-over queue.
+ */
 export type Readiness = 'next' | 'behind'
 
 /**
- * Finds the rows that can be sent or handed over without reading their group. These checks cost one read unit for each
- * group, however long it is. Never rejects: a group without an answer is read on its own.
+ * Uses batch reads to decide whether each group's new rows can be sent directly, or must go to the hand-over queue.
+ * This avoids querying the group, and costs one read unit per group regardless of its size. Never rejects: undecided
+ * groups are omitted from the result, and the caller queries them individually.
  */
 export async function checkReadiness(
   run: RelayRun,
@@ -56,13 +70,18 @@ export async function checkReadiness(
   await Promise.allSettled(chunksOf(starts, GROUPS_PER_READ).map(look))
   const behind = starts.filter((rows) => readiness.get(rows) === 'behind')
   const isThrottled = run.clock.now() < (run.hints.throttledAt ?? Number.NEGATIVE_INFINITY) + SLOW_MS
-  // Only throttling makes the queue slow, and a few groups do not fill it. And a destination that hangs must delay receivers, not the shard.
+  // Let the quietest groups bypass the hand-over queue only if it is probably backed up: the table is throttled, and
+  // many groups are behind. Never bypass it while a destination has a backlog, because a hanging destination would then
+  // block the whole stream shard.
   if (!isThrottled || behind.length <= MAX_INLINE_GROUPS || isDestinationBehind) return readiness
   for (const rows of await findQuietest(run, behind)) readiness.delete(rows)
   return readiness
 }
 
-/** The quietest groups are those whose last rows began longest ago. Those without such a row come first, by their sequence. */
+/**
+ * Returns the groups with the least traffic: those whose last `QUIET_ROWS` events go back furthest in time. Groups for
+ * which no such earlier row is found rank first, ordered by sequence number.
+ */
 async function findQuietest(run: RelayRun, groups: readonly KnownRows[]): Promise<readonly KnownRows[]> {
   const earlierKey = ({ first: { pk, sk } }: KnownRows): RowKey => ({
     pk,

@@ -6,49 +6,58 @@ import { destinationHash } from '../table/sent.ts'
 import type { RouteOutline } from '../table/stored-routes.ts'
 
 /**
- * Sends to a destination, such as an SQS queue. It knows the limits and errors of its service. It knows
- * nothing about rows.
+ * Sends messages to a destination, such as an SQS queue. A publisher handles its service's limits and errors, and is
+ * independent of the outbox table.
  */
 export type Publisher = {
   /** The name of the destination, 1–64 characters. Never change it: it is stored with events. */
   readonly name: string
-  /** Only for an SQS queue. With it, `verify` follows the events to the consumer of that queue. */
+  /**
+   * The queue's URL, if the destination is an SQS queue. The `verify` command uses it to find the consumer that should
+   * have handled the events.
+   */
   readonly queueUrl?: string
-  /** The most messages that one request may contain. */
+  /** The maximum number of messages in one request. */
   readonly maxEntries: number
-  /** The most bytes that one request may have, as the service counts them. */
+  /** The maximum size of one request in bytes, as the service counts it. */
   readonly maxBytes: number
   /** The size of a message in bytes, as the service counts it. Attributes count too. */
   readonly sizeOf: (message: OutgoingMessage) => number
   /**
    * Sends one request. Returns one outcome for each message, in the same order. Never throws.
    *
-   * If the service's answer does not mention a message, its outcome is `failed`. If the whole request fails, every
+   * If the service's response does not mention a message, its outcome is `failed`. If the whole request fails, every
    * message is `failed`, or `refused` if the service will never accept the content.
    */
   readonly publish: (messages: readonly OutgoingMessage[], signal?: AbortSignal) => Promise<readonly PublishOutcome[]>
 }
 
-/** A destination that passes each message on to other destinations. `dev` and the test kit have one. */
+/** A destination that forwards each message to other destinations. The `dev` command and the test kit use it. */
 export type Forwarder = Publisher & {
-  /** The URLs of all queues behind it. */
+  /** The URLs of all queues that this destination can forward to. */
   readonly forwardsTo: readonly string[]
-  /** Where a message has gone that it has accepted. */
+  /** Returns the destinations to which an accepted message was forwarded. */
   readonly forwardedTo: (message: OutgoingMessage) => readonly Publisher[]
 }
 
 /** One event, as a destination gets it. */
 export type OutgoingMessage = {
-  /** The id of the event. A redrive or replay adds an ending, such as `-r1`. */
+  /**
+   * The event's id. A redrive or replay appends a suffix, such as `-r1`, so that the message is not dropped as a
+   * duplicate.
+   */
   readonly deduplicationId: string
   /**
-   * `source/group`, or the id of the event if it has no group. If a queue would refuse this text, it is `h-` and its
-   * SHA-256.
+   * The message group id: `source/group`, or the event's id if it has no group. If SQS would reject that string, it is
+   * replaced with `h-` followed by its SHA-256 hash.
    */
   readonly groupId: string
   /** The event as CloudEvents JSON. */
   readonly body: string
-  /** Only for a replay: says which handlers get the event. A destination that cannot carry it leaves it out. */
+  /**
+   * Set only for a replay: metadata that lists the handlers that should run. Destinations that cannot attach it to a
+   * message omit it.
+   */
   readonly rerun?: string
   /** @deprecated Use `rerun`. */
   readonly note?: string
@@ -77,7 +86,7 @@ export type PublisherOptions = {
 
 const OPTIONS = { name: true, maxBytes: true, send: true } satisfies Record<keyof PublisherOptions, true>
 
-/** Creates a destination of your own, for a service that takes one event at a time. */
+/** Creates a custom destination, for a service that accepts one event per request. */
 export function createPublisher(options: PublisherOptions): Publisher {
   checkOptionsLeniently('createPublisher', options, OPTIONS)
   const { name, maxBytes = Number.POSITIVE_INFINITY, send } = options
@@ -96,7 +105,7 @@ export function createPublisher(options: PublisherOptions): Publisher {
   }
 }
 
-/** How to send one kind of request, and how to read its errors. */
+/** The service-specific functions with which `sendTogether` sends a batch request and classifies its errors. */
 type Requests<Entry> = {
   /** Sends one request. Returns one outcome for each entry, in the same order. Rejects if the whole request failed. */
   readonly send: (entries: readonly Entry[]) => Promise<readonly PublishOutcome[]>
@@ -107,8 +116,8 @@ type Requests<Entry> = {
 }
 
 /**
- * Sends entries in one request. If a single bad entry may have made the service refuse all of them, each is sent alone.
- * Then only the bad one fails.
+ * Sends entries in one batch request. If the whole request fails with an error that a single bad entry could have
+ * caused, each entry is resent separately, so that only the bad entry fails.
  */
 export async function sendTogether<Entry>(
   entries: readonly Entry[],
@@ -137,8 +146,8 @@ export type Route = {
   /** Only events of these types. Default: all. */
   readonly type?: string | readonly string[]
   /**
-   * Where these events go. With `[]`, they are marked as relayed without being sent. You can replay them while they are
-   * kept.
+   * The destinations for the matching events. With `[]`, the events are marked as relayed without being sent, and you
+   * can still replay them until their rows expire.
    */
   readonly to: Publisher | readonly Publisher[]
 }
@@ -146,7 +155,7 @@ export type Route = {
 const ROUTE = { source: true, type: true, to: true } satisfies Record<keyof Route, true>
 
 export type Routing = {
-  /** All destinations, each once. */
+  /** The destinations of all routes, without duplicates. */
   readonly publishers: readonly Publisher[]
   /** The routes as plain data. */
   readonly outline: readonly RouteOutline[]
@@ -190,7 +199,7 @@ export function compileRoutes(routes: readonly Route[]): Routing {
       }),
     })),
     destinationsOf: ({ source = '', type = '' }) => {
-      // A route that names sources or types does not match a row without them, because names are never empty.
+      // A missing source or type defaults to '', which matches no route filter because filter values are never empty.
       const taking = rules.filter(({ sources, types }) => (sources?.has(source) ?? true) && (types?.has(type) ?? true))
       const [only] = taking
       if (only === undefined || taking.length === 1) return only?.names
@@ -208,17 +217,17 @@ function namesOf(path: string, value: string | readonly string[]): ReadonlySet<s
 const GROUP_ID = /^[\x21-\x7e]{1,128}$/
 
 /**
- * Returns the message for a row, with the body as it is stored.
+ * Builds the outgoing message for a row, with the stored body unchanged.
  *
- * A redrive changes the deduplication id. Otherwise SQS would drop the message if it came within 5 minutes. A row
- * without a group uses its event id as the group, so it waits for no other event.
+ * A redrive gets a new deduplication id, because SQS would otherwise drop it within the deduplication window of 5
+ * minutes. An event without a group uses its own id as the message group id, so it never waits for another event.
  */
 export function outgoingMessage(row: PendingRow): OutgoingMessage {
   const { id, redrives, group = id, source, type, note } = row
   return {
     deduplicationId: redrives === 0 ? id : `${id}-r${redrives}`,
     groupId: GROUP_ID.test(group) ? group : `h-${sha256(group)}`,
-    // Unpacked only when it is sent, because a large body may be stored as gzip.
+    // A getter, so that a gzipped body is decompressed only when it is actually sent.
     get body() {
       return row.body
     },
@@ -229,8 +238,9 @@ export function outgoingMessage(row: PendingRow): OutgoingMessage {
 }
 
 /**
- * Returns the hashes of the destinations that have a row. A row is marked when all destinations of its routes have it.
- * Others may have accepted it under earlier routes.
+ * Creates a function that lists the hashes of the destinations that have received a row, at the time when it is marked
+ * as relayed. These are all destinations of the row's current routes, plus any that accepted it before the routes
+ * changed.
  */
 export function createSentTo({ publishers, destinationsOf }: Routing): (row: PendingRow) => readonly string[] {
   const hashes = new Map<string | undefined, readonly string[]>()

@@ -9,18 +9,25 @@ import { pendingFrom } from '../table/transitions.ts'
 import { createRowPages } from './row-pages.ts'
 import type { RelayRun } from './run.ts'
 
-/** A wake-up may come this much too early, because clocks differ. Then the relay waits. ms */
+/**
+ * Because of clock skew, a timer's wake-up message may arrive up to this many milliseconds early. The relay then sleeps
+ * until the timer is due.
+ */
 const EARLY_MS = 1_000
 
-/** `due`: in ms, if the index has shown it. */
+/**
+ * The primary key of a scheduled row. `due` is its delivery time in epoch milliseconds, which is known if the key came
+ * from the index.
+ */
 type TimerKey = RowKey & { readonly due?: number }
 type Timer = ExpectedRow & { readonly due: number; readonly image: RowImage }
 
 /**
- * Makes those of the rows pending whose time has come, and sends them. A pending event can no longer be canceled. If the
- * process crashes in between, the sweeper finds a pending row.
+ * Fires the given timers if they are due: changes their rows from scheduled to pending, and then sends their events.
+ * Once pending, an event can no longer be canceled. If the process crashes between the two steps, the sweeper sends the
+ * pending rows.
  *
- * Returns how late the most overdue one was, in ms, whether or not it could be fired. Never rejects.
+ * Returns how late the most overdue timer was, in milliseconds, even if firing it failed. Never rejects.
  */
 export async function fireTimers(run: RelayRun, keys: readonly TimerKey[]): Promise<number> {
   let overdueMs = 0
@@ -37,17 +44,24 @@ export async function fireTimers(run: RelayRun, keys: readonly TimerKey[]): Prom
   return overdueMs
 }
 
-/** The read is consistent, because a row may have been written a moment ago. Undefined if it is not made, or fails. */
+/**
+ * Reads timer rows with a strongly consistent read, because they may have just been written. Returns undefined if the
+ * deadline has passed or the read fails.
+ */
 async function readPage(run: RelayRun, keys: readonly RowKey[]): Promise<readonly RowImage[] | undefined> {
-  // Do not use `over` here. Events must become pending at their time even if no destination answers, so that the alarms
-  // notice them.
+  // Do not use `run.over()`, which is also true when all destinations are down. Timers must become pending on time even
+  // then, so that the alarms for pending events notice them.
   if (run.timeIsUp()) return undefined
   return run
     .ask((store, signal) => store.readRows(keys, signal, 'consistent'))
     .catch((error: unknown) => void warn(run, keys.length, errorName(error)))
 }
 
-/** A foreign row without a Region is fired too. It then becomes dead, with this reason. */
+/**
+ * Returns the timer in a row if it is still scheduled, is due, and belongs to one of this relay's Regions. A row that
+ * another program wrote without a Region is fired too, so that it becomes a dead letter that reports the missing
+ * Region.
+ */
 function dueTimer({ regions, clock }: RelayRun, image: RowImage): Timer | undefined {
   const key = keyOf(image)
   const shard = textOf(image['shard'])
@@ -71,13 +85,14 @@ async function fire(run: RelayRun, timers: readonly Timer[], readAt: number): Pr
   )
   const failed = [...answers.values()].filter((answer) => answer !== 'written' && answer !== 'stale')
   if (failed.length > 0) warn(run, failed.length, [...reasons].join('; '))
-  // Only a foreign row can have both a time and a group. The sweeper sends it in its turn.
+  // Leave timers that belong to a group to the sweeper, which sends them in order. Only other programs can write such
+  // rows.
   const fired = timers.filter((timer) => answers.get(timer) === 'written' && !isOrderedKey(timer))
   const readings = fired.map((timer) => run.read({ ...timer.image, ...pendingFrom(timer, at) }))
   await Promise.all(readings.map((reading) => relayRows(run, openLane(), { readings: [reading], readAt })))
 }
 
-/** Waits until a time, in ms. A sleep may end a little early, so the clock is checked again. */
+/** Waits until `due`, in epoch milliseconds. It loops because a sleep may end slightly early. */
 export async function untilDue({ clock }: RelayRun, due: number): Promise<void> {
   while (clock.now() < due) await clock.sleep(due - clock.now())
 }

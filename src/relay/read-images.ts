@@ -2,7 +2,7 @@ import type { Run } from '../engine/run.ts'
 import { keyOf, type RowImage } from '../table/read-row.ts'
 import { keyText, type RowKey } from '../table/row.ts'
 
-/** Reads up to 100 rows, and returns them by `keyText`. Throws if the table does not answer. */
+/** Reads up to 100 rows, and returns them in a map keyed by `keyText(key)`. Throws if the read fails. */
 export async function readImages(
   run: Run,
   keys: readonly RowKey[],

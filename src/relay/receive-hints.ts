@@ -6,13 +6,19 @@ import { fireTimers } from './fire-timers.ts'
 import { mergeHints, readHint } from './hints/hint.ts'
 import type { RelayRun } from './run.ts'
 
-/** So looks in vain cost a process at most 20 rows a second in each group. ms */
+/**
+ * After a long backward search fails to clear a group's backlog, the next one is delayed by this many milliseconds per
+ * row read. That limits wasted reads to 20 rows per second for each group and process.
+ */
 const WAIT_PER_ROW_MS = 50
 
 /**
- * Sends the rows that hand-overs and wake-ups name. Never rejects, so no message comes again: it would hold up the later
- * ones of its group for minutes, and the sweeper finds what is left. It sends no hints, because Lambda stops a function
- * that keeps invoking itself through a queue.
+ * Processes messages from the relay's internal queues: sends the groups that were handed over, and fires the timers
+ * that are due.
+ *
+ * Never rejects, so that SQS does not redeliver a message. A failed message would block its message group for minutes,
+ * and the sweeper finds any unsent rows anyway. This function never sends to those queues itself, because Lambda's
+ * recursive loop detection would stop the function.
  */
 export async function receiveHints(run: RelayRun, bodies: readonly string[]): Promise<void> {
   const hints = bodies.flatMap((body) => readHint(body) ?? [])
@@ -25,8 +31,11 @@ export async function receiveHints(run: RelayRun, bodies: readonly string[]): Pr
 }
 
 /**
- * No shard waits for a receiver. So it looks far back for rows that a destination has missed, and a group catches up with
- * its first hand-over after an outage. If rows stay pending, the next look has to wait: the longer, the more this one has read.
+ * Sends a group that was received through the hand-over queue. This invocation does not block a stream shard, so it can
+ * afford to search far back for events that a destination has missed. The first hand-over after an outage can therefore
+ * clear the group's backlog.
+ *
+ * If rows remain pending, the next long search is delayed in proportion to the number of rows read.
  */
 async function takeOver(run: RelayRun, pk: string, sequences: readonly number[]): Promise<void> {
   const { nearUntil } = run.hints

@@ -13,25 +13,33 @@ import { readImages } from './read-images.ts'
 import type { RelayRun } from './run.ts'
 import { type InsertedRow, readRecord, type StreamRecord } from './stream-record.ts'
 
-/** How many groups are sent at once: enough for ten full requests of ten messages. */
+/**
+ * How many groups are sent concurrently. Each group sends one event at a time, so this is enough to fill ten batch
+ * requests of ten messages.
+ */
 const CONCURRENT_GROUPS = 100
-/** How many old rows are read in one request. They have at most 10 MB. */
+/**
+ * The batch size for rereading rows whose stream records are too old to trust. At up to 400 KB per row, a response is
+ * at most 10 MB.
+ */
 const READ_BACK_ROWS = 25
 
 /**
- * A record whose row is still pending. `unread`: the table did not answer. `unsent`: a destination did not accept it.
+ * A stream record whose row is still pending, and why. `unread`: the table could not be read. `unsent`: a destination
+ * did not accept the event.
  */
 type LeftRecord = { readonly insert: InsertedRow; readonly why: 'unread' | 'unsent' | 'other' }
 
 /**
- * Sends the new pending rows of a batch of stream records. Returns the numbers of the records that have to come again.
+ * Sends the new pending rows in a batch of stream records. Returns the `SequenceNumber`s of the records that Lambda
+ * must retry.
  *
- * The sweeper finds every row that stays pending. So Lambda only has to retry a record if its row could not be read, or
- * if no destination answered at all. The event source mapping limits these retries.
+ * The sweeper picks up rows that stay pending. So a record normally needs a retry only if its row could not be read, or
+ * if no destination responded at all. The event source mapping limits these retries.
  */
 export async function relayInserts(run: RelayRun, records: readonly StreamRecord[]): Promise<readonly string[]> {
   const readAt = run.clock.now()
-  /** By key, because a batch can contain a record twice. */
+  /** The inserted rows, deduplicated by key, because a stream batch can contain a record twice. */
   const inserts = new Map<string, InsertedRow>()
   let unreadable = 0
   for (const record of records) {
@@ -54,7 +62,8 @@ export async function relayInserts(run: RelayRun, records: readonly StreamRecord
     relayGroups(run, groups, readAt),
   ])
   await run.marker.flush()
-  // These rows were sent but not marked, and they are in no index. So the sweeper would never find them.
+  // These rows were sent, but marking them as relayed failed. They are not in the GSI `pending` either, so the sweeper
+  // would never find them unless `report` adds them to it.
   const hidden = all.filter(({ key, notInIndex }) => notInIndex !== undefined && run.marker.failed(key))
   return report(run, [...left.flat(), ...hidden.map((insert) => ({ insert, why: 'other' as const }))])
 }
@@ -70,8 +79,8 @@ async function relaySingle(
 }
 
 /**
- * Reads the rows of old records before it sends them. A mapping that starts at the beginning of the stream brings the
- * records of a whole day. Most of these rows were relayed long ago.
+ * Rereads the rows of old stream records from the table, and sends only those that are still pending. An event source
+ * mapping that starts at `TRIM_HORIZON` delivers a whole day of records, and most of those rows were relayed long ago.
  */
 async function readBack(run: RelayRun, page: readonly InsertedRow[]): Promise<LeftRecord[]> {
   if (run.over()) return page.map((insert) => ({ insert, why: 'other' }))
@@ -103,8 +112,11 @@ async function relayGroups(run: RelayRun, inserts: readonly InsertedRow[], readA
 }
 
 /**
- * A group is sent one row after the other, and the next batch of the shard waits for it. So a busy group is handed over:
- * one with many rows in this batch, or with earlier rows that are still pending, unless `checkReadiness` spares it.
+ * Sends a group's rows, or passes the group to another invocation through the hand-over queue. A group's events are
+ * sent one at a time, so a busy group would block the whole stream shard.
+ *
+ * A group is busy if it has many rows in this batch, or if earlier rows are still pending. During throttling,
+ * `checkReadiness` exempts a few quiet groups from the second rule.
  */
 async function relayOrHandOver(
   run: RelayRun,
@@ -113,12 +125,14 @@ async function relayOrHandOver(
 ): Promise<LeftRecord[]> {
   const start = readiness === 'next' ? known : undefined
   const work = { pk, sequences, start, bounded: true }
-  // If the hint were lost, the sweeper would not find a row that is in no index.
+  // Do not hand over a row that is missing from the GSI `pending`. If the hand-over message were lost, the sweeper
+  // could not find that row.
   const mayHandOver = run.hints.handOver !== undefined && records.every(({ notInIndex }) => notInIndex === undefined)
   const isBusy = mayHandOver && (sequences.length > CHUNK_ROWS || readiness === 'behind')
   let end = isBusy ? undefined : await relayGroup(run, { ...work, onlyIfNear: mayHandOver })
   if (end === undefined || end.behind) {
-    // Otherwise the rows that were sent so far would look pending, and be sent again.
+    // Mark the rows sent so far as relayed before handing over. Otherwise the other invocation would see them as
+    // pending, and send them again.
     if (end?.settled.size) await run.marker.flush()
     if (await handOver(run, pk, sequences)) return []
     end = await relayGroup(run, { ...work, start: isBusy ? start : undefined })
@@ -134,7 +148,10 @@ type GroupPlan = {
   readonly pk: string
   readonly records: readonly InsertedRow[]
   readonly sequences: readonly number[]
-  /** The records from the lowest up to the first gap. Undefined if the lowest one must be read again. */
+  /**
+   * The group's consecutive rows in this batch, from the lowest sequence number up to the first gap. Undefined if the
+   * first row cannot be sent from its stream record, and must be read from the table.
+   */
   readonly start?: KnownRows
 }
 
@@ -176,8 +193,8 @@ async function report(run: RelayRun, left: readonly LeftRecord[]): Promise<reado
 }
 
 /**
- * Puts foreign rows without `due` into the index. Otherwise the sweeper would never find them. Returns the records for
- * which this failed.
+ * Sets `due` on rows that another program wrote without it, which adds them to the GSI `pending`. Otherwise the sweeper
+ * would never find them. Returns the records for which this write failed.
  */
 async function addRowsToIndex(run: RelayRun, left: readonly LeftRecord[]): Promise<LeftRecord[]> {
   const failed = await Promise.all(

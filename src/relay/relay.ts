@@ -13,17 +13,22 @@ import {
   type StreamResponse,
 } from './stream-record.ts'
 
-/** The longest time of one run, in ms. Outside Lambda, each run has this time. */
+/**
+ * The maximum duration of one relay invocation, in milliseconds. It is also the time budget when there is no Lambda
+ * context.
+ */
 const LONGEST_RUN_MS = 120_000
 
 /** A Lambda handler for the stream of the outbox table. The event source mapping needs `ReportBatchItemFailures`. @opaque */
 export type Relay = (event: StreamEvent, context?: InvocationContext) => Promise<StreamResponse>
 
 /**
- * Creates a Lambda handler for the stream of the outbox table, and for the queues of `hints`. It sends new events.
+ * Creates the Lambda handler that sends new events. Connect it to the outbox table's stream, and to the queues in the
+ * option `hints`.
  *
- * Events that it cannot send stay in the table, and the sweeper sends them. The timeout of the function is at most
- * 2 minutes; it starts nothing new in the last 5 s. Throws only for wrong options, at once.
+ * Events that it cannot send stay in the table for the sweeper. An invocation runs until the function's timeout, but
+ * for at most 2 minutes, and starts no new work in its last 5 s. Invalid options throw immediately, when you create the
+ * handler.
  */
 export function createRelay(options: RelayOptions): Relay {
   return relayOn(wireRelay('createRelay', options))
@@ -36,11 +41,15 @@ export function relayOn(wire: WiredRelay): Relay {
   }
 }
 
-/** Does what a batch of stream records or of hints asks for. */
+/**
+ * Processes one Lambda batch, which contains either DynamoDB stream records or messages from the relay's internal
+ * queues.
+ */
 export async function relayBatch(run: RelayRun, records: readonly StreamRecord[]): Promise<StreamResponse> {
   const hints = records.flatMap((record) => (typeof record?.body === 'string' ? record.body : []))
   const timers = records.flatMap((record) => readTimer(record, run.regions) ?? [])
-  // The sweeper finds the later timers in time. Those that are older than a sweep, it has found already.
+  // Send wake-up messages only for timers that are due within `NEAR_MS` of now. The sweeper will find later timers in
+  // time, and has already found those that are long overdue.
   const near = timers.filter(({ due }) => Math.abs(due - run.clock.now()) <= NEAR_MS)
   const [unsent, unrestored] = await Promise.all([
     relayInserts(run, records),

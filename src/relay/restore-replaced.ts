@@ -4,8 +4,11 @@ import type { RelayRun } from './run.ts'
 import type { StreamRecord } from './stream-record.ts'
 
 /**
- * Stores events again whose rows another Region has replaced. The new row is sent like any other. Returns the numbers of
- * the records for which this failed. They must come again, because nothing else has these events.
+ * On a global table, restores unsent events whose rows were overwritten by replication from another Region. Each event
+ * is saved as a new row, which is then sent normally.
+ *
+ * Returns the `SequenceNumber`s of the stream records for which this failed. Lambda must retry them, because they hold
+ * the only copy of these events.
  */
 export async function restoreReplaced(run: RelayRun, records: readonly StreamRecord[]): Promise<readonly string[]> {
   const replaced = records.flatMap((record) => {
@@ -18,7 +21,7 @@ export async function restoreReplaced(run: RelayRun, records: readonly StreamRec
 }
 
 async function restore(run: RelayRun, row: ReplacedRow): Promise<boolean> {
-  // Counted for each try, so that the alarm depends on no write and no answer.
+  // Count before attempting the write, so that the alarm fires even if the write fails or its response is lost.
   run.telemetry.count('replacedRows')
   try {
     await run.ask((store, signal) => store.restore(row, run.clock.now(), signal))

@@ -4,19 +4,27 @@ import type { RowImage } from '../table/read-row.ts'
 import type { RowKey } from '../table/row.ts'
 
 const CONCURRENT_PAGES = 3
-/** A row has up to 400 KB, so three pages of this many rows have at most 40 MB. */
+/** The batch size while rows may be large. At up to 400 KB per row, three concurrent batches stay under 40 MB. */
 const LARGE_ROWS = 30
-/** While no body is longer than this, a page has as many rows as one read allows. */
+/**
+ * As long as no event body read so far is longer than this, batches use the full 100 keys that `BatchGetItem` allows.
+ */
 const SMALL_LENGTH = 32_768
 
 export type RowPages<Key> = {
-  /** Resolves when the last page has begun. The keys are taken only when there is room for them. */
+  /**
+   * Splits the keys into batches, and resolves once the last batch has started. The iterable is consumed lazily, as
+   * concurrency slots become free.
+   */
   readonly add: (keys: Iterable<Key>) => Promise<void>
-  /** Resolves when all pages are done. */
+  /** Resolves when all batches have been processed. */
   readonly idle: () => Promise<void>
 }
 
-/** Works on rows without a group, in as few full pages as memory allows. `work` returns the rows that it has read. */
+/**
+ * Processes ungrouped rows in concurrent batches that are as large as memory allows. `work` must return the rows that
+ * it has read, because their size determines the size of later batches.
+ */
 export function createRowPages<Key extends RowKey>(
   work: (keys: readonly Key[]) => Promise<readonly RowImage[]>,
 ): RowPages<Key> {

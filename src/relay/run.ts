@@ -23,29 +23,31 @@ export type RelayOptions = {
   /** Which events go where. */
   readonly routes: readonly Route[]
   /**
-   * The relay's own queues, from `createSqsHints`. With them, a busy group delays no other event, and timers fire within
-   * about a second. Default: no queues.
+   * The SQS queues through which the relay passes work to its other invocations. Create them with `createSqsHints`.
+   * With these queues, a busy group does not delay other events, and timers fire within about a second. Default: no
+   * queues.
    */
   readonly hints?: HintQueues
   /** Only events that were written in this Region are sent. Default: the client's Region. */
   readonly region?: string
   /**
-   * Regions that are down. Their events are sent from here. While this is set, no relay may run in these Regions.
-   * Otherwise a group would be sent from two places. Default: no Regions.
+   * For failover on a global table: other Regions whose events this relay also sends. While this is set, no relay may
+   * run in those Regions, because a group would then be sent from two places. Default: no Regions.
    */
   readonly takeOverRegions?: readonly string[]
   /**
-   * How long an event is kept after it was sent, in seconds: 1–365 days. While it is kept, its `key` cannot be
-   * written again. Default: 604,800, which is 7 days.
+   * How long an event is kept after it was sent, in seconds: 1–365 days. While it is kept, its `key` cannot be written
+   * again. Default: 604,800, which is 7 days.
    *
-   * It must be a day at least. Otherwise a group could give out the same `auto` number twice on one day.
+   * The minimum is one day, because otherwise a group's rows could expire and its `auto` sequence numbers be reused
+   * within the same day.
    */
   readonly keepRelayedSeconds?: number
   /** The clock to use. Set it in tests. Default: the system clock. */
   readonly clock?: Clock
-  /** Gets the log lines. It never gets data, keys or groups. Default: JSON lines on the console. */
+  /** The logger. It never receives an event's data, key or group. Default: JSON lines on the console. */
   readonly logger?: Logger
-  /** Counts what happens, for your metrics. Default: nothing is counted. */
+  /** Receives the metrics. Default: no metrics are recorded. */
   readonly telemetry?: Telemetry
 }
 
@@ -65,8 +67,8 @@ export const RELAY_OPTIONS = {
 const KEEP = { min: 86_400, max: 31_536_000, default: KEEP_RELAYED_SECONDS, unit: 'seconds' }
 
 /**
- * Checks the options at once. The function that it returns adds the client's Region, because the client may have to look
- * it up.
+ * Validates the options immediately, and returns a function that provides the relay's dependencies. That function is
+ * async because the SDK client may have to resolve its Region.
  */
 export function wireRelay(owner: string, options: RelayOptions): WiredRelay {
   return wireRelayWith(owner, options, () => safeInstruments(options))
@@ -74,7 +76,10 @@ export function wireRelay(owner: string, options: RelayOptions): WiredRelay {
 
 export type WiredRelay = () => Promise<RelayDeps & { readonly region: string }>
 
-/** The same with a logger and telemetry that never throw. The deployed relay has its own, and so needs no adapters for others. */
+/**
+ * Like `wireRelay`, but the caller supplies a logger and telemetry that never throw. The prebuilt relay function uses
+ * this, so that it does not need the adapters for third-party loggers.
+ */
 export function wireRelayWith(owner: string, options: RelayOptions, instruments: () => Instruments): WiredRelay {
   checkOptions(owner, options, RELAY_OPTIONS)
   const { client, tableName, routes, takeOverRegions = [], clock = systemClock } = options
@@ -100,9 +105,12 @@ export function wireRelayWith(owner: string, options: RelayOptions, instruments:
   }
 }
 
-/** What all runs of a relay or sweeper share. */
+/** The dependencies and state that all invocations of a relay or sweeper process share. */
 export type RelayDeps = {
-  /** By name of the destination. They are kept between invocations, until the process ends. */
+  /**
+   * The circuit breaker of each destination, by name. The breakers persist across invocations, for the lifetime of the
+   * process.
+   */
   readonly pauses: Map<string, DestinationPause>
   readonly hints?: Hints
   readonly store: RowStore
@@ -116,19 +124,19 @@ export type RelayDeps = {
   readonly keepSeconds: number
 }
 
-/** What one invocation works with, beyond what the engine needs. */
+/** The context of one relay or sweeper invocation. It extends the generic `Run`, which workers use too. */
 export type RelayRun = HintingRun & {
   readonly regions: ReadonlySet<string>
   readonly senders: readonly Sender[]
-  /** For the heartbeat. */
+  /** The deployed routes as plain data, which the sweeper stores with its heartbeat. */
   readonly routes: Routing['outline']
-  /** When the time is up, in ms. */
+  /** The deadline for starting new work, in epoch milliseconds. */
   readonly end: number
-  /** What was counted so far. */
+  /** Returns a metric's total so far in this invocation. */
   readonly counted: (metric: MetricKey) => number
 }
 
-/** `remainingMs` is the time that the invocation has left. */
+/** Creates the context for one invocation, which has `remainingMs` left until its timeout. */
 export function beginRun(deps: RelayDeps, remainingMs: number): RelayRun {
   const { store, routing, regions, clock, logger, keepSeconds, pauses } = deps
   const counts = new Map<MetricKey, number>()
@@ -146,7 +154,8 @@ export function beginRun(deps: RelayDeps, remainingMs: number): RelayRun {
     return createSender({ ...shared, publisher, pause })
   })
   const isSilent = (): boolean => senders.length > 0 && senders.every((sender) => sender.paused())
-  // A pause protects the other destinations. If all are paused, each invocation may check whether the outage is over.
+  // A circuit breaker only keeps a failing destination from delaying healthy ones. If all breakers are open, there is
+  // nothing to protect, so let every invocation probe the destinations.
   if (isSilent()) for (const pause of pauses.values()) pause.lift()
   const hints = deps.hints ?? openHints()
   const destinations = senders.map(({ name, send, paused }): [string, Destination] => [

@@ -6,26 +6,38 @@ import type { TimeBudget } from '../base/time-budget.ts'
 import type { OutgoingMessage, Publisher, PublishOutcome } from './destinations.ts'
 
 /**
- * How many requests to one destination run at once. Each can have 1 MiB, and the SDK copies it. All of them need far
- * less than 256 MB.
+ * The maximum number of concurrent requests to one destination. At up to 1 MiB each, plus the SDK's copies, they stay
+ * far below the function's 256 MB of memory.
  */
 const CONCURRENT_REQUESTS = 10
-/** How often a message is tried. After that, its row stays pending. */
+/** The maximum number of attempts to send a message. After that, its row stays pending. */
 const SEND_TRIES = 3
 
-/** `unsent`: not sent, because the time is up, the row was read too long ago, or the destination is paused. */
+/**
+ * The outcome of sending a message. It is `unsent` if the deadline has passed, the row was read too long ago, or the
+ * destination's circuit breaker is open.
+ */
 type SendOutcome = PublishOutcome | { readonly status: 'unsent'; readonly reason: 'time' | 'stale' | 'paused' }
 
-/** Sends to one destination during one run. */
+/** Sends messages to one destination during one invocation. */
 export type Sender = {
   readonly name: string
-  /** Sends a message. Never throws. From `notAfter` on (ms), it is not sent, because its row was read too long ago. */
+  /**
+   * Sends a message. Never throws. A message that is still queued after `notAfter` (epoch milliseconds) is not sent,
+   * because its row was read too long ago and may be stale.
+   */
   readonly send: (message: OutgoingMessage, notAfter: number) => Promise<SendOutcome>
-  /** True while nothing is sent, because the destination did not answer. */
+  /**
+   * True while the destination's circuit breaker is open, which means that nothing is sent because it stopped
+   * responding.
+   */
   readonly paused: () => boolean
-  /** Whether any request was sent to it. */
+  /** Whether any request has been sent to the destination in this invocation. */
   readonly tried: () => boolean
-  /** Whether it has accepted or refused any message. */
+  /**
+   * Whether the destination has accepted or permanently rejected any message in this invocation, which shows that it is
+   * reachable.
+   */
   readonly answered: () => boolean
 }
 
@@ -42,17 +54,20 @@ type QueuedMessage = Packable & {
   readonly message: OutgoingMessage
   readonly notAfter: number
   readonly settle: (outcome: SendOutcome) => void
-  /** How often it has failed, and why it failed the last time. */
+  /** The number of failed attempts to send this message. `reason` is the cause of the latest failure. */
   readonly failures: number
   readonly reason?: string
 }
 
 /**
- * Collects the messages of one iteration of the event loop, and sends them in few full requests. This needs no timer: lanes
- * that get their answers together also send their next messages together. Each group has only one message on the way.
+ * Creates a sender that batches the messages of one event loop iteration into as few requests as possible. Each group
+ * has at most one message in flight.
+ *
+ * No batching timer is needed: groups that shared a request get their responses together, so they also queue their next
+ * messages together.
  */
 export function createSender({ publisher, pause, clock, budget, telemetry, logger }: SenderOptions): Sender {
-  /** Groups with a message that is on the way, or that waits for its next try. */
+  /** The groups that have a message in flight, or waiting for a retry. */
   const busy = new Set<string>()
   let ready: QueuedMessage[] = []
   let inFlight = 0
@@ -68,7 +83,7 @@ export function createSender({ publisher, pause, clock, budget, telemetry, logge
     scheduled = false
     const room = (pause.onTrial() ? 1 : CONCURRENT_REQUESTS) - inFlight
     const end = pause.paused() ? 'paused' : budget.over() ? 'time' : undefined
-    // This runs again after the next answer.
+    // All request slots are in use. `flush` runs again when the next response arrives.
     if (end === undefined && room <= 0) return
     const now = clock.now()
     const sendable: QueuedMessage[] = []
@@ -147,8 +162,8 @@ export function createSender({ publisher, pause, clock, budget, telemetry, logge
 }
 
 /**
- * Users can write their own publishers, which may return anything. A message of unknown size is sent alone, like a
- * large one.
+ * Returns a message's size, guarding against a custom publisher whose `sizeOf` throws or returns an invalid value. The
+ * size is then Infinity, so that the message gets a request of its own.
  */
 function sizeOf(publisher: Publisher, message: OutgoingMessage): number {
   try {
@@ -188,13 +203,13 @@ type Packable = { readonly groupId: string; readonly bytes: number }
 type RequestLimits = { readonly maxEntries: number; readonly maxBytes: number; readonly maxRequests?: number }
 
 /**
- * Packs entries into few full requests, in order.
+ * Packs entries into as few requests as possible, in order.
  *
- * All requests together contain at most one entry of each group. It is always the first one of the group. They contain
- * none of a `busy` group. So an entry is never accepted while an earlier one of its group is refused.
+ * Only the first entry of each group is included, and no entry of a `busy` group. This ensures that an entry cannot
+ * overtake an earlier entry of its group that fails.
  *
- * An entry larger than `maxBytes` is sent alone, and the destination decides about it. `rest` contains the entries that
- * have to wait, in their old order.
+ * An entry larger than `maxBytes` gets a request of its own, and the destination decides whether to accept it. `rest`
+ * contains the entries that have to wait, in their original order.
  */
 export function planRequests<Entry extends Packable>(
   entries: readonly Entry[],
@@ -225,37 +240,43 @@ export function planRequests<Entry extends Packable>(
 }
 
 /**
- * A destination is paused after this many requests in a row without an answer, if they contained at least as many
- * different messages.
+ * A destination's circuit breaker opens after this many consecutive failed requests, provided that they contained at
+ * least this many different messages.
  */
 const PAUSE_AFTER = 3
 const PAUSE_MS = 30_000
 
 /**
- * Stops sending to a destination that does not answer. It is kept between invocations. Otherwise each batch of a shard
- * would wait until the requests to this destination time out.
+ * A circuit breaker for one destination. Its state persists across invocations, because otherwise every stream batch
+ * would have to wait for its requests to an unresponsive destination to time out.
  */
 export type DestinationPause = {
-  /** Records the outcomes of one request, which started at `begun` (ms). */
+  /** Records the outcomes of one request. `begun` is when the request started, in epoch milliseconds. */
   readonly note: (request: {
     readonly ids: readonly string[]
     readonly outcomes: readonly PublishOutcome[]
     readonly begun: number
   }) => void
-  /** True while nothing is sent. */
+  /** True while the circuit breaker is open, so that nothing is sent. */
   readonly paused: () => boolean
-  /** True from a pause until the next answer: only one request at a time is sent. */
+  /**
+   * True from when the circuit breaker opens until the destination responds again. During this time, at most one probe
+   * request is sent at a time.
+   */
   readonly onTrial: () => boolean
-  /** Ends the pause. One request at a time is sent until the destination answers. */
+  /** Makes the circuit breaker half-open early: one request at a time is sent until the destination responds. */
   readonly lift: () => void
 }
 
-/** One message that keeps failing does not pause its destination. */
+/**
+ * Creates a destination's circuit breaker. Repeated errors for a single message do not open it, but repeated timeouts
+ * do.
+ */
 export function createPause({ now }: Pick<Clock, 'now'>): DestinationPause {
   const silent = new Set<string>()
   let silentRequests = 0
   let lastAnswer = 0
-  /** When the pause ends, in ms. 0 while the destination answers. */
+  /** Until when the circuit breaker is open, in epoch milliseconds. 0 while the destination is healthy. */
   let until = 0
   return {
     paused: () => until > now(),
@@ -272,14 +293,17 @@ export function createPause({ now }: Pick<Clock, 'now'>): DestinationPause {
         return
       }
       const timedOut = outcomes.every((outcome) => 'reason' in outcome && outcome.reason === TIMEOUT)
-      // It has accepted others in the meantime, so it only throttles.
+      // The destination has responded to another request since this one started, so it is probably throttling rather
+      // than down.
       if (!timedOut && lastAnswer > begun) return
       silentRequests += 1
       for (const id of ids) if (silent.size < PAUSE_AFTER) silent.add(id)
-      // The first timeout may only be a lost connection. Each later one delays the whole batch.
+      // Tolerate one timeout, which may only be a dropped connection. Open the circuit breaker on the next, because
+      // each timeout delays the whole batch.
       const hangs = timedOut && silentRequests > 1 && lastAnswer < begun
       const isDown = silentRequests >= PAUSE_AFTER && silent.size >= PAUSE_AFTER
-      // A trial that hangs is part of the next pause. So the trials are 30 seconds apart, however the destination fails.
+      // After a failed probe, count the next pause from when the probe started. Probes are then 30 seconds apart,
+      // whether they fail fast or time out.
       if (until > 0) until = Math.max(until, begun + PAUSE_MS)
       else if (hangs || isDown) until = now() + PAUSE_MS
     },

@@ -13,18 +13,22 @@ import {
 import { GRACE_MS, isOrderedKey, type RowKey, rowState } from '../table/row.ts'
 
 /**
- * A batch of a DynamoDB stream, as Lambda passes it on. The type `DynamoDBStreamEvent` of other packages fits too.
+ * The Lambda event for a batch of DynamoDB stream records. The type `DynamoDBStreamEvent` from other packages is
+ * compatible with it.
  * @opaque
  */
 export type StreamEvent = { readonly Records: readonly StreamRecord[] }
 
 export type StreamRecord = {
-  /** Only in a message of the relay's own queues, which has nothing else. So `SQSEvent` fits too. */
+  /**
+   * Set only if the record is an SQS message from one of the relay's internal queues. This field makes `SQSEvent`
+   * compatible with this type too.
+   */
   readonly body?: string | undefined
   readonly eventName?: string | undefined
   readonly dynamodb?:
     | {
-        /** Seconds since 1970. */
+        /** Epoch seconds. */
         readonly ApproximateCreationDateTime?: number | undefined
         readonly Keys?: Readonly<Record<string, Attribute>> | undefined
         readonly NewImage?: RowImage | undefined
@@ -44,19 +48,26 @@ export type InvocationContext = { readonly getRemainingTimeInMillis: () => numbe
 export type StreamResponse = { batchItemFailures: { itemIdentifier: string }[] }
 
 /**
- * The new row that a record is about:
+ * A new outbox row from a stream record. `kind` says how to process it:
  *
- * - `group`: it belongs to a group.
- * - `image`: it has no group, and is sent as the record shows it.
- * - `read-back`: it has no group. The record is too old or has no image, so the row is read first.
+ * - `group`: the row belongs to a group, and must be sent in order.
+ * - `image`: the row has no group, and is sent directly from the record's `NewImage`.
+ * - `read-back`: the row has no group, and must be read from the table first, because the record is too old or has no
+ * image.
  *
- * `reading`: the row as the record shows it, if the record is new enough to send this.
+ * `reading` is the parsed `NewImage`. It is set only if the record is recent enough to be trusted.
  */
 export type InsertedRow = {
   readonly key: RowKey
-  /** The record's number in its shard. The relay reports it to Lambda if the record has to come again. */
+  /**
+   * The stream record's `SequenceNumber`, which the relay reports to Lambda as a batch item failure if the record must
+   * be retried.
+   */
   readonly number: string
-  /** Only for a foreign row without `due`. It is in no index, so the sweeper cannot find it. */
+  /**
+   * Set if another program wrote the row without the attribute `due`. Such a row is not in the GSI `pending`, so the
+   * sweeper cannot find it.
+   */
   readonly notInIndex?: Pick<ExpectedRow, 'shard' | 'storedId'>
 } & (
   | { readonly kind: 'group'; readonly reading?: RowReading }
@@ -66,12 +77,15 @@ export type InsertedRow = {
 
 type RecordReading =
   | InsertedRow
-  /** Nothing to do: the record is not an insert, or its row does not wait for this relay. */
+  /** Nothing to do: the record is not an INSERT, or its row is not a pending row that this relay is responsible for. */
   | { readonly kind: 'skip' }
   /** An insert whose key cannot be read. */
   | { readonly kind: 'unreadable' }
 
-/** Reads a record. Takes only INSERTs of pending rows of `regions`. Never throws, even for a malformed record. */
+/**
+ * Parses a stream record. Skips everything except INSERTs of pending rows that were written in one of `regions`. Never
+ * throws, even for a malformed record.
+ */
 export function readRecord(record: StreamRecord, at: { regions: ReadonlySet<string>; now: number }): RecordReading {
   // `null` also counts as missing, because the caller may use plain JavaScript.
   const change = record?.dynamodb ?? undefined
@@ -88,7 +102,8 @@ export function readRecord(record: StreamRecord, at: { regions: ReadonlySet<stri
   if (image === undefined) return { ...taken, kind: isOrderedKey(key) ? 'group' : 'read-back' }
   const reading = readRow(keyOf(image) === undefined ? { ...change.Keys, ...image } : image, at.regions)
   if (reading.kind === 'settled' || reading.kind === 'passed' || reading.kind === 'elsewhere') return { kind: 'skip' }
-  // The older of the two times counts, because a writer's clock may be wrong.
+  // Measure the record's age from the row's `created` or the stream's timestamp, whichever is earlier, because the
+  // producer's clock may be wrong.
   const created = numberOf(image['created']) ?? at.now
   const recorded = (change.ApproximateCreationDateTime ?? at.now / 1000) * 1000
   const isFresh = at.now - Math.min(created, recorded) <= GRACE_MS
@@ -96,7 +111,7 @@ export function readRecord(record: StreamRecord, at: { regions: ReadonlySet<stri
   return isFresh ? { ...taken, kind: 'image', reading } : { ...taken, kind: 'read-back' }
 }
 
-/** The timer that a record inserts, if it belongs to one of these Regions. Never throws. */
+/** If a stream record inserts a scheduled event in one of these Regions, returns its key and due time. Never throws. */
 export function readTimer(record: StreamRecord, regions: ReadonlySet<string>): IndexEntry | undefined {
   const image = record?.eventName === 'INSERT' ? record.dynamodb?.NewImage : undefined
   if (rowState(textOf(image?.['shard'])) !== 'waiting' || !regions.has(textOf(image?.['region']) ?? ''))

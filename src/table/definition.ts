@@ -6,27 +6,29 @@ import type {
 } from '@aws-sdk/client-dynamodb'
 
 /**
- * The keys, index, stream and expiry of a table. `createTables`, the local engines and the CDK constructs all use the
- * same definitions.
+ * A table's keys, index, stream and TTL. `createTables`, the local DynamoDB emulators and the CDK constructs all use
+ * the same definitions.
  */
 export type TableDefinition = {
   readonly partitionKey: { readonly name: string; readonly type: 'S' }
   readonly sortKey: { readonly name: string; readonly type: 'S' }
-  /** This attribute is in **seconds** since 1970. With milliseconds, a row would never expire. */
+  /**
+   * The name of the TTL attribute. Its value must be in epoch **seconds**: with milliseconds, a row would never expire.
+   */
   readonly timeToLiveAttribute: string
   readonly stream?: 'NEW_IMAGE'
   readonly index?: {
     readonly name: string
     readonly partitionKey: { readonly name: string; readonly type: 'S' }
     readonly sortKey: { readonly name: string; readonly type: 'N' | 'S' }
-    /** Attributes that the index has besides the keys. */
+    /** The non-key attributes that are projected into the index. */
     readonly include: readonly string[]
-    /** Events are handled without this index too. Only the commands need it. */
+    /** Set if events can be processed without this index, because only the CLI's commands need it. */
     readonly optional?: true
   }
 }
 
-/** The index of the outbox table that lists the rows that are not relayed. */
+/** The name of the outbox table's sparse GSI, which contains the rows that have not been relayed. */
 export const PENDING_INDEX = 'pending'
 
 /**
@@ -50,8 +52,8 @@ export const OUTBOX_TABLE: TableDefinition = {
 export const OPEN_INDEX = 'open'
 
 /**
- * The keys, index and time to live of the ledger table, which has one row for each event and handler. An event that
- * succeeds at once never gets into its index.
+ * The keys, index and time to live of the ledger table, which has one row for each event and handler. The index is
+ * sparse: an event that succeeds on its first attempt never appears in it.
  */
 export const LEDGER_TABLE: TableDefinition = {
   partitionKey: { name: 'pk', type: 'S' },
@@ -84,7 +86,9 @@ export const LEDGER_TABLE: TableDefinition = {
   },
 }
 
-/** The key in CDK's context that says that the index `pending` was created without `id`. It works all the same. */
+/**
+ * The CDK context key for tables whose GSI `pending` was created without projecting `id`. Such an index still works.
+ */
 export const INDEX_WITHOUT_ID = 'dynamodb-outbox:indexWithoutId'
 
 /** The `CreateTable` input of a definition, with on-demand capacity. */
@@ -116,7 +120,7 @@ function keySchema(partition: string, sort: string) {
   ]
 }
 
-/** Says what an existing table lacks. Undefined if it fits the definition. */
+/** Describes what an existing table is missing compared with the definition. Returns undefined if the table matches. */
 export function tableDifference(table: TableDescription, definition: TableDefinition): string | undefined {
   const { partitionKey, sortKey, index, stream } = definition
   if (!sameKeys(table.KeySchema, [partitionKey.name, sortKey.name]))
@@ -138,11 +142,11 @@ function sameKeys(schema: TableDescription['KeySchema'], names: readonly [string
 /** An index of an existing table. */
 export type IndexFacts = {
   readonly name: string
-  /** Names and types, such as `shard:S`. */
+  /** The index's key attributes, as `name:type`, such as `shard:S`. */
   readonly keys: readonly string[]
-  /** `*`: all attributes. */
+  /** The projected non-key attributes, or `['*']` if the index projects all attributes. */
   readonly includes: readonly string[]
-  /** It cannot be read while this is `CREATING` or `DELETING`. */
+  /** DynamoDB's `IndexStatus`. The index cannot be queried while it is `CREATING` or `DELETING`. */
   readonly status?: string | undefined
 }
 
@@ -152,7 +156,7 @@ export function describeIndex(index: GlobalSecondaryIndexDescription, table: Tab
   return { name: IndexName, keys: describeKeys(KeySchema, table), includes, status: IndexStatus }
 }
 
-/** Names and types, such as `pk:S`. */
+/** Formats a key schema as `name:type` strings, such as `pk:S`. */
 export function describeKeys(
   schema: readonly KeySchemaElement[] = [],
   { AttributeDefinitions = [] }: TableDescription,
@@ -170,13 +174,16 @@ export function wantedKeys({
 }
 
 export function isRightIndex({ keys, includes }: IndexFacts, index: NonNullable<TableDefinition['index']>): boolean {
-  // Without `id`, the rows themselves are read to find an event.
+  // Projecting `id` is optional. Without it, a search by event id reads the rows from the base table instead.
   const needed = index.include.filter((attribute) => attribute !== 'id')
   const hasAll = includes.includes('*') || needed.every((attribute) => includes.includes(attribute))
   return hasAll && keys.join() === wantedKeys(index).join()
 }
 
-/** The alarm for new dead letters also counts these requests to the ledger table. So nothing else may send one. */
+/**
+ * A DynamoDB operation that is reserved as a signal: the alarm for new dead letters also counts these requests on the
+ * ledger table. No other code may use this operation on that table, because it would trigger a false alarm.
+ */
 export const ALARM_OPERATION = 'TransactGetItems'
 
 /** Partition key of the verifier's item in the outbox table. Its sort key is the Region. */

@@ -9,8 +9,9 @@ import { invalidSetting } from '../base/options.ts'
 import { createTableInput, describeIndex, indexInput, isRightIndex, type TableDefinition } from './definition.ts'
 
 /**
- * Adds the index of a definition to an existing table, if it is missing. Returns whether the index can be read. Call it
- * again until it can: DynamoDB takes minutes to build one. Throws `INVALID_SETTING` if another index has its name.
+ * Adds the definition's GSI to an existing table, if it is missing. Returns whether the index is active. DynamoDB takes
+ * minutes to build an index, so poll this function until it returns true. Throws `INVALID_SETTING` if an index with the
+ * same name has different keys or attributes.
  */
 export async function ensureIndex(
   client: DynamoDBClient,
@@ -32,7 +33,8 @@ export async function ensureIndex(
       `${TableName} has an index ${index.name} with other keys or attributes. It was not changed. Delete that index, then try again`,
     )
   }
-  // A table with provisioned capacity needs some for the index too. An on-demand table reports 0.
+  // On a provisioned table, the index needs its own capacity, so copy the table's. An on-demand table reports a
+  // capacity of 0.
   const { ReadCapacityUnits, WriteCapacityUnits } = table.ProvisionedThroughput ?? {}
   const capacity = WriteCapacityUnits ? { ProvisionedThroughput: { ReadCapacityUnits, WriteCapacityUnits } } : {}
   const { AttributeDefinitions } = createTableInput(TableName, definition)
@@ -40,7 +42,7 @@ export async function ensureIndex(
   try {
     await client.send(new UpdateTableCommand({ TableName, AttributeDefinitions, GlobalSecondaryIndexUpdates }))
   } catch (error) {
-    // The table is busy with another change, or another process has just added the index.
+    // Ignore the error if the table is busy with another update, or if another process has just added the index.
     if (errorName(error) !== 'ResourceInUseException' && find(await describe()) === undefined) throw error
   }
   return false

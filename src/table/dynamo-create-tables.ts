@@ -29,16 +29,19 @@ const OPTIONS = {
   clock: true,
 } satisfies Record<keyof CreateTablesOptions, true>
 
-/** How often a new table is checked, every 100 ms to 1 s. That takes about two minutes. */
+/**
+ * The maximum number of polls while waiting for a new table. At intervals of 100 ms to 1 s, they take about two
+ * minutes.
+ */
 const MAX_POLLS = 120
 
 /**
  * Creates the outbox table and the ledger table if they do not exist, and waits until you can use them. Use it for
  * tests and scripts. In production, your deployment should own the tables.
  *
- * You can call it twice, and from several processes at the same time. Throws `INVALID_SETTING` if a table exists
- * with other keys, index, stream or expiry, and changes nothing; `UNAVAILABLE` if a table is not ready within two
- * minutes; and errors of the AWS SDK unchanged.
+ * It is idempotent, and safe to call from several processes concurrently. If a table exists with different keys, index,
+ * stream or TTL, it throws `INVALID_SETTING` and leaves that table unchanged. It throws `UNAVAILABLE` if a table is not
+ * ready within two minutes. Errors from the AWS SDK are passed on unchanged.
  */
 export async function createTables(options: CreateTablesOptions): Promise<void> {
   checkOptions('createTables', options, OPTIONS)
@@ -65,7 +68,7 @@ async function createTable(task: TableTask): Promise<void> {
   try {
     await client.send(new CreateTableCommand(createTableInput(name, definition)))
   } catch (error) {
-    // It exists, or another process is creating it.
+    // `ResourceInUseException` means that the table already exists, or that another process is creating it.
     if (errorName(error) !== 'ResourceInUseException') throw error
   }
   const difference = tableDifference(await untilActive(task), definition)
@@ -86,7 +89,7 @@ async function untilActive(task: TableTask): Promise<TableDescription> {
 }
 
 /**
- * Turns on expiry. Two processes may do this at the same time:
+ * Enables TTL on the table. If two processes do this concurrently, the slower one succeeds on its retry:
  *
  *     process A: describe → DISABLED, update → done
  *     process B: describe → DISABLED, update → ValidationException; describe again → ENABLING: done
@@ -110,8 +113,8 @@ async function enableExpiry(task: TableTask): Promise<void> {
 }
 
 /**
- * Asks until there is an answer. The waits double from 100 ms to 1 s. An error is retried if another process may be
- * changing the table.
+ * Calls `ask` until it returns a value, with exponential backoff from 100 ms to 1 s. Errors are retried if they could
+ * be caused by another process that is changing the table.
  */
 async function poll<Answer>(task: TableTask, ask: (task: TableTask) => Promise<Answer | undefined>): Promise<Answer> {
   let cause: unknown
@@ -132,10 +135,13 @@ async function poll<Answer>(task: TableTask, ask: (task: TableTask) => Promise<A
   )
 }
 
-/** An error after this many tries is thrown, so that a permanent one is reported within about 5 s. */
+/**
+ * After this many attempts, even errors that look transient are thrown, so that a permanent problem is reported within
+ * about 5 s.
+ */
 const MAX_TRANSIENT_ERRORS = 8
 
-/** DynamoDB may not find a new table yet, and another process may be changing it. */
+/** Whether an error may be transient, because a new table is not visible yet or another process is changing it. */
 function isTransient(error: unknown): boolean {
   const name = errorName(error)
   return (

@@ -3,25 +3,38 @@ import { asStatement, asUpdate, type Change } from '../aws/update.ts'
 import { itemKey, type RowKey } from './row.ts'
 
 /**
- * A row as it was read. A change succeeds only if the row is still the same event, in the same state and round. The key
- * alone does not prove that: on a global table, the row of another Region can replace it.
+ * The attributes of a row as it was last read, for optimistic locking. An update succeeds only if the row still has the
+ * same event id, state and redrive count. The primary key alone is not enough, because on a global table a row from
+ * another Region can overwrite this row.
  */
 export type ExpectedRow = RowKey & {
-  /** Undefined: the row has none, because it is relayed or canceled. */
+  /**
+   * The expected `shard`, which encodes the row's state. Undefined means that the attribute must be absent, as on a
+   * relayed or canceled row.
+   */
   readonly shard?: string | undefined
-  /** The attribute `id`. Null: the row has none. Undefined: it is not text, and is not compared. */
+  /**
+   * The expected attribute `id`. Null means that the row must have no `id`. Undefined skips the check, which is used if
+   * the stored value is not a string.
+   */
   readonly storedId?: string | null | undefined
-  /** Tells rows apart that have no id. Undefined: it is not compared. */
+  /** The expected Region, which is checked to distinguish rows that have no `id`. Undefined skips the check. */
   readonly region?: string | undefined
-  /** Undefined: it is not a number, and is not compared. */
+  /** The expected redrive count. Undefined skips the check, which is used if the stored value is not a number. */
   readonly redrives?: number | undefined
-  /** Whether the row has the attribute `redrives`. If not, it counts as 0. Undefined: not known. */
+  /**
+   * Whether the row has the attribute `redrives`, which counts as 0 if it is missing. If this is undefined, the
+   * condition accepts both 0 and a missing attribute.
+   */
   readonly redrivesStored?: boolean | undefined
-  /** True: the event must not be forgotten, because the change stores a text about its data. */
+  /**
+   * If true, the update fails if `forget` has erased the event's data. Set this when the update stores a failure
+   * reason, which could quote that data.
+   */
   readonly hasData?: boolean
 }
 
-/** Leaves out the body, which may be large. */
+/** Copies only the fields that the optimistic lock needs, and omits the potentially large body. */
 export function expectedOf({ pk, sk, shard, storedId, region, redrives, redrivesStored }: ExpectedRow): ExpectedRow {
   return { pk, sk, shard, storedId, region, redrives, redrivesStored }
 }
@@ -38,14 +51,19 @@ function unchanged(row: ExpectedRow): Pick<Change, 'expect' | 'mayLack'> {
   return { expect, mayLack: redrives === 0 && redrivesStored === undefined ? ['redrives'] : [] }
 }
 
-/** A guarded change as `UpdateItem`. It never creates a row. */
+/**
+ * Builds an `UpdateItem` input that succeeds only if the row is unchanged since it was read. It never creates a row.
+ */
 export function guardedUpdate(tableName: string, row: ExpectedRow, change: Change): Update {
   const guard = unchanged(row)
   const expect = { ...guard.expect, ...change.expect }
   return asUpdate(tableName, itemKey(row), { ...change, ...guard, expect, condition: 'attribute_exists(#pk)' })
 }
 
-/** A guarded change as a PartiQL statement. One `BatchExecuteStatement` takes 25 of them. */
+/**
+ * Builds a PartiQL update that succeeds only if the row is unchanged since it was read. Up to 25 of these fit in one
+ * `BatchExecuteStatement`.
+ */
 export function guardedStatement(
   tableName: string,
   row: ExpectedRow,

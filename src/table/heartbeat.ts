@@ -11,37 +11,44 @@ import { itemKey, type RowKey } from './row.ts'
 export const HEARTBEAT_PK = 'H#sweeper'
 
 /**
- * What the sweeper found in its last whole run, when that ended (`at`), and its `packageVersion`. It is stored in the
- * outbox table, outside the index, and never expires.
+ * The summary of the sweeper's last complete run: what it found, when it finished (`at`), and its `packageVersion`.
+ * This item is stored in the outbox table, is not in the index, and never expires.
  * @opaque
  */
 export type Heartbeat = {
-  /** When that run ended, in ms. */
+  /** When the sweep finished, in epoch milliseconds. */
   readonly at: number
-  /** How many pending rows it saw, up to a limit. */
+  /** The number of pending rows that the sweep found, up to a limit. */
   readonly pending: number
-  /** Age of the oldest of them, in ms. */
+  /** The age of the oldest pending row, in milliseconds. */
   readonly oldestPendingMs: number
-  /** How many dead rows there were at the last count, up to a limit, and when that was (ms). */
+  /**
+   * The number of dead rows at the last count, up to a limit. `deadCountedAt` is the time of that count, in epoch
+   * milliseconds.
+   */
   readonly dead?: number
   readonly deadCountedAt?: number
-  /** How long its relay keeps a relayed row, in seconds. Older versions do not store it. */
+  /** The configured retention of relayed rows, in seconds. Missing if an older release wrote the heartbeat. */
   readonly keepSeconds?: number
-  /** Names the stored routes of that run. Absent if it has not stored them, as in older versions. @hidden */
+  /**
+   * The hash under which the sweeper stored its routes. Missing if the routes were not stored, as in older releases.
+   * @hidden
+   */
   readonly routesHash?: string
-  /** The version of this package in that run. Absent before 0.2.0. */
+  /** The version of this package that the sweeper was running. Missing before 0.2.0. */
   readonly packageVersion?: string
 }
 
 /**
- * Has no condition, because the last process that writes is also the last one that ran. The number of dead rows stays
- * until the next count.
+ * Builds the update of the heartbeat item. It is unconditional, because the last sweep to write is also the last one to
+ * finish. If `beat` has no count of dead rows, the previous count is kept.
  */
 export function heartbeatUpdate(tableName: string, region: string, beat: Heartbeat): UpdateItemCommandInput {
   const { routesHash, packageVersion, ...numbers } = beat
   const set: Record<string, AttributeValue> = {}
   for (const [name, value] of Object.entries(omitUndefined(numbers))) set[name] = { N: String(value) }
-  // After a rollback, an older sweeper renews `at` and leaves these attributes. Then their time no longer fits.
+  // Prefix these attributes with the heartbeat's timestamp. After a rollback, an older sweeper updates `at` but not
+  // these attributes, and the mismatch shows readers that they are outdated.
   for (const [name, text] of Object.entries(omitUndefined({ routes: routesHash, package: packageVersion })))
     set[name] = { S: `${beat.at} ${text}` }
   return asUpdate(tableName, itemKey(heartbeatKey(region)), { set })

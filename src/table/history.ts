@@ -1,18 +1,21 @@
 /** What an operator can do to an event. */
 export type OperatorAction = 'redrive' | 'discard' | 'forget' | 'replay'
 
-/** One act of an operator. It is recorded in the row, or in the ledger. */
+/** An audit record of one operator action. It is stored on the outbox row or in the ledger. */
 export type HistoryEntry = {
-  /** In ms since 1970. */
+  /** When the action was taken, in epoch milliseconds. */
   readonly at: number
   readonly action: OperatorAction
   /** Who did it: 1–64 printable ASCII characters. */
   readonly by: string
-  /** Why: 1–128 UTF-8 bytes, without control characters. */
+  /** The reason that the operator gave: 1–128 UTF-8 bytes, without control characters. */
   readonly reason?: string
 }
 
-/** How many acts a row keeps. With the longest texts they take 1.2 KB. A row has room for 2 KiB. */
+/**
+ * How many operator actions a row's history keeps. At maximum length they take 1.2 KB, which fits in the 2 KiB that
+ * each row reserves for attributes that are added later.
+ */
 const KEPT = 5
 
 /** Adds an entry and drops the oldest ones. */

@@ -3,8 +3,8 @@ import { PENDING_INDEX } from './definition.ts'
 import { itemKey, type RowKey } from './row.ts'
 
 /**
- * The reads of relay, sweeper and workers, as plain data. All attribute names have an alias, because many are reserved
- * words.
+ * This file builds the inputs for the DynamoDB reads of the relay, the sweeper and workers. All attribute names use
+ * placeholders, because many are reserved words.
  */
 
 /** Which rows of a group to read. */
@@ -20,7 +20,10 @@ export type GroupRange = {
   readonly bare?: boolean
 }
 
-/** The sort key of a row in a group, and the one just before it. */
+/**
+ * Identifies two consecutive rows of a group: `sk` is a row's sort key, and `before` is the sort key of its
+ * predecessor.
+ */
 export type PairKeys = { readonly pk: string; readonly before: string; readonly sk: string }
 
 /** Which entries of a shard to read, ordered by `due`. */
@@ -29,14 +32,14 @@ export type IndexRange = {
   readonly limit: number
   /** Continue after this entry. */
   readonly after?: IndexEntry
-  /** Only entries whose `due` is at this time (ms) or earlier. */
+  /** Return only entries whose `due` is at or before this time, in epoch milliseconds. */
   readonly until?: number
-  /** Only entries whose `due` is later than this time (ms), the latest first. */
+  /** Return only entries whose `due` is after this time (epoch milliseconds), in descending order. */
   readonly latestBeyond?: number
 }
 
 export type IndexEntry = RowKey & {
-  /** ms */
+  /** When the row is due to be picked up, in epoch milliseconds. */
   readonly due: number
   readonly type?: string
 }
@@ -58,8 +61,8 @@ const FIRST = '0'.repeat(16)
 const LAST = '9'.repeat(16)
 
 /**
- * Reads only the range of 16-digit sort keys. That leaves out most rows that other programs have put under the same
- * key.
+ * Builds a strongly consistent query for a group's rows. It covers only the sort key range of 16-digit sequence
+ * numbers, which excludes most items that other programs may store under the same partition key.
  */
 export function groupQuery(tableName: string, range: GroupRange): QueryCommandInput {
   return {

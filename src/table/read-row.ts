@@ -13,11 +13,14 @@ import {
   unpackBody,
 } from './row.ts'
 
-/** An attribute value of the SDK or of a stream record. Only text, numbers, bytes and sets of text are read. */
+/**
+ * An AttributeValue from the SDK or from a stream record. This package reads only strings, numbers, binary values and
+ * string sets.
+ */
 export type Attribute = {
   readonly S?: string | undefined
   readonly N?: string | undefined
-  /** Lambda gives the bytes of a stream record as base64 text. */
+  /** In a stream record, Lambda passes binary values as base64 strings. */
   readonly B?: Uint8Array | string | undefined
   readonly SS?: readonly string[] | undefined
 } & { readonly [Other in 'BOOL' | 'NULL' | 'NS' | 'BS' | 'L' | 'M' | '$unknown']?: unknown }
@@ -29,59 +32,74 @@ export type RowImage = Readonly<Record<string, Attribute>>
 export type PendingRow = RowKey & {
   /** The event's id. Destinations recognize duplicates by it. */
   readonly id: string
-  /** True if the row has no id, so that one was derived from its key. Only rows of other programs have none. */
+  /**
+   * True if the row has no stored id, so that `id` was derived from its primary key. This happens only for rows that
+   * other programs wrote.
+   */
   readonly derivedId: boolean
   readonly storedId?: ExpectedRow['storedId']
   readonly region?: string | undefined
-  /** The event as JSON text, also if it is stored as gzip. */
+  /** The event as a JSON string, decompressed if it is stored as gzip. */
   readonly body: string
-  /** Only with a group: the sequence of the row before it, as far as its writer knew it. 0: there was none. */
+  /**
+   * For a row in a group: the previous row's sequence number, as the producer saw it, or 0 if there was no previous
+   * row.
+   */
   readonly prev?: number | undefined
   readonly shard: string
   readonly redrives: number
   /**
-   * Whether the row has the attribute `redrives`. Our rows begin without it. Those of other programs may begin with 0.
+   * Whether the row has the attribute `redrives`. This package omits it on new rows, but other programs may set it to
+   * 0.
    */
   readonly redrivesStored: boolean
   readonly accepted: ReadonlySet<string>
-  /** Destinations that have refused the event in this round, and why. */
+  /**
+   * The destinations that have permanently rejected the event since it was written or last redriven. `failure` holds
+   * the reason.
+   */
   readonly refused?: ReadonlySet<string> | undefined
   readonly failure?: string | undefined
   readonly source?: string | undefined
   readonly type?: string | undefined
-  /** `source/group`, only on ordered rows. */
+  /** The row's group, as `source/group`. Undefined if the row has no group. */
   readonly group?: string | undefined
-  /** ms */
+  /** When the row was written, in epoch milliseconds. */
   readonly created?: number | undefined
-  /** ms */
+  /** When the sweeper or a worker may pick up the row, in epoch milliseconds. */
   readonly due?: number | undefined
-  /** The event's data was deleted before it was sent. The row is skipped when its turn comes. */
+  /**
+   * True if `forget` erased the event's data before it was sent. The row is then marked as relayed without being sent.
+   */
   readonly forgotten?: boolean
-  /** See {@link noteOf}. */
+  /** Replay metadata in a legacy format. See {@link noteOf}. */
   readonly note?: string | undefined
 }
 
-/** What a stored row means for this reader. Reading never throws: a row that cannot be understood is `malformed`. */
+/**
+ * The result of parsing a stored row, classified for the relay or worker that reads it. Parsing never throws: an
+ * invalid row is `malformed`.
+ */
 export type RowReading =
   | { readonly kind: 'pending'; readonly key: RowKey; readonly row: PendingRow }
-  /** Relayed, dead or canceled. It is skipped. */
+  /** The row is relayed, dead or canceled, and is skipped. */
   | { readonly kind: 'settled'; readonly key: RowKey }
   /**
-   * Not for this reader, or not yet: it waits for its time, or it is for workers and a relay reads it, or the other way
-   * round. It is skipped.
+   * The row is skipped because it is still scheduled, or because it uses the other delivery mode: a relay skips rows
+   * for workers, and a worker skips rows for the relay.
    */
   | { readonly kind: 'passed'; readonly key: RowKey }
-  /** A newer version of this package has written it. It stays pending. */
+  /** The row has the format of a newer version of this package. It stays pending. */
   | { readonly kind: 'newer'; readonly key: RowKey }
-  /** It belongs to another Region, and that Region's relay sends it. */
+  /** The row was written in another Region, whose relay is responsible for sending it. */
   | { readonly kind: 'elsewhere'; readonly key: RowKey }
   | MalformedRow
-  /** Even its key cannot be read. */
+  /** The row's primary key is missing or invalid. */
   | { readonly kind: 'unreadable' }
 
 /**
- * A pending row that cannot be understood. Only this row becomes dead. `redrives` is undefined if this attribute is
- * wrong.
+ * A pending row with invalid attributes. It becomes a dead letter without affecting other rows. `redrives` is undefined
+ * if that attribute is itself invalid.
  */
 type MalformedRow = {
   readonly kind: 'malformed'
@@ -92,7 +110,10 @@ type MalformedRow = {
   readonly reason: string
 }
 
-/** Reads a row for a relay or a worker. `regions`: the Regions whose rows it takes. */
+/**
+ * Parses and classifies a row for a relay or a worker. `regions` lists the Regions whose rows the caller is responsible
+ * for.
+ */
 export function readRow(
   image: RowImage,
   regions: ReadonlySet<string>,
@@ -149,12 +170,12 @@ export function readRow(
 }
 
 /**
- * The longest text that a row keeps in memory beside its compressed form. Longer text is unpacked each time it is
- * needed: 6 MB of compressed rows may have 1 GB of text, which is far more than the memory of a function.
+ * The maximum length of a decompressed body that is kept in memory. A longer body is decompressed on each access,
+ * because 6 MB of compressed rows can expand to 1 GB, far more than the function's memory.
  */
 const HELD_LENGTH = 65_536
 
-/** The key of a row. Undefined if it is not text. */
+/** Returns a row's primary key, or undefined if `pk` or `sk` is not a string. */
 export function keyOf(image: RowImage | undefined): RowKey | undefined {
   const pk = textOf(image?.['pk'])
   const sk = textOf(image?.['sk'])
@@ -162,36 +183,44 @@ export function keyOf(image: RowImage | undefined): RowKey | undefined {
 }
 
 /**
- * The text of an attribute, undefined if it has none. A record may not come from Lambda, so it can contain anything.
+ * Returns an attribute's string value, or undefined. The type is checked at run time, because a stream record that does
+ * not come from Lambda can contain anything.
  */
 export function textOf(attribute: Attribute | undefined): string | undefined {
   const text: unknown = attribute?.S
   return typeof text === 'string' ? text : undefined
 }
 
-/** The members of a set of text. Any other attribute has none. */
+/** Returns the values of a string set attribute, or an empty set for any other attribute. */
 export function textsOf(attribute: Attribute | undefined): ReadonlySet<string> {
   return attribute !== undefined && isTextSet(attribute) ? new Set(attribute.SS) : EMPTY_SET
 }
 
-/** What a change of this row requires of its attribute `id`. */
+/**
+ * Returns the `id` that a conditional update of this row must expect: null if the row has no `id`, and undefined (no
+ * check) if it is not a string.
+ */
 export function storedIdOf(image: RowImage | undefined): ExpectedRow['storedId'] {
   return image?.['id'] === undefined ? null : textOf(image['id'])
 }
 
-/** The number of an attribute, undefined if it has none. */
+/** Returns an attribute's numeric value, or undefined if it is not a number. */
 export function numberOf(attribute: Attribute | undefined): number | undefined {
   const value = typeof attribute?.N === 'string' ? Number(attribute.N) : Number.NaN
   return Number.isFinite(value) ? value : undefined
 }
 
-/** Says what is wrong with a pending row of this Region. Names attributes, never values. */
+/**
+ * Validates a pending row, and describes its first problem, if any. The description contains attribute names, but never
+ * their values.
+ */
 function faultOf(image: RowImage, names: RowNames | undefined, hasContent: boolean): string | undefined {
   const { shard, region, v, type, accepted } = image
   if (rowState(shard?.S) === 'pending' && !PENDING.has(shard?.S ?? '')) return '`shard` is not one of p#00 to p#63'
   if (textOf(region) === undefined) return '`region` is missing or not text'
   if (v !== undefined && !wholeNumber(v)) return '`v` is not a whole number'
-  // These names are checked when a row is written. With other names, two rows could look like the same event.
+  // A row with a format version `v` must have a source and key or group that pass the producer's validation. With
+  // invalid names, two different rows could look like the same event.
   const isOwn =
     names !== undefined && isName(names.source, 'source') && isName('key' in names ? names.key : names.group)
   if (v !== undefined && !isOwn) return 'the key is in neither of the two forms'
@@ -206,8 +235,8 @@ const PENDING: ReadonlySet<string> = new Set(ALL_PENDING_SHARDS)
 const ID = /^[\x21-\x7e]{1,100}$/
 
 /**
- * The id, source and group of a row's event. A row of another program may have no id. Then the id is the SHA-256 of
- * `pk|sk`. An id that cannot be a deduplication id is replaced by its SHA-256.
+ * Returns the id, source and group of a row's event. If another program wrote the row without an id, the id is the
+ * SHA-256 of `pk|sk`. An id that is not usable as an SQS deduplication id is replaced by its SHA-256.
  */
 export function identify(
   image: RowImage,
@@ -223,23 +252,34 @@ export function identify(
   }
 }
 
-/** Rows of commit cf28da9 have an `instance` instead of an `id`. */
+/**
+ * Returns the event id of a legacy row, which is a hash of its source and key. Rows from the first release (commit
+ * cf28da9) have an attribute `instance` instead of `id`.
+ */
 function hashedIdOf(image: RowImage, names: RowNames | undefined): string | undefined {
   if (names === undefined || image['v'] === undefined || image['instance'] === undefined) return undefined
   return hashedId(names.source, 'key' in names ? names.key : `${names.group} ${names.sequence}`)
 }
 
-/** The rerun that a replay of commit cf28da9, or `outbox.pull()`, has stored in a row. */
+/**
+ * Returns the legacy attribute `note`, which holds redrive or replay metadata. Only replays of the first release
+ * (commit cf28da9) and the deprecated `outbox.pull()` write it.
+ */
 export function noteOf(image: RowImage): string | undefined {
   return image['v'] && (image['instance'] ?? image['claims']) ? textOf(image['note']) : undefined
 }
 
-/** A `pk` that contains `|` is hashed first. Otherwise two keys could give the same text. */
+/**
+ * Derives an event id by hashing `pk|sk`. A `pk` that contains the separator `|` is hashed first, so that two different
+ * keys cannot produce the same id.
+ */
 function derivedId({ pk, sk }: RowKey): string {
   return sha256(`${pk.includes('|') ? sha256(pk) : pk}|${sk}`)
 }
 
-/** The text of a body. Undefined if it cannot be read. */
+/**
+ * Returns the attribute `body` as a string, decompressing it if needed. Returns undefined if it is missing or corrupt.
+ */
 export function bodyOf(body: Attribute | undefined): string | undefined {
   const packed = body?.B
   if (packed === undefined) return textOf(body)

@@ -13,10 +13,16 @@ import { pendingFrom } from './transitions.ts'
  *     Region B:      writes 7b ── replicates ─┘
  */
 
-/** An event that was not relayed when its row was replaced. `key`: its new place, outside of its group. */
+/**
+ * An unsent event whose row was overwritten by replication from another Region. `key` is the new primary key under
+ * which it is restored, outside its group.
+ */
 export type ReplacedRow = { readonly id: string; readonly key: RowKey; readonly image: RowImage }
 
-/** Undefined unless the change replaced a row of these Regions that still had to be sent or redriven. Never throws. */
+/**
+ * Given a stream record's old and new image, returns the event to restore if another Region overwrote a pending or dead
+ * row from one of `regions`. Otherwise returns undefined. Never throws.
+ */
 export function readReplaced(before: RowImage, after: RowImage, regions: ReadonlySet<string>): ReplacedRow | undefined {
   const key = keyOf(before)
   const region = textOf(before['region']) ?? ''
@@ -25,12 +31,16 @@ export function readReplaced(before: RowImage, after: RowImage, regions: Readonl
   if (!regions.has(region) || textOf(after['region']) === region) return undefined
   const { id: own, derivedId, source } = identify(before, key)
   if (!derivedId && own === identify(after, key).id) return undefined
-  // An id that is derived from the key is the same in both Regions, and a queue would drop one of the two events.
+  // Mix the Region into an id that was derived from the primary key. Otherwise both Regions' events would have the same
+  // id, and a queue would drop one as a duplicate.
   const id = derivedId ? sha256(`${own}|${region}`) : own
   return { id, image: before, key: source === undefined ? { pk: `K#${id}`, sk: '-' } : rowKey({ source, key: id }) }
 }
 
-/** Stores the row at its new place, in the state that it had. It is an update, because the relay may not put items. */
+/**
+ * Builds the write that restores an overwritten row under its new key, in its previous state. It uses `UpdateItem`,
+ * because the relay has no permission for `PutItem`.
+ */
 export function restoreUpdate(tableName: string, { id, key, image }: ReplacedRow, at: number): UpdateItemCommandInput {
   const { pk: _pk, sk: _sk, prev: _prev, ahead: _ahead, ...kept } = image
   const attributes = Object.entries({

@@ -6,14 +6,18 @@ import type { RowKey } from './row.ts'
 import type { DeadLetterChange, DestinationProgress, Mark } from './transitions.ts'
 
 /**
- * All requests of relay, sweeper and workers for the rows of events. Each method makes one request, and more only to
- * complete it. Expected results are return values. A method throws only if the request fails.
+ * The operations that the relay, the sweeper and workers perform on outbox rows. Each method makes one DynamoDB
+ * request, plus any retries needed to complete it. Expected outcomes, such as a failed condition, are return values. A
+ * method throws only if the request fails.
  */
 export type RowStore = {
   /**
-   * Reads up to 100 rows. Rows that do not exist are left out. The read is eventually consistent, which costs half as
-   * much. If the state is a second old, the event may be sent again: the destination drops the duplicate, and the
-   * condition refuses the mark. `bare`: only keys and state. `consistent`: sees all writes that ended before the call.
+   * Reads up to 100 rows, and omits those that do not exist. The mode `bare` returns only keys and state, and
+   * `consistent` makes the read strongly consistent.
+   *
+   * By default, the read is eventually consistent, which costs half as much. A stale result can cause an event to be
+   * sent twice. That is safe: the duplicate is dropped downstream, and the write that marks the row as relayed is
+   * conditional.
    */
   readonly readRows: (
     keys: readonly RowKey[],
@@ -21,50 +25,68 @@ export type RowStore = {
     mode?: 'bare' | 'consistent',
   ) => Promise<readonly RowImage[]>
   /**
-   * Reads rows of a group in order. It sees all writes that ended before the call, but is not a snapshot of a
-   * transaction.
+   * Queries a group's rows in order. The query is strongly consistent, but it is not a snapshot, so it may return only
+   * some rows of a concurrent transaction.
    */
   readonly readGroup: (range: GroupRange, signal: AbortSignal) => Promise<GroupPage>
   /**
-   * Returns whether the row `before` exists. It is read in one snapshot with the row after it, so if one transaction
-   * wrote both, both are seen. `busy`: a transaction is writing one of them.
+   * Returns whether the row `pair.before` exists. It is read together with its successor in one `TransactGetItems`, so
+   * if one transaction wrote both rows, both are visible. Returns `busy` if a transaction is currently writing either
+   * row.
    */
   readonly readBefore: (pair: PairKeys, signal: AbortSignal) => Promise<'absent' | 'present' | 'busy'>
-  /** Pending → relayed. Returns one answer for each mark, in order. At most 25 marks, and only one for each row. */
+  /** Marks up to 25 distinct pending rows as relayed. Returns one result for each row, in the same order. */
   readonly markRelayed: (
     marks: readonly Mark[],
     signal: AbortSignal,
     explain?: Explain,
   ) => Promise<readonly MarkAnswer[]>
-  /** Stores what destinations have done, while the row is pending. */
+  /** Records on a pending row which destinations have accepted or rejected its event. */
   readonly addProgress: (guard: ExpectedRow, progress: DestinationProgress, signal: AbortSignal) => Promise<WriteResult>
-  /** Pending → dead. */
+  /** Marks a pending row as a dead letter. */
   readonly deadLetter: (guard: ExpectedRow, change: DeadLetterChange, signal: AbortSignal) => Promise<WriteResult>
-  /** Sets when the sweeper, or a worker, may take a row. */
+  /** Sets a row's `due`: the time from which the sweeper or a worker may pick it up. */
   readonly schedule: (guard: ExpectedRow, due: number, signal: AbortSignal) => Promise<WriteResult>
-  /** Waiting → pending, `at` this time in ms. It has the limits and answers of `markRelayed`. */
+  /**
+   * Fires timers: changes up to 25 distinct rows from scheduled to pending, as of the time `at` (epoch milliseconds).
+   * Returns one result for each row, in the same order.
+   */
   readonly fire: (
     rows: readonly ExpectedRow[],
     at: number,
     signal: AbortSignal,
     explain?: Explain,
   ) => Promise<readonly MarkAnswer[]>
-  /** Stores a row again that another Region has replaced. `stale`: that was done before. */
+  /**
+   * Restores a row that replication from another Region has overwritten. Returns `stale` if it was already restored.
+   */
   readonly restore: (row: ReplacedRow, at: number, signal: AbortSignal) => Promise<WriteResult>
-  /** Reads entries of a shard by `due`, the earliest first unless the range says otherwise. Eventually consistent. */
+  /**
+   * Queries one shard of the GSI `pending`, ordered by `due`: ascending, unless `range.latestBeyond` is set. The read
+   * is eventually consistent.
+   */
   readonly readIndex: (range: IndexRange, signal: AbortSignal) => Promise<IndexPage>
 }
 
-/** `more`: there may be more rows in the direction of reading. */
+/** One page of a group's rows. `more` is true if there may be another page. */
 type GroupPage = { readonly images: readonly RowImage[]; readonly more: boolean }
 
-/** `stale`: nothing was written, because another process has changed the state of the row. */
+/**
+ * The result of a conditional write. `stale` means that nothing was written, because another process has changed the
+ * row's state.
+ */
 export type WriteResult = 'written' | 'stale'
 
-/** `busy`, `throttled`: it may succeed if you try again. `failed`: it was refused for another reason. */
+/**
+ * The result for one row of a batch update. `busy` and `throttled` are transient, so a retry may succeed. `failed` is
+ * any other error.
+ */
 export type MarkAnswer = WriteResult | 'busy' | 'throttled' | 'failed'
 
-/** Gets the reason for each answer that is not a `WriteResult`, with its index. A reason contains no data. */
+/**
+ * A callback that receives the index and failure reason of each row in a batch update that was neither `written` nor
+ * `stale`. The reason never contains event data.
+ */
 export type Explain = (index: number, reason: string) => void
 
 type IndexPage = { readonly entries: readonly IndexEntry[]; readonly more: boolean }

@@ -5,92 +5,116 @@ const PENDING_SHARDS = 64
 const DEAD_SHARDS = 8
 const WORKER_SHARDS = 8
 const WAITING_SHARDS = 8
-/** For this long after `created`, only the relay sends a row. Then the sweeper can send it too. Milliseconds. */
+/**
+ * The grace period after a row is created, in milliseconds, during which only the relay sends it. After that, the
+ * sweeper may send it too.
+ */
 export const GRACE_MS = 120_000
 /** How long a relayed row is kept. Seconds. */
 export const KEEP_RELAYED_SECONDS = 7 * 86_400
-/** How long a canceled row is kept. Its event cannot come back during this time. Seconds. */
+/**
+ * How long a canceled row is kept, in seconds. During this time, writing the same event again does not reschedule it.
+ */
 export const KEEP_CANCELED_SECONDS = 30 * 86_400
 /**
- * If the `due` of a pending row is further in the future than this, a wrong clock wrote it, and the row counts as due.
- * Milliseconds.
+ * If a pending row's `due` is more than this many milliseconds in the future, the producer's clock must have been
+ * wrong, and the row is treated as due now.
  */
 export const DUE_HORIZON_MS = 600_000
 
-/** Where a row is stored. */
+/** The primary key of an outbox row. */
 export type RowKey = { readonly pk: string; readonly sk: string }
 
 /**
- * A row as this package writes it. It has only text, numbers, bytes and one set, which are the same for both clients.
+ * An outbox row as this package writes it. It uses only strings, numbers, binary values and string sets, which are
+ * stored identically through `DynamoDBClient` and the document client.
  */
 export type OutboxRow = RowKey & {
-  /** The event's id. If a call is repeated, it finds its own rows by this id. */
+  /** The event's id. A retried transaction uses it to recognize rows that its own earlier request wrote. */
   readonly id: string
   readonly v: number
-  /** The writer's Region. Only the relay and sweeper of this Region send the row. */
+  /** The producer's Region. Only the relay and the sweeper in this Region send the row. */
   readonly region: string
   readonly type: string
-  /** The event as CloudEvents JSON: text, or gzip if the row then costs less. It is sent as text. */
+  /** The event as CloudEvents JSON. It is stored gzipped if that saves write units, and is always sent uncompressed. */
   readonly body: string | Uint8Array
-  /** ms */
+  /** When the row was written, in epoch milliseconds. */
   readonly created: number
-  /** Only with a key: the same key with the same hash is a duplicate. */
+  /**
+   * A hash of the event's content, set only if the event has a key. An event with the same key and hash is a duplicate.
+   */
   readonly hash?: string
   /**
-   * Only with a group: the sequence of the row before it, as far as the writer knew it. Rows with `auto` numbers always
-   * have it, 0 if there was none. With given numbers, only the later rows of one transaction have it.
+   * For a row in a group: the previous row's sequence number, as the producer saw it. With `auto` numbering it is
+   * always set, and is 0 if there was no previous row. With user-supplied numbers, it is set only if the previous row
+   * was written in the same transaction.
    */
   readonly prev?: number
   /**
-   * `p#00`–`p#63`: pending. `t#0`–`t#7`: waits for its time. `d#0`–`d#7`: dead. `w#source#0`–`7`: pending for workers.
-   * Relayed and canceled rows have none.
+   * The partition key of the GSI `pending`. Its prefix encodes the row's state: `p#00`–`p#63` is pending, `t#0`–`t#7`
+   * is scheduled, `d#0`–`d#7` is dead, and `w#source#0`–`7` is pending for workers. Relayed and canceled rows do not
+   * have this attribute.
    */
   readonly shard?: string
   /**
-   * ms. `created` + grace. If the row waits for its time: that time. If it is for workers: `created`, later its next
-   * try.
+   * When the row may be picked up, in epoch milliseconds. This is the sort key of the GSI `pending`. For a pending row,
+   * it is `created` + `GRACE_MS`. For a scheduled row, it is the delivery time. For a worker's row, it is `created` at
+   * first, and later the time of the next retry.
    */
   readonly due?: number
-  /** Only on dead rows of workers: the `shard` in which the row waited. A redrive puts it back there. */
+  /**
+   * For a row that became a dead letter in a worker: its previous `shard`, so that a redrive can return it to the
+   * workers.
+   */
   readonly origin?: string
-  /** How often the row was redriven. Missing: 0. */
+  /** How many times the row has been redriven. A missing attribute means 0. */
   readonly redrives?: number
-  /** Destinations that have accepted the event, while others have not. */
+  /**
+   * The destinations that have already accepted the event. It is recorded only if other destinations have not accepted
+   * it yet.
+   */
   readonly accepted?: ReadonlySet<string>
-  /** Destinations that have refused the event, while the row cannot become dead yet. */
+  /**
+   * The destinations that have permanently rejected the event. It is recorded if the row cannot become a dead letter
+   * yet, because it is waiting for an earlier row or another destination.
+   */
   readonly refused?: ReadonlySet<string>
-  /** Only with a group: destinations that need neither this row nor an earlier one, while others still do. */
+  /**
+   * For a pending row in a group: the destinations that are up to date, and need neither this event nor an earlier one.
+   * They can be sent later events while another destination is down.
+   */
   readonly ahead?: ReadonlySet<string>
   /** Why the row is dead, or was dead before a redrive. 1–512 bytes without control characters. */
   readonly failure?: string
   /**
-   * Only if the event was canceled before it was sent: the id of the call that did it. If that call is repeated, it
-   * recognizes this id.
+   * If the event was canceled before it was sent: the id of the call that canceled it. A retry of that call uses the id
+   * to recognize its own write.
    */
   readonly canceled?: string
-  /** Only on relayed rows: when and where the relay has sent it. See `sent.ts`. */
+  /** For a relayed row: when and to which destinations the event was sent. See `sent.ts` for the format. */
   readonly sent?: string
-  /** When DynamoDB deletes the row, in seconds since 1970. Only on relayed and canceled rows. */
+  /** The TTL, in epoch seconds. Set only on relayed and canceled rows. */
   readonly expires?: number
 }
 
 /**
- * The second row of an event with a key and a group. It is stored where an event without a group would be, so that a
- * key is unique among all events of the source. Writers find the event by it.
+ * An extra row that reserves the idempotency key of an event in a group, and points to the event's main row. It has the
+ * primary key that an ungrouped event with this key would have, so the key is unique among all events of the source.
+ * Producers use it to find the original of a duplicate.
  */
 export type KeyRow = RowKey &
   Pick<OutboxRow, 'id' | 'v' | 'created'> & {
     readonly hash: string
     readonly group: string
     readonly sequence: number
-    /** In seconds since 1970. The key is remembered until then, even if the event's row is deleted earlier. */
+    /** The TTL, in epoch seconds. Duplicates are detected until then, even if the event's main row expires earlier. */
     readonly expires: number
   }
 
-/** How long the key of an event with a group is remembered. Seconds. */
+/** How long the idempotency key of an event in a group stays reserved, in seconds. */
 export const KEEP_KEY_SECONDS = 30 * 86_400
 
-/** Shards of rows that wait for their time begin with this. */
+/** The `shard` prefix of scheduled rows. */
 export const WAITING = 't#'
 
 export const ROW_STATES = ['pending', 'waiting', 'worker', 'dead', 'relayed', 'canceled'] as const
@@ -98,18 +122,24 @@ export type RowState = (typeof ROW_STATES)[number]
 
 const STATES: Readonly<Record<string, RowState>> = { 'd#': 'dead', 'w#': 'worker', [WAITING]: 'waiting' }
 
-/** The state of a row follows from its `shard`. Only a canceled row needs another attribute to say so. */
+/**
+ * Derives a row's state from the prefix of its `shard`. A row without `shard` is relayed, unless it has the attribute
+ * `canceled`.
+ */
 export function rowState(shard: string | undefined, canceled?: unknown): RowState {
   if (shard !== undefined) return STATES[shard.slice(0, 2)] ?? 'pending'
   return canceled === undefined ? 'relayed' : 'canceled'
 }
 
-/** What the key of a row says about its event. `key` is the event's id if the event has no key. */
+/** The parts that a row's primary key encodes. For an event without an idempotency key, `key` is the event's id. */
 export type RowNames =
   | { readonly source: string; readonly key: string }
   | { readonly source: string; readonly group: string; readonly sequence: number }
 
-/** In a key, the first `/` ends the source. So a `/` of the source is stored as this character, which no source has. */
+/**
+ * Replaces each `/` of a source in the partition key, so that the first `/` there always marks the end of the source. A
+ * valid source never contains this character.
+ */
 const STORED_SLASH = '¦'
 
 export function storedSource(source: string): string {
@@ -119,14 +149,19 @@ export function storedSource(source: string): string {
 const VERSION_1_KEY = /^[KG]#[!-.0-~]{1,128}\/[!-~]{1,128}$/
 
 /**
- * The format version `v` of a row with this key. A relay leaves rows with a higher version pending. Relays that know
- * only version 1 take short ASCII names, and would make any other row dead. So only such a row has version 2.
+ * Returns the format version `v` for a row with this key: 1 if its names are short and ASCII, otherwise 2.
+ *
+ * An older relay supports only such short names, and would dead-letter any other row as malformed. Version 2 prevents
+ * that, because a relay leaves rows with a newer version pending.
  */
 export function rowVersion({ pk }: RowKey): number {
   return VERSION_1_KEY.test(pk) ? 1 : 2
 }
 
-/** Without a group: `K#source/key`, `-`. With a group: `G#source/group`, the sequence in 16 digits. */
+/**
+ * Builds a row's primary key. Without a group, `pk` is `K#source/key` and `sk` is `-`. With a group, `pk` is
+ * `G#source/group` and `sk` is the 16-digit sequence number.
+ */
 export function rowKey(names: RowNames): RowKey {
   return 'key' in names
     ? { pk: `K#${storedSource(names.source)}/${names.key}`, sk: '-' }
@@ -138,7 +173,7 @@ export function eventRowKey({ source, id, key = id, group, sequence }: Omit<Even
   return rowKey(group === undefined || sequence === undefined ? { source, key } : { source, group, sequence })
 }
 
-/** The key of a row in DynamoDB's own form. */
+/** Marshals a row's primary key to AttributeValues. */
 export function itemKey({ pk, sk }: RowKey): { pk: { S: string }; sk: { S: string } } {
   return { pk: { S: pk }, sk: { S: sk } }
 }
@@ -150,7 +185,9 @@ export function groupKey({ source, group }: { readonly source: string; readonly 
 
 const SEQUENCE = new RegExp(`^\\d{${SEQUENCE_DIGITS}}$`)
 
-/** Reverses {@link rowKey}. Undefined for a key in another form, as other programs may write it. */
+/**
+ * Parses a primary key that {@link rowKey} built. Returns undefined for any other format, which other programs may use.
+ */
 export function rowNames({ pk, sk }: RowKey): RowNames | undefined {
   const slash = pk.indexOf('/')
   if (slash < 3 || slash === pk.length - 1) return undefined
@@ -158,22 +195,29 @@ export function rowNames({ pk, sk }: RowKey): RowNames | undefined {
   const name = pk.slice(slash + 1)
   if (pk.startsWith('K#')) return sk === '-' ? { source, key: name } : undefined
   const sequence = Number(sk)
-  // Higher numbers are not exact, so two events could look like one.
+  // Reject sequence numbers above `Number.MAX_SAFE_INTEGER`. They would be rounded, so two events could appear to have
+  // the same number.
   if (!isOrderedKey({ pk, sk }) || !Number.isSafeInteger(sequence)) return undefined
   return { source, group: name, sequence }
 }
 
-/** One text for each key. Keys of other programs may contain any separator, so the text begins with a length. */
+/**
+ * Encodes a primary key as a unique string, for use in maps and sets. It uses a length prefix, because keys that other
+ * programs write could contain any separator.
+ */
 export function keyText({ pk, sk }: RowKey): string {
   return `${pk.length} ${pk}${sk}`
 }
 
-/** Returns whether the row belongs to a group, and so has a place in its order. */
+/** Returns whether a primary key belongs to an event in a group, which must be sent in order. */
 export function isOrderedKey({ pk, sk }: RowKey): boolean {
   return pk.startsWith('G#') && SEQUENCE.test(sk)
 }
 
-/** The shard of a pending row. It depends only on the key and never changes. All rows of a group have the same one. */
+/**
+ * Returns the index shard for a pending row. It is derived from the primary key, so it never changes, and all rows of a
+ * group are in the same shard.
+ */
 export function pendingShard(key: RowKey): string {
   return `p#${String(shardNumber(key, PENDING_SHARDS)).padStart(2, '0')}`
 }
@@ -183,12 +227,15 @@ export function deadShard(key: RowKey): string {
   return `d#${shardNumber(key, DEAD_SHARDS)}`
 }
 
-/** Shard of a row that waits for its time. */
+/** Returns the index shard for a scheduled row. */
 export function waitingShard(key: RowKey): string {
   return `${WAITING}${shardNumber(key, WAITING_SHARDS)}`
 }
 
-/** The shard of a row that waits for workers. It contains the source, because each worker takes only one source. */
+/**
+ * Returns the index shard for a row that workers process. The shard name includes the source, because each worker reads
+ * only one source.
+ */
 export function workerShard(key: RowKey): string {
   return `w#${key.pk.slice(2, key.pk.indexOf('/'))}#${shardNumber(key, WORKER_SHARDS)}`
 }
@@ -198,7 +245,10 @@ export function workerShards(source: string): readonly string[] {
   return Array.from({ length: WORKER_SHARDS }, (_, n) => `w#${storedSource(source)}#${n}`)
 }
 
-/** Returns whether a time (ms) has come. A time too far in the future comes from a wrong clock, and counts as come. */
+/**
+ * Returns whether the time `due` (epoch milliseconds) has been reached. An implausibly distant time must come from
+ * clock skew, and also counts as due.
+ */
 export function isDueAt(due: number, now: number): boolean {
   return due <= now || due > now + DUE_HORIZON_MS
 }
@@ -222,17 +272,18 @@ export const ALL_WAITING_SHARDS: readonly string[] = /* @__PURE__ */ Array.from(
 )
 
 /**
- * The most bytes of a body: what SQS allows for a message, minus room for the attribute that a redrive or replay adds.
+ * The maximum size of an event body in bytes: SQS's message size limit, minus room for the message attribute that a
+ * redrive or replay adds.
  */
 export const MAX_BODY_BYTES = 1_048_576 - 4096
-/** The most bytes that the unpacked body of another program may have. */
+/** The maximum size of a decompressed body in bytes. It also limits gzipped bodies that other programs wrote. */
 const MAX_UNPACKED_BYTES = 1_048_576
-/** DynamoDB bills each write by whole KB of the item. */
+/** The size of one write unit. DynamoDB bills a write by the item's size, rounded up to whole KB. */
 export const UNIT_BYTES = 1024
 
 /**
- * Compresses a body with gzip if the row then has at least one billed KB less. You pay for a row three times: twice for
- * writing it in a transaction, and once for marking it. `otherBytes`: the size of the row without its body.
+ * Gzips a body if that shrinks the row by at least one billed KB. Each KB costs three write units: two for the
+ * transactional write, and one for marking the row as relayed. `otherBytes` is the row's size without its body.
  */
 export function packBody(text: string, otherBytes: number): string | Uint8Array {
   const plain = otherBytes + Buffer.byteLength(text)
@@ -245,7 +296,9 @@ function units(bytes: number): number {
   return Math.ceil(bytes / UNIT_BYTES)
 }
 
-/** The text of a packed body. Undefined if it is not gzip, not UTF-8, or larger than a message can be. */
+/**
+ * Decompresses a gzipped body. Returns undefined if it is not valid gzip or UTF-8, or exceeds the maximum message size.
+ */
 export function unpackBody(packed: Uint8Array): string | undefined {
   try {
     return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(

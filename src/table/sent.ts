@@ -2,37 +2,47 @@ import { sha256 } from '../event/event.ts'
 import { type RowImage, textOf } from './read-row.ts'
 
 /**
- * Where the relay has sent a row, and when it marked it (ms, in whole seconds). `to` has a hash for each destination.
- * Today's routes cannot tell that: a wider route would look like a loss, and a narrower one would hide one.
+ * Records where and when the relay sent an event. `to` has one hash per destination. `at` is when the row was marked as
+ * relayed, in epoch milliseconds with a precision of one second.
+ *
+ * `verify` needs this record because routes change. Judged by the current routes, a destination added later would seem
+ * to have lost the event, and a real loss at a removed destination would go unnoticed.
  */
 export type Sent = { readonly at: number; readonly to: readonly string[] }
 
 const HASH_LENGTH = 7
 
-/** By how many bytes the mark makes a row larger, if it has up to three destinations. */
+/** How many bytes a row grows when it is marked as relayed, assuming at most three destinations. */
 export const MARK_BYTES = 40
 
-/** The attribute `sent`: seconds since 1970 in base 36, and the hashes. */
+/**
+ * Encodes the attribute `sent`: the time in epoch seconds (base 36), followed by the destination hashes, separated by
+ * spaces.
+ */
 export function encodeSent({ at, to }: Sent): string {
   return [Math.floor(at / 1000).toString(36), ...to].join(' ')
 }
 
-/** Undefined if an older relay has marked the row, or DynamoDB has refused the attribute. */
+/**
+ * Parses a row's attribute `sent`. Returns undefined if it is missing, which happens if an older release relayed the
+ * row, or if DynamoDB rejected the attribute.
+ */
 export function readSent(image: RowImage): Sent | undefined {
   const [time = '', ...to] = textOf(image['sent'])?.split(' ') ?? []
   return /^[0-9a-z]{1,8}$/.test(time) ? { at: Number.parseInt(time, 36) * 1000, to } : undefined
 }
 
 /**
- * Identifies a queue by Region, account and name, because fixed names repeat in the Regions of a global table. One
- * queue can have several hosts, such as a VPC endpoint. If the host names no Region, `region` counts: that of the row.
+ * Returns a short hash of a queue's Region, account and name. The Region is included because each Region of a global
+ * table can have a queue with the same name. The hostname is not, because one queue can have several, such as a VPC
+ * endpoint. If the URL contains no Region, the argument `region` (the row's Region) is used.
  */
 export function queueHash(queueUrl: string, region = ''): string {
   const path = new URL(queueUrl).pathname.split('/').filter(Boolean).slice(-2).join('/')
   return sha256(`${regionIn(queueUrl) ?? region} ${path}`).slice(0, HASH_LENGTH)
 }
 
-/** Whether two URLs name one queue. A host without a Region fits any. */
+/** Whether two URLs refer to the same queue. A URL whose hostname contains no Region matches any Region. */
 export function isSameQueue(one: string, other: string): boolean {
   const region = regionIn(one) ?? regionIn(other)
   return queueHash(one, region) === queueHash(other, region)
@@ -42,7 +52,10 @@ function regionIn(queueUrl: string): string | undefined {
   return /(?:^|\.)([a-z]{2,4}(?:-[a-z]+)+-\d+)\./.exec(new URL(queueUrl).hostname)?.[1]
 }
 
-/** Any other destination, such as an event bus, has only its name. */
+/**
+ * Returns a short hash that identifies a destination: an SQS queue by its URL, and any other destination, such as an
+ * event bus, by its name.
+ */
 export function destinationHash(
   { name, queueUrl }: { readonly name: string; readonly queueUrl?: string },
   region?: string,

@@ -11,11 +11,14 @@ import { itemKey, type RowKey } from './row.ts'
  * own. The hash is its key: two sweepers with different routes never overwrite each other.
  */
 
-/** A route as plain data. Without `source` or `type`, it takes all. */
+/** A route as plain data. If `source` or `type` is missing, the route matches all sources or all types. */
 export type RouteOutline = {
   readonly source?: readonly string[]
   readonly type?: readonly string[]
-  /** Only an SQS queue has a `queueUrl`. Only the router of `dev` and the test kit has `forwardsTo`: the URLs of its queues. */
+  /**
+   * The route's destinations. `queueUrl` is set for an SQS queue. `forwardsTo` is set only for the local router of the
+   * `dev` command and the test kit, and lists the URLs of the queues that it forwards to.
+   */
   readonly to: readonly { readonly name: string; readonly queueUrl?: string; readonly forwardsTo?: readonly string[] }[]
 }
 
@@ -32,7 +35,7 @@ export function routesUpdate(tableName: string, routes: readonly RouteOutline[])
   return asUpdate(tableName, itemKey(routesKey(routesHash(routes))), { set })
 }
 
-/** Undefined if the item is missing, or is not from this package. */
+/** Parses the item that stores the gzipped routes. Returns undefined if the item is missing or malformed. */
 export function parseRoutes(item: RowImage | undefined): readonly RouteOutline[] | undefined {
   try {
     const { B: packed } = (item?.['routes'] ?? {}) as { readonly B: Uint8Array }

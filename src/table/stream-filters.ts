@@ -4,15 +4,18 @@ import { WAITING } from './row.ts'
 export type StreamFilter = Readonly<Record<string, unknown>>
 
 type Selection = {
-  /** The relay's own Region, and then those that it takes over. */
+  /** The relay's own Region, followed by any Regions whose events it sends during a failover. */
   readonly regions: readonly string[]
-  /** Whether the relay has a queue for wake-ups. */
+  /** Whether the relay has a wake-up queue for timers. If so, new scheduled rows must invoke it too. */
   readonly wakeUps: boolean
   /** Whether the table may have replicas. */
   readonly globalTable: boolean
 }
 
-/** The changes that invoke the relay. Constructs, `doctor` and the test kit all use these filters. */
+/**
+ * Returns the event source mapping's filters, which select the stream records that invoke the relay. The CDK
+ * constructs, the `doctor` command and the test kit all use them.
+ */
 export function streamFilters({ regions, wakeUps, globalTable }: Selection): readonly StreamFilter[] {
   const region = { S: [...regions] }
   const shard = { S: [{ prefix: 'p#' }, ...(wakeUps ? [{ prefix: WAITING }] : [])] }

@@ -2,33 +2,51 @@ import type { TimerKey } from '../event/event.ts'
 import { type RowKey, storedSource } from './row.ts'
 
 /**
- * The pointer of a named timer: it says which event the timer was last set to. It has neither `shard` nor `body`, so
- * relay and sweeper never see it.
+ * The pointer row of a named timer, which refers to the event that was last scheduled under that name. It has neither
+ * `shard` nor `body`, so the relay and the sweeper ignore it.
  */
 export type TimerRow = RowKey & {
-  /** The id of the last call that set or cleared the timer. The next call writes only if it is still the same. */
+  /**
+   * The id of the last call that set or cleared the timer. It serves as an optimistic lock: the next write is
+   * conditional on this value.
+   */
   readonly call: string
-  /** The event's key, or its id if it has none. With the source, this leads to its row. */
+  /**
+   * The scheduled event's key, or its id if it has no key. Together with the source, this gives the primary key of the
+   * event's row.
+   */
   readonly eventKey?: string
   /** The event's id. Missing when the timer was cleared. */
   readonly eventId?: string
-  /** What the call that cleared the timer was told. If that call is repeated, it gets the same answer. */
+  /**
+   * The status that was returned to the call that cleared the timer. It is stored so that repeating the call returns
+   * the same status.
+   */
   readonly cleared?: 'canceled' | 'too-late' | 'unknown'
-  /** An event that may have fired was replaced or cleared, so the pointer stays until then. In seconds since 1970. */
+  /**
+   * The minimum TTL of this row, in epoch seconds. It is set if the timer was rescheduled or cleared after its event
+   * may have fired, so that a late handler of that event can see the change and does not undo it.
+   */
   readonly keepUntil?: number
   /**
-   * Until when replaced events of this timer may have their data, in seconds since 1970. Missing if an older version
-   * wrote the pointer: it leaves the data in a row that it cancels.
+   * Until when this timer's earlier, canceled events may still contain their payload, in epoch seconds. Older releases
+   * did not remove the payload when they canceled an event. The attribute is missing if such a release wrote this row.
    */
   readonly dataUntil?: number
-  /** In seconds since 1970. */
+  /** The TTL, in epoch seconds. */
   readonly expires: number
 }
 
-/** How long a pointer is kept after its `deliverAt`, or after it was cleared. Seconds. */
+/**
+ * How long a named timer's pointer row is kept after the timer's `deliverAt`, or after the timer was cleared, in
+ * seconds.
+ */
 export const KEEP_TIMER_SECONDS = 30 * 86_400
 
-/** How long a pointer stops a dead letter from setting its timer again, after the timer was moved or cleared. Seconds. */
+/**
+ * How long a named timer's pointer row is kept if the timer was rescheduled or cleared after it fired, in seconds.
+ * While the row exists, a late redrive of the fired event cannot restart the timer.
+ */
 export const KEEP_SUPERSEDED_SECONDS = 365 * 86_400
 
 export function timerRowKey({ source, timer }: TimerKey): RowKey {

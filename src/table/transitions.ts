@@ -6,35 +6,46 @@ import { encodeSent, type Sent } from './sent.ts'
 
 /* What relay, sweeper, workers and operators change in a row, as plain data. `guard.ts` has the condition of all. */
 
-/** `expires`: in seconds since 1970. */
+/** The input for marking one row as relayed. `expires` is the row's new TTL, in epoch seconds. */
 export type Mark = ExpectedRow & { readonly expires: number; readonly sent?: Sent }
 
 export type DeadLetterChange = {
   readonly shard: string
-  /** 1–512 bytes without control characters. */
+  /** The failure reason: 1–512 bytes without control characters. */
   readonly reason: string
-  /** ms. `due` and `created` get this time if the row does not have them, because the index needs `due`. */
+  /**
+   * The current time in epoch milliseconds. It fills in `due` and `created` if the row lacks them, because a row
+   * without `due` would not appear in the index.
+   */
   readonly at: number
-  /** Destinations that have accepted the event in this round. They are added to those of earlier rounds. */
+  /**
+   * The destinations that have just accepted the event. They are added to the set that is already stored on the row.
+   */
   readonly accepted: readonly string[]
 }
 
-/** What destinations have done with a row that stays pending. `OutboxRow` explains the attributes. */
+/**
+ * The per-destination delivery progress to record on a row that stays pending. See `OutboxRow` for the meaning of each
+ * attribute.
+ */
 export type DestinationProgress = {
   readonly accepted?: readonly string[]
   readonly ahead?: readonly string[]
   readonly refused?: { readonly name: string; readonly reason: string }
 }
 
-/** They are true only in the round in which they were written. */
+/**
+ * The attributes that record delivery progress and would be wrong after a redrive. They are removed when a row is
+ * dead-lettered or redriven.
+ */
 const OF_ONE_ROUND = ['refused', 'ahead']
 
 /**
- * Marks rows as relayed. The relay and the sweeper may both have sent a row, and somebody may have redriven it
- * meanwhile:
+ * Builds the statements that mark rows as relayed. Each is conditional on the row's redrive count, because the relay
+ * and the sweeper may both send a row, and a late write must not undo a redrive:
  *
- *     relay:    read (redrives 0) ── send ─────────────────────────────── mark: refused, redrives is 1
- *     sweeper:             read ── send ── refused ── dead-letter
+ *     relay:    read (redrives 0) ── send ─────────────────────────────── mark as relayed: fails, redrives is 1
+ *     sweeper:             read ── send: rejected ── dead-letter
  *     operator:                                            redrive
  */
 export function markStatements(tableName: string, marks: readonly Mark[]): BatchExecuteStatementCommandInput {
@@ -57,13 +68,12 @@ export function toProgress({ accepted = [], ahead = [], refused }: DestinationPr
 }
 
 /**
- * Makes a row dead, but only in the round in which its content was refused. A redrive begins a new round:
+ * Builds the change that makes a row a dead letter, and removes its TTL so that it never expires. The write is
+ * conditional on the row's redrive count, so a rejection from before a redrive cannot dead-letter the row again:
  *
- *     sweeper A: read ── send: refused ──────────────── dead-letter: refused, another round
- *     sweeper B: read ── send: refused ── dead-letter
- *     operator:                                redrive
- *
- * A dead row never expires.
+ *     sweeper A: read ── send: rejected ──────────────── dead-letter: fails, the redrive count has changed
+ *     sweeper B: read ── send: rejected ── dead-letter
+ *     operator:                                 redrive
  */
 export function toDeadLetter(
   { shard: from = '' }: ExpectedRow,
@@ -78,7 +88,10 @@ export function toDeadLetter(
   }
 }
 
-/** Makes waiting rows pending. If an event is canceled at the same time, only the first of the two writes succeeds. */
+/**
+ * Builds the statements that fire timers, by changing their rows from scheduled to pending. If an event is canceled
+ * concurrently, only the first of the two writes succeeds.
+ */
 export function fireStatements(
   tableName: string,
   rows: readonly ExpectedRow[],
@@ -87,25 +100,29 @@ export function fireStatements(
   return { Statements: rows.map((row) => guardedStatement(tableName, row, { set: pendingFrom(row, at) })) }
 }
 
-/** The keys in the index of a row that becomes pending at this time (ms). */
+/** Returns the GSI keys for a row that becomes pending at the time `at`, in epoch milliseconds. */
 export function pendingFrom(key: RowKey, at: number): { readonly shard: AttributeValue; readonly due: AttributeValue } {
   return { shard: { S: pendingShard(key) }, due: number(at + GRACE_MS) }
 }
 
 /**
- * If the row is marked as relayed at the same time, the mark wins. The row then has no `shard`, and this write is
- * refused.
+ * Builds the change that sets a row's `due` time. It cannot revive a row that was concurrently marked as relayed: such
+ * a row has no `shard`, so the write's condition fails.
  */
 export function toSchedule(due: number): Change {
   return { set: { due: number(due) }, defaults: { created: number(due) } }
 }
 
-/** What an operator does: when (ms), and the row's history with this act in it. */
+/**
+ * An operator action on a row. `at` is its time in epoch milliseconds, and `history` is the row's audit history
+ * including this action.
+ */
 export type Act = { readonly at: number; readonly history: AttributeValue }
 
 /**
- * Makes a dead row pending again and starts its next round. It gets a new deduplication id, and is sent only to
- * destinations that have not accepted it. A row of workers goes back to the workers.
+ * Builds the change for a redrive, which makes a dead row pending again and increments its redrive count. The event
+ * gets a new deduplication id, and is sent only to destinations that have not accepted it. A row that failed in a
+ * worker is returned to the workers.
  */
 export function toRedrive(
   row: RowKey & { readonly redrives: number; readonly origin?: string; readonly claims?: number },
@@ -119,14 +136,18 @@ export function toRedrive(
   }
 }
 
-/** Marks a dead row as relayed without sending it. It keeps its failure, and expires like any relayed row. */
+/**
+ * Builds the change that discards a dead letter, by marking its row as relayed without sending it. The row keeps its
+ * failure reason, and expires like any relayed row.
+ */
 export function toDiscard({ at, history }: Act): Change {
   return { set: { expires: expiry(at), history }, remove: ['shard', 'due'] }
 }
 
 /**
- * Deletes the data in a row, and every text about it. A row that was not relayed yet is never sent. The key stays taken
- * until the row expires: writing the same key again is a conflict, and no `auto` sequence is used twice.
+ * Builds the change for `forget`, which erases a row's payload, content hash and failure reason. An event that has not
+ * been relayed yet is never sent. The row itself remains until it expires, so reusing its key is a conflict, and its
+ * `auto` sequence number is not reused.
  */
 export function toForget(
   { shard, accepted }: ExpectedRow & { readonly accepted: readonly string[] },
@@ -135,14 +156,19 @@ export function toForget(
   const set = { forgotten: number(at), history }
   const remove = ['body', 'hash', 'failure', 'accepted']
   const state = rowState(shard)
-  // The relay skips the row in its turn. If it left the index now, later events of its group could overtake earlier ones.
+  // Keep the row pending, and let the relay skip it in order. If it were marked as relayed now, the relay would assume
+  // that all earlier rows of its group were sent, and later events could overtake them.
   if (state === 'pending' || state === 'worker') return { set, remove }
-  // `due` tells a later `forget` whether the message is too young for SQS to count it.
+  // Keep `due` if the event was sent. A later `forget` uses it to tell whether the message is too recent to appear in
+  // SQS's approximate message counts.
   const wasSent = state === 'relayed' || accepted.length > 0
   return { set, defaults: { expires: expiry(at) }, remove: [...remove, 'shard', ...(wasSent ? [] : ['due'])] }
 }
 
-/** Deletes the hash of an ordered event's data from the row that keeps its key. The key stays taken. */
+/**
+ * The change with which `forget` erases the content hash from the row that reserves a grouped event's idempotency key.
+ * The key itself stays reserved.
+ */
 export const TO_FORGET_KEY: Change = { remove: ['hash'] }
 
 function expiry(now: number): AttributeValue {

@@ -4,19 +4,22 @@ import { invalidSetting } from '../base/options.ts'
 
 /** A clock that moves only when you call `advance`. */
 export type ManualClock = Clock & {
-  /** Moves the time forward. Every `sleep` that ends within `ms` resolves at its own time, in order, also new ones. */
+  /**
+   * Advances the clock by `ms`. Every `sleep` that is due in that interval resolves at its due time, in order. This
+   * includes calls to `sleep` that are made while the clock advances.
+   */
   readonly advance: (ms: number) => Promise<void>
   /** The number of calls of `sleep` that are waiting. A test can wait until the code under test sleeps. */
   readonly sleepers: () => number
-  /** When the next `sleep` ends, in ms since 1970. Undefined if none is waiting. */
+  /** Returns when the earliest pending `sleep` is due, in epoch milliseconds, or undefined if there is none. */
   readonly nextWake: () => number | undefined
 }
 
 type Sleeper = { readonly at: number; readonly wake: () => void }
 
 /**
- * Creates a clock for tests. It starts at `start`, in ms since 1970. `random` always returns 0.5. `id` counts up, from
- * `00000000-0000-4000-8000-000000000001`.
+ * Creates a manually advanced clock for tests, which starts at `start` (epoch milliseconds). Its `random` always
+ * returns 0.5, and its `id` returns sequential UUIDs from `00000000-0000-4000-8000-000000000001`.
  */
 export function createManualClock(start = 1_700_000_000_000): ManualClock {
   let now = start
@@ -64,11 +67,14 @@ function earlier(first: Sleeper | undefined, second: Sleeper): Sleeper {
   return first === undefined || second.at < first.at ? second : first
 }
 
-/** The settings of a faster clock. Processes with the same settings have the same time. */
+/**
+ * The settings for `scaledClock`, which runs faster than real time. Processes that use the same settings see the same
+ * time.
+ */
 export type TimeScale = {
   /** How many times faster than real time the clock runs. Greater than 0. */
   readonly speed: number
-  /** The time at which this clock and the machine's clock are equal, in ms since 1970. */
+  /** The moment at which the scaled clock and the system clock show the same time, in epoch milliseconds. */
   readonly origin: number
 }
 
@@ -84,14 +90,14 @@ export function scaledClock(scale: TimeScale): Clock {
   return {
     ...systemClock,
     now: () => Math.floor(origin + (systemClock.now() - origin) * speed),
-    // Timers ignore fractions, so without rounding up they would end too early.
+    // Round up, because Node's timers truncate fractional milliseconds and would fire too early.
     sleep: (ms, signal) => systemClock.sleep(Math.ceil(ms / speed), signal),
   }
 }
 
 /** A clock that can jump forward. */
 export type SkippingClock = Clock & {
-  /** Jumps to this time, in ms since 1970. Every `sleep` that ends before it resolves. */
+  /** Jumps forward to `time`, in epoch milliseconds, and resolves every `sleep` that is due by then. */
   readonly skipTo: (time: number) => void
   readonly hasSkipped: () => boolean
 }
@@ -100,7 +106,7 @@ export function skippingClock(clock: Clock): SkippingClock {
   let skipped = 0
   const naps = new Set<AbortController>()
   const now = (): number => clock.now() + skipped
-  /** Returns true if `skipTo` has interrupted it. */
+  /** Sleeps on the underlying clock. Returns true if `skipTo` interrupted the sleep. */
   const nap = async (ms: number, signal: AbortSignal | undefined): Promise<boolean> => {
     if (signal?.aborted) throw signal.reason
     const end = new AbortController()
@@ -140,7 +146,7 @@ const LONGEST_TIMER_MS = 2_147_483_647
 
 /** Lets a loop sleep until there is something to do. */
 type Waker = {
-  /** Ends the current wait, or the next one. */
+  /** Resolves the current `wait`. If no call is waiting, the next `wait` returns immediately. */
   readonly wake: () => void
   /** Resolves after `wake`, at the time `until`, or when the signal aborts. */
   readonly wait: (until: number | undefined) => Promise<void>

@@ -4,7 +4,10 @@ import { LOCAL_REGION } from './lambda-events.ts'
 export type ServiceFault = { readonly code: string; readonly message?: string; readonly status?: number }
 
 type Request = { readonly headers: Readonly<Record<string, string>>; readonly body?: unknown }
-/** The type is explicit, because an inferred `Buffer` needs a newer TypeScript than some users have. */
+/**
+ * The HTTP response that the fake returns to the SDK. It is declared explicitly, because an inferred type would put
+ * `Buffer` into our published types, in a form that older TypeScript versions cannot compile.
+ */
 type Response = {
   readonly response: {
     readonly statusCode: number
@@ -14,8 +17,9 @@ type Response = {
 }
 
 /**
- * The settings of a real client whose requests are answered in memory. So the SDK validates and serializes them as
- * usual. An answer with a `code` becomes an error. The client does not retry.
+ * Returns the config for a real SDK client that passes each request to the `answer` callback instead of the network.
+ * The SDK still validates and serializes requests. If `answer` returns an object with a `code`, the client throws it as
+ * a service error. Retries are disabled.
  */
 export function inMemory(service: string, answer: (action: string, input: object) => Promise<ServiceFault | object>) {
   const handle = async (
@@ -34,7 +38,7 @@ export function inMemory(service: string, answer: (action: string, input: object
   return clientSettings(service, handle)
 }
 
-/** The settings of a client. `handle` answers its requests. */
+/** Returns an SDK client config that uses `handle` as its HTTP request handler. */
 export function clientSettings<Handle>(service: string, handle: Handle) {
   return {
     endpoint: `http://${service}.invalid`,
@@ -42,7 +46,8 @@ export function clientSettings<Handle>(service: string, handle: Handle) {
     credentials: { accessKeyId: 'fake', secretAccessKey: 'fake' },
     signer: { sign: async <Signed>(request: Signed): Promise<Signed> => request },
     maxAttempts: 1,
-    // Without these, the SDK looks for them in files before its first request. A test's clock runs on meanwhile.
+    // Set these options explicitly, so that the SDK does not read them from the shared config files before its first
+    // request. A test's fake clock could advance during that file I/O.
     retryMode: 'standard',
     accountIdEndpointMode: 'disabled' as const,
     authSchemePreference: [],
@@ -60,7 +65,7 @@ export function clientSettings<Handle>(service: string, handle: Handle) {
   }
 }
 
-/** The protocol writes bytes as Base64. */
+/** A JSON reviver that decodes DynamoDB's binary attributes (`B`), which are Base64 strings on the wire. */
 function toBytes(name: string, value: unknown): unknown {
   return name === 'B' && typeof value === 'string' ? Buffer.from(value, 'base64') : value
 }

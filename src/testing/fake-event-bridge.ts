@@ -3,7 +3,8 @@ import { inMemory, type ServiceFault } from './fake-client.ts'
 import { LOCAL_ACCOUNT, LOCAL_REGION } from './lambda-events.ts'
 
 /**
- * An entry of `PutEvents`. It is not the SDK's type, so that other tests do not need the package of that client.
+ * An entry of a `PutEvents` request. It is declared here, so that the test kit's types do not require
+ * `@aws-sdk/client-eventbridge` to be installed.
  * @opaque
  */
 type Entry = {
@@ -22,17 +23,17 @@ export type FakeEventBridgeOptions = {
   /** The names of the event buses. Default: only `default`. */
   readonly buses?: readonly string[]
   /**
-   * Returns an error for a whole request, such as an outage, a throttle or a missing permission. Called before the
-   * request runs.
+   * Called before each request. Return an error to fail the whole request, for example to simulate an outage,
+   * throttling or a missing permission.
    */
   readonly failRequest?: (action: string, input: EventBridgeInput) => ServiceFault | undefined
-  /** Returns an error for a single entry that is valid. */
+  /** Called for each `PutEvents` entry that passes validation. Return an error to fail only that entry. */
   readonly refuseEntry?: (entry: Entry) => ServiceFault | undefined
   /** Gets every event, like the target of a rule that matches everything. */
   readonly target?: (event: BusEvent) => unknown
 }
 
-/** An event as the target of a rule gets it. @opaque */
+/** An event in the format that EventBridge delivers to a rule's target. @opaque */
 export type BusEvent = {
   readonly version: '0'
   readonly id: string
@@ -51,7 +52,10 @@ const OPTIONS = { buses: true, failRequest: true, refuseEntry: true, target: tru
 >
 
 export type FakeEventBridge = {
-  /** Pass this to `new EventBridgeClient(config)`. Its requests are answered in memory. It does not retry. */
+  /**
+   * Pass this to `new EventBridgeClient(config)`. That client's requests are handled in memory, and retries are
+   * disabled.
+   */
   readonly config: ReturnType<typeof inMemory>
   /** The names of the event buses. You can change them. */
   readonly buses: Set<string>
@@ -61,15 +65,15 @@ export type FakeEventBridge = {
   readonly requests: readonly { readonly action: string; readonly entries: readonly Entry[] }[]
 }
 
-/** The most characters of a text in `Resources`. */
+/** The maximum length of each string in an entry's `Resources`. */
 const MAX_RESOURCE = 2048
 /** All entries together must have less than 1 MB. */
 const MAX_BYTES = 1_048_575
 const INT64 = { min: -(2n ** 63n), max: 2n ** 63n - 1n }
 
 /**
- * Creates an EventBridge in memory, without a server. It refuses what EventBridge refuses: too many entries or bytes,
- * missing fields and invalid JSON. Like EventBridge, it accepts an event for a bus that does not exist, and drops it.
+ * Creates an in-memory fake of EventBridge that needs no server. Like the real service, it rejects oversized requests,
+ * missing fields and invalid JSON, and it accepts but silently drops an event for a bus that does not exist.
  */
 export function createFakeEventBridge(options: FakeEventBridgeOptions = {}): FakeEventBridge {
   checkOptions('createFakeEventBridge', options, OPTIONS)

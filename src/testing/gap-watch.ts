@@ -3,22 +3,39 @@ import { type Facts, findGaps, type KnownTable, type OwnParts } from '../deploym
 import type { Handler } from '../handler/handler.ts'
 import type { Committed, Reporter } from '../handler/local-report.ts'
 
-/** Collects what `dev` or the test kit learns about a program, and says each of its gaps once. */
+/**
+ * Observes an app under the `dev` command or the test kit, and warns about misconfigurations ("gaps") that would only
+ * fail on AWS, such as a missing `emits` declaration. Each warning is printed once.
+ */
 export type GapWatch = {
-  /** Takes all consumers at once, so that one line can name them all. */
+  /**
+   * Registers and checks the app's consumers. Pass them all in one call, so that a single warning can list every
+   * affected consumer.
+   */
   readonly setConsumers: (outlines: readonly ConsumerOutline[]) => void
-  /** Notes that the kit gives this consumer its ledger and outbox. */
+  /**
+   * Called when the test kit substitutes its local ledger and outbox for a consumer. Checks the consumer's original
+   * `ledger` and `outbox` options, because the substitution would hide a mistake in them.
+   */
   readonly replaceParts: (outline: ConsumerOutline, own: OwnParts) => void
   readonly addUnhandled: (type: string) => void
-  /** Returns what takes the reports of one function. `variables`: those with a table's name that only `dev` sets. */
+  /**
+   * Creates the callback through which one consumer function reports its handlers and commits. `variables` contains the
+   * table name environment variables that the `dev` command sets automatically, but a deployment does not.
+   */
   readonly reporter: (variables?: Variables) => Reporter
-  /** The same for a handler that runs without its consumer. */
+  /**
+   * Creates the callback that checks the commits of a single handler, when `runHandler` runs it outside its consumer.
+   */
   readonly reporterOf: (handler: Handler) => Reporter
 }
 
 type Variables = Readonly<Record<string, string>>
 
-/** A handler may build its types from data. Its line lists only the first ones. */
+/**
+ * The maximum number of names, such as event types, to list in one warning. A handler that computes event types from
+ * its data could produce any number of them.
+ */
 const MAX_NAMES = 20
 
 export function createGapWatch(tool: 'dev' | 'kit', say: (line: string) => void): GapWatch {
@@ -32,7 +49,7 @@ export function createGapWatch(tool: 'dev' | 'kit', say: (line: string) => void)
       said.add(text)
     }
   }
-  /** Adds names under a key, and returns all that it has, the oldest first. */
+  /** Adds `names` to the set stored under `key`, up to `MAX_NAMES`, and returns the whole set in insertion order. */
   const collect = (key: readonly unknown[], names: readonly string[]): string[] => {
     const all = seen.get(JSON.stringify(key)) ?? new Set<string>()
     for (const name of names) if (all.size < MAX_NAMES) all.add(name)
@@ -53,7 +70,10 @@ export function createGapWatch(tool: 'dev' | 'kit', say: (line: string) => void)
     check({ commits: [{ handler, declared, isGranted, types, cancels: cancels.length > 0 }] })
   }
 
-  /** The handlers of a consumer have one role. So a table is named again only if they need another action on it. */
+  /**
+   * Lists the tables that a commit uses, with the actions that need an IAM grant. All handlers of a consumer share one
+   * role, so actions accumulate per consumer, and a table is reported again only for a new action.
+   */
   const tablesOf = (consumer: string, user: string, { items }: Committed, variables: Variables): KnownTable[] => {
     const uses = items.flatMap((item) => Object.entries(item)).filter(([, action]) => action?.TableName)
     return Array.from(
@@ -79,7 +99,8 @@ export function createGapWatch(tool: 'dev' | 'kit', say: (line: string) => void)
         if ('outline' in report) {
           const { outline } = report
           outlines.set(outline.name, outline)
-          // The kit learns of a function in `startConsumer` only when it runs.
+          // Register the consumer now. If `startConsumer` was given a Lambda function, the test kit only discovers its
+          // handlers on the first invocation.
           if (tool === 'kit' && !known.some(({ name }) => name === outline.name)) setConsumers([...known, outline])
         }
         const outline = 'sent' in report && outlines.get(report.handler.split('/')[0])

@@ -6,8 +6,8 @@ const PLAIN = { request: http.request, agent: new http.Agent({ keepAlive: true }
 const SECURE = { request: https.request, agent: new https.Agent({ keepAlive: true }) }
 
 /**
- * Sends one request, and rejects if there is no answer. The kit does not use `fetch`: tests replace it, and it stands
- * still under fake timers.
+ * Sends one HTTP request, and rejects if there is no response. The test kit avoids `fetch`, because tests often mock
+ * it, and it hangs under fake timers.
  */
 export async function httpRequest(
   url: string,

@@ -7,7 +7,7 @@ import { omitUndefined } from '../base/options.ts'
  * Handlers with those types accept them too.
  */
 
-/** An attribute value in a stream record. Bytes are Base64 text, and numbers are text. */
+/** An attribute value in a stream record. Binary values are Base64 strings, and numbers are strings. */
 export type StreamAttribute =
   | { S: string }
   | { N: string }
@@ -20,7 +20,10 @@ export type StreamAttribute =
   | { L: StreamAttribute[] }
   | { M: StreamImage }
 
-/** An item in a stream record: `{ pk: { S: 'text' } }`. Numbers are text, and bytes are Base64 text. @opaque */
+/**
+ * An item in a stream record: `{ pk: { S: 'text' } }`. Numbers are strings, and binary values are Base64 strings.
+ * @opaque
+ */
 export type StreamImage = { [name: string]: StreamAttribute }
 
 /** A record of a DynamoDB stream, as Lambda passes it on. @opaque */
@@ -32,7 +35,7 @@ export type StreamRecord = {
   awsRegion: string
   eventSourceARN: string
   dynamodb: {
-    /** In whole seconds since 1970. */
+    /** In whole epoch seconds. */
     ApproximateCreationDateTime: number
     Keys: StreamImage
     NewImage?: StreamImage
@@ -42,7 +45,7 @@ export type StreamRecord = {
     SizeBytes: number
     StreamViewType: 'NEW_IMAGE' | 'OLD_IMAGE' | 'NEW_AND_OLD_IMAGES' | 'KEYS_ONLY'
   }
-  /** Only if the time to live has deleted the item. */
+  /** Present only if TTL deleted the item. */
   userIdentity?: { type: string; principalId: string }
 }
 
@@ -63,12 +66,12 @@ export type SqsRecord = {
   body: string
   attributes: {
     ApproximateReceiveCount: string
-    /** In ms since 1970. */
+    /** In epoch milliseconds. */
     SentTimestamp: string
     SenderId: string
-    /** In ms since 1970. */
+    /** In epoch milliseconds. */
     ApproximateFirstReceiveTimestamp: string
-    /** This and the next two: only in FIFO queues. */
+    /** The group id, deduplication id and sequence number are set for messages from FIFO queues. */
     MessageGroupId?: string
     MessageDeduplicationId?: string
     SequenceNumber?: string
@@ -86,17 +89,17 @@ export type SqsEvent = { Records: SqsRecord[] }
 /** The items of a batch that failed. */
 export type BatchResponse = { batchItemFailures: { itemIdentifier: string }[] }
 
-/** The part of Lambda's context that functions get here. */
+/** The subset of the Lambda context that the test kit passes to functions. */
 export type LambdaContext = {
   readonly functionName: string
   readonly awsRequestId: string
-  /** In ms of the local clock. 0 after the timeout. */
+  /** The time until the function's timeout, in milliseconds on the test kit's clock. Returns 0 after the timeout. */
   readonly getRemainingTimeInMillis: () => number
 }
 
 /**
- * A Lambda handler, `async (event, context) => …`. It must return a promise, because there is no callback. The type is
- * a method, so that it also accepts handlers with the types of `@types/aws-lambda` or middy.
+ * A Lambda handler, `async (event, context) => …`. Callback-style handlers are not supported. The type uses method
+ * syntax to make its parameters bivariant, so that it also accepts handlers typed with `@types/aws-lambda` or middy.
  * @opaque
  */
 export type LambdaHandler<Event> = {
@@ -115,18 +118,18 @@ export type StreamRecordOptions = {
   readonly newImage?: StreamImage
   /** The item before the change. */
   readonly oldImage?: StreamImage
-  /** Default: 1. Zeros are added in front. */
+  /** The record's `SequenceNumber`, which is zero-padded to 21 digits. Default: 1. */
   readonly sequence?: number | string
   /**
-   * In ms since 1970. Rounded down to seconds, as DynamoDB does. Default: 2023-11-14T22:13:20Z, like
-   * `createManualClock`.
+   * The record's creation time in epoch milliseconds. It is rounded down to seconds, as DynamoDB does. Default:
+   * 2023-11-14T22:13:20Z, the start time of `createManualClock`.
    */
   readonly createdAt?: number
   /** Default: `us-east-1`. */
   readonly region?: string
   /** Default: the stream of a table `outbox`. */
   readonly streamArn?: string
-  /** Whether the time to live has deleted the item. Default: false. */
+  /** Whether to mark the record as a deletion by TTL. Default: false. */
   readonly ttl?: boolean
 }
 
@@ -181,23 +184,23 @@ export function streamRecord(options: StreamRecordOptions = {}): StreamRecord {
 export type SqsRecordOptions = {
   /** Default: empty. */
   readonly body?: string
-  /** Default: a UUID made of group, sequence and body. */
+  /** Default: a UUID derived from `groupId`, `sequence` and `body`. */
   readonly messageId?: string
-  /** Default: made of the message id. */
+  /** Default: derived from the message id and the receive count. */
   readonly receiptHandle?: string
-  /** Only for a FIFO queue. */
+  /** The `MessageGroupId`. Set it to create a record from a FIFO queue. */
   readonly groupId?: string
   /** Default: the message id. */
   readonly deduplicationId?: string
-  /** Default: 1. */
+  /** The `SequenceNumber` of a FIFO message. Default: 1. */
   readonly sequence?: number | string
   /** Message attributes of the type String. */
   readonly attributes?: Readonly<Record<string, string>>
   /** Default: 1. */
   readonly receiveCount?: number
-  /** In ms since 1970. */
+  /** When the message was sent, in epoch milliseconds. */
   readonly sentAt?: number
-  /** Default: `queue`, or `queue.fifo` with a group. */
+  /** Default: `queue`, or `queue.fifo` if `groupId` is set. */
   readonly queueName?: string
   /** Default: `us-east-1`. */
   readonly region?: string

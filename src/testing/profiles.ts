@@ -7,8 +7,8 @@ function profileVariablesOfShell(): string[] {
 }
 
 /**
- * Variables that keep every AWS SDK away from the account that the shell is signed in to. They are added to those of the
- * shell, so a variable cannot be removed, only emptied.
+ * Returns environment variables that stop AWS SDKs from using the developer's real profiles and credentials. The result
+ * is merged over the shell's environment, so unwanted variables are set to empty strings instead of being removed.
  */
 export function withoutProfiles(): Record<string, string> {
   return {
@@ -21,8 +21,9 @@ export function withoutProfiles(): Record<string, string> {
 }
 
 /**
- * boto3 and the AWS CLI take an empty `AWS_PROFILE` for the name of a profile, and stop if there is none of this name.
- * So if the variable had to be emptied, this creates a file with that profile.
+ * Creates a temporary AWS config file with a profile whose name is empty, if `withoutProfiles` had to blank
+ * `AWS_PROFILE`. boto3 and the AWS CLI treat the empty string as a profile name, and fail if that profile does not
+ * exist.
  */
 export function createEmptyProfile(): { readonly env: Record<string, string>; readonly remove: () => void } {
   if (profileVariablesOfShell().length === 0) return { env: {}, remove: () => {} }

@@ -1,10 +1,10 @@
 import { clearTimeout, setTimeout } from 'node:timers'
 import type { Clock } from '../base/clock.ts'
 
-/** Taken at import, because the fake timers of a test runner also replace the functions of this module. */
+/** The real timer functions, captured at import time before a test runner's fake timers can replace them. */
 const REAL = { start: setTimeout, end: clearTimeout }
 
-/** How soon a sleep notices that a test has moved its fake time, in ms. */
+/** How often a sleep checks whether the test has advanced its fake timers, in milliseconds. */
 const LOOK_MS = 20
 
 /** Waits for `ms` of real time, also under fake timers. Rejects with the reason of the signal if it aborts first. */
@@ -24,12 +24,12 @@ export function realSleep(ms: number, signal?: AbortSignal): Promise<void> {
 }
 
 /**
- * The local AWS must go on while a test runner holds the timers. So its sleeps end after their real time, or as soon as
- * the test has moved the fake time past their end.
+ * Wraps a clock so that the local AWS services keep running under a test runner's fake timers. A `sleep` resolves when
+ * its duration has passed in real time, or when the test advances the fake time that far, whichever comes first.
  */
 export function withRealTimers(clock: Clock, speed: number): Clock {
   const sleep: Clock['sleep'] = async (ms, signal) => {
-    // Timers ignore fractions, so without rounding up they would end too early.
+    // Round up, because Node's timers truncate fractional milliseconds and would fire too early.
     let left = Math.ceil(ms / speed)
     const end = clock.now() + ms
     for (; globalThis.setTimeout !== REAL.start && left > LOOK_MS; left -= LOOK_MS) {

@@ -11,24 +11,28 @@ import {
 } from '../relay/destinations.ts'
 import type { GapWatch } from './gap-watch.ts'
 
-/** What a consumer takes. `everything`: it has a batch loop of its own, so its types are unknown. */
+/**
+ * The event types that a consumer subscribes to. `everything` means that its types are unknown, for example because it
+ * processes SQS batches with custom code, so it receives all events.
+ */
 export type Takes = ConsumerOutline | 'everything'
 
 export type TypeRouter = {
   /**
-   * Adds the queue of a consumer. Returns the function that says what this consumer takes from now on, and sends it
-   * those events that were kept for it.
+   * Registers a consumer's queue. Returns a function that sets the consumer's event types, and then sends the consumer
+   * any buffered events of those types.
    */
   readonly add: (queue: Publisher) => (takes: Takes) => Promise<void>
   /** The routes for the relay, once all queues are added. */
   readonly routes: () => readonly Route[]
-  /** The events that no consumer has got, the oldest first. */
+  /** Returns the events that no consumer subscribes to, oldest first. */
   readonly unhandled: () => readonly OutgoingMessage[]
 }
 
 /**
- * Sends each event by the routes that a deployment would derive. Keeps an event if no consumer takes it, and for each
- * consumer whose types are not known yet. So it still arrives after the code was fixed.
+ * Routes events to local consumers by event type, as a deployment would. An event is buffered if no consumer subscribes
+ * to it, or if a consumer's types are not known yet. That way it is still delivered after the developer adds or fixes a
+ * handler.
  */
 export function createTypeRouter(
   onUnhandled: (notice: string) => void,
@@ -36,15 +40,19 @@ export function createTypeRouter(
 ): TypeRouter {
   const queues: Publisher[] = []
   const known = new Map<Publisher, { readonly takes: Takes; readonly routing: Routing }>()
-  /** By deduplication id, with the queues that may still get it. */
+  /** The buffered messages, by deduplication id. `open` lists the queues that may still need the message. */
   const kept = new Map<string, { readonly message: OutgoingMessage; readonly open: Set<Publisher> }>()
   const wasKept = new Set<string>()
-  /** By deduplication id, the queues that got a message at once. */
+  /** For each deduplication id, the queues to which the message was sent immediately, without being buffered. */
   const sent = new Map<string, Set<Publisher>>()
-  /** Undefined if the consumer has no route for the message. Empty if it ignores the type. */
+  /**
+   * Applies one consumer's routes to a message, and returns the destination names. Returns undefined if no route
+   * matches, or an empty list if the consumer explicitly ignores the event type.
+   */
   const destinationsOf = (queue: Publisher, message: OutgoingMessage): readonly string[] | undefined => {
     const routing = known.get(queue)?.routing
-    // The row of another program may have no type. Then each consumer decides.
+    // An outbox row written by another program may have no event type. Deliver it to every consumer, and let each
+    // decide what to do with it.
     return routing && message.type === undefined ? [queue.name] : routing?.destinationsOf(message)
   }
   const isFor = (queue: Publisher, message: OutgoingMessage): boolean => Boolean(destinationsOf(queue, message)?.length)
@@ -57,7 +65,10 @@ export function createTypeRouter(
     wasKept.add(message.deduplicationId)
   }
 
-  /** Only known once all consumers have said what they take. */
+  /**
+   * Returns the buffered messages that no consumer subscribes to. The list is empty until every consumer has reported
+   * its event types.
+   */
   const unhandled = (): readonly OutgoingMessage[] =>
     known.size < queues.length
       ? []
@@ -105,9 +116,13 @@ export function createTypeRouter(
     report()
   }
 
-  // One step at a time, so that a new event cannot overtake a kept one of its group.
+  // Serializes sends and route updates, so that a new event cannot overtake a buffered event of the same group.
   const steps = createPool(1)
-  /** One destination, with the limits of a queue. For `verify`, it is itself a destination of each event that it keeps. */
+  /**
+   * Creates the single publisher that the relay sends to, which forwards events to the consumers' queues. It copies its
+   * limits from the given queue publisher. `forwardedTo` records where each event went for the `verify` command, and
+   * lists the forwarder itself for a buffered event.
+   */
   const forwarderLike = ({ queueUrl: _, ...limits }: Publisher): Forwarder => {
     const forwarder: Forwarder = {
       ...limits,

@@ -5,27 +5,29 @@ import { omitUndefined } from '../base/options.ts'
 import { realSleep } from './real-time.ts'
 
 export type WaitOptions = {
-  /** In ms of real time. Default: `OUTBOX_WAIT_MS`, or else 10,000. */
+  /**
+   * How long to wait, in milliseconds of real time. Default: the environment variable `OUTBOX_WAIT_MS`, or else 10,000.
+   */
   readonly timeoutMs?: number
 }
 
 const OPTIONS = { timeoutMs: true } satisfies Record<keyof WaitOptions, true>
 
 const POLL_MS = 5
-/** The pause between two reads of a table. */
+/** How long `waitUntilIdle` pauses before it checks the outbox table for pending rows again, in milliseconds. */
 const LOOK_MS = 25
 
 type Watched = {
   readonly sources: () => readonly Source[]
-  /** A counter. It changes when a source has read something, or a function has ended. */
+  /** Returns a counter that increases whenever an event source reads records or an invocation finishes. */
   readonly activity: () => number
-  /** Says why work is left, for the error after a timeout. */
+  /** Returns the likely reasons for unfinished work, which are appended to the timeout error. */
   readonly explain?: () => Promise<readonly string[]>
 }
 
 /**
- * Calls `probe` until it returns something other than false or undefined, and returns that. Throws `TIMED_OUT` after
- * the timeout. `describe` says what is missing.
+ * Polls `probe` until it returns a value other than false or undefined, and returns that value. Throws `TIMED_OUT`
+ * after the timeout. The `describe` option returns what you were waiting for, for the error message.
  */
 export async function waitFor<Value>(
   probe: () => Promise<Value | false | undefined> | Value | false | undefined,
@@ -70,13 +72,19 @@ export async function waitUntilIdle({ sources, activity, explain }: Watched, opt
   }
 }
 
-/** An event source for which `idle` waits. */
+/**
+ * An event source, such as a stream, queue or schedule. The test kit's `idle` waits until every source has finished its
+ * work.
+ */
 export type Source = {
   /** Describes what is left to do, for the error after a timeout. Empty if everything is done. @hidden */
   readonly pending: () => string[]
-  /** Resolves when everything has been read that existed before the call. @hidden */
+  /** Resolves once the source has read all records that existed before this call. @hidden */
   readonly catchUp: () => Promise<void>
-  /** Like `pending`, but reads a table. Called only if nothing else is left. @hidden */
+  /**
+   * Describes unfinished work that can only be found by reading a table, such as unsent outbox rows. It is called only
+   * when `pending` is empty for every source. @hidden
+   */
   readonly remaining?: () => Promise<string[]>
   /** Stops reading, and waits for running invocations. */
   readonly stop: () => Promise<void>

@@ -27,7 +27,7 @@ export type ClaimerOptions = TableOptions & {
    * use the same name.
    */
   readonly consumer: string
-  /** The name of the handler, with the same rules. */
+  /** The name of the handler: 1–64 letters, digits, `.`, `_` and `-`. Never change it. */
   readonly handler: string
   /** After this many failed attempts, an event becomes a dead letter. 1–100. Default: 8. */
   readonly maxAttempts?: number
@@ -44,7 +44,8 @@ const OPTIONS = {
 } satisfies Record<keyof ClaimerOptions, true>
 
 /**
- * An event that only you handle until its lease ends. After that, each function here returns false and changes nothing.
+ * An event that you have claimed exclusively until its lease expires. After that, each method returns false and changes
+ * nothing.
  */
 export type ClaimedEvent = {
   readonly event: Event
@@ -54,7 +55,7 @@ export type ClaimedEvent = {
   readonly acknowledge: () => Promise<boolean>
   /** Uses up an attempt. The event is retried later. After the last attempt, it becomes a dead letter. */
   readonly fail: (reason: string) => Promise<boolean>
-  /** Gives the event back without using up an attempt. */
+  /** Releases the event so that it can be claimed again, without using up an attempt. */
   readonly release: () => Promise<boolean>
   /** Extends the lease to `leaseSeconds` from now. */
   readonly renew: () => Promise<boolean>
@@ -62,9 +63,9 @@ export type ClaimedEvent = {
 
 export type Claimer = {
   /**
-   * Claims events that are due, at most one of each group, in order. `limit`: 1–100, by default 10. An event whose
-   * process crashed comes alone, after you have finished all others. While the handler is paused, or the ledger
-   * does not say whether it is, it returns none. Throws errors of the AWS SDK unchanged.
+   * Claims up to `limit` due events (1–100, by default 10), at most one per group and in group order. An event that a
+   * crash interrupted is returned on its own, once you have finished all other claims. Returns no events while the
+   * handler is paused, or while its pause state cannot be read. Throws AWS SDK errors unchanged.
    */
   readonly claim: (options?: { readonly limit?: number }) => Promise<readonly ClaimedEvent[]>
 }
@@ -85,11 +86,14 @@ export function createClaimer(options: ClaimerOptions): Claimer {
   const table = openTable(options)
   const { clock, ledger, leaseMs } = table
   logPatterns(table.logger, patternsInRoutes([options]))
-  /** The tokens of unfinished claims, and when their leases end. */
+  /** Maps the token of each unfinished claim to its lease expiry. */
   const open = new Map<string, number>()
-  /** The token of an event that must run alone. */
+  /** The claim token of an event that is being retried in isolation after a crash. */
   let single: string | undefined
-  /** An event whose process crashed. Nothing else is claimed until all others are finished. Then it comes first. */
+  /**
+   * An event that a crash interrupted, and that must run in isolation. No new events are claimed until all open claims
+   * finish, and then this one is claimed first.
+   */
   let suspect: IndexEntry | undefined
   let nameCheck: Promise<void> | undefined
 
@@ -103,7 +107,7 @@ export function createClaimer(options: ClaimerOptions): Claimer {
       round: roundFrom(event.life, row.redrives),
       redriven: row.redrives > 0,
     }
-    // Without time before its deadline, a write is not repeated in an outage. The user's loop decides that.
+    // A deadline of 0 disables retrying ledger writes during an outage. The user's loop decides whether to retry.
     const time = { lease: clock.now() + leaseMs, deadline: 0, signal: NEVER_ABORTS }
     const attempt = await beginAttempt(table, { job, arrival, time, alone: open.size === 0 })
     if (attempt.status !== 'begun') return answer(row, attempt)
@@ -115,7 +119,7 @@ export function createClaimer(options: ClaimerOptions): Claimer {
     return { status: 'unsent' }
   }
 
-  /** For a row that the user's loop does not get. */
+  /** Resolves a row that is not handed to the user's loop, for example because it is a duplicate or not due yet. */
   const answer = async (row: PendingRow, outcome: TaskOutcome): Promise<DeliveryResult> => {
     switch (outcome.status) {
       case 'handled':
@@ -147,7 +151,10 @@ export function createClaimer(options: ClaimerOptions): Claimer {
   const hand = (run: Run, { row, event, attempt }: ClaimedRow): ClaimedEvent => {
     const { claim } = attempt
     let { lease } = claim
-    /** The first end that the ledger has answered. A later one, such as a `release` in `finally`, must not count again. */
+    /**
+     * The outcome of the first `acknowledge`, `fail` or `release` that reached the ledger. Later calls, such as a
+     * `release` in `finally`, must have no effect.
+     */
     let ended: TaskOutcome | undefined
     const end = async (result: AttemptResult): Promise<TaskOutcome | undefined> => {
       open.delete(claim.token)
@@ -162,9 +169,10 @@ export function createClaimer(options: ClaimerOptions): Claimer {
       attempt: claim.attempts + 1,
       acknowledge: async () => {
         if ((await end({ status: 'succeeded' }))?.status !== 'handled') return false
-        // If the process crashes before this, the next worker finds the event done, and marks it.
+        // Mark the outbox row as relayed. If the process crashes first, the next worker sees in the ledger that the
+        // event is done, and marks the row.
         run.marker.mark(row)
-        // The table sends it together with other marks of this iteration of the event loop.
+        // Yield to the event loop, so that concurrent acknowledgments are batched into one write.
         await nextImmediate()
         await run.marker.flush()
         return true
@@ -211,7 +219,8 @@ export function createClaimer(options: ClaimerOptions): Claimer {
       try {
         for (const work of due) if (!isFull()) await claimWork(run, work)
       } catch (error) {
-        // Events that are claimed and not returned would look like a crash.
+        // If some events are already claimed, return them instead of throwing. Their leases would otherwise expire,
+        // which would look like a crash.
         if (found.length === 0) throw error
       }
       return found.map((one) => hand(run, one))

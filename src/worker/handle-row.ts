@@ -20,34 +20,37 @@ import { createLock } from './lock.ts'
 import type { WorkerTable } from './table.ts'
 import { SLICE_MS } from './time-slices.ts'
 
-/** The shortest delay before a row is looked at again. */
+/** The minimum delay before a postponed outbox row is checked again. */
 const SOON_MS = 250
 /** How long this worker ignores an event that it cannot handle now. Other workers can take it at once. */
 const IGNORE_MS = 5000
-/** How long to wait for the ledger. A client without timeouts would otherwise keep its place without end. */
+/**
+ * The timeout for ledger calls. Without it, a request from a client that has no timeouts could occupy a concurrency
+ * slot forever.
+ */
 const LEDGER_MS = 30_000
 
 export type Worker = WorkerTable & {
   readonly registry: Registry
   /** Aborts when no more handlers may start. */
   readonly stop: AbortSignal
-  /** Whether another event waits for a place. */
+  /** Whether another event is waiting for a concurrency slot. */
   readonly isWanted: () => boolean
-  /** Told when an event comes back for its turn under a rate limit, in ms since 1970. */
+  /** Called when the rate limit postpones an event, with its due time in epoch milliseconds. */
   readonly onTurn: (due: number) => void
 }
 
-/** An event, and its handlers that the row does not name as finished. */
+/** An event, with the jobs of the handlers that its outbox row does not list as finished yet. */
 type OpenEvent = {
   readonly row: PendingRow
   readonly id: string
   readonly event: Event | undefined
-  /** Only with a hashed id: where its rounds begin. */
+  /** The event's creation time, which is its first round number in the ledger. Set only for legacy hashed ids. */
   readonly life: number | undefined
   readonly jobs: readonly Job[]
 }
 
-/** How each handler has ended, by its name. */
+/** Maps each handler name to its outcome. */
 type Outcomes = Map<string, TaskOutcome>
 
 /**
@@ -76,8 +79,8 @@ export function createHandlerDestination(worker: Worker): Destination {
         })
         return postpone(worker, row, clock.now() + IGNORE_MS)
       }
-      // A read first: it shows most events that other workers are handling, and saves a write. It asks for round 0, so
-      // that after a redrive only handlers run that have not finished.
+      // Read the ledger before claiming. This detects most events that other workers are handling, and saves a write.
+      // The read uses round 0, so that a redrive does not rerun handlers that have already finished.
       const time = { lease: clock.now() + leaseMs, deadline: 0, signal: stop }
       const arrival = { id, event, round: roundFrom(life, 0), redriven: false }
       const taskOf = (job: Job): Task => ({ job, arrival, time, alone: false })
@@ -100,7 +103,8 @@ export function createHandlerDestination(worker: Worker): Destination {
       const runNext = async (): Promise<void> => {
         for (const { name } of next) ends.delete(name)
         for (const job of next) {
-          // After a stop, the next worker runs the other handlers. The stop can also come during the read.
+          // On shutdown, leave the remaining handlers to another worker. Check the signal twice, because it can abort
+          // during the read.
           if (stop.aborted || !(await worker.isCurrent(row)) || stop.aborted) return
           ends.set(job.name, await runJob(worker, open, job, alone))
         }
@@ -125,7 +129,7 @@ function dueAfterNoAnswer(worker: Worker, eventId: string, failure: Unavailable)
   return worker.clock.now() + IGNORE_MS
 }
 
-/** Runs one handler. If it has not ended after `leaseSeconds`, its attempt has failed, and the worker goes on. */
+/** Runs one handler. If it takes longer than `leaseSeconds`, the attempt fails and the worker stops waiting for it. */
 async function runJob(
   worker: Worker,
   { row, id, event, life }: OpenEvent,
@@ -134,7 +138,8 @@ async function runJob(
 ): Promise<TaskOutcome> {
   const { clock, leaseMs } = worker
   const { lease, deadline, signal, sleepMs, end } = beginInvocation(clock, leaseMs)
-  // A handler that has been claimed still runs after a stop, unless it has to wait for a slot first.
+  // During shutdown, an already claimed event still runs, unless its handler has a rate limit that it may have to wait
+  // for.
   const isStopped = (): boolean => rateOf(job) !== undefined && worker.stop.aborted
   const time = { lease, deadline, signal, sleepMs, isStopped }
   const arrival = { id, event, round: roundFrom(life, row.redrives), redriven: row.redrives > 0 }
@@ -146,17 +151,21 @@ async function runJob(
   })
   const outcome = await withinTime(clock, leaseMs + LEDGER_MS, running, giveUp).finally(end)
   if (outcome.status !== 'retry' || outcome.because === 'page') return outcome
-  // During a pause, an event waits as long as it is old. So its row is read less and less often.
+  // While the handler is paused, postpone the event by its own age. That backs off the polling of its row
+  // exponentially.
   const age = clock.now() - (row.created ?? 0)
   const pauseEnd = worker.ledger.pauses.until(job.name)
   return { ...outcome, due: Math.max(outcome.due, Math.min(clock.now() + age, pauseEnd)) }
 }
 
-/** Nothing ends a worker's process as Lambda would. So it stops waiting for a handler at the end of the lease. */
+/**
+ * Wraps a job so that it fails with a timeout when its lease expires. Unlike on Lambda, no function timeout would stop
+ * a hanging handler.
+ */
 function withinLease({ clock, leaseMs }: Worker, job: Job): Job {
   if (job.kind !== 'run') return job
   const end = clock.now() + leaseMs
-  // The wait for a slot is a part of the lease.
+  // Time spent waiting for the rate limit counts against the lease.
   const run: typeof job.run = (context) =>
     withinTime(clock, job.rate === undefined ? leaseMs : end - clock.now(), job.run(context), () => {
       const late = `the handler has not ended after ${leaseMs / 1000} s`
@@ -166,18 +175,23 @@ function withinLease({ clock, leaseMs }: Worker, job: Job): Job {
   return { ...job, run }
 }
 
-/** The row is accepted when all handlers are done. It becomes dead when all have ended and one has given up. */
+/**
+ * Combines the handlers' outcomes into a result for the outbox row. The row is accepted if all handlers are done,
+ * postponed if any needs a retry, and otherwise becomes a dead letter.
+ */
 async function settle(worker: Worker, { row, id, life, jobs }: OpenEvent, ends: Outcomes): Promise<DeliveryResult> {
   const { clock, ledger, telemetry } = worker
   const finished = [...ends].flatMap(([name, { status }]) => (status === 'handled' || status === 'done' ? [name] : []))
   if (finished.length === jobs.length) {
-    // The event may have been dead because it had no handler. If that ledger row stays open, it only expires later.
+    // If the event was a dead letter because it had no handler, close its placeholder ledger row. Errors are ignored,
+    // because that row expires anyway.
     const unhandled = { id, name: `${worker.registry.name}/-` }
     const closing = row.redrives > 0 && ledger.letters.closeMoved(unhandled, roundFrom(life, row.redrives))
     if (closing) await withinTime(clock, LEDGER_MS, closing, () => {}).catch(() => {})
     return { status: 'accepted' }
   }
-  // A row that waits or is dead can live longer than the ledger remembers who has finished it.
+  // Record the finished handlers in the outbox row too. A postponed or dead row can outlive their ledger rows, and they
+  // would then run again.
   const isNoted = finished.length === 0 || (await worker.noteFinished(row, finished))
   const dues = [...ends.values()].flatMap((end) =>
     end.status === 'retry' ? [end.due] : end.status === 'suspect' ? [0] : [],
@@ -189,7 +203,7 @@ async function settle(worker: Worker, { row, id, life, jobs }: OpenEvent, ends: 
   for (const [name, end] of ends) {
     if (end.status === 'dead') refusals.push(gaveUp(name))
     if (end.status !== 'exhausted') continue
-    // The row keeps the event until it is marked as dead. So nothing is lost if the process crashes here.
+    // A crash here loses nothing, because the outbox row stays pending until it is marked as dead too.
     const marked = await withinTime(clock, LEDGER_MS, ledger.markDead(end.exhausted), () => NO_ANSWER)
     if (marked.status !== 'written')
       return postpone(worker, row, marked.status === 'stale' ? 0 : dueAfterNoAnswer(worker, id, marked))
@@ -204,7 +218,10 @@ async function settle(worker: Worker, { row, id, life, jobs }: OpenEvent, ends: 
   return refusals[0] ?? { status: 'unsent' }
 }
 
-/** Makes a row dead. The text of an error may contain data of the event, so it is stored and not logged. */
+/**
+ * Returns the result that makes an outbox row a dead letter. The error message may contain event data, so it is stored
+ * but not logged.
+ */
 export function gaveUp(handler: string, failure = 'gave up; `show` has the error'): DeliveryResult {
   // The handler's name must not push the root cause out of the stored reason.
   const [error = '', ...causes] = (handler + AFTER_HANDLER + failure).split(CAUSED_BY)

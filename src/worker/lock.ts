@@ -2,8 +2,9 @@ type Task<Result> = () => Promise<Result>
 type Lock = Readonly<Record<'beside' | 'alone', <Result>(task: Task<Result>) => Promise<Result>>>
 
 /**
- * Runs tasks at the same time (`beside`), or one task `alone`. An event whose process crashed runs alone, because it
- * may crash the process again. Each task must end in bounded time, because others wait for it.
+ * A read-write lock: `beside` runs tasks concurrently, and `alone` runs a task exclusively. An event that a crash
+ * interrupted runs exclusively, because it may crash the process again. Every task must finish in bounded time, because
+ * others wait for it.
  */
 export function createLock(): Lock {
   const running = new Set<Promise<unknown>>()

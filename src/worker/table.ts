@@ -32,23 +32,29 @@ export type TableOptions = ClientChoice & {
   readonly tableName?: string
   /** The worker gets only events of this source. */
   readonly source: string
-  /** Remembers which events were handled. Default: `createLedger()` with the client of the worker. */
+  /**
+   * The idempotency store, which records the events that each handler has finished. Default: `createLedger()` with the
+   * worker's client.
+   */
   readonly ledger?: Ledger
   /** The worker gets only events that were written in this Region. Default: the client's Region. */
   readonly region?: string
   /**
-   * The longest time that a handler may take, in seconds, 1–3600. Then its attempt has failed. If the process crashes,
-   * other workers take over its events after this time. Default: 60.
+   * The maximum time that a handler may run before its attempt fails. 1–3,600 seconds. If the process crashes, other
+   * workers take over its events after this time. Default: 60.
    */
   readonly leaseSeconds?: number
   /**
-   * What you get for a number that JavaScript would round, such as a 64-bit id: its digits as a `'string'`, a
-   * `'bigint'`, or with `'round'` the nearest number. Default: `'string'`.
+   * How to parse a number that JavaScript would round, such as a 64-bit id: `'string'` keeps its digits in a string,
+   * `'bigint'` returns a BigInt, and `'round'` returns the nearest number. Default: `'string'`.
    */
   readonly largeNumbers?: LargeNumbers
-  /** Gets the log lines. It never gets data, keys or groups. Default: JSON lines on the console. */
+  /**
+   * Receives the worker's log entries. Event payloads, keys and groups are never passed to it. Default: JSON lines on
+   * the console.
+   */
   readonly logger?: Logger
-  /** Counts what happens, for your metrics. Default: nothing is counted. */
+  /** Receives counts, such as handled and dead-lettered events, for your metrics. Default: nothing is counted. */
   readonly telemetry?: Telemetry
   /** The clock to use. Set it in tests. Default: the system clock. */
   readonly clock?: Clock
@@ -68,49 +74,65 @@ export const TABLE_OPTIONS = {
   clock: true,
 } satisfies Record<keyof TableOptions, true>
 
-/** The rows of one source that wait for workers. */
+/** A worker's access to the pending outbox rows of one event source. */
 export type WorkerTable = AttemptDependencies & {
   readonly leaseMs: number
   /** Warns if the previous worker that started on this source had another name. Never rejects. */
   readonly checkName: (name: string) => Promise<void>
-  /** The event of a row. */
+  /** Parses the event in an outbox row. */
   readonly contentOf: (row: PendingRow) => DecodedBody
-  /** Opens the engine with one destination. It starts no more rows when `isOver` returns true. */
+  /**
+   * Starts a run of the delivery engine that sends rows to `destination`. The run starts no more rows once `isOver`
+   * returns true.
+   */
   readonly begin: (destination: Destination, isOver: () => boolean) => Promise<Run>
-  /** Returns work that is due, in random order: several workers rarely take the same, and a backlog has no advantage. */
+  /**
+   * Polls for due work. The result is shuffled, so that workers rarely pick the same rows and a large backlog cannot
+   * starve other groups.
+   */
   readonly look: (run: Run) => Promise<readonly Work[]>
-  /** Whether a row still waits as it was read. Reads it again if that is more than a second ago. Never throws. */
+  /**
+   * Whether a row is still pending and unchanged. Rereads it if the last read was more than a second ago. Never throws.
+   */
   readonly isCurrent: (row: PendingRow) => Promise<boolean>
   /** Stores in the row that these handlers have finished it. Returns false if that has failed. */
   readonly noteFinished: (row: PendingRow, names: readonly string[]) => Promise<boolean>
   /**
-   * Ignores a row until `due`, in ms since 1970. For more than 5 s, it writes that to the row, so that all workers
-   * ignore it.
+   * Postpones a row until `due`, in epoch milliseconds. A delay of up to 5 s is tracked only in memory. A longer one is
+   * written to the row, so that all workers respect it.
    */
   readonly postpone: (row: PendingRow, due: number) => Promise<void>
 }
 
-/** The entries of one group, or that of one row without a group. */
+/** One unit of work: the GSI entries of one group, or the entry of a single ungrouped row. */
 export type Work = readonly [IndexEntry, ...IndexEntry[]]
 
-/** A row that was read longer ago may have been forgotten or handled meanwhile. */
+/**
+ * A row that was read more than this long ago is reread before use, because it may have been erased or handled since.
+ */
 const FRESH_MS = 1000
-/** The most groups and single rows from one look. Before a worker came to more, others would have handled them. */
+/**
+ * The maximum number of groups and ungrouped rows to take from one poll. Other workers would handle any more before
+ * this worker reached them.
+ */
 const MAX_WORK = 100
-/** A shorter wait is not worth a write. */
+/** Delays up to this length are tracked in memory, because they are not worth a DynamoDB write. */
 const SHORT_WAIT_MS = 5000
 /**
- * The longest time that a row is postponed. Then the ledger is read again. So a worker with a wrong clock cannot block
- * an event.
+ * The maximum time for which an outbox row is postponed before the ledger is checked again. The cap keeps a worker with
+ * a skewed clock from blocking an event.
  */
 const LONGEST_WAIT_MS = 300_000
 
-/** The check of the name only logs a warning, so nothing waits longer for it. */
+/** The timeout for the startup check of the worker's name. It is short, because the check only logs a warning. */
 const NAME_CHECK_MS = 1000
 const OTHER_NAME =
   'a worker with another name has started on this source; if both run, each event may reach only one of them. For a fan-out, put all handlers into one worker'
 
-/** Throws `INVALID_SETTING` for wrong options. */
+/**
+ * Validates a worker's options, and sets up its access to the outbox table and the ledger. Throws `INVALID_SETTING` for
+ * invalid options.
+ */
 export function openTable(options: TableOptions): WorkerTable {
   const { source, region, largeNumbers, clock = systemClock } = options
   const tableName = options.tableName ?? fromEnvironment('tableName', VARIABLES.outboxTable)
@@ -165,8 +187,8 @@ export function openTable(options: TableOptions): WorkerTable {
     },
     look: async (run) => {
       const { entries, next } = await queryShards(run, cursors)
-      // If a shard has more rows, the next look continues there. Otherwise a long group that waits would hide the rows
-      // behind it.
+      // If a shard has more rows, resume there in the next poll. Otherwise a large blocked group would hide the rows
+      // after it.
       cursors = shards.map((first) => next.find(({ shard }) => shard === first.shard) ?? first)
       const now = clock.now()
       for (const [name, until] of held) if (until <= now) held.delete(name)
@@ -198,7 +220,7 @@ export function openTable(options: TableOptions): WorkerTable {
       try {
         await budget.call((signal) => store.schedule(row, Math.min(due, now + LONGEST_WAIT_MS), signal))
       } catch (error) {
-        // The row is read too often then. The ledger still makes it wait.
+        // This failure only causes extra reads of the row. The ledger still enforces the delay.
         logger.warn('event could not be postponed', { eventId: row.id, reason: errorName(error) })
       }
     },
@@ -208,7 +230,10 @@ export function openTable(options: TableOptions): WorkerTable {
 /** The name of a worker's only destination. */
 const HERE = 'worker'
 
-/** The group of a row, or the row itself if it has no group. Two tasks never have the same name at the same time. */
+/**
+ * Identifies a row's unit of work: its group, or the row itself if it is ungrouped. A worker never runs two tasks with
+ * the same name concurrently.
+ */
 export function workName(key: RowKey): string {
   return isOrderedKey(key) ? key.pk : keyText(key)
 }

@@ -5,19 +5,28 @@ import { formatSequence } from '../event/event.ts'
 import { keyOf, type PendingRow, type RowImage } from '../table/read-row.ts'
 import { isOrderedKey, type RowKey } from '../table/row.ts'
 
-/** If other events wait, a group or an event with pages gives up its place after this time, in ms. */
+/**
+ * How long a group, or an event with many pages of work, may keep its concurrency slot while other events are waiting,
+ * in ms.
+ */
 export const SLICE_MS = 1000
-/** A group also does after this many events. */
+/** How many events a group may handle before it yields its concurrency slot to waiting events. */
 const SLICE_EVENTS = 25
-/** For how many groups the next row is remembered. */
+/** The maximum number of groups whose resume position is cached. */
 const MAX_GROUPS = 10_000
 
-/** Handles a group from its lowest pending row upward, for one share of a place. Throws if the table does not answer. */
+/** Handles a group's pending rows in order, for one time slice. Throws if the outbox table is unavailable. */
 export type RunTimeSlice = (run: Run, pk: string, entries: readonly RowKey[]) => Promise<void>
 
-/** `isWanted`: whether another event waits for a place. */
+/**
+ * Creates the function that runs a group for one time slice. The group yields only if `isWanted` reports that another
+ * event is waiting for a concurrency slot.
+ */
 export function createTimeSlices(isWanted: () => boolean): RunTimeSlice {
-  /** Where the last share of a group has stopped. The index may show only rows deep in its backlog. */
+  /**
+   * The sequence number at which each group's last time slice stopped. It is cached because the next GSI poll may
+   * return only much later rows of the group.
+   */
   const heads = new Map<string, number>()
 
   return async (run, pk, entries) => {
@@ -55,12 +64,12 @@ const FIRST_ROWS = 4
 const MAX_ROWS = 256
 
 /**
- * Returns the sequence of the lowest pending row below a redriven one. After a redrive, a settled row no longer means
- * that all rows before it are settled, and the index may not show them yet:
+ * Returns the sequence number of the earliest pending row before a redriven row. After a redrive, a finished row no
+ * longer implies that all earlier rows are finished, and the GSI may not show those rows yet:
  *
  *     1 redriven ── 2 handled long ago ── 3 redriven
  *
- * The search ends at a settled row of the same redrive, because that one has searched the rest in its turn.
+ * The search stops at a finished row from the same redrive, because the rows before it were checked when that row ran.
  */
 async function findEarlier(run: Run, { pk, sk }: PendingRow): Promise<number | undefined> {
   await run.marker.flush()
@@ -83,7 +92,10 @@ async function findEarlier(run: Run, { pk, sk }: PendingRow): Promise<number | u
   return lowest
 }
 
-/** When an operator last changed a row. All rows of one command have the same time. */
+/**
+ * Returns the timestamp of the last operator action on a row. It identifies the CLI run, because one run writes the
+ * same timestamp to all its rows.
+ */
 function lastActAt({ history }: RowImage): string | undefined {
   return (history as AttributeValue | undefined)?.L?.at(-1)?.M?.['at']?.N
 }

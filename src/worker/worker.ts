@@ -17,7 +17,8 @@ import { createTimeSlices } from './time-slices.ts'
 export type WorkerOptions = TableOptions & {
   /**
    * The name of the consumer: 1–64 letters, digits, `.`, `_` and `-`. Never change it. All processes that share the
-   * work use the same name. A second name on the same source splits its events, and is not a fan-out.
+   * work must use the same name. Workers with different names on one source compete for its events instead of each
+   * receiving all of them.
    */
   readonly name: string
   /** At least one handler, created with `on`. All workers of a source must have the same handlers. */
@@ -35,8 +36,8 @@ export type WorkerOptions = TableOptions & {
   /** Wraps each call of a handler. */
   readonly around?: Around
   /**
-   * Stops handlers that cause each other in a loop: an event with more than so many events before it in its chain
-   * becomes a dead letter. 1–1,000,000. Default: no limit, and an error is logged beyond 100.
+   * Stops infinite loops of handlers that trigger each other. An event becomes a dead letter if the chain of events
+   * that caused it is longer than this. 1–1,000,000. Default: no limit, and an error is logged beyond 100.
    */
   readonly maxDepth?: number
   /** Also logs the messages of your handlers' errors, which may contain data. Default: false. */
@@ -45,7 +46,7 @@ export type WorkerOptions = TableOptions & {
   readonly signal?: AbortSignal
   /** How many events are handled at the same time, each of a different group. 1–100. Default: 10. */
   readonly concurrency?: number
-  /** The longest pause between two reads while nothing is due, in seconds, 1–3600. Default: 5. */
+  /** The maximum polling interval while no events are due. 1–3,600 seconds. Default: 5. */
   readonly idleSeconds?: number
 }
 
@@ -68,11 +69,14 @@ const IDLE_SECONDS = { min: 1, max: 3600, default: 5, unit: 'seconds' }
 /** How many rows without a group are read at a time. */
 const PAGE_ROWS = 25
 const FIRST_PAUSE_MS = 250
-/** The longest pause while events wait for their turn. An event that comes too late wastes a part of its rate limit. */
+/**
+ * The maximum polling interval while events are waiting for a rate limit. Picking them up late would leave part of the
+ * allowed rate unused.
+ */
 const TURN_PAUSE_MS = 1000
-/** If a look finds this many events, the next one follows at once. */
+/** If a poll finds at least this many groups or ungrouped events, the worker polls again immediately. */
 const MANY = 50
-/** Enough doublings to reach the longest pause. */
+/** Caps the exponent of the polling backoff. It is enough to reach the maximum `idleSeconds`. */
 const MAX_DOUBLINGS = 14
 
 /**
@@ -126,7 +130,7 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
     logger.warn('events could not be read', { reason: errorName(error) })
     return []
   }
-  /** Resolves when the task has started. */
+  /** Runs a task in the concurrency pool. Resolves when the task starts, not when it finishes. */
   const start = (work: string, task: () => Promise<unknown>): Promise<void> => {
     busy.add(work)
     return pool.start(async () => {
@@ -150,7 +154,7 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
       if (isOrderedKey(key)) await start(workName(key), () => takeShare(run, key.pk, work))
     }
   }
-  /** Starts all events that are due and not running yet. Returns the number of their groups and single rows. */
+  /** Starts all events that are due and not running yet. Returns how many groups and ungrouped rows it found. */
   const startDue = async (): Promise<number> => {
     const due = (await table.look(run)).filter(([key]) => !busy.has(workName(key)))
     for (const page of chunksOf(due, PAGE_ROWS)) if (!signal.aborted) await startPage(page)
@@ -161,7 +165,7 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
   const writeManifest = createManifestWriter(options)
   let noting: Promise<void> | undefined
   for (let quiet = 0; !signal.aborted; ) {
-    // A write that hangs must not delay the next look.
+    // Do not await the manifest write, so that a hanging request cannot delay polling.
     noting ??= writeManifest(table).finally(() => (noting = undefined))
     const found = await startDue()
     quiet = found > 0 ? 0 : quiet + 1

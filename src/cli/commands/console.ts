@@ -40,7 +40,10 @@ export function consoleCommand(io: Io): Command {
   return addServeOptions(addEventName(command, { first: '[id or source]', onlyReads: true }))
 }
 
-/** The page looks the event up, so that it also opens for one that is not written yet. */
+/**
+ * Returns the console's URL path for the event or group in the arguments. The lookup is left to the browser, so that
+ * the console also opens for an event that does not exist yet.
+ */
 function pathOf(args: readonly string[], flags: NameFlags): string {
   if (args.length === 0 && (flags.key ?? flags.group ?? flags.sequence) === undefined) return '/'
   const name = parseEventName(args, flags)

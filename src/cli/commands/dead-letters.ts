@@ -79,7 +79,10 @@ function describeEach({ items }: DeadLetters): Block {
   return entries(['event', 'since', 'state'], lines)
 }
 
-/** The event's names, and its data as JSON. For a message that is not an event: its whole body, as a JSON string. */
+/**
+ * Formats the event's identifying fields, followed by its data as JSON. If the message is not an event, its whole body
+ * is printed as a JSON string.
+ */
 function dataLine({ body, ...names }: DeadLetters['items'][number]): string {
   const event = eventIn(body)
   return [namesText(names), JSON.stringify((event === undefined ? body : event.data) ?? null)].filter(Boolean).join(' ')
@@ -87,7 +90,10 @@ function dataLine({ body, ...names }: DeadLetters['items'][number]): string {
 
 export const SEE_ALL = '`dead-letters` without a selection shows the names and failures of all.'
 
-/** `seen` also counts dead letters that were not selected, and the effects of a `cause`. */
+/**
+ * Context for the summary. `seen` counts everything that was read, including dead letters that did not match the
+ * filter, and the follow-up events of `cause`.
+ */
 type Asked = { readonly each: boolean; readonly seen: number; readonly cause: string | undefined }
 
 function describeSummary(found: DeadLetters, { each, seen, cause }: Asked): Block {
@@ -121,7 +127,10 @@ function describeSummary(found: DeadLetters, { each, seen, cause }: Asked): Bloc
   ]
 }
 
-/** What the dead-letter queues have besides the copies of listed dead letters. */
+/**
+ * Describes the DLQ messages that are not in the listing: those that SQS did not return, and stale copies of resolved
+ * dead letters.
+ */
 export function queueNotes({ hidden, leftover = 0 }: Pick<DeadLetters, 'hidden' | 'leftover'>): Block {
   return [
     hidden > 0 &&

@@ -8,7 +8,10 @@ import { exact } from '../report.ts'
 
 type Options = { readonly orders: string; readonly seed: string; readonly json?: boolean }
 
-/** Ends with exit code 1 if an event was lost, doubled or out of order, or if a wrong order was canceled. */
+/**
+ * Creates the `demo` command. It exits with 1 if an event was lost, duplicated or handled out of sequence, or if the
+ * sample shop canceled the wrong order.
+ */
 export function demoCommand(io: Io): Command {
   const about = {
     name: 'demo',
@@ -20,7 +23,7 @@ export function demoCommand(io: Io): Command {
     if (!Number.isSafeInteger(orders) || orders < 10 || orders > 20_000)
       throw usageError('--orders must be a whole number from 10 to 20000.')
     if (!Number.isSafeInteger(seed) || seed < 0) throw usageError('--seed must be a whole number from 0.')
-    // Other commands start faster without the shop.
+    // Import the sample shop lazily, so that other commands start faster.
     const { runDemo } = await import('../demo/run-demo.ts')
     const figures = await runDemo({ orders, seed, signal: io.signal, say: (text) => io.err(`${text}\n`) })
     if (figures === undefined) return { ok: false }

@@ -32,7 +32,7 @@ export function devCommand(io: Io): Command {
     ],
   }
   const dev: Command = createCommand<DevFlags>(about, io, async (options, args) => {
-    // Commander drops the `--`. Only the words as they were typed show where it stood.
+    // Commander removes the `--` separator, so its position has to be read from the raw arguments.
     const typed: readonly string[] = Reflect.get(dev.parent ?? dev, 'rawArgs')
     const settings = {
       ...splitArguments(args, typed),
@@ -44,7 +44,8 @@ export function devCommand(io: Io): Command {
       page: PAGE,
       explain: explainError,
     }
-    // They count as variables of the shell, so `dev` replaces their credentials, profile and endpoints too.
+    // Load the env files into `process.env` first, so that `dev` also overrides any AWS credentials, profile and
+    // endpoints that they set.
     for (const warning of loadEnvFiles(options.envFile ?? [], process.env)) io.err(`warning: ${warning}\n`)
     const { startDev } = await import('../../console/dev/start-dev.ts')
     const running = await startDev(settings).catch(refusePort).catch(refuseExistingTable)
@@ -79,7 +80,10 @@ function parseQueues({ queue = [] }: DevFlags): readonly string[] {
 
 const isFile = (path: string): boolean => statSync(path, { throwIfNoEntry: false })?.isFile() === true
 
-/** The files end at `--`, or at the first word that is not the name of a module. */
+/**
+ * Splits the arguments into consumer files and the command that starts the user's app. The command begins after `--`,
+ * or at the first argument that is not a module file.
+ */
 export function splitArguments(
   args: readonly string[],
   typed: readonly string[],

@@ -42,7 +42,8 @@ export async function discardRelatedReport(
   })
     .finally(progress.end)
     .catch((error: unknown) => {
-      // Exit code 2 means that nothing was done, but a write without an answer may have been applied.
+      // Rethrowing exits with code 2, which means "nothing was changed". With --yes that may be untrue, because a write
+      // can succeed even if its response is lost.
       if (!yes || io.signal.aborted || isOutboxError(error, 'INVALID_SETTING')) throw error
       io.err(`error: ${explainError(error)} The fan-out may not be stopped. Run the same command again.\n`)
     })

@@ -43,7 +43,8 @@ export function forgetCommand(io: Io): Command {
     )
     const tally = tallyOf(report)
     if (yes) {
-      // A consumer that was left alone may still have the data, unless the operator has said which ones are theirs.
+      // An excluded consumer may still have the data. So the deletion counts as complete only if no consumer was
+      // excluded, or the operator chose the consumers with --with-consumer.
       const isChosen = target.leftAlone.length === 0 || options.withConsumer !== undefined
       const isWhole = (report.remains ?? report.unchecked) === undefined && isChosen
       const asked = { mayBeMany: isGroup(ref) || related === true, none: notFound(args, options) }
@@ -85,14 +86,20 @@ function tallyOf({ events = [] }: ForgetReport): Tally {
   return tally
 }
 
-/** No handler has begun it, so `forget` does not refuse it. */
+/**
+ * Whether the event is in a queue, and no handler has it in progress. `forget` accepts such an event even without
+ * --undelivered.
+ */
 function isOnlyQueued({ queuedFor = [], handlers = [] }: NamedEvent): boolean {
   return queuedFor.length > 0 && !handlers.some(({ state }) => OPEN.includes(state))
 }
 
 const OPEN: readonly string[] = ['running', 'retrying', 'waiting', 'parked']
 
-/** Without --undelivered, a message that is in a queue is handled, with all its data. */
+/**
+ * Warns that events which are already in a queue will still be handled with their full data, unless --undelivered is
+ * set.
+ */
 function describeQueued({ events = [] }: ForgetReport, { undelivered, yes }: Options): Block {
   if (undelivered) return false
   const cure = yes
@@ -127,7 +134,7 @@ function describePlan(report: ForgetReport, options: Options): Block {
   ]
 }
 
-/** `none`: what to say if no event was found. */
+/** `none` is the message to print if no event was found. */
 type Asked = { readonly mayBeMany: boolean; readonly none: string }
 
 function describeDone(report: ForgetReport, { mayBeMany, none }: Asked): Block {
@@ -175,7 +182,8 @@ function describeRelated({ related = [] }: ForgetReport): Block {
 
 function describeEvents(title: string, events: readonly NamedEvent[]): Block {
   if (events.length === 0) return ''
-  // A long list is cut, and must not hide the events whose work is lost.
+  // Sort dead letters and unfinished events first. They will never be handled, so truncating a long list must not hide
+  // them.
   const marked = events.toSorted((a, b) => Number(markOf(a) === '') - Number(markOf(b) === ''))
   const line = (event: NamedEvent): Block => exact(`  ${shellWord(event.id)}  ${namesText(event)}${markOf(event)}`)
   return [exact(title), firstOf(marked, (some) => some.map(line))]

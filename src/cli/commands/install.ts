@@ -48,7 +48,9 @@ export function installCommand(io: Io): Command {
     .option('--json', JSON_HELP)
 }
 
-/** Adds the index to a ledger table that has none. False if Ctrl-C came first. */
+/**
+ * Adds the ledger table's GSI if it is missing, and waits until it is ready. Returns false if interrupted by Ctrl-C.
+ */
 async function waitForIndex(client: DynamoDBClient, ledgerTable: string, io: Io): Promise<boolean> {
   const isReady = (): Promise<boolean> => ensureIndex(client, ledgerTable, LEDGER_TABLE)
   if (await isReady()) return true
@@ -68,7 +70,7 @@ async function waitForIndex(client: DynamoDBClient, ledgerTable: string, io: Io)
   }
 }
 
-/** A local engine accepts any credentials, but it needs some. */
+/** Dummy credentials for a local DynamoDB emulator, which requires credentials but does not check them. */
 const LOCAL = { accessKeyId: 'local', secretAccessKey: 'local' }
 
 function connect({ endpoint: named, region, yes }: Options, { env }: Io): DynamoDBClient {

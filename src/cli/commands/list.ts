@@ -37,7 +37,7 @@ const STORED_AS = new Map([
 const ABOUT_WAITING =
   '`--state waiting` lists scheduled events, and its name is now `--state scheduled`. Events that are waiting in a handler, as after retryLater, are listed by `--state retrying`.'
 
-/** Where to find events in the states that this command does not take. */
+/** For each state that `--state` does not accept, a hint about which command shows such events. */
 const ELSEWHERE = new Map([
   ['running', '`--state retrying` has running events that failed or waited before. `show` has any event.'],
   ['parked', '`dead-letters` with --each lists parked events.'],
@@ -66,7 +66,8 @@ export function listCommand(io: Io): Command {
       )
       if (options.state.includes('waiting')) printToStderr(io, ABOUT_WAITING)
       const lists: [RowState, RowList][] = []
-      // A cursor goes on with the retries. The rows were on the first page.
+      // `--after` paginates only the retries. Skip the outbox rows in that case, because the first page has already
+      // listed them.
       for (const state of after === undefined ? states : []) {
         const progress = showProgress(io, 'rows read')
         const consent = omitUndefined({ onEstimate: options.scan ? consentToScan(io) : undefined })
@@ -80,7 +81,7 @@ export function listCommand(io: Io): Command {
       const isWhole = retries !== undefined && (retries.next ?? after) === undefined
       const onlyQueued = isWhole ? await readOnlyQueued(system, handler, retries.items) : []
       const pending = lists.find(([state]) => state === 'pending')?.[1].rows ?? []
-      // The routes only give a note, so the rows are listed without them too.
+      // The routes are needed only to warn about unrouted rows, so a failure to read them is ignored.
       const routes =
         pending.length === 0 ? undefined : await readRoutes(checkSystem('list', system)).catch(() => undefined)
       const unrouted = pending.filter((row) => lacksRoute(row, routes))
@@ -122,7 +123,10 @@ export function listCommand(io: Io): Command {
 
 type RowState = (typeof ROW_STATES)[number]
 
-/** Rows for workers are pending too, but they are listed apart. */
+/**
+ * Returns the `--state` value for a row state. Rows that wait for a worker are displayed as pending, but have their own
+ * value `worker`.
+ */
 function flagValue(state: RowState): string {
   return state === 'worker' ? state : nameInOutbox({ state })
 }
@@ -164,9 +168,11 @@ const NAMES = ['type', 'source', 'key', 'group', 'sequence'] as const
 export function describeRows({ rows, more }: RowList): Block {
   if (rows.length === 0) return more ? 'Found no rows in this state, but there may be some.' : 'No rows in this state.'
   const isScheduled = rows[0]?.state === 'waiting'
-  // Discarded and forgotten rows are stored like others.
+  // Discarded and forgotten rows have no stored state of their own, so they appear among other rows. Add a state column
+  // if there are any.
   const isMixed = rows.some((row) => nameInOutbox(row) !== nameInOutbox({ state: row.state }))
-  // A row of a group is stored under its sequence. Its key is only in its body, which is not read.
+  // Show no event key for a row in a group. Such a row is keyed by its sequence number, and the event key is only in
+  // `body`, which `list` does not read.
   const named = rows.map((row): Names => ({ ...row, ...(row.group !== undefined && { key: '', ...rowNames(row) }) }))
   const names = NAMES.filter((name) => named.some((one) => one[name]))
   const head = ['event', isScheduled ? 'due' : 'created', ...names, ...(isMixed ? ['state'] : [])]
@@ -186,7 +192,10 @@ function timeText(ms: number | undefined): string {
   return ms === undefined ? '' : time(ms)
 }
 
-/** Prints one line per row. If the lines are too long, the names go below them. */
+/**
+ * Renders a table with one line per row. If it is too wide, each row's type, source and other fields move to a line
+ * below its id and time.
+ */
 function renderRows(head: readonly string[], lines: readonly (readonly string[])[], width: number): string {
   if (widthOf(head, lines) <= width) {
     const columns = head.map((name) => ({ head: name }))

@@ -53,7 +53,10 @@ export function mapCommand(io: Io): Command {
   return addSystemOptions(command, { reads: ['--relay'], ignores: ['--worker-source'] })
 }
 
-/** A type may have the name of a folder, such as `orders`. So only a path counts as one, and then gets an error. */
+/**
+ * Whether an argument is a file path rather than an event type. A type such as `orders` may also be the name of a
+ * folder, so a folder counts only if it is written as a path. Loading the folder then fails with an error.
+ */
 function isModule(arg: string): boolean {
   return (
     /\.[cm]?[jt]sx?$|^\.\.?([/\\]|$)/.test(arg) ||
@@ -69,7 +72,7 @@ async function readFiles(files: readonly string[], { signal }: Io): Promise<MapF
     if (mayHaveMore)
       unchecked.push(`whether other functions of ${shellWord(file)} are consumers: if so, export the options of each`)
     for (const consumer of outlines.length === 0 ? [withOwnLoop(file)] : outlines.map(outlined)) {
-      // Two files may export the same options, as an index does.
+      // An identical duplicate is allowed, because an index file may re-export another file's consumer.
       if (JSON.stringify(consumers.get(consumer.name) ?? consumer) !== JSON.stringify(consumer))
         throw usageError(`Two consumers have the name ${consumer.name}. Give each its own name.`)
       consumers.set(consumer.name, consumer)
@@ -90,7 +93,8 @@ async function readSystem(options: Options, io: Io): Promise<MapFacts> {
   const [takes, emits] = [declaredTypesOf(entry), declaredTypesOf(entry, 'emits')]
   const facts = await readMapFacts(checkSystem('map', system), deployment, takes, emits)
   if (!io.env[DEV_VARIABLE]) return facts
-  // The relay of `dev` has one destination, which passes each event on by its type.
+  // Under `dev`, derive the routes from the handlers. The local relay has only one destination, which forwards events
+  // to the consumers by type.
   const note = 'It has had no event yet, so its handlers are not known. To see them, give `map` its file.'
   return deriveMap(facts.consumers.map(({ note: _, ...one }) => (one.isWhole ? one : { ...one, note })))
 }

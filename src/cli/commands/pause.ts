@@ -37,7 +37,8 @@ export function pauseCommand(io: Io): Command {
       const until = options.until === undefined ? undefined : timeOption(io, '--until', options.until, 'future')
       const request = { name, by: operatorName(options.by, io), ...omitUndefined({ reason, until }) }
       const isKnown = consumerOf(system, { name }) !== undefined
-      // For a name that no ledger shows, `pause` would write to the ledgers of all other consumers.
+      // Reject a name that belongs to an excluded consumer. `pause` would find it in no ledger, and would then write
+      // the pause to the ledgers of all other consumers.
       if (!isKnown && isLeftAlone(target, name) && !(await pause(system, { ...request, dryRun: true })).confirmed)
         throw usageError(`${name} was not paused, because its consumer may belong to another outbox.`)
       const report = await pause(system, { ...request, dryRun: !yes })
@@ -48,7 +49,7 @@ export function pauseCommand(io: Io): Command {
         yes ? 'The pause takes effect within 10 seconds. To end it:' : 'Add --yes to do it.',
       ]
       const { tally, open } = await countOpen(system, name)
-      // Before a consumer's first event, nothing speaks against the name.
+      // A consumer's handlers are unknown until its first event, so accept any handler name until then.
       const isPlausible = confirmed || (handlers.length === 0 && isKnown)
       return {
         json: withTarget({ ...report, ...open }, target, tally),
@@ -96,7 +97,10 @@ export function resumeCommand(io: Io): Command {
   return addName(command).option('--yes', 'do it; without this flag, it is a dry run')
 }
 
-/** Counts the open events of a handler or consumer. The change is done by now, so a failure only leaves the counts out. */
+/**
+ * Counts the unfinished events of a handler or consumer. The pause or resume has already been applied, so a read error
+ * is reported in `unchecked` instead of thrown.
+ */
 async function countOpen(
   system: OutboxSystem,
   name: string,
@@ -115,7 +119,11 @@ async function countOpen(
   return { tally, open: omitUndefined({ unchecked: ifAny(unchecked) }) }
 }
 
-/** A role for one stage may not read the ledgers of another one. Then the name decides. */
+/**
+ * Whether `name` is paused in a consumer that was excluded because it may belong to another outbox. If those ledgers
+ * cannot be read, for example with a role that is limited to one stage, returns whether `name` refers to an excluded
+ * consumer.
+ */
 async function isPausedElsewhere(system: OutboxSystem, target: Target, name: string): Promise<boolean> {
   const ledgerTables = target.leftAlone.map(({ ledgerTable }) => ledgerTable)
   if (ledgerTables.length === 0) return false

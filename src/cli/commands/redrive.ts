@@ -82,7 +82,8 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
       const ids = args.length === 0 ? undefined : await resolveIds(system, args, searchOptions(io, options))
       const cause = await readCause(system, options, io)
       if (yes) announce(io, target)
-      // The beginning of an id may no longer find a closed row, and the hold behind it may still have to be woken.
+      // Print the full ids, because an id prefix may no longer match once its event is discarded. After an
+      // interruption, a second run may still have to resume that event's held group.
       if (yes && name === 'discard' && ids?.some((id) => args.some((typed) => id !== typed && id.startsWith(typed))))
         io.err(`If it is interrupted, run it again with: ${ids.map(shellWord).join(' ')}\n`)
       const outcomes: RedriveOutcome[] = []
@@ -100,7 +101,7 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
         .catch((error: unknown) => reportPart(io, error, outcomes, done))
       if (summary === undefined) return { ok: false }
       const left = name === 'redrive' && !isNarrowed ? 'dead again' : 'not selected'
-      // Ids are looked up, so the other dead letters were not counted.
+      // When ids are given, they are read directly, so the number of unselected dead letters is unknown.
       const counts = { ...summary, left: ids === undefined ? summary.left - totalOf(summary.spared) : 0 }
       const advice = [
         ...(summary.warnings ?? []).map((warning) => `! ${warning}`),
@@ -163,7 +164,10 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
   return addActOptions(command)
 }
 
-/** Exit code 2 means that nothing was done. So after the first change, an error is reported here. */
+/**
+ * Prints an error together with the number of dead letters already processed. Rethrows only if there are none, because
+ * a thrown error exits with code 2, which means "nothing was changed".
+ */
 function reportPart(io: Io, error: unknown, outcomes: readonly RedriveOutcome[], done: string): undefined {
   const { length } = outcomes.filter(({ outcome }) => outcome === 'done')
   if (length === 0) throw error
@@ -176,7 +180,10 @@ function tallyOf(outcomes: readonly RedriveOutcome[]): Tally {
   return tally
 }
 
-/** The list above shows only the first ones, and a selection can take more than its author has in mind. */
+/**
+ * Counts the selected events by type for a dry run. The printed list is truncated, so the operator could otherwise miss
+ * that the filter matches more than intended.
+ */
 function describeTypes(outcomes: readonly RedriveOutcome[]): Block {
   const types = new Map<string, number>()
   for (const { type = 'unknown', outcome } of outcomes) if (outcome === 'planned') addOne(types, type)
@@ -189,7 +196,9 @@ function totalOf(counts: HandlerCounts = {}): number {
     .reduce((sum, events) => sum + events, 0)
 }
 
-/** Says what `discard` has left although it matched the selection, and how to take that too. */
+/**
+ * Describes the matching events that `discard` skipped because of their state, and the flag that would include them.
+ */
 function sparedNotes(spared: HandlerCounts = {}, byId: boolean): readonly string[] {
   return Object.entries(spared).flatMap(([handler, states]) =>
     Object.entries(states).map(([state, events]) => {
@@ -207,7 +216,10 @@ function describeOutcomes(outcomes: readonly RedriveOutcome[], done: string): Bl
   return entries(['event', 'handler', 'outcome'], lines)
 }
 
-/** The redrive is done by now. So if the pauses cannot be read, only this hint is missing. */
+/**
+ * Warns about redriven events whose handler is paused. A failure to read the pauses is ignored, because the redrive has
+ * already happened.
+ */
 async function pauseNotes(system: OutboxSystem, handlers: readonly string[]): Promise<readonly string[]> {
   const pauses = await readPauses(checkSystem('redrive', system), new Set()).catch(() => [])
   return pauses
@@ -215,7 +227,7 @@ async function pauseNotes(system: OutboxSystem, handlers: readonly string[]): Pr
     .map(({ name }) => `! ${name} is paused. Redriven events wait until the pause ends.`)
 }
 
-/** What a printed repair takes over from this command. */
+/** The settings of this redrive that are needed to build a suggested `replay` command. */
 type Repair = Pick<OutboxSystem, 'consumers'> & { readonly as: string | undefined }
 
 const NAMED_GROUPS = 5
@@ -237,7 +249,10 @@ export function describeOrder(outcomes: readonly RedriveOutcome[], repair: Repai
   ]
 }
 
-/** Names each group, and gives the advice once. */
+/**
+ * Prints a warning for each group in which later events have overtaken the redriven one, followed by advice for all of
+ * them.
+ */
 function describeOvertaken(outcomes: readonly RedriveOutcome[], repair: Repair): Block {
   if (outcomes.length === 0) return ''
   const warning = (one: RedriveOutcome): string =>
@@ -255,7 +270,10 @@ function describeOvertaken(outcomes: readonly RedriveOutcome[], repair: Repair):
   return [outcomes.map(warning), sentences.filter(Boolean).join(' '), replays.map((replay) => toPaste(replay))]
 }
 
-/** Undefined for a dead row, or a message that SQS moved: they do not say which handler needs the replay. */
+/**
+ * Builds the `replay` command for the group of a redriven event. Returns undefined if the handler is unknown, as for a
+ * dead outbox row or a message that SQS itself moved to the DLQ.
+ */
 function replayOf(outcome: RedriveOutcome, { as, consumers }: Repair): string | undefined {
   const { source = '', group = '' } = outcome
   const handler = as ?? outcome.handler

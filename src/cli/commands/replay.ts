@@ -35,7 +35,10 @@ type Options = {
   readonly reason?: string
 }
 
-/** Without options, `replay` shows its price. With `--scan`, it counts the events. With `--yes`, it sends them. */
+/**
+ * Creates the `replay` command. By default it only estimates the cost. With `--scan` it counts the events, and with
+ * `--yes` it sends them.
+ */
 export function replayCommand(io: Io): Command {
   const about = {
     name: 'replay',
@@ -76,7 +79,7 @@ export function replayCommand(io: Io): Command {
         },
         signal: io.signal,
         onProgress: progress.seen,
-        // With --yes, you can still press Ctrl-C.
+        // With --yes, print warnings immediately, so that the operator can still abort with Ctrl-C.
         onWarning: (warning) => yes && printToStderr(io, `! ${warning}`),
         onCounted: (repeated) => printToStderr(io, repeated > 0 && repeatWarning(repeated)),
         onSent: ({ handler, state }) => tally.add(handler, state === 'none' ? 'new' : state),
@@ -203,7 +206,10 @@ function describeSummary(summary: ReplaySummary, asked: Asked): Block {
   ]
 }
 
-/** A time such as `2h` would be another one in the next run, and start another replay. */
+/**
+ * Formats `--from` and `--to` as absolute times, for resuming a replay. A relative time such as `2h` would resolve
+ * differently in the next run, and so start a new replay.
+ */
 function exactTimes({ from, to }: Omit<Asked, 'yes'>): string {
   const flags = Object.entries(omitUndefined({ from, to })).map(
     ([name, at]) => `--${name} ${new Date(at).toISOString()}`,

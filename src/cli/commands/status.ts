@@ -36,7 +36,7 @@ export function statusCommand(io: Io): Command {
     async ({ system, systemFlags, options }) => {
       const read = async (): Promise<Report> => {
         const all = await readNotedStatus(system)
-        // In `dev`, the first sweep comes a minute after the start.
+        // Under `dev`, do not warn about a missing sweeper heartbeat. `dev` always runs a sweeper itself.
         const concerns = all.concerns.filter(({ kind }) => kind !== 'no-sweeper' || !io.env[DEV_VARIABLE])
         const status = { ...all, concerns }
         const text = describeStatus(status, system.outboxTable)
@@ -142,7 +142,7 @@ function describeVerdict(status: NotedStatus): Block {
   return [concerns.length === 0 ? calm : concerns.map(describeConcern), shown.map(notice), notChecked(status)]
 }
 
-/** One line, if the command fits on it. */
+/** Prints a problem and the command that investigates it, on one line if both fit. */
 function describeConcern({ text, command }: Concern): Block {
   if (command === undefined) return `! ${text}`
   return (layout) => {

@@ -26,7 +26,10 @@ type Options = {
   readonly json?: boolean
 }
 
-/** Writes the template and the code that the build has created from the constructs. */
+/**
+ * Creates the `template` command, which writes a CloudFormation template and Lambda zip files. Both are prebuilt from
+ * the CDK constructs.
+ */
 export function templateCommand(io: Io): Command {
   const about = {
     name: 'template',
@@ -91,7 +94,7 @@ function outputsOf(consumer: TemplateConsumer): readonly string[] {
   return ['ConsumerQueueArn', 'ConsumerPolicy', 'ConsumerSettings'].map((key) => outputKey(consumer, key))
 }
 
-/** The same files give the same hash. So it can name their folder in a bucket. */
+/** Returns a content hash of the files, which a deployment can use as their S3 prefix. */
 function hashOf(contents: Readonly<Record<string, string | Uint8Array>>): string {
   const hash = createHash('sha256')
   for (const [name, content] of Object.entries(contents)) hash.update(name).update(content)
@@ -141,12 +144,15 @@ function describe(consumers: readonly TemplateConsumer[], template: string): rea
   return warnings
 }
 
-/** The fixed time gives the same bytes for the same content. Lambda needs a file that everybody can read. */
+/** Zips one file. The fixed mtime makes the archive reproducible, and Lambda requires the file to be world-readable. */
 function zip(name: string, content: Uint8Array): Uint8Array {
   return zipSync({ [name]: [content, { os: 3, attrs: 0o100644 << 16, mtime: new Date(1980, 0, 2) }] })
 }
 
-/** The package has the template beside the command. In the repository, `npm run build` creates it. */
+/**
+ * Finds the folder with the prebuilt template: next to the CLI in the published package, or in `dist` after `npm run
+ * build`.
+ */
 function builtFolder(): string {
   const folders = ['functions', '../../../dist/functions'].map((path) => join(import.meta.dirname, path))
   const folder = folders.find((path) => existsSync(join(path, 'template.json')))

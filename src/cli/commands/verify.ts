@@ -19,7 +19,10 @@ type Options = ActFlags & {
   readonly perSecond?: string
 }
 
-/** Ends with exit code 1 unless every event is accounted for. That is also so after a repair, until its events have run. */
+/**
+ * Creates the `verify` command. It exits with 1 unless every event is accounted for. Events that `--repair` resends
+ * stay unaccounted until they are handled.
+ */
 export function verifyCommand(io: Io): Command {
   const about = {
     name: 'verify',

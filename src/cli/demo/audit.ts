@@ -7,7 +7,7 @@ import { SHOP_TABLE, SPEED } from './shop.ts'
 type Item = Readonly<Record<string, unknown>>
 type StoredEvent = { readonly event: Event; readonly created: number; readonly relayed: boolean }
 
-/** Everything that is stored at the end. */
+/** The contents of the outbox, shop and ledger tables at the end of the demo. */
 export type FinalState = Awaited<ReturnType<typeof readFinalState>>
 
 export async function readFinalState({ dynamo, outboxTable, ledgerTable }: LocalAws) {
@@ -20,7 +20,7 @@ export async function readFinalState({ dynamo, outboxTable, ledgerTable }: Local
   }
   const events = (await scan(outboxTable)).flatMap((row): StoredEvent[] => {
     const decoded = decodeBody(String(row['body']))
-    // The item of the order shows whether an unpaid order was canceled.
+    // Skip the `order.unpaid` timers. The audit checks their effect through the `canceled` attribute of the order item.
     if (!decoded.ok || decoded.event.type === 'order.unpaid') return []
     return [{ event: decoded.event, created: Number(row['created']), relayed: row['shard'] === undefined }]
   })
@@ -32,10 +32,7 @@ export function countDead({ ledger }: FinalState): number {
   return ledger.filter(({ status }) => status === 'dead').length
 }
 
-/**
- * Counts from the stored data what was lost, doubled or out of order. `stocked` is the number of items in stock at the
- * start.
- */
+/** Counts the lost, duplicated and out-of-order events from the table contents. `stocked` is the initial stock. */
 export function audit({ events, shop, ledger }: FinalState, stocked: number) {
   const items = (prefix: string) => shop.filter(({ pk }) => String(pk).startsWith(`${prefix}#`))
   const byOrder = (prefix: string) => new Map(items(prefix).map((item) => [item['orderId'], item]))
@@ -66,7 +63,7 @@ export function audit({ events, shop, ledger }: FinalState, stocked: number) {
     canceled: having('canceled'),
     events: events.length,
     delivered: handled.filter(({ relayed }) => relayed).length,
-    // Each order has three events: two are written with it, and one says whether there was enough stock.
+    // Expect three events per order: two written together with the order, plus `stock.reserved` or `stock.rejected`.
     lost: events.length - handled.length + Math.max(0, 3 * orders - events.length),
     doubled:
       sum(shipments.values(), 'times') -
@@ -80,7 +77,7 @@ export function audit({ events, shop, ledger }: FinalState, stocked: number) {
   }
 }
 
-/** Events that were handled before one of their group with a lower number. */
+/** Counts the events that were handled before their predecessor in the group. */
 function countOutOfOrder(handled: readonly StoredEvent[], handledAt: (stored: StoredEvent) => number): number {
   const ordered = handled.filter(({ event }) => event.group !== undefined)
   const groups = [...Map.groupBy(ordered, ({ event }) => event.group).values()]

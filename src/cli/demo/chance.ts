@@ -1,4 +1,4 @@
-/** Random numbers from 0 to 1 that are the same for each seed (mulberry32). */
+/** Returns a seeded generator of pseudorandom numbers from 0 to 1 (mulberry32). */
 export function seededRandom(seed: number): () => number {
   let state = seed >>> 0
   return () => {
@@ -19,7 +19,7 @@ export function shuffled<Item>(items: readonly Item[], random: () => number): It
   return result
 }
 
-/** Drops some records, doubles others, and shuffles all of them. */
+/** Drops 5% of the stream records, duplicates 5%, and shuffles the result. */
 export function injectStreamFaults<Item>(items: readonly Item[], random: () => number): Item[] {
   const kept = items.filter(() => random() >= 0.05)
   const doubled = kept.filter(() => random() < 0.05)

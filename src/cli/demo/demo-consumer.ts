@@ -16,10 +16,11 @@ export type DemoSettings = {
 }
 
 /**
- * The sample's consumer in its own process. Its mail service is a table. It sends one mail for each idempotency key,
- * and counts the requests.
+ * Runs the sample shop's consumer in a child process. A DynamoDB table fakes the mail service: it stores one mail per
+ * idempotency key, and counts the requests.
  *
- * For some orders, the process is killed at the worst moment: after the mail was sent, and before the ledger knows it.
+ * For some orders, the process is killed at the worst moment: after sending the mail, but before recording that in the
+ * ledger.
  */
 const { dynamo, sqs, outboxTable, ledgerTable, clock } = connectLocalAws()
 const { shopTable, queueUrl, deadLetterQueueUrl, killAfterMail } = JSON.parse(

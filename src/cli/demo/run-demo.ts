@@ -15,10 +15,10 @@ const SKUS = 20
 const WRITERS = 6
 /** One order in ten is never paid. */
 const UNPAID = 10
-/** On the clock of the shop. */
+/** The duration of the SQS outage, in simulated seconds. */
 const OUTAGE_SECONDS = 100
 
-/** Gets a line before each step. */
+/** Prints a progress message before each step of the demo. */
 type Say = (text: string) => void
 type DemoOptions = { readonly orders: number; readonly seed: number; readonly signal: AbortSignal; readonly say: Say }
 
@@ -28,9 +28,9 @@ export type DemoFigures = ReturnType<typeof audit> &
   >
 
 /**
- * Runs the sample shop with faults on local engines. Then it reads the tables and counts.
+ * Runs the sample shop on local emulators with injected faults, then audits the tables.
  *
- * Returns undefined if the signal aborts. Throws `ENGINE_MISSING` if no DynamoDB engine runs on this machine.
+ * Returns undefined if the signal aborts. Throws `ENGINE_MISSING` if no DynamoDB emulator is available.
  */
 export async function runDemo({ orders: length, seed, signal, say }: DemoOptions): Promise<DemoFigures | undefined> {
   const random = seededRandom(seed)
@@ -91,7 +91,9 @@ async function play(shop: Shop, orders: readonly Order[], say: Say): Promise<Dem
   }
 }
 
-/** Several writers place the orders at the same time. Meanwhile SQS goes down, and later the consumer is killed. */
+/**
+ * Places the orders from several concurrent producers. Meanwhile, it starts an SQS outage and later kills the consumer.
+ */
 async function placeAll(
   { aws, consumer, placeOrder, payOrder }: Shop,
   orders: readonly Order[],
@@ -111,7 +113,10 @@ async function placeAll(
   await outage
 }
 
-/** On the fast clock, the retries of a transaction end within a fifth of a second. A busy machine needs longer. */
+/**
+ * Retries a write after `TRANSACTION_BUSY`. On the demo's accelerated clock, the built-in retries last only 200 ms of
+ * real time, which is too short on a busy machine.
+ */
 async function withRetries(write: () => Promise<unknown>, callsLeft = 10): Promise<void> {
   try {
     await write()

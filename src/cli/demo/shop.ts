@@ -14,7 +14,10 @@ import type { DemoSettings } from './demo-consumer.ts'
 /** How many times faster than real time the clock runs. Ten minutes of retries take 24 s. */
 export const SPEED = 25
 export const SHOP_TABLE = 'outbox-demo-shop'
-/** The timeout of the consumer, in ms of the clock. If a process is killed, its groups wait for up to this time. */
+/**
+ * The consumer's Lambda timeout, in simulated milliseconds. After its process is killed, the groups it was handling
+ * wait up to this long.
+ */
 const FUNCTION_MS = 100_000
 
 const logger = { info: () => {}, warn: () => {}, error: () => {} }
@@ -46,7 +49,7 @@ export async function openShop(aws: LocalAws, { random, killAfterMail }: ShopOpt
   const queues = { queueUrl: orders.url, deadLetterQueueUrl: orders.deadLetterUrl ?? '' }
   const settings: DemoSettings = { shopTable: SHOP_TABLE, killAfterMail, ...queues }
   const consumer = processFunction({
-    // It lies beside this code, in the sources and in the built command.
+    // `demo-consumer` is next to this file, with the same extension, both in the sources and in the built CLI.
     module: join(import.meta.dirname, `demo-consumer${extname(import.meta.filename)}`),
     env: { SHOP_DEMO: JSON.stringify(settings) },
   })
@@ -87,7 +90,10 @@ export async function openShop(aws: LocalAws, { random, killAfterMail }: ShopOpt
   }
 }
 
-/** The consumer of another team. It counts how often it gets the result of each order. */
+/**
+ * Builds the shipping consumer's write. It counts how often each order's stock event is applied, so that the audit can
+ * detect duplicates.
+ */
 function countShipment(orderId: string, at: number) {
   return {
     Update: {

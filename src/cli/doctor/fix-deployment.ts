@@ -6,7 +6,10 @@ import type { Finding, Fix } from '../../ops/doctor/deployment.ts'
 import type { OutboxSystem } from '../../ops/system.ts'
 import { createLambdaClient } from './lambda-client.ts'
 
-/** `refused`: AWS did not accept the change. `unconfirmed`: it did, but a second look does not show the change yet. */
+/**
+ * The result of one fix. `refused`: AWS rejected the change. `unconfirmed`: AWS accepted it, but a second check does
+ * not show it yet.
+ */
 export type AppliedFix = {
   readonly finding: Finding
   readonly outcome: 'fixed' | 'refused' | 'unconfirmed'
@@ -22,7 +25,8 @@ export async function fixDeployment(
   const fixable = findings.flatMap((finding) => (finding.fix === undefined ? [] : { finding, fix: finding.fix }))
   if (fixable.length === 0) return []
   const refusals = new Map<Finding, string>()
-  // Lambda refuses to change a mapping while it is being updated. So all its changes go into one request.
+  // Merge all fixes for one event source mapping into one request, because Lambda rejects an update while another is in
+  // progress.
   for (const together of Map.groupBy(fixable, ({ fix }) => (fix.kind === 'mapping' ? fix.id : fix)).values())
     await apply(system, together.map(({ fix }) => fix).reduce(merge)).catch((error: unknown) => {
       for (const { finding } of together) refusals.set(finding, errorName(error))

@@ -2,25 +2,34 @@ import { LambdaClient } from '@aws-sdk/client-lambda'
 import { systemClock } from '../../base/clock.ts'
 import { withTimeout } from '../client-settings.ts'
 
-/** Lambda's management calls share 15 requests a second in an account and Region. Ten leave some for a deployment. */
+/**
+ * The minimum interval between requests. Lambda's control plane allows 15 requests per second per account and Region,
+ * and using 10 leaves room for deployments.
+ */
 const GAP_MS = 100
-/** If others use up the rate, the SDK waits longer after each refusal. */
+/** Allows extra SDK retries with backoff, in case other callers use up Lambda's request quota. */
 const MAX_ATTEMPTS = 6
 
-/** All clients of this process stand in one line, because the console reads a deployment for several requests at once. */
+/**
+ * A request queue shared by all Lambda clients in the process, because the console may use several clients
+ * concurrently.
+ */
 let line: Promise<void> = Promise.resolve()
 
-/** The gap starts when a request has left. So requests do not bunch up after the process was busy. */
+/**
+ * Waits until the next request may be sent. The interval counts from when the previous request was actually released,
+ * so that a blocked event loop does not cause a burst.
+ */
 function awaitGap(): Promise<void> {
   const free = line
   line = free.then(() => systemClock.sleep(GAP_MS))
   return free
 }
 
-/** A client that stays under Lambda's rate, also with its retries. */
+/** Creates a Lambda client that paces its requests, including retries, to stay under the control plane's rate limit. */
 export function createLambdaClient(region: string): LambdaClient {
   const client = new LambdaClient({ ...withTimeout(), region, maxAttempts: MAX_ATTEMPTS })
-  // This step comes after the SDK's loop of retries.
+  // The `deserialize` step runs inside the SDK's retry loop, so retries are paced too.
   client.middlewareStack.add(
     (next) => async (args) => {
       await awaitGap()

@@ -10,7 +10,10 @@ import { errorName } from '../../base/errors.ts'
 import type { AlarmFacts, TopicFacts } from '../../ops/doctor/deployment.ts'
 import { withTimeout } from '../client-settings.ts'
 
-/** Reads the alarms that watch one of these tables or queues, once for each such metric. Throws errors of AWS. */
+/**
+ * Reads the CloudWatch alarms on the `watched` tables and queues, and returns one entry per alarm and matching metric.
+ * Throws AWS errors.
+ */
 export async function readAlarms(region: string, watched: readonly string[]): Promise<readonly AlarmFacts[]> {
   const client = new CloudWatchClient({ ...withTimeout(), region })
   const isWatched = (metric: Metric): boolean => dimensionsOf(metric).some((of) => watched.includes(of))
@@ -36,7 +39,7 @@ function dimensionsOf({ Dimensions = [] }: Metric): string[] {
   return Dimensions.flatMap(({ Value }) => Value ?? [])
 }
 
-/** An alarm with metric math has no metric of its own. It names those that its expression uses. */
+/** Returns an alarm's metrics: its own, or for a metric math alarm, the inputs of its expression. */
 function metricsOf(alarm: MetricAlarm): readonly Metric[] {
   return [alarm, ...(alarm.Metrics ?? []).flatMap(({ MetricStat }) => MetricStat?.Metric ?? [])]
 }

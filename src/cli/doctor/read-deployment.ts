@@ -63,13 +63,16 @@ export async function readDeployment(system: OutboxSystem, names: DeployedOutbox
   }
 }
 
-/** The names by which metrics know the outbox table and the queues. */
+/** The names of the outbox table and the queues, as they appear in CloudWatch metric dimensions. */
 function watchedNames({ outboxTable, consumers }: DeployedOutbox): readonly string[] {
   const urls = consumers.flatMap(({ queueUrl, deadLetterQueueUrl }) => [queueUrl, deadLetterQueueUrl])
   return [outboxTable ?? [], urls.map((url) => url.slice(url.lastIndexOf('/') + 1))].flat()
 }
 
-/** An outbox whose events are handled by workers has no relay and no sweeper. */
+/**
+ * Lists the functions that cannot be checked because the user did not name them. The relay and sweeper are not required
+ * if workers handle the events.
+ */
 function unnamedParts(names: DeployedOutbox, { workerSources = [] }: OutboxSystem): readonly Unchecked[] {
   const reason = 'you did not name it'
   const needed = names.outboxTable === undefined || workerSources.length > 0 ? [] : (['relay', 'sweeper'] as const)
@@ -91,7 +94,10 @@ function unnamedParts(names: DeployedOutbox, { workerSources = [] }: OutboxSyste
   ]
 }
 
-/** Calls to Lambda take turns anyway. A few at a time leave no long line behind after an error. */
+/**
+ * How many consumers are read concurrently. Lambda API calls are rate-limited anyway, and a low value leaves few calls
+ * queued after an error.
+ */
 const CONCURRENT_CONSUMERS = 3
 
 async function readConsumers(
@@ -141,7 +147,10 @@ async function readNamedFunction(lambda: LambdaClient, FunctionName: string | un
   return { handlerName: FunctionName, handler, mappings }
 }
 
-/** The stack cannot allow its operators to read a function that it does not know. Then only the mappings are checked. */
+/**
+ * Finds a user-deployed consumer function through the queue's event source mappings. The stack's operator policy cannot
+ * cover that function, so if access is denied, only the mappings are returned.
+ */
 async function findFunction(lambda: LambdaClient, queue: QueueFacts | undefined): Promise<Reader> {
   const all = queue === undefined ? [] : await listMappings(lambda, { EventSourceArn: queue.arn })
   const mappings = all.toSorted((a, b) => Number(isEnabled(b)) - Number(isEnabled(a)))
@@ -164,7 +173,10 @@ function deniedFunctions(consumers: readonly ConsumerFacts[]): readonly Unchecke
     }))
 }
 
-/** Undefined if no verifier has run here. `status` reports a result that cannot be read. */
+/**
+ * Reads how long the verifier's last run took. Returns undefined if it has never run, or if its state is unreadable,
+ * which `status` reports.
+ */
 async function readVerifier(system: OutboxSystem): Promise<Deployment['verifier']> {
   const { state } = (await readVerifierState(checkSystem('doctor', system)).catch(() => undefined)) ?? {}
   if (state === undefined) return undefined
@@ -172,7 +184,10 @@ async function readVerifier(system: OutboxSystem): Promise<Deployment['verifier'
   return { passDays: last && !isLate(state, systemClock.now()) ? (last.ended - last.began) / 86_400_000 : undefined }
 }
 
-/** Undefined if the function does not exist or was not named. Keeps only the variables that this package reads. */
+/**
+ * Reads a function's configuration, keeping only this package's environment variables. Returns undefined if no name is
+ * given or the function does not exist.
+ */
 async function readFunction(
   client: LambdaClient,
   FunctionName: string | undefined,

@@ -5,7 +5,10 @@ import { type Block, fields } from '../report.ts'
 
 const UNKNOWN = { older: `older than ${FIRST_RECORDED}`, 'no-record': 'no record', unread: 'not read' } as const
 
-/** One line for each version, with the parts that run it. Then what this cannot tell. */
+/**
+ * Prints each package version with the components that run it, followed by caveats about missing or outdated version
+ * records.
+ */
 export function describeVersions(versions: readonly PartVersion[], now: number): Block {
   const isOld = ({ lastSeen = now }: PartVersion): boolean => now - lastSeen >= RECENT_MS
   const partText = (one: PartVersion): string => {
@@ -26,7 +29,7 @@ export function describeVersions(versions: readonly PartVersion[], now: number):
   return ['Versions of dynamodb-outbox, except in code that only writes events:', fields(lines), limits]
 }
 
-/** A mix is allowed, so it is a note and never a finding. */
+/** Returns a note if several package versions are running. That is supported, so it is not reported as a problem. */
 export function mixNotes(versions: readonly PartVersion[]): readonly string[] {
   if (!isMixed(versions)) return []
   const names = new Set(

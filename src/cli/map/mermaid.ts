@@ -1,13 +1,16 @@
 import type { EventMap, Receiver } from '../../ops/map/who-gets.ts'
 import { routingText, WITHOUT_HANDLER } from './render-map.ts'
 
-/** The map as a flowchart of Mermaid. A dotted arrow is a way that is missing or not known. */
+/** Renders the event map as a Mermaid flowchart. A dotted arrow marks a missing or unknown route. */
 export function toMermaid(map: EventMap): string {
   const ids = new Map<string, string>()
   const nodes: string[] = []
   const inConsumer = new Map<string, string[]>()
   const arrows = new Set<string>()
-  /** Ids are numbers, so that no name can be a keyword such as `end`. */
+  /**
+   * Adds a node if it is new, and returns its id. Ids are numbered, because a user's name could be a Mermaid keyword
+   * such as `end`.
+   */
   const node = (shape: string, consumer?: string): string => {
     const key = JSON.stringify([shape, consumer])
     const id = ids.get(key) ?? `n${ids.size + 1}`
@@ -46,7 +49,7 @@ export function toMermaid(map: EventMap): string {
 const MAX_ARROWS = 500
 const MAX_CHARACTERS = 50_000
 
-/** Says what to do if Mermaid would refuse this chart. */
+/** Returns a warning with advice if the chart exceeds Mermaid's size limits. */
 export function describeLargeChart(chart: string): string | undefined {
   const arrows = chart.match(/^ {2}n\d+ -/gm)?.length ?? 0
   if (arrows <= MAX_ARROWS && chart.length <= MAX_CHARACTERS) return undefined
@@ -54,15 +57,20 @@ export function describeLargeChart(chart: string): string | undefined {
 }
 
 /**
- * Mermaid reads a label as Markdown and HTML, also in quotes. So only letters and digits stay, and a space, `.`, `-` or `/`
- * between them. Each other character becomes an entity code such as `#34;`. `www.` would start a link, and `direction ` a statement.
+ * Escapes a label, because Mermaid parses even quoted labels as Markdown and HTML. Letters and digits are kept, and so
+ * is a space, `.`, `-` or `/` between them. Every other character becomes an entity code such as `#34;`.
+ *
+ * `www.` and `direction ` are escaped too, because Mermaid would read them as a link and a statement.
  */
 function label(text: string): string {
   const unsafe = /[^\p{L}\p{N} ./-]|(?<![\p{L}\p{N}])[ ./-]|[ ./-](?![\p{L}\p{N}])|(?<=www)\.|(?<=direction) /giu
   return text.replace(unsafe, (character) => `#${character.codePointAt(0)};`)
 }
 
-/** The usual route takes certain types from any source. Its arrow needs no label. */
+/**
+ * Whether the receiver's routes filter by event type but not by source. This is the usual case, so its arrow gets no
+ * label.
+ */
 function isRoutedByTypeOnly(map: EventMap, { status, routes }: Receiver): boolean {
   if (status === 'worker' || status === 'route-unknown' || status === 'indirect') return false
   const own = routes.flatMap((n) => map.routes?.[n] ?? [])

@@ -23,7 +23,7 @@ export function describeMap(map: EventMap): Block {
   ]
 }
 
-/** Where events get lost, and what is not known. */
+/** Prints warnings about event types that lack a route or handler, and about anything that could not be checked. */
 export function describeGaps(map: EventMap): Block {
   const gaps = Map.groupBy(
     map.types.flatMap((entry) => gapsOf(entry).map((gap) => ({ gap, type: entry.type }))),
@@ -40,7 +40,10 @@ export function describeGaps(map: EventMap): Block {
   ]
 }
 
-/** Stands for the types in a sentence, so that types with the same gap share it. No quoted name has this character. */
+/**
+ * Placeholder for the event types in a warning, so that types with the same problem share one warning. NUL never occurs
+ * in a shell-quoted name.
+ */
 const TYPES = '\0'
 
 function gapsOf({ handled, receivers, routes }: Entry): readonly string[] {
@@ -57,7 +60,7 @@ function gapsOf({ handled, receivers, routes }: Entry): readonly string[] {
   return [routes.length === 0 ? `! No handler gets ${TYPES}. ${fate}` : `No handler gets ${TYPES}.`, ...gaps]
 }
 
-/** Each row has its type, so that `grep` finds all of them. */
+/** Builds the table rows for an event type. Every row repeats the type, so that `grep` finds them all. */
 function rowsOf(map: EventMap, type: string, { receivers, routes }: Pick<Entry, 'receivers' | 'routes'>): string[][] {
   if (receivers.length === 0 && map.routes === undefined) return [[type, 'not known', 'not known']]
   if (receivers.length === 0)
@@ -67,7 +70,7 @@ function rowsOf(map: EventMap, type: string, { receivers, routes }: Pick<Entry, 
   )
 }
 
-/** How a type comes to a receiver. */
+/** Describes how an event type is routed to a consumer or destination. */
 export function routingText(map: EventMap, { status, routes }: Receiver): string {
   if (status === 'ignored' && routes.length === 0) return map.routes === undefined ? 'not known' : 'not sent'
   if (status === 'worker') return 'none: a worker'
@@ -84,7 +87,7 @@ function routeText({ routes = [] }: EventMap, positions: readonly number[]): str
   return `${own.every(({ type }) => type === undefined) ? 'all types ' : ''}from ${sources}`
 }
 
-/** What a receiver does with a type, if it has no handler to show. */
+/** The label to show in place of handler names, for each receiver status that has none. */
 export const WITHOUT_HANDLER: Readonly<Partial<Record<Receiver['status'], string>>> = {
   ignored: 'ignores it',
   'no-handler': 'has no handler',

@@ -10,7 +10,10 @@ const WITH_FUNCTIONS =
 const WITHOUT_FUNCTIONS =
   'The new template deletes the functions of your consumers. Their events wait in the queues until you have deployed your own.'
 
-/** Warns of what a deployment would lose if `template` replaces the file at `path`, which the user may have reformatted. */
+/**
+ * Compares `template` with the previous template at `path`, and warns about what deploying it would remove. The file's
+ * formatting does not matter.
+ */
 export function describeLosses(path: string, template: Template): readonly string[] {
   const before = readResources(path)
   if (before === undefined)
@@ -36,7 +39,10 @@ function readResources(path: string): Resources | undefined {
   }
 }
 
-/** A queue or table under another logical id is a new, empty one. */
+/**
+ * Warns about queues and tables whose logical id is missing from the new template. Even a renamed id makes
+ * CloudFormation create a new, empty resource.
+ */
 function describeLostStores(before: Resources, after: Resources): readonly string[] {
   const isStore = (id: string): boolean => /^AWS::(SQS::Queue|DynamoDB::\w*Table)$/.test(before[id]?.Type ?? '')
   const lost = Object.keys(before).filter((id) => isStore(id) && !Object.hasOwn(after, id))

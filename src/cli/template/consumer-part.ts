@@ -2,23 +2,23 @@ import type { ConsumerOutline, DeclaredTimeLimit } from '../../deployment/declar
 import type { OwnParts } from '../../deployment/gaps.ts'
 import { usageError } from '../io.ts'
 
-/** What a file says about a consumer. */
+/** A consumer's configuration, as read from the user's module. */
 export type DeclaredConsumer = OwnParts & {
   readonly outline: ConsumerOutline
   readonly timeLimit: DeclaredTimeLimit | undefined
 }
 
-/** One consumer of a template. `id` stands in its logical ids where the built template has `Consumer`. */
+/** A consumer in the generated template. `id` replaces `Consumer` in the logical ids of the prebuilt template. */
 export type TemplateConsumer = DeclaredConsumer & { readonly id: string; readonly archive: string }
 
 /** The id of the only consumer in the built template. */
 export const BUILT_ID = 'Consumer'
-/** Where that id stands in a logical id, and in the title of a graph. */
+/** Matches `BUILT_ID` in logical ids and in the titles of dashboard graphs. */
 const BUILT_IDS = /\b(Outbox)?Consumer(?=[A-Z]\w*[0-9A-F]{8}\b|: )/g
 
 /**
- * Names the consumers' resources after them, so that the order of the files does not matter. `keep`: the consumer that
- * keeps the ids of the built template, and with them its deployed queue and ledger.
+ * Derives each consumer's logical ids from its name, so that they do not depend on the order of the files. The consumer
+ * named `keep` retains the prebuilt template's ids, and so keeps its deployed queue and ledger.
  */
 export function nameConsumers(declared: readonly DeclaredConsumer[], keep: string | undefined): TemplateConsumer[] {
   const names = declared.map(({ outline }) => outline.name)
@@ -37,7 +37,10 @@ export function nameConsumers(declared: readonly DeclaredConsumer[], keep: strin
   return consumers
 }
 
-/** The key of a consumer's output, for that of the built template. The outbox has `WriterPolicy` and `OperatorPolicy`. */
+/**
+ * Converts an output key of the prebuilt template into the key for this consumer. Avoids `WriterPolicy` and
+ * `OperatorPolicy`, which are outputs of the outbox.
+ */
 export function outputKey({ id }: Pick<TemplateConsumer, 'id'>, builtKey: string): string {
   const key = builtKey.replace(BUILT_ID, id)
   return /^(Writer|Operator)Policy$/.test(key) ? id + builtKey : key
@@ -48,7 +51,7 @@ export function isAboutConsumer(part: unknown): boolean {
   return JSON.stringify(part).search(BUILT_IDS) >= 0
 }
 
-/** That part for another consumer. */
+/** Copies a fragment of the prebuilt template, substituting this consumer's id and zip file name. */
 export function copyFor<Part>({ id, archive }: TemplateConsumer, part: Part): Part {
   const text = JSON.stringify(part)
     .replace(BUILT_IDS, (_, outbox = '') => `${outbox}${id}`)
@@ -57,7 +60,7 @@ export function copyFor<Part>({ id, archive }: TemplateConsumer, part: Part): Pa
   return JSON.parse(text)
 }
 
-/** Repeats those elements of a list that are about the consumer, for each of `consumers`. */
+/** Replaces each element that refers to the prebuilt template's consumer with one copy for each of `consumers`. */
 export function repeatIn<Part>(parts: readonly Part[], consumers: readonly TemplateConsumer[]): Part[] {
   return parts.flatMap((part) => (isAboutConsumer(part) ? consumers.map((one) => copyFor(one, part)) : [part]))
 }

@@ -3,7 +3,7 @@
  * `Fn::Join`. To change such a text as data, each value becomes a placeholder inside its string.
  */
 
-/** Its group matches one placeholder. No name contains these two private characters. */
+/** Captures one placeholder. Its delimiters are Unicode private-use characters, which never occur in names. */
 export const PLACEHOLDER = /(\u{E000}[^\u{E001}]+\u{E001})/u
 
 /** The placeholder for a `Ref` or an `Fn::GetAtt`. */
@@ -16,7 +16,7 @@ export function parseJoined<Content>(joined: unknown): Content {
   return JSON.parse(parts.map((part) => (typeof part === 'string' ? part : placeholder(part))).join(''))
 }
 
-/** The `Fn::Join` of a text with placeholders. A text without any stays as it is. */
+/** Converts a string with placeholders into an `Fn::Join`. A string without placeholders is returned unchanged. */
 export function joinText(text: string): unknown {
   const parts = text
     .split(PLACEHOLDER)

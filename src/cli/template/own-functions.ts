@@ -5,14 +5,23 @@ import { joinText, parseJoined, placeholder } from './joined-json.ts'
 import type { Resource, Template } from './repeat-consumer.ts'
 import type { PolicyDocument } from './repeat-policies.ts'
 
-/** The logical ids of what the other tool deploys: the consumer's function with its log and role, and its mapping. */
+/**
+ * Matches the logical ids of the resources that users deploy themselves with `--own-functions`: the consumer's
+ * function, log group, role and event source mapping.
+ */
 const LEFT_OUT = /\b(Consumer(Function|Logs|Role|RoleDefaultPolicy)|OutboxConsumerMapping)[0-9A-F]{8}\b/
-/** It ends like the other logical ids, so that it is repeated for each consumer. */
+/**
+ * The logical id of the consumer's managed policy. It needs a CDK-style hash suffix to be recognized and copied for
+ * each consumer.
+ */
 const POLICY = `${BUILT_ID}Policy0A1B2C3D`
 
 const isLeftOut = (part: unknown): boolean => LEFT_OUT.test(JSON.stringify(part))
 
-/** Returns the built template without its consumer's function. Its outputs have what a function of another tool needs. */
+/**
+ * Returns the prebuilt template without the consumer's function, and with the outputs that a separately deployed
+ * function needs.
+ */
 export function withoutFunction(built: Template): Template {
   const template = structuredClone(built)
   const { Resources, Outputs } = template
@@ -66,7 +75,8 @@ function detach(id: string, { Type, Properties }: Resource): void {
       return
     }
     case 'AWS::CloudWatch::Alarm': {
-      // Its last command reads the function's log. `doctor` finds the function.
+      // The alarm description suggests a command that reads the removed function's logs. Replace it with `doctor`,
+      // which can locate the user's function.
       const { 'Fn::Join': join } = Properties['AlarmDescription'] as { 'Fn::Join': [string, unknown[]] }
       const text = join[1].map((part) => (typeof part === 'string' ? part : placeholder(part))).join('')
       const [systemFlags = ''] = / --system [^;]*/.exec(text) ?? []

@@ -24,7 +24,10 @@ const MAX_STDERR_LENGTH = 10_000
 /** How long to wait for the rest of a failed process's output. */
 const DRAIN_MS = 1000
 
-/** The code of the child process. It is text for `node -e`, because the command is one file. */
+/**
+ * The script that loads the user's file in a child process. It is a string for `node -e`, because the CLI is bundled
+ * into one file.
+ */
 const READER = `
 const answer = (message) => process.send(message, () => process.exit())
 const describe = (error, depth = 0) => {
@@ -74,8 +77,10 @@ export async function readConsumers(file: string, signal: AbortSignal): Promise<
 }
 
 /**
- * Like {@link readConsumers}, but the file may export only its Lambda `handler`, as for `dev`. No `outlines` if that is not
- * made by `createConsumer`, so that its types are not known. `mayHaveMore`: other functions of the file may be consumers too.
+ * Like {@link readConsumers}, but also accepts a file that exports only its Lambda `handler`, as `dev` does.
+ *
+ * `outlines` is empty if the handler was not built with `createConsumer`, because its event types are then unknown.
+ * `mayHaveMore` is true if other exported functions may be consumers too.
  */
 export async function readOutlines(
   file: string,
@@ -101,7 +106,10 @@ async function read(file: string, signal: AbortSignal, wanted: Exports): Promise
   return answer
 }
 
-/** Validators of the environment list the missing variables in a message of many lines, or print them and then exit. */
+/**
+ * Explains why a file failed to load. Includes multi-line errors and stderr in full, because validation libraries list
+ * missing environment variables there.
+ */
 function describeLoadError(file: string, error: string, stderr = ''): string {
   const text = stderr === '' ? error : `${error}\nIt printed:\n${stderr}`
   // The CLI would print the control characters of colors, tabs and Windows line endings as question marks.
@@ -115,7 +123,10 @@ function describeLoadError(file: string, error: string, stderr = ''): string {
   return `${file} could not be loaded: ${sentence}${advice.join('\n')}`
 }
 
-/** A consumer reads these before it reports its outline. They lead nowhere. */
+/**
+ * Dummy environment variables, which a consumer needs in order to start and report its handlers. They refer to no real
+ * resources.
+ */
 const PLACEHOLDERS = {
   AWS_REGION: 'us-east-1',
   ...consumerEnvironment({
@@ -126,7 +137,7 @@ const PLACEHOLDERS = {
   }),
 }
 
-/** In a process of its own, so that the file's output and timers do not reach this one. */
+/** Loads the user's file in a child process, so that its output and timers do not affect the CLI. */
 async function load(file: string, signal: AbortSignal, wanted: Exports): Promise<Answer> {
   const mayInvoke = wanted === 'options-or-handler'
   const args = [pathToFileURL(file).href, ...(mayInvoke ? [REPORT] : [])]
@@ -141,7 +152,8 @@ async function load(file: string, signal: AbortSignal, wanted: Exports): Promise
   child.stderr?.setEncoding('utf8').on('data', (text: string) => {
     stderr = (stderr + text).slice(-MAX_STDERR_LENGTH)
   })
-  // A process that the file has started may keep the pipe open, and 'close' would never come.
+  // Close stderr shortly after the child exits. A grandchild process could otherwise keep the pipe open, and 'close'
+  // would never fire.
   child.once('exit', () => AbortSignal.timeout(DRAIN_MS).addEventListener('abort', () => child.stderr?.destroy()))
   let answer: Answer | undefined
   child.once('message', (message: Answer) => {
@@ -152,7 +164,10 @@ async function load(file: string, signal: AbortSignal, wanted: Exports): Promise
   return { ...(answer ?? { error }), stderr }
 }
 
-/** Start-up code in the file must not call AWS in the name of the person who deploys. */
+/**
+ * Removes AWS credentials from the environment, so that top-level code in the user's file cannot call AWS as the person
+ * who deploys.
+ */
 function withoutCredentials(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   const kept = Object.entries(env).filter(([name]) => !name.startsWith('AWS_') || name.endsWith('_REGION'))
   const none = { AWS_CONFIG_FILE: devNull, AWS_SHARED_CREDENTIALS_FILE: devNull, AWS_EC2_METADATA_DISABLED: 'true' }

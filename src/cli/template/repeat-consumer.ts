@@ -24,8 +24,8 @@ type Variables = { Variables: Record<string, unknown> }
 const LAYER = 'OutboxRelayRoutesLayer'
 
 /**
- * Makes a template for these consumers from the built one, which the constructs have written for one. `routesFile` is set
- * if the routes need a layer. Throws a usage error if the consumers exceed a limit of AWS.
+ * Expands the prebuilt single-consumer template into a template for all `consumers`. `routesFile` is set if the routes
+ * need a Lambda layer. Throws a usage error if the result exceeds an AWS limit.
  */
 export function repeatConsumer(
   built: Template,
@@ -60,27 +60,33 @@ export function repeatConsumer(
   return { template, routesFile }
 }
 
-/** The name of the archive with the routes. It changes with them, so that CloudFormation sees the change. */
+/**
+ * The name of the zip file with the routes. The name changes whenever the routes do, so that CloudFormation updates the
+ * layer.
+ */
 export function archiveOf({ name }: RoutesFile): string {
   return name.replace(/json$/, 'zip')
 }
 
-/** Removes members, and returns them. */
+/** Deletes the matching properties from an object, and returns them as entries. */
 function take<Member>(members: Record<string, Member>, isTaken: (key: string) => boolean): [string, Member][] {
   const taken = Object.entries(members).filter(([key]) => isTaken(key))
   for (const [key] of taken) delete members[key]
   return taken
 }
 
-/** The name of an export ends with the key of its output. */
+/** Adds an output under a new key, and updates its export name, which ends with the key. */
 function addOutput({ Outputs }: Template, formerKey: string, key: string, output: Output): void {
   Outputs[key] = JSON.parse(JSON.stringify(output).replace(`"-${formerKey}"`, `"-${key}"`))
 }
 
-/** Adds to a consumer's resource what `addConsumer` does with `consumer`. */
+/**
+ * Applies a consumer's declared handlers to one of its resources, as the CDK method `addConsumer` does for its
+ * `consumer` prop.
+ */
 function declare(resource: Resource, { outline, timeLimit }: TemplateConsumer, senders: readonly string[]): Resource {
   const { Type, Properties, DependsOn = [] } = resource
-  // Its handlers may write events, so it is deployed after the routes.
+  // Deploy the consumer after the relay and sweeper, so that routes exist for the events that its handlers write.
   if (Type === 'AWS::Lambda::Function') return { ...resource, DependsOn: [...DependsOn, ...senders] }
   if (Type !== 'AWS::SSM::Parameter') return resource
   const content = {
@@ -103,7 +109,7 @@ function parameterValue(kind: 'outbox' | 'consumer', content: object): unknown {
   return value
 }
 
-/** Lets a resource of the outbox refer to all consumers instead of the built one. */
+/** Updates a shared outbox resource to refer to all `consumers`, instead of the prebuilt template's single consumer. */
 function extend(template: Template, id: string, consumers: Consumers): void {
   const { Type, Properties } = template.Resources[id] as Resource
   switch (Type) {
@@ -130,7 +136,10 @@ function extend(template: Template, id: string, consumers: Consumers): void {
   }
 }
 
-/** Further policies get a number, in their id and in their output: `OperatorPolicy2`. */
+/**
+ * Extends a managed policy to all consumers, splitting it if it gets too large. Additional policies get numbered ids
+ * and outputs, such as `OperatorPolicy2`.
+ */
 function extendManagedPolicy(template: Template, id: string, consumers: Consumers): void {
   const resource = template.Resources[id] as Resource
   const key = id.replace(/[0-9A-F]{8}$/, '')
@@ -144,7 +153,7 @@ function extendManagedPolicy(template: Template, id: string, consumers: Consumer
 
 type Widget = { readonly x: number; readonly y: number; readonly height: number }
 
-/** The graphs of each further consumer stand below those of the one before, in the same columns. */
+/** Copies the dashboard widgets for each consumer, and stacks the copies vertically in the same columns. */
 function repeatWidgets(widgets: readonly Widget[], consumers: Consumers): Widget[] {
   const own = widgets.filter(isAboutConsumer)
   const heightAt = (column: number): number => own.reduce((sum, { x, height }) => sum + (x === column ? height : 0), 0)
@@ -154,7 +163,9 @@ function repeatWidgets(widgets: readonly Widget[], consumers: Consumers): Widget
   return [...widgets.filter((widget) => !own.includes(widget)), ...copies]
 }
 
-/** Gives relay and sweeper the routes: in their variable while that fits, and otherwise in a layer. */
+/**
+ * Passes the routes to the relay and sweeper: in an environment variable if they fit, and otherwise in a Lambda layer.
+ */
 function setRoutes(
   { Resources }: Template,
   senders: readonly Resource[],
@@ -177,7 +188,8 @@ function setRoutes(
   set(JSON.stringify(routesWith((url) => url)))
   if (environments.every((variables) => environmentBytes(variables) <= MAX_ENVIRONMENT_BYTES)) return undefined
 
-  // The limit of the outbox's parameter comes first, so these names always fit.
+  // The queue names stay in the environment variable. They always fit, because the outbox's SSM parameter would reach
+  // its size limit first.
   const file = splitRoutes(routesWith(byName), PLACEHOLDER)
   set(file.variable)
   const S3Key = { 'Fn::Join': ['/', [{ Ref: 'CodeFolder' }, archiveOf(file)]] }
@@ -190,7 +202,7 @@ function setRoutes(
   return file
 }
 
-/** Builds the URL of a queue from its name, which is shorter. */
+/** Rewrites a queue URL reference in terms of the queue's name, which takes less space in the environment variable. */
 function byName(url: string): string {
   const [region, suffix, account] = ['Region', 'URLSuffix', 'AccountId'].map((name) =>
     placeholder({ Ref: `AWS::${name}` }),

@@ -7,7 +7,7 @@ const MAX_POLICY_CHARACTERS = 6144
 /** The mean length of the ARNs in an operator's policy, for a stack whose name has up to 30 characters. */
 const ARN_CHARACTERS = 130
 
-/** Allows for each consumer what the policy allows for the built one. */
+/** Extends the statements that cover the prebuilt template's consumer to the resources of all `consumers`. */
 export function repeatInPolicy(document: PolicyDocument, consumers: readonly TemplateConsumer[]): PolicyDocument {
   const Statement = document.Statement.map((one) =>
     isAboutConsumer(one) ? { ...one, Resource: repeatIn([one.Resource].flat(), consumers) } : one,
@@ -15,7 +15,10 @@ export function repeatInPolicy(document: PolicyDocument, consumers: readonly Tem
   return { ...document, Statement }
 }
 
-/** The same for a managed policy. Consumers that do not fit into it get further ones, which have only their part. */
+/**
+ * Like `repeatInPolicy`, but respects the size limit of a managed policy. Consumers that do not fit go into additional
+ * policies, which contain only their resources.
+ */
 export function splitPolicy(document: PolicyDocument, consumers: readonly TemplateConsumer[]): PolicyDocument[] {
   let fitting = consumers.length
   while (fitting > 1 && sizeOf(repeatInPolicy(document, consumers.slice(0, fitting))) > MAX_POLICY_CHARACTERS)

@@ -3,15 +3,16 @@ import { invalidSetting, isFifo } from '../../base/options.ts'
 import type { LocalAws } from '../../testing/kit/local-aws.ts'
 import { DEAD_LETTER_QUEUE } from '../../testing/lambda/connection.ts'
 
-/** A host, the number of an account, and the name. */
+/** Matches an SQS queue URL, and captures the queue name. */
 const QUEUE_URL = /^https?:\/\/[^/]+\/\d{12}\/([^/]+)\/?$/
 
 /**
- * Creates the app's own queues, and returns their variables: `JOBS_QUEUE_URL` for `jobs`. Throws `INVALID_SETTING` for a
- * name that a queue of these consumers has, because the app's messages would reach the handlers.
+ * Creates the app's own queues, and returns environment variables with their URLs, such as `JOBS_QUEUE_URL` for `jobs`.
+ * Throws `INVALID_SETTING` if a consumer's queue has the same name, because the app's messages would reach the
+ * handlers.
  *
- * The AWS SDK sends to the host of a queue's URL, and ignores `AWS_ENDPOINT_URL_SQS`. So a variable that has another URL
- * of the queue gets the local one too.
+ * Existing variables that hold a URL with the same queue name are overridden too, because the AWS SDK sends to the
+ * URL's host and ignores `AWS_ENDPOINT_URL_SQS`.
  */
 export async function createAppQueues(
   { sqs }: LocalAws,

@@ -27,28 +27,31 @@ import { reloadingRunner } from './reloading-runner.ts'
 import type { Terminal } from './terminal.ts'
 
 export type DevConsumer = Pick<Journal, 'runs'> & {
-  /** Its `name` is that of the file until the code is loaded, and then that of the consumer. */
+  /**
+   * The consumer's queues and ledger. `name` starts as the file name, and becomes the consumer's name once the code is
+   * loaded.
+   */
   readonly resources: ConsumerResources
   readonly env: Readonly<Record<string, string>>
   readonly describe: () => DevFile
-  /** Of the code that was loaded last. */
+  /** Returns the handler names and event types of the most recently loaded code. */
   readonly outline: () => ConsumerOutline | undefined
-  /** Loads the current code, and routes its types to it. Never rejects. */
+  /** Loads the current code, and routes the event types of its handlers to this consumer. Never rejects. */
   readonly load: () => Promise<void>
-  /** Makes the failed handlers of an event due now, then makes its message visible. */
+  /** Retries an event immediately: ends the backoff of its failed handlers, then makes its SQS message visible. */
   readonly retry: (id: string) => Promise<void>
 }
 
 type Entry = {
   readonly file: string
-  /** The name of its queue. */
+  /** The name of the consumer's queue. */
   readonly name: string
   readonly ledgerTable: string
-  /** Added to its environment. */
+  /** Extra environment variables for the consumer. */
   readonly variables: Readonly<Record<string, string>>
   /** Whether another file has a consumer of this name. */
   readonly isTaken: (name: string) => boolean
-  /** Gets the path of each file that its code loads. */
+  /** Called with the path of each file that the consumer's code loads. */
   readonly onLoad: (file: string) => void
   readonly gaps: GapWatch
 }
@@ -119,7 +122,10 @@ export async function startDevConsumer(
   return { resources, env, runs: journal.runs, describe: () => described, outline: () => loaded, load, retry }
 }
 
-/** `dev` has no SSM parameter that declares the handlers. So it stores their manifest for the CLI before the first message. */
+/**
+ * Records the consumer's handlers in the ledger before its first message arrives. The CLI needs this, because `dev` has
+ * no SSM parameter that lists them.
+ */
 async function storeManifest(
   ledger: LedgerTable & { readonly client: LocalAws['dynamo'] },
   outline: ConsumerOutline,
@@ -127,17 +133,20 @@ async function storeManifest(
 ): Promise<void> {
   const running = describeRunning(outline)
   const latest = (await readManifests(ledger)).find((one) => one.queueUrl === queueUrl)
-  // The consumer's own manifest also has its rate limits, so it must not be overwritten.
+  // Do not overwrite a manifest of the same version. If the consumer wrote it, it also contains the rate limits.
   if (latest?.version !== running.version) await createLedger(ledger).noteManifest?.({ ...running, queueUrl })
 }
 
-/** The variables with the names of the app's tables. */
+/** Returns the `*_TABLE` environment variables for the app's tables, which `dev` sets but a deployment does not. */
 function onlyInDev(env: Readonly<Record<string, string>>): Record<string, string> {
   const deployed: readonly string[] = Object.values(VARIABLES)
   return Object.fromEntries(Object.entries(env).filter(([name]) => name.endsWith('_TABLE') && !deployed.includes(name)))
 }
 
-/** The variables that the constructs set for a consumer. If your shell has set the name of a table, that name is kept. */
+/**
+ * Builds a consumer's environment variables as the CDK constructs would. App table names that are already set in the
+ * shell are kept.
+ */
 function environmentOf({ env, outboxTable }: LocalAws, resources: ConsumerResources): Record<string, string> {
   const isSet = (variable: string): boolean => variable.endsWith('_TABLE') && process.env[variable] !== undefined
   return {

@@ -3,15 +3,15 @@ import type { Runner } from '../../testing/lambda/function.ts'
 import type { SqsEvent } from '../../testing/lambda-events.ts'
 
 /**
- * Lambda starts with 5 batches of 10 messages. `dev` gives each message its own invocation, so that it can show the
- * output and time of each event. So a process runs 10 of them at once.
+ * Concurrent invocations per process. Lambda starts with 5 batches of 10 messages. `dev` invokes the consumer once per
+ * message, to show each event's output and duration, so 10 invocations stand in for one batch.
  */
 export const PER_PROCESS = 10
 export const CONCURRENCY = 5 * PER_PROCESS
 
 /**
- * A message whose process has crashed runs on `alone` from then on, one at a time. The consumer counts on that when it
- * looks for the cause. Otherwise other events would lose attempts.
+ * After a process crash, retries the affected messages one at a time on the runner `alone`. The consumer relies on this
+ * isolation to find the event that caused the crash. Otherwise innocent events would use up attempts.
  */
 export function isolateSuspects(shared: Runner<SqsEvent>, alone: Runner<SqsEvent>): Runner<SqsEvent> {
   const suspects = new Set<string | undefined>()

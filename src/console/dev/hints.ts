@@ -11,7 +11,7 @@ const HINTS: readonly (readonly [error: RegExp, hint: string])[] = [
   ],
 ]
 
-/** Adds what to do, if the error is a common mistake. */
+/** Appends advice to an error message that matches a common mistake. */
 export function withHint(error: string): string {
   return [error, ...HINTS.flatMap(([pattern, hint]) => (pattern.test(error) ? [hint] : []))].join('\n')
 }

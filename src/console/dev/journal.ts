@@ -18,19 +18,22 @@ import type { Terminal } from './terminal.ts'
 const MAX_REQUESTS = 2000
 const MAX_OUTPUT = 50_000
 
-/** The journal prints the results of an invocation's own event itself, in words. */
+/**
+ * Whether a line is the default logger's JSON result for this event. Such lines are hidden, because `dev` prints a
+ * readable result instead.
+ */
 function isResult(line: string, eventId: string | undefined): boolean {
   if (eventId === undefined || !line.startsWith('{')) return false
   const json = readJson(line)
   const logged = Object(json.ok && json.value)
-  // Only the default logger begins with these fields. The lines of your own logger are printed.
+  // Recognize the default logger by its first four fields, so that lines from a custom logger are still printed.
   const isDefault = Object.keys(logged).slice(0, 4).join() === 'level,message,eventId,handler'
   return isDefault && logged.eventId === eventId && Object.values(RESULT_LOGS).includes(logged.message)
 }
 
 type Request = HandlerRun & {
   readonly eventId: string
-  /** The latest one of an event can make its message visible again. */
+  /** The SQS receipt handle. A manual retry uses the event's latest handle to make its message visible. */
   readonly receiptHandle: string
   /** The versions of the event's ledger rows after this invocation. Absent while it runs. */
   readonly rowVersions?: readonly string[]
@@ -41,7 +44,9 @@ export type Journal = {
   readonly observe: (run: Run<SqsEvent>) => Run<SqsEvent>
   /** Records and prints the output of the function. */
   readonly addOutput: (text: string, requestId?: string) => void
-  /** The latest first. Leaves out invocations in which no handler ran, because the event had to wait. */
+  /**
+   * Returns an event's invocations, newest first. Omits those in which no handler ran because the event had to wait.
+   */
   readonly runs: (id: string) => readonly HandlerRun[]
   readonly receiptHandle: (id: string) => string | undefined
   /** Events whose last invocation crashed, or could not load the module. */
@@ -62,12 +67,14 @@ export function createJournal(
   /** When the latest invocation that was dropped from `requests` had ended, in epoch milliseconds. */
   let droppedUntil = 0
 
-  /** For each event: the end of its latest invocation, once that is recorded. */
+  /** By event id, a promise that settles once the event's latest invocation has finished and been recorded. */
   const recording = new Map<string, Promise<unknown>>()
 
   /**
-   * The rows that an invocation has changed. Token and state identify one version of a row. If the invocation has answered,
-   * a row that still runs has not crashed: another invocation has it, or the ledger did not take its result.
+   * Returns the ledger rows whose fencing token or state changed during an invocation.
+   *
+   * If the invocation returned normally, rows that are still `running` are skipped rather than reported as crashes.
+   * Either another invocation owns them, or their result could not be stored.
    */
   const changedRows = async (
     requestId: string,
@@ -81,7 +88,8 @@ export function createJournal(
     const before = requestsOf(eventId).flatMap(({ rowVersions = [] }) => rowVersions)
     change(requestId, { rowVersions: rows.map(versionOf) })
     if (before.length > 0) return rows.filter((row) => !before.includes(versionOf(row)))
-    // The event's earlier invocations may have been dropped. They have already printed the older rows.
+    // Earlier invocations for this event may have been evicted from `requests`. Skip rows from that time, because their
+    // results were already printed.
     return rows.filter(({ changed }) => changed >= at || changed > droppedUntil)
   }
   const change = (requestId: string, changes: Partial<Request>): void => {
@@ -91,7 +99,10 @@ export function createJournal(
   const requestsOf = (id: string): readonly Request[] =>
     [...requests.values()].filter(({ eventId }) => eventId === id).reverse()
 
-  /** A message can come back before its invocation has ended. The next one waits, so that their results do not get mixed up. */
+  /**
+   * Records invocations, one at a time per event. SQS can redeliver a message before its previous invocation has ended,
+   * and the two results must not get mixed up.
+   */
   const observe: Journal['observe'] = (run) => async (invocation) => {
     const [message] = invocation.event.Records
     if (message === undefined) return run(invocation)
@@ -126,7 +137,8 @@ export function createJournal(
       onReport?.(said)
       if ('sent' in said) committer = said.handler
       if ('ms' in said) committer = undefined
-      // A handler that holds its group also runs parked events in this invocation.
+      // Ignore reports about other events. With `onDeadLetter: 'hold'`, an invocation can also run the group's parked
+      // events.
       if ('committed' in said && said.id === eventId) commits.set(said.handler, said.committed)
       if ('threwAfterCommit' in said && said.id === eventId) threw.add(said.handler)
       if ('ms' in said && said.id === eventId) times.set(said.handler, (times.get(said.handler) ?? 0) + said.ms)
@@ -141,7 +153,8 @@ export function createJournal(
       throw error
     } finally {
       const ms = ledger.clock.now() - at
-      // A handler that has crashed could not report its time. It had what the others have left.
+      // A crashed handler cannot report its duration, so it is assigned the invocation time that no other handler
+      // reported.
       const rest = Math.max(
         0,
         [...times.values()].reduce((left, used) => left - used, ms),

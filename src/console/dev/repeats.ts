@@ -1,20 +1,29 @@
 import type { Clock } from '../../base/clock.ts'
 import { count } from '../../ops/words.ts'
 
-/** If more texts of a kind come within one period, they are counted, and their number is printed at its end. */
+/**
+ * How many similar messages are printed per period. Further ones are only counted, and the count is printed when the
+ * period ends.
+ */
 const PRINTED = 5
 const PERIOD_MS = 5000
 
 export type Repeats = {
-  /** Prints a text, or only counts it. `kind` is one line that stands for all such texts. */
+  /**
+   * Prints `text`, or only counts it if there were too many similar messages. `kind` is the one-line summary by which
+   * messages are grouped.
+   */
   readonly print: (kind: string, text: string) => void
-  /** Prints the numbers that are left. */
+  /** Stops the timer, and prints the remaining counts of suppressed messages. */
   readonly stop: () => void
 }
 
-/** Keeps thousands of equal lines from pushing the others out of the terminal. */
+/** Collapses repeated messages into a count, so that they do not flood the terminal. */
 export function createRepeats(clock: Clock, print: (text: string) => void): Repeats {
-  /** `isFlood`: there were too many in the period before, so none is printed in this one. */
+  /**
+   * Counters per kind of message. `isFlood` means that the previous period exceeded the limit, so this period prints
+   * only a count.
+   */
   const kinds = new Map<string, { seen: number; unprinted: number; readonly isFlood: boolean }>()
   const stopped = new AbortController()
   let isTicking = false

@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process'
 import type { Clock } from '../../base/clock.ts'
 
-/** Time for an app to end by itself, in ms. */
+/** How long the app gets to exit after SIGTERM before it is sent SIGHUP, in ms. */
 const ENDING_MS = 2000
 
 /** Returns the function that stops the app. */
@@ -26,7 +26,7 @@ export function startApp(
     .on('exit', () => end('has ended'))
   return () => {
     app.kill()
-    // A shell ignores the first signal.
+    // Follow up with SIGHUP, because an interactive shell ignores SIGTERM.
     void clock.sleep(ENDING_MS, ended.signal).then(
       () => app.kill('SIGHUP'),
       () => {},

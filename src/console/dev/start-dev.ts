@@ -30,7 +30,7 @@ type DevOptions = Pick<ConsoleOptions, 'explain' | 'page'> & {
   readonly command: readonly string[]
   /** Gets everything that the handlers print. */
   readonly print: (text: string) => void
-  /** Whether a person reads that. Then lines that repeat are counted. Default: false. */
+  /** Whether the output goes to a terminal. If so, repeated lines are collapsed into a count. Default: false. */
   readonly isTerminal?: boolean
 }
 
@@ -47,7 +47,7 @@ export async function startDev(options: DevOptions): Promise<Pick<RunningConsole
   const terminal = createTerminal(systemClock, options.print, options.isTerminal === true)
   const { print } = terminal
   const consumers: DevConsumer[] = []
-  /** The kit knows a function by the name of its queue. */
+  /** Maps a queue name, by which the test kit identifies a function, to the consumer's name. */
   const shownName = (name: string): string =>
     consumers.find((_, n) => nameOf(files[n] ?? '', files) === name)?.resources.name ?? name
   const aws = await startLocalAws({
@@ -115,7 +115,10 @@ export async function startDev(options: DevOptions): Promise<Pick<RunningConsole
   }
 }
 
-/** In a database at `DYNAMODB_ENDPOINT`, the kit deletes only the tables that it has created itself. */
+/**
+ * Stops the emulators. With an external database (`DYNAMODB_ENDPOINT`), first deletes the extra ledger tables, because
+ * the test kit cleans up only its own tables.
+ */
 async function stopAws(aws: LocalAws, addedLedgers: readonly string[]): Promise<void> {
   try {
     if (process.env['DYNAMODB_ENDPOINT']) await deleteTables(aws.dynamo, addedLedgers)
@@ -124,14 +127,17 @@ async function stopAws(aws: LocalAws, addedLedgers: readonly string[]): Promise<
   }
 }
 
-/** Commands in the app's shell need the names of the consumers. But a file that hangs must not keep the app from starting. */
+/**
+ * Waits for the consumers to load, because the app's environment needs their names. Gives up after `LOAD_MS`, so that a
+ * hanging module cannot block the app.
+ */
 async function waitAtMost(loaded: Promise<unknown>, clock: LocalAws['clock']): Promise<void> {
   const ended = new AbortController()
   await Promise.race([loaded, clock.sleep(LOAD_MS, ended.signal).catch(() => {})])
   ended.abort()
 }
 
-/** The name of a file's queue: its own name, or that of its folder if other files have the same name. */
+/** Derives a queue name from the file name, or from the folder name if the file names are not unique. */
 function nameOf(file: string, files: readonly string[]): string {
   const plain = (name: string): string => name.replace(/[^\w-]/g, '-').slice(0, 60)
   const ownName = (path: string): string => plain(parse(path).name)

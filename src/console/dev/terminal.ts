@@ -5,7 +5,10 @@ import { escapeBidi, printable } from '../../ops/printable.ts'
 import { type HandlerResult, stackOf } from '../views/describe-state.ts'
 import { createRepeats } from './repeats.ts'
 
-/** What `dev` prints. After `stop`, it prints nothing: `dev` then ends handlers that are running, and that is expected. */
+/**
+ * The output of `dev`. It is muted after `stop`, to hide the expected errors of handlers that are killed during
+ * shutdown.
+ */
 export type Terminal = {
   readonly print: (text: string) => void
   /** Prints how a handler has ended. */
@@ -13,17 +16,19 @@ export type Terminal = {
   readonly stop: () => void
 }
 
-/** A stack is printed again after this time, in ms. By then, the first one may have scrolled away. */
+/** How long an identical stack trace is suppressed, in ms. After that, the first one may have scrolled out of view. */
 const STACK_MS = 60_000
 
 /**
- * `folds`: a person reads it, so lines that repeat are counted. Scripts wait for the line of an event, so without
- * `folds`, only the waits for a rate limit and between pages are counted.
+ * Creates the output of `dev`. With `folds`, repeated lines are collapsed into a count for a human reader.
+ *
+ * Without it, each event gets its own result line, which scripts may wait for. Only waits for a rate limit or for the
+ * next page of work are then collapsed.
  */
 export function createTerminal(clock: Clock, write: (text: string) => void, folds: boolean): Terminal {
   let isStopped = false
   const print = (text: string): void => {
-    // The output of handlers keeps its other control characters, because loggers use them for colors.
+    // Escape only bidirectional control characters. Loggers need the other control characters for colors.
     if (!isStopped) write(escapeBidi(text))
   }
   const repeats = createRepeats(clock, print)
@@ -35,14 +40,15 @@ export function createTerminal(clock: Clock, write: (text: string) => void, fold
     return true
   }
   return {
-    // The stream of a program's output may end in the middle of a line.
+    // Collapse only complete single lines, because a chunk of output may end mid-line.
     print: (text) => (folds && isOneLine(text) ? repeats.print(text.trimEnd(), text) : print(text)),
     result: (eventId, ms, { name, text, textWithoutPages = text, failure, thrown, stateName }) => {
-      // Scripts wait for `: done`, which earlier releases print here.
+      // Print `done` instead of `handled`, as earlier releases did, because users' scripts wait for `: done`.
       const printed = (result: string): string =>
         stateName === 'handled' ? `done${result.slice(stateName.length)}` : result
       const why = failure === undefined ? '' : `: ${failure}`
-      // The stored reason does not name a class that only extends `Error`.
+      // Print the error's class separately if the stored failure message lacks it, as for a subclass of `Error` that
+      // sets no `name`.
       const { name: kind = 'Error' } = thrown ?? {}
       const thrownAs = /^(Outbox)?Error$/.test(kind) || failure?.startsWith(kind) ? '' : `  thrown as ${kind}\n`
       const line = `${eventId.slice(0, 8)} ${name} (${ms} ms): ${printed(text)}${why}\n${thrownAs}`
@@ -66,7 +72,7 @@ function isOneLine(text: string): boolean {
   return text.indexOf('\n') === text.length - 1 && text.trim() !== ''
 }
 
-/** Two errors have the same stack even if the messages of their causes name different ids. */
+/** Removes ids from the messages of an error's causes, so that otherwise identical stack traces compare as equal. */
 function withoutIds(thrown: Thrown): Thrown {
   return { ...thrown, causes: thrown.causes.map((cause) => ({ ...cause, message: failureKind(cause.message) })) }
 }

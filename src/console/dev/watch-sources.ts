@@ -4,9 +4,12 @@ import { watch } from 'chokidar'
 import type { Clock } from '../../base/clock.ts'
 
 const SOURCE = /\.[cm]?[jt]sx?$/
-/** The last choice also takes `..`, with which a path outside of the folder begins. */
+/**
+ * Matches dependencies, build output and dotfiles. The dotfile pattern also matches `..`, and so any path outside the
+ * watched folder.
+ */
 const IGNORED = /(^|[\\/])(node_modules|dist|cdk\.out|\.[^\\/]+)([\\/]|$)/
-/** Editors may write several files, or one file in several steps. */
+/** The debounce delay. An editor may save several files, or write one file in several steps. */
 const QUIET_MS = 100
 const POLL_MS = 250
 
@@ -16,7 +19,7 @@ export type Watcher = {
   readonly stop: () => Promise<void>
 }
 
-/** Calls `reload` after code in this folder has changed, or a file that was added. */
+/** Calls `reload` when a source file in `folder` changes, or a file that was registered with `add`. */
 export function watchSources(folder: string, clock: Clock, reload: () => void): Watcher {
   let waiting = new AbortController()
   const changed = (): void => {
@@ -39,13 +42,13 @@ export function watchSources(folder: string, clock: Clock, reload: () => void): 
     add: (file) => {
       if (isStopped || polled.has(file) || !isIgnored(file, true)) return
       polled.add(file)
-      // A build often deletes its whole folder first. A watcher of the system would end with that, and polling does not.
+      // Poll the file, because builds often delete their output folder first, which would end a native file watcher.
       watchFile(file, { interval: POLL_MS }, changed)
     },
     stop: () => {
       isStopped = true
       for (const file of polled) unwatchFile(file, changed)
-      // A later reload would start a process that nothing ends.
+      // Cancel any pending reload, which would start a process that is never stopped.
       waiting.abort()
       return watcher.close()
     },

@@ -5,11 +5,14 @@ import { pathToFileURL } from 'node:url'
 import { readTextFile } from '../../base/text-file.ts'
 import { isTypeScript, tsconfigOf } from './tsconfig-of.ts'
 
-/** The arguments of Node for a user's file. Node runs simple TypeScript by itself. If the project has `tsx`, it runs the rest. */
+/**
+ * Returns the Node arguments for loading a user's file. Uses `tsx` if the project has it, and otherwise relies on
+ * Node's limited TypeScript support.
+ */
 export function loaderOf(file: string): readonly string[] {
   const tsx = findTsx(file)
   if (tsx === undefined) return []
-  // With this variable of tsx, the user has chosen one tsconfig for all files.
+  // `TSX_TSCONFIG_PATH` selects one tsconfig for all files, so skip the per-package lookup.
   if (process.env['TSX_TSCONFIG_PATH']) return ['--import', tsx]
   const register = pathToFileURL(join(import.meta.dirname, `register-tsx${extname(import.meta.filename)}`))
   return ['--import', `${register}?${new URLSearchParams({ tsx, file: realpathSync(file) })}`]
@@ -40,7 +43,10 @@ function isUtf16(file: string): boolean {
   }
 }
 
-/** Without decorator metadata a file usually still loads, and its injected dependencies are silently `undefined`. */
+/**
+ * Warns if the tsconfig sets `emitDecoratorMetadata`, which tsx does not support. The file would usually still load,
+ * but its injected dependencies would be `undefined`.
+ */
 export function decoratorWarnings(file: string): readonly string[] {
   const options = isTypeScript(file) ? tsconfigOf(dirname(resolve(file)))?.config.compilerOptions : undefined
   if (options?.emitDecoratorMetadata !== true) return []

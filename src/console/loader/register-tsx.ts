@@ -26,7 +26,10 @@ function packageTsconfigOf(path: string): TsconfigResult | undefined {
   return nearest?.path === root?.path ? undefined : nearest
 }
 
-/** tsx takes its settings only from a file, which it reads while it is imported. */
+/**
+ * Imports tsx with the given tsconfig. This needs a temporary file, because tsx reads its settings only from disk, at
+ * import time.
+ */
 async function importTsxWith(tsconfig: object): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), 'dynamodb-outbox-'))
   const path = join(folder, 'tsconfig.json')
@@ -62,7 +65,8 @@ const resolve: ResolveHookSync = (specifier, context, next) => {
     try {
       return next([...conditions].includes('require') ? path : pathToFileURL(path).href, context)
     } catch {
-      // An alias can have several targets, and `baseUrl` applies to every import.
+      // Try the next candidate. Misses are normal: an alias can have several targets, and `baseUrl` yields a candidate
+      // for every import.
     }
   }
   return next(specifier, context)

@@ -7,12 +7,12 @@ import { Bounded } from './folds.tsx'
 import { Command, Failure, Name, State, Unchecked, useAbout } from './parts.tsx'
 import { useAnswer } from './server.ts'
 
-/** More effects are counted less often. */
+/** Above this number of follow-up events, the totals are polled less often. */
 const MANY = 1000
 
 /**
- * Shows how far all effects of an event are. Counting takes about three requests for a hundred, so only `dev` repeats it by
- * itself. Otherwise it counts again when `refreshes` changes.
+ * Shows the progress of an event's follow-up events. Counting costs about three requests per 100 events, so it polls
+ * only under `dev`. Otherwise it recounts when `refreshes` changes.
  */
 export function FanOut({ id, refreshes }: { readonly id: string; readonly refreshes: number }) {
   const { isDev } = useAbout()

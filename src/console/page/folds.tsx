@@ -27,7 +27,7 @@ export function Folded({
 export type Bounds<Item> = {
   /** How many are shown at first. Default: 10. */
   readonly most?: number
-  /** As many urgent items are shown too, wherever they stand. */
+  /** Marks items to show even if they are further down the list. Up to `most` urgent items are shown. */
   readonly isUrgent?: (item: Item) => boolean
 }
 
@@ -39,7 +39,10 @@ type BoundedProps<Item> = Bounds<Item> & {
 }
 
 const STEP = 50
-/** A button takes as much room as so many items. */
+/**
+ * A list that exceeds its limit by at most this many items is shown in full, because the "Show more" button would take
+ * as much space.
+ */
 const SLACK = 2
 
 /** Shows the first items of a list, says how many are left, and has a button for more. */

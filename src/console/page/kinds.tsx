@@ -4,7 +4,7 @@ import { needsAttention } from '../views/fold.ts'
 import { Bounded, Folded } from './folds.tsx'
 import { eventAddress, Name, nameOf, State } from './parts.tsx'
 
-/** One line for all events of a type and state. Their errors are always in sight. */
+/** Shows one collapsible line per event type and state. Errors stay visible even while the line is collapsed. */
 export function Kinds({ kinds }: { readonly kinds: readonly EventKind[] }) {
   return (
     <Bounded items={kinds} noun="types and states" isUrgent={({ stateName }) => needsAttention(stateName)}>

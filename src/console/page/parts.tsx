@@ -36,7 +36,7 @@ export function Time({ at }: { readonly at: number | undefined }) {
   )
 }
 
-/** When a handler runs next. A time in the past means that the event is in line for a free function. */
+/** Shows when a handler runs next. A past time means that the event is waiting for a free Lambda invocation. */
 export function Due({ at }: { readonly at: number | undefined }) {
   if (at === undefined) return null
   return (
@@ -46,7 +46,7 @@ export function Due({ at }: { readonly at: number | undefined }) {
   )
 }
 
-/** A name that breaks only between its words: after `/`, `.`, `_` or `:`. */
+/** Renders a name with line-break opportunities after `/`, `.`, `_` and `:`. */
 export function Name({ text }: { readonly text: string }) {
   return (
     <span class="name">
@@ -130,7 +130,10 @@ export function ActionButton({
   )
 }
 
-/** A command to copy, for actions that this page cannot do. A single text must be quoted already. */
+/**
+ * Shows a CLI command with a copy button, for actions that the console cannot perform. If `args` is a string, it must
+ * already be shell-quoted.
+ */
 export function Command({ args }: { readonly args: readonly string[] | string }) {
   const { options } = useAbout()
   const copied = useSignal(false)
@@ -160,7 +163,10 @@ export function Command({ args }: { readonly args: readonly string[] | string })
   )
 }
 
-/** The id is in the query, because a browser would change a path such as `..`. */
+/**
+ * Returns the URL of an event's screen. The id is a query parameter, because a browser would normalize an id such as
+ * `..` in the path.
+ */
 export function eventAddress(id: string, more: Readonly<Record<string, string>> = {}): string {
   return `/event?${new URLSearchParams({ id, ...more })}`
 }
@@ -177,13 +183,13 @@ export function groupAddress({ source, group }: GroupRef, more: Readonly<Record<
   return `/group?${new URLSearchParams({ source, group, ...more })}`
 }
 
-/** How people know an event: by its key, or its place in its group. */
+/** Returns an event's display name: its key, or else its group and sequence number, or else its id. */
 export function nameOf({ id, key, group, sequence }: Names & { readonly id: string }): string {
   if (key !== undefined && key !== id) return key
   return group === undefined ? id : `${group} ${sequence}`
 }
 
-/** What a view could not look at. */
+/** Lists the things that could not be checked. */
 export function Unchecked({ parts = [] }: { readonly parts?: readonly string[] | undefined }) {
   return <Notes notes={mergeAlike(parts).map((part) => `Not checked: ${part}.`)} />
 }
@@ -203,7 +209,7 @@ export function Notes({ notes }: { readonly notes: readonly string[] }) {
 }
 
 type TableProps<Row> = Bounds<Row> & {
-  /** Undefined while they are read. */
+  /** Undefined while the rows are loading. */
   readonly rows: readonly Row[] | undefined
   readonly columns: Readonly<Record<string, (row: Row) => ComponentChildren>>
   /** What to say if there are no rows. */

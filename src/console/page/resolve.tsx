@@ -8,7 +8,7 @@ import { ActionButton, Command, useAbout } from './parts.tsx'
 import { act } from './server.ts'
 
 type Action = 'redrive' | 'discard'
-/** What a discard takes besides dead letters. */
+/** Which events to discard in addition to dead letters. */
 type Also = { readonly retrying?: boolean; readonly parked?: boolean }
 type Chosen = Pick<Selection, 'ids'> & { readonly handler?: string; readonly failure?: string }
 type Plan = Pick<RedriveSummary, 'planned' | 'counts' | 'spared'> & {

@@ -5,7 +5,8 @@ import type { Answers } from '../views/api.ts'
 const TOKEN = 'token'
 
 /**
- * Takes the token out of the address that the command printed, and stores it. Browsers never send the part after `#`.
+ * Moves the access token from the URL fragment to `localStorage`. The CLI puts it in the fragment because browsers
+ * never send that part to a server.
  */
 export function keepToken(): void {
   if (location.hash.length < 2) return
@@ -13,7 +14,7 @@ export function keepToken(): void {
   history.replaceState(null, '', location.pathname + location.search)
 }
 
-/** Throws the server's error message. */
+/** Calls the console's API. If the request fails, throws an error with the server's message. */
 async function request(path: string, init: RequestInit = {}): Promise<unknown> {
   const headers = { authorization: `Bearer ${localStorage.getItem(TOKEN)}` }
   const answer = await fetch(`/api/${path}`, { ...init, headers }).catch(() => {
@@ -69,7 +70,7 @@ export function useAnswer<Name extends keyof Answers>(
       clearTimeout(timer)
       const begun = performance.now()
       await again()
-      // A slow answer means that the server is busy. In `dev`, it shares the processor with the handlers.
+      // Poll less often when responses are slow, because under `dev` the server competes with the handlers for CPU.
       const rest = Math.max(every ?? 0, performance.now() - begun)
       if (every !== undefined && !ended && !document.hidden) timer = setTimeout(read, rest)
     }
@@ -88,7 +89,7 @@ export function useAnswer<Name extends keyof Answers>(
   return { data, error, again }
 }
 
-/** Reads once, outside of rendering. */
+/** Fetches an API endpoint once. Unlike `useAnswer`, this is not a hook. */
 export function read<Name extends keyof Answers>(name: Name, query: Record<string, string>): Promise<Answers[Name]> {
   return request(`${name}?${new URLSearchParams(query)}`) as Promise<Answers[Name]>
 }

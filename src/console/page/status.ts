@@ -4,13 +4,16 @@ import type { Answers } from '../views/api.ts'
 
 type Status = Answers['status']
 
-/** The last status, which all screens share. With `error`, it is out of date. */
+/** The latest status, shared by all screens. If `error` is set, the last refresh failed and `status` is stale. */
 export const StatusContext = createContext<{
   readonly status?: Status | undefined
   readonly error?: string | undefined
 }>({})
 
-/** The number beside *Retries*. Events that only wait for a turn or a page have not been tried in vain. */
+/**
+ * The count shown next to *Retries*. It excludes events that have not failed, and only wait for a rate limit or their
+ * next page of work.
+ */
 export function retriesIn(status: Status): number {
   const { retrying, waiting } = totalsOf({ ...status, planned: [] })
   return (status.planned ?? []).reduce(

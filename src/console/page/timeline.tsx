@@ -6,7 +6,7 @@ import { ActionButton, Due, EventLink, Name, nameOf, State, Time, useAbout } fro
 import { Resolve } from './resolve.tsx'
 import { act } from './server.ts'
 
-/** A long chain would leave no room for its text. */
+/** Caps the indentation, so that deeply nested events still have room for their text. */
 const MAX_INDENT = 4
 const MAX_STEPS = 5
 
@@ -74,7 +74,9 @@ function HandlerTimeline({ id, handler }: { readonly id: string; readonly handle
   )
 }
 
-/** Steps that say the same are one. Only the last shows its stack at once. */
+/**
+ * Shows timeline steps, merging those with the same result. Only the last step's stack trace is expanded by default.
+ */
 function Steps({ steps }: { readonly steps: readonly Step[] }) {
   if (steps.length === 0) return null
   const folded = foldSteps(steps)

@@ -18,17 +18,17 @@ import type { HandlerResult } from './describe-state.ts'
 import type { VerifyRun } from './verify-runs.ts'
 
 export type About = {
-  /** The page can change something only in `dev`. */
+  /** The command that serves the console. Only `dev` allows changes. */
   readonly mode: 'dev' | 'console'
   /** The name of the outbox, or the paths of the handlers' modules. */
   readonly title: string
-  /** The command-line options that select this outbox, for the commands that the page shows. */
+  /** The CLI flags that select this outbox. The console appends them to the commands that it suggests. */
   readonly options: string
 }
 
 /** One invocation of the function for an event, in `dev`. */
 export type HandlerRun = {
-  /** When it started, in ms since 1970. */
+  /** When the invocation started, in epoch milliseconds. */
   readonly at: number
   /** How long it took. */
   readonly ms: number
@@ -36,7 +36,7 @@ export type HandlerRun = {
   readonly output: string
   /** The error if no handler could report one, because the module did not load or the process crashed. */
   readonly error?: string
-  /** The results of the handlers that ran, each with its own time. */
+  /** The result and duration of each handler that ran. */
   readonly handlers: readonly (HandlerResult & { readonly ms?: number })[]
 }
 
@@ -48,24 +48,26 @@ export type DevFile = {
   readonly error?: string
 }
 
-/** What the page can see and do in `dev`. */
+/** The extra data and actions that the console has under `dev`. */
 export type DevTools = {
   readonly files: () => readonly DevFile[]
   /** The invocations for an event, the latest first. */
   readonly runs: (id: string) => readonly HandlerRun[]
-  /** The events that no consumer has got. */
+  /** Returns the events that were not delivered, because no consumer subscribes to their type. */
   readonly unhandled: () => readonly { readonly id: string; readonly type: string }[]
   readonly send: (event: NewEvent) => Promise<CommitResult>
-  /** Runs a retrying or waiting event now, not at its next time. */
+  /** Runs a retrying or waiting event immediately, skipping the rest of its delay. */
   readonly retry: (id: string) => Promise<void>
 }
 
-/** An event in a list. Times are in ms since 1970. */
+/** An event in a list. Times are in epoch milliseconds. */
 export type EventLine = Names & {
   readonly id: string
-  /** Of its row: `waiting` means scheduled. */
+  /** The state of the outbox row. `waiting` means scheduled. */
   readonly state: string
-  /** The name of `handled`, or else of `state`, for people. Those two keep their values for programs. */
+  /**
+   * The state to display. It is derived from the machine-readable field `handled`, or from `state` if that is absent.
+   */
   readonly stateName: string
   readonly created?: number
   /** When a scheduled event is sent. */
@@ -84,49 +86,52 @@ export type EventKind = {
   readonly type?: string
   readonly stateName: string
   readonly count: number
-  /** The most frequent errors, each with an event that has it. `differs`: the others have other ids or numbers in it. */
+  /**
+   * The most frequent errors, each with an example event. `differs` is true if the grouped messages vary in ids or
+   * numbers.
+   */
   readonly failures: readonly {
     readonly text: string
     readonly count: number
     readonly example: string
     readonly differs: boolean
   }[]
-  /** How many events have other errors. */
+  /** How many events have an error that is not listed in `failures`. */
   readonly otherFailures: number
-  /** The first 50. */
+  /** The first 50 events with this type and state. */
   readonly examples: readonly (Names & { readonly id: string })[]
 }
 
 export type EventList = MaybeUnchecked & {
   readonly events: readonly EventLine[]
   readonly more: boolean
-  /** Of a search: counts all that it has found, also the events that are not listed. */
+  /** For a search: counts of all matches by type and state, including those omitted from `events`. */
   readonly kinds?: readonly EventKind[]
-  /** Of a search: there are events that it has not looked at. */
+  /** For a search: true if a limit was reached, so that some events were not searched. */
   readonly isCut?: boolean
 }
 
-/** The events of a chain that its timeline leaves out. */
+/** Counts of the related events (causes and follow-up events) that the timeline omits. */
 export type ChainSummary = {
   readonly kinds: readonly EventKind[]
-  /** So many were not read, so their own effects are not known. */
+  /** How many events were counted but not read. Their own follow-up events are unknown. */
   readonly unread: number
   /** The chain has more events than were counted. */
   readonly isCut: boolean
-  /** Events that were not read may be dead or retrying. */
+  /** True if some of the unread events could be dead or retrying. */
   readonly mayHideFailures: boolean
-  /** The cause of the first event of the timeline. */
+  /** The id of the event that caused the timeline's first event. */
   readonly earlier?: string
 }
 
-/** An attempt of a handler, or an act of an operator. */
+/** A timeline entry: a handler attempt or an operator action. */
 export type Step = Pick<HandlerResult, 'failure' | 'committed'> & {
   readonly at: number
   readonly state: string
   readonly text: string
-  /** The handler writes pages. One invocation can write several. Then `committed` is the last of them. */
+  /** Set if the handler commits its work in pages. If one invocation commits several, `committed` is the last page. */
   readonly hasPages?: true
-  /** An operator did it. */
+  /** Set if this step is an operator action, such as a redrive. */
   readonly isAct?: true
   readonly ms?: number
   readonly stack?: readonly string[]
@@ -135,41 +140,47 @@ export type Step = Pick<HandlerResult, 'failure' | 'committed'> & {
 
 export type HandlerStory = Pick<HandlerResult, 'name' | 'state' | 'stateName' | 'text'> & {
   readonly nextAt?: number
-  /** The rate limit that it waits for. */
+  /** The rate limit that the handler is waiting for. */
   readonly turn?: Rate
-  /** It waits without a failure: for a rate limit, or between two pages. */
+  /** Why the handler is waiting without having failed: `turn` for a rate limit, or `page` between two pages of work. */
   readonly planned?: 'turn' | 'page'
-  /** How often it has run. Only if `steps` lacks some runs. */
+  /** The handler's total number of runs. Present only if `steps` does not list them all. */
   readonly runs?: number
-  /** Where its next page begins. Only with the event's data. */
+  /** The cursor for the handler's next page of work. Present only if the event's data was requested. */
   readonly cursor?: string
   /** The oldest first. */
   readonly steps: readonly Step[]
 }
 
-/** One event of a chain, with all that happened to it. */
+/** One event in the timeline, with its full history. */
 export type EventStory = EventLine & {
   readonly depth: number
   readonly writtenBy?: string
-  /** What happened outside of handlers. */
+  /** The steps that belong to no handler, such as changes to the outbox row. */
   readonly steps: readonly Step[]
   readonly handlers: readonly HandlerStory[]
 }
 
 export type EventDetails = EventView & {
   readonly runs: readonly HandlerRun[]
-  /** Its chain without what `summary` counts, or one page of `chain`, or the event alone. */
+  /**
+   * The events to show in detail: the related events that `summary` does not count, or one page of `chain`, or only
+   * this event.
+   */
   readonly timeline: readonly EventStory[]
   readonly summary?: ChainSummary
-  /** It has many effects, or writes them in pages. The answer `totals` counts them. */
+  /**
+   * True if the event has many follow-up events, or a handler that works in pages. `/api/totals` counts the follow-up
+   * events.
+   */
   readonly isFanOut: boolean
-  /** Why it is not sent, and the pauses that it may wait for, as sentences. */
+  /** Messages that explain why the event has not been sent, and which pauses may delay it. */
   readonly notes: readonly string[]
 }
 
 export type { MapConsumer, MapHandler, SystemMap }
 
-/** The answers of the server, by their path under `/api`. */
+/** The response type of each endpoint under `/api`. */
 export type Answers = {
   readonly about: About
   readonly pulse: Pulse

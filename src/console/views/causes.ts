@@ -9,17 +9,19 @@ import { messagesIn } from '../../ops/status/status-facts.ts'
 import { covers } from '../../ops/system.ts'
 import { count } from '../../ops/words.ts'
 
-/** One line of the banner: something to fix, with all that follows from it. */
+/** One line of the status banner: a root cause, together with its symptoms. */
 export type Cause = {
   readonly mood: 'bad' | 'warning'
   readonly text: string
   /** What the handlers have thrown, and an event that has this failure. */
   readonly failure?: { readonly text: string; readonly example: string }
-  /** In ms since 1970. */
+  /** When the problem began, in epoch milliseconds. */
   readonly since?: number
-  /** The concerns and handlers that this line stands for. */
+  /** The individual problems and affected handlers that this line summarizes. */
   readonly details: readonly string[]
-  /** The next step: a screen of the page, a command without `dynamodb-outbox` in front, or a sentence. */
+  /**
+   * The suggested next step: a console screen, a CLI command without the `dynamodb-outbox` prefix, or advice as text.
+   */
   readonly next: { readonly screen: Screen } | { readonly command: string } | { readonly advice: string }
 }
 
@@ -29,7 +31,10 @@ type Status = Pick<
   'concerns' | 'handlers' | 'holds' | 'pauses' | 'consumers' | 'dead' | 'verified' | 'planned'
 >
 
-/** First what loses events, then what stops all of them, then what stops some, then what may end by itself. */
+/**
+ * Problems by severity: event loss, then a full outage, then a partial outage, then problems that may resolve
+ * themselves.
+ */
 const WORST_FIRST = [
   'unaccounted',
   'filling',
@@ -50,15 +55,15 @@ const WORST_FIRST = [
 
 type Ranked = Cause & {
   readonly rank: (typeof WORST_FIRST)[number]
-  /** Of two causes with one rank, the one with more events comes first. */
+  /** The number of affected events. Among causes of equal rank, the higher number is listed first. */
   readonly events?: number
-  /** The handlers and consumers whose messages stay in the queue because of it. */
+  /** The handlers and consumers whose messages this problem keeps in the queue. */
   readonly delays?: readonly string[]
 }
 
 type Kind = Exclude<Concern['kind'], 'retrying' | 'held' | 'paused'> | 'verifier'
 
-/** What several concerns of a kind are called together, and the next step for them. */
+/** For each kind of problem: the summary text if it occurs several times, and the suggested next step. */
 const KINDS = {
   unaccounted: ['checks have found unaccounted events', { screen: '/verify' }],
   filling: ['queues are filling with messages in flight, and will stop delivering', { screen: '/retries' }],
@@ -73,7 +78,10 @@ const KINDS = {
   verifier: ['things could not be checked by the verifier', { screen: '/verify' }],
 } as const satisfies Record<Kind, readonly [several: string, next: Cause['next']]>
 
-/** Turns a status into one line for each cause, the worst first. No concern is left out: it is a line, or part of one. */
+/**
+ * Groups the problems in a status by root cause, most severe first. Every entry of `status.concerns` is covered by some
+ * cause.
+ */
 export function findCauses(status: Status): readonly Cause[] {
   const own = [...aboutFailures(status), ...aboutFailedWaits(status), ...aboutPauses(status)]
   const stopped = status.concerns.filter(({ kind }) => kind === 'sweeper' || kind === 'no-sweeper')
@@ -99,16 +107,23 @@ export function findCauses(status: Status): readonly Cause[] {
     .map(({ rank: _, events: __, delays: ___, ...cause }) => cause)
 }
 
-/** The facts about handlers and pauses say the same, with the reason. */
+/**
+ * Whether a concern is redundant, because the banner lines for failing handlers and pauses already report it with more
+ * detail.
+ */
 function isReportedByHandlers(concern: Concern, { concerns, handlers, consumers, dead }: Status): boolean {
   if (concern.kind === 'retrying' || concern.kind === 'held' || concern.kind === 'paused') return true
-  // Dead rows of the outbox table come first, and belong to no handler.
+  // If the outbox table has dead rows, the first `dead` concern reports them. Keep it, because no handler's line covers
+  // those rows.
   if (concern.kind !== 'dead' || (dead.count > 0 && concern === concerns.find(({ kind }) => kind === 'dead')))
     return false
   return messagesIn(consumers.map(({ deadLetters }) => deadLetters)) <= sum(handlers.map(deadOf))
 }
 
-/** An old message is no cause of its own if something else keeps the messages of its consumer in the queue. */
+/**
+ * For a concern about old messages in a queue, finds the problem that explains them, such as a failing or paused
+ * handler of that consumer.
+ */
 function causeOf({ kind, consumer }: Concern, causes: readonly Ranked[], concerns: readonly Concern[]) {
   if (kind !== 'queue' || consumer === undefined) return undefined
   return (
@@ -117,7 +132,10 @@ function causeOf({ kind, consumer }: Concern, causes: readonly Ranked[], concern
   )
 }
 
-/** The sweeper would have sent such an event. It does not look after the events of workers. */
+/**
+ * Whether a stopped sweeper would explain this concern. That applies to overdue events, except those for workers, which
+ * the sweeper does not send.
+ */
 function isUnswept({ kind, about }: NotedConcern): boolean {
   return kind === 'overdue' && about !== 'workers'
 }
@@ -141,17 +159,25 @@ function nextOf(command: string): Cause['next'] {
   return command === 'dead-letters' ? { screen: '/dead-letters' } : { command }
 }
 
-/** A handler, or one part of it if its dead letters have another cause than its retries. */
+/**
+ * A failing handler's status. If its dead letters and retries have different errors, it is split into two entries,
+ * distinguished by `only`.
+ */
 type Failing = HandlerStatus & { readonly only?: 'letters' | 'retries' }
 
-/** Handlers that fail with the same error have one cause, such as a service that is down. */
+/**
+ * Builds one banner line per error. Handlers that fail with the same error probably share a cause, such as a service
+ * outage.
+ */
 function aboutFailures({ handlers, holds, pauses }: Status): readonly Ranked[] {
   const failing = handlers.flatMap((handler): readonly Failing[] => {
     const { name, failure, ofDead, dead, parked } = handler
-    // While events are open, `failure` is theirs, and not that of the dead letters.
+    // While any event is retrying or waiting, `failure` describes those events, so it cannot be used for the dead
+    // letters.
     const why = ofDead ?? { failure: openOf(handler) > 0 ? '' : failure }
     const letters: Failing = { ...handler, retrying: 0, waiting: 0, overdue: 0, ...why, only: 'letters' }
-    // The pause explains why events wait.
+    // For a handler paused by an operator, report only dead and parked events. The pause has its own line, which covers
+    // the rest.
     if (pauses.some((pause) => pause.operator !== undefined && covers(pause.name, name)))
       return dead + parked > 0 ? [letters] : []
     if (ofDead === undefined || failureKind(ofDead.failure) === failureKind(failure)) return [handler]
@@ -212,7 +238,7 @@ function isOwnPause(pause: PauseState, handlers: readonly HandlerStatus[]): bool
   return pause.operator === undefined && handlers.some(({ name }) => name === pause.name)
 }
 
-/** Pauses with the same author and reason have one cause. */
+/** Builds the banner lines for pauses, merging those with the same operator and reason. */
 function aboutPauses({ pauses, handlers }: Status): readonly Ranked[] {
   const isToldAbove = (pause: PauseState): boolean =>
     isOwnPause(pause, handlers) && !pauses.some((other) => other.operator && covers(other.name, pause.name))

@@ -12,26 +12,32 @@ import type { NameInHandler } from '../../ops/state-names.ts'
 import { count } from '../../ops/words.ts'
 import { limitText } from './limit-text.ts'
 
-/** What happened to an event in a handler, and what follows. The terminal and the page use the same words. */
+/** Describes an event's state in one handler. Shared by the terminal output of `dev` and the console. */
 export type HandlerResult = Pick<LedgerRow, 'name' | 'token'> & {
-  /** For programs, which know these values from earlier releases. `closed`: an operator has ended it. */
+  /**
+   * The machine-readable state, with the values of earlier releases. `closed` means that an operator discarded, erased
+   * or moved the event.
+   */
   readonly state: 'done' | 'failed' | 'dead' | 'waits' | 'parked' | 'crashed' | 'running' | 'closed'
-  /** For people. */
+  /** The display name of the state. */
   readonly stateName: NameInHandler
-  /** Begins with `stateName`. */
+  /** A description of the state for display. It starts with `stateName`. */
   readonly text: string
-  /** `text` without the number of pages. Absent if the handler has written none. */
+  /** `text` without the "N pages written" suffix. Absent if the handler has committed no pages. */
   readonly textWithoutPages?: string
   /** Why it failed or waits. Absent after a success, although the row keeps the reason of an earlier attempt. */
   readonly failure?: string
   readonly thrown?: Thrown
-  /** The error of an earlier run, whose retry waits for its turn. */
+  /** The previous attempt's error, if the retry is now waiting for a rate limit. */
   readonly failedBefore?: string
-  /** Only `dev` knows it. */
+  /** The items and events that the handler committed. Available only under `dev`. */
   readonly committed?: Committed
 }
 
-/** How an invocation has ended. Only `dev` knows it. Without it, a handler without a result is still running. */
+/**
+ * How an invocation ended, which is known only under `dev`. Without this, a handler that has stored no result is
+ * assumed to be still running.
+ */
 export type Ending = { readonly timedOut: boolean; readonly threwAfterCommit: boolean }
 
 const STATES = {
@@ -121,7 +127,9 @@ const WORST_NAMES: readonly NameInHandler[] = [
   'handled',
 ]
 
-/** One word for all handlers of an event. It is `handled` only if each of them is. */
+/**
+ * Returns the most severe state among an event's handlers. It is `handled` only if all of them have handled the event.
+ */
 export function worstState(results: readonly States[]): States | undefined {
   const state = WORST_STATES.find((worst) => results.some((one) => one.state === worst))
   const stateName = WORST_NAMES.find((worst) => results.some((one) => one.stateName === worst))
@@ -138,12 +146,12 @@ export function failureOf(results: readonly HandlerResult[], stateName: string):
   return isFailed(stateName) ? results.find((one) => one.stateName === stateName)?.failure : undefined
 }
 
-/** The frame of this package that calls a handler, if it is not bundled. */
+/** Matches the stack frame in which this package calls a handler. It does not match in bundled code. */
 const CALLS_HANDLER = /Object\.run \(.*(dynamodb-outbox.dist|src.handler.handler\.ts)/
 
 /** The handler's own frames and the causes of an error, line by line. Paths are relative to the working folder. */
 export function stackOf(thrown: Thrown | undefined): readonly string[] {
-  // The error of a time limit comes from a timer, so its frames say nothing about the handler.
+  // Omit the stack of a timeout error, because it shows the timer and not the handler.
   if (thrown === undefined || thrown.message.endsWith(TIMEOUT_SUFFIX)) return []
   const here = pathToFileURL('./').href
   const at = (frame: string): string => `at ${frameText(frame).replace(here, '')}`

@@ -4,11 +4,11 @@ import type { CheckedSystem } from '../../ops/system.ts'
 import type { DevFile, SystemMap } from './api.ts'
 import { readLocalTables } from './local-events.ts'
 
-/** The map of `dev`. Its links are the ways that events have taken. */
+/** Builds the system map under `dev`. Its links show the event flows recorded in the ledgers. */
 export async function readDevMap(system: CheckedSystem, files: readonly DevFile[]): Promise<SystemMap> {
   const { ledgerRows: rows } = await readLocalTables(system)
   const consumers = files.map(({ name, file, outline }) => {
-    // With `decodeFirst`, the types are not known before `decode` has run.
+    // Without declared types, as with `decodeFirst`, infer the handlers and their event types from the ledger rows.
     const handlers = outline ? handlersIn(outline) : handlersSeen(rows.filter((row) => row.name.startsWith(`${name}/`)))
     return { name, detail: file, handlers: handlers.map((handler) => withWrites(rows, handler)) }
   })

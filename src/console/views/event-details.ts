@@ -16,7 +16,10 @@ import { readWholeChain } from './whole-chain.ts'
 
 type Query = Readonly<Record<string, string | undefined>>
 
-/** Reads an event, and tells its chain as a timeline: one `page` of it, or with `fold` all of it, with repeats counted. */
+/**
+ * Reads an event, with a timeline of its causes and follow-up events. The query selects either one `page`, or with
+ * `fold` the whole tree, in which repeated event types are only counted.
+ */
 export async function readEventDetails(
   system: CheckedSystem,
   query: Query,
@@ -58,7 +61,10 @@ export async function readEventDetails(
   }
 }
 
-/** Counts all effects of an event. That is apart from its details, because it costs far more. */
+/**
+ * Counts all follow-up events of an event. This is separate from `readEventDetails`, because it takes far more
+ * requests.
+ */
 export async function readEffectTotals(
   system: CheckedSystem,
   id: string,

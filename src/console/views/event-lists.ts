@@ -19,9 +19,11 @@ import { countKinds } from './fold.ts'
 import { lineOf, localLines, readLocalTables } from './local-events.ts'
 
 const MAX_LINES = 200
-/** The name of a timer is in the body, so each costs one more read. */
+/**
+ * The maximum number of timers listed. Each costs an extra read, because a timer's name is stored in the event body.
+ */
 const MAX_TIMERS = 100
-/** So many events of each open state are searched. */
+/** The maximum number of events searched in each unfinished state. */
 const MAX_SEARCHED = 1000
 
 /**
@@ -57,7 +59,10 @@ async function eventIn(system: CheckedSystem, row: RowSummary): Promise<Event | 
   return decoded.ok ? decoded.event : undefined
 }
 
-/** The latest event of a type. Without a type, the latest that no handler has written. */
+/**
+ * Returns the latest event of type `wanted`. If `wanted` is empty, returns the latest event written by the app rather
+ * than by a handler.
+ */
 export async function readLastEvent(system: CheckedSystem, wanted: string): Promise<Answers['last-event']> {
   const { rows, ledgerRows } = await readLocalTables(system)
   const effects = new Set(ledgerRows.flatMap(({ wrote = [] }) => wrote.map(({ id }) => id)))
@@ -103,7 +108,10 @@ async function listOpenEvents(system: CheckedSystem): Promise<EventList> {
   }
 }
 
-/** Sources and keys can have spaces, so the source may end at any of the first few. */
+/**
+ * How many spaces to try as the separator in a "source key" search, because sources and keys can contain spaces
+ * themselves.
+ */
 const SOURCE_WORDS = 4
 
 async function findByName(system: CheckedSystem, text: string, known: readonly Names[]): Promise<readonly EventLine[]> {
@@ -123,7 +131,7 @@ async function findByName(system: CheckedSystem, text: string, known: readonly N
   return rows.flatMap((row) => (row === undefined ? [] : [lineOf(row.summary)]))
 }
 
-/** Text that cannot name an event finds nothing. */
+/** Treats search text that is not a valid source or key as "no match". Rethrows other errors. */
 function ignoreWrongName(error: unknown): undefined {
   if (!isOutboxError(error) || error.retryable) throw error
 }

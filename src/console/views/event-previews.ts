@@ -19,7 +19,7 @@ export type EventPreview = Pick<CountedEvent, 'stateName' | 'failure'> & {
   readonly effects: Iterable<Written> | AsyncIterable<Written>
 }
 
-/** All events of `dev`, by their id. */
+/** Returns the state and follow-up events of every event in the local `dev` tables, keyed by id. */
 export async function readLocalPreviews(
   system: CheckedSystem,
   dev: DevTools,
@@ -38,10 +38,13 @@ export async function readLocalPreviews(
 
 type OpenEvent = Omit<EventPreview, 'effects'> & { readonly id: string; readonly names: EventNames | undefined }
 
-/** Of each list of each ledger. */
+/** The maximum number of dead entries, and of retrying entries, read from each ledger. */
 const MAX_OPEN = 5000
 
-/** The events that are dead, parked, retrying or waiting in a handler, the worst first. `isWhole`: there are no others. */
+/**
+ * Reads the events that are dead, parked, retrying or waiting in a handler, most severe first. `isWhole` is true if the
+ * list is complete.
+ */
 export async function readOpenEvents(
   system: CheckedSystem,
 ): Promise<{ readonly open: readonly OpenEvent[]; readonly isWhole: boolean }> {

@@ -9,10 +9,10 @@ import { progressText, withoutRow } from '../../ops/wiring/owed.ts'
 import type { DevFile, DevTools, EventStory, HandlerRun, HandlerStory, Step } from './api.ts'
 import { describeState, type HandlerResult, stackOf, statesOf, worstState } from './describe-state.ts'
 
-/** In `dev`: no consumer has got the event. */
+/** The state shown under `dev` for an event that no consumer subscribes to. */
 export const UNHANDLED = { state: 'unhandled', stateName: 'unhandled' } as const
 
-/** The handlers in `dev` that take this type, and have not started. */
+/** Returns the handlers under `dev` that subscribe to this event type, but are not in `started`. */
 export function awaitedHandlers(
   files: readonly DevFile[],
   type: string | undefined,
@@ -26,11 +26,12 @@ export function awaitedHandlers(
     .filter((name) => !started.some((one) => one.name === name))
 }
 
-/** Tells all that happened to one event. `own`: its steps outside of handlers. */
+/** Builds the timeline entry for one event. `own` lists the steps that belong to no handler. */
 export function storyOf(event: ChainEvent, own: readonly Step[], dev: DevTools | undefined): EventStory {
   const runs = dev?.runs(event.id).toReversed() ?? []
   const isUntouched = event.handlers.length === 0
-  // `dev` keeps an event until the code takes it. So the current code says who gets one that no handler has started.
+  // If no handler has started, take the expected handlers from the currently loaded code. `dev` holds an event back
+  // until some handler subscribes to its type.
   const awaited =
     dev !== undefined && isUntouched && event.state === 'relayed'
       ? awaitedHandlers(dev.files(), event.type, []).map((name) => ({ name, text: 'not started' }))
@@ -64,7 +65,9 @@ export function storyOf(event: ChainEvent, own: readonly Step[], dev: DevTools |
   }
 }
 
-/** What happened to the row of an event, and to messages that no ledger row accounts for. */
+/**
+ * Returns the timeline steps that belong to no handler: those of the outbox row, and dead letters without a ledger row.
+ */
 export function ownSteps({ row, deadLetters, handlers }: EventView): readonly Step[] {
   const steps = deadLetters
     .filter(({ handler }) => !handlers.some(({ name }) => name === handler))
@@ -81,19 +84,21 @@ export function ownSteps({ row, deadLetters, handlers }: EventView): readonly St
 
 function handlerStory(row: HandlerState, runs: readonly HandlerRun[]): HandlerStory {
   const seen = runs.flatMap(({ at, ms, output, handlers }) =>
-    // The handlers of one invocation share its output.
+    // Output is captured per invocation, so show it only under the invocation's first handler.
     handlers.flatMap((result, n) =>
       result.name === row.name ? [{ ms, ...result, at, output: n === 0 ? output : '' }] : [],
     ),
   )
   const stored = describeState(row)
-  // A run that has ended knows more than the ledger, for example that its process crashed.
+  // If the ledger still says `running`, prefer the result that `dev` recorded for that run, which may show that the
+  // process crashed.
   const { name, state, stateName, text } =
     (stored.state === 'running' && seen.findLast(({ token }) => token === row.token)) || stored
   const attempts =
     seen.length > 0 ? seen.map(({ thrown, ...step }) => ({ ...step, stack: stackOf(thrown) })) : storedSteps(row)
   const nextAt = stored.stateName === 'retrying' || stored.stateName === 'waiting' ? nextRunOf(row) : undefined
-  // `dev` keeps only its latest invocations, and the ledger only the latest errors.
+  // Check whether some runs are missing from the steps: `dev` keeps only recent invocations, and the ledger only recent
+  // errors.
   const isCut = (seen.length > 0 ? seen.length : row.errors === undefined ? row.runs : attempts.length) < row.runs
   return {
     name,
@@ -113,12 +118,17 @@ function handlerStory(row: HandlerState, runs: readonly HandlerRun[]): HandlerSt
 
 type RunStep = Step & Pick<HandlerResult, 'textWithoutPages'>
 
-/** Only the handler's own line counts the pages. An older number beside it would look like another count. */
+/**
+ * Removes "N pages written" from a step's text. The handler's heading shows the current total, and older totals next to
+ * it would be confusing.
+ */
 function asPageStep({ textWithoutPages, ...step }: RunStep): Step {
   return { ...step, text: textWithoutPages ?? step.text, hasPages: true }
 }
 
-/** The ledger keeps the last failed attempts, and the last change. */
+/**
+ * Builds timeline steps from a ledger row, which stores only the recent failed attempts and the latest state change.
+ */
 function storedSteps(row: HandlerState): readonly RunStep[] {
   const failed = (row.errors ?? []).map((error) => ({
     at: error.at,

@@ -5,8 +5,10 @@ import { type CheckedSystem, ledgers } from '../../ops/system.ts'
 import { ifAllowed } from '../../ops/unchecked.ts'
 
 /**
- * Moves each `since` to the first failure of its example. In `status`, it is when a dead letter was given up, or when a
- * retry first had to wait, even for a turn or a page. It reads two rows for each failing handler at most, in each ledger.
+ * Sets each handler's `since` to the time when its example event first failed. `status` instead reports when the event
+ * was dead-lettered or first had to wait, which includes waits for a rate limit or between pages of work.
+ *
+ * Reads at most two rows per failing handler from each ledger.
  */
 export async function sinceFirstFailure(
   system: CheckedSystem,

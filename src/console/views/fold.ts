@@ -10,7 +10,7 @@ import type { CountedEvent, EventKind, Step } from './api.ts'
 /** The state of an event that was counted, but not read. */
 export const NOT_READ = 'not read'
 
-/** The worst first. */
+/** The states that need an operator's attention, most severe first. */
 const NEED_ATTENTION = ['dead', 'unhandled', 'retrying', 'parked']
 const FINISHED = ['handled', NOT_READ]
 
@@ -25,7 +25,7 @@ export function byAttention(one: string, other: string): number {
   return rank(one) - rank(other)
 }
 
-/** The first `most` items, and the first `most` urgent ones, in their order. */
+/** Keeps the first `most` items, plus the first `most` urgent items, in their original order. */
 export function firstAndUrgent<Item>(
   items: readonly Item[],
   most: number,
@@ -38,7 +38,7 @@ export function firstAndUrgent<Item>(
 const MAX_EXAMPLES = 50
 const MAX_FAILURES = 3
 
-/** Counts events by type and state. What needs attention comes first, and then the largest. */
+/** Counts events by type and state. Sorts the result by severity, then by descending count. */
 export function countKinds(events: readonly CountedEvent[]): readonly EventKind[] {
   const kinds = Map.groupBy(events, ({ type, stateName }) => JSON.stringify([type, stateName]))
   return Array.from(kinds.values(), (some): EventKind => {
@@ -68,15 +68,20 @@ export function countKinds(events: readonly CountedEvent[]): readonly EventKind[
   }).sort((a, b) => byAttention(a.stateName, b.stateName) || b.count - a.count)
 }
 
-/** Events with the same handler, state and kind of failure. The next one to run is the `first`. */
+/** Retries with the same handler, state and kind of failure. `first` is the retry that is due soonest. */
 export type FoldedRetries = { readonly key: string; readonly first: Retry; readonly all: readonly Retry[] }
 
-/** Whether it works through its pages without a failure. That is not a retry, even if a page waits for its turn. */
+/**
+ * Whether the handler is just continuing with its next page of work, without having failed. The console does not list
+ * that as a retry, even under a rate limit.
+ */
 export function isPaging({ planned, pages, attempts, putOff }: Retry): boolean {
   return planned !== undefined && pages !== undefined && attempts === 0 && !putOff
 }
 
-/** Failures come before waits, and then the largest first. */
+/**
+ * Groups retries by handler, state and reason. Failures sort before plain waits, and larger groups before smaller ones.
+ */
 export function foldRetries(retries: readonly Retry[]): readonly FoldedRetries[] {
   const causes = Map.groupBy(
     retries.toSorted((a, b) => a.nextAt - b.nextAt),
@@ -93,12 +98,12 @@ export function foldRetries(retries: readonly Retry[]): readonly FoldedRetries[]
     )
 }
 
-/** The latest of several steps that say the same. `earlier`: the others, the oldest first. */
+/** The latest of several timeline steps with the same result. `earlier` lists the others, oldest first. */
 export type FoldedStep = Step & { readonly earlier: readonly Step[] }
 
 /**
- * Folds runs that have ended in the same way, also if others lie between them. Errors may differ in ids and numbers. No
- * fold reaches across an operator's act, such as a redrive.
+ * Merges timeline steps with the same result, even if they are not adjacent. Ids and numbers in errors are ignored.
+ * Steps before and after an operator action, such as a redrive, are never merged.
  */
 export function foldSteps(steps: readonly Step[]): readonly FoldedStep[] {
   const folds = new Map<string, Step[]>()
@@ -110,7 +115,7 @@ export function foldSteps(steps: readonly Step[]): readonly FoldedStep[] {
     const key = JSON.stringify([acts, isAct, what])
     const same = folds.get(key) ?? []
     same.push(step)
-    // A map keeps the order of insertion, and a fold stands where its latest step does.
+    // Delete and reinsert the key, so that the merged entry takes the position of its latest step.
     folds.delete(key)
     folds.set(key, same)
   }
@@ -119,7 +124,7 @@ export function foldSteps(steps: readonly Step[]): readonly FoldedStep[] {
 
 const MIN_REPEATS = 3
 
-/** Splits a text into lines. Three or more equal lines in a row become one, with their number. */
+/** Splits text into lines, and collapses three or more identical consecutive lines into one with a repeat count. */
 export function foldLines(text: string): readonly string[] {
   const runs: { readonly line: string; times: number }[] = []
   for (const line of text.replace(/\n$/, '').split('\n')) {

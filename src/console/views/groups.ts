@@ -8,7 +8,7 @@ import type { CheckedSystem } from '../../ops/system.ts'
 import { ifAllowed, ifAny, type Unchecked } from '../../ops/unchecked.ts'
 import type { Answers } from './api.ts'
 
-/** Reads one page of a group. The page never gets the events' data from here. */
+/** Reads one page of a group's events, without their payloads. */
 export async function readGroup(
   system: CheckedSystem,
   { source = '', group = '', after, scan }: Readonly<Record<string, string | undefined>>,
@@ -21,11 +21,17 @@ export async function readGroup(
   return { ...view, unchecked: view.unchecked ?? [] }
 }
 
-/** Sources and groups can have spaces, so the source may end at any of the first few. */
+/**
+ * How many spaces to try as the separator in a "source group" search, because sources and groups can contain spaces
+ * themselves.
+ */
 const SOURCE_WORDS = 4
 const MAX_SOURCES = 20
 
-/** Finds groups by their source, a space and their whole name. If that finds none, it tries the name in the known sources. */
+/**
+ * Finds groups by parsing `text` as "source group". If nothing matches, tries the whole text as a group name in each
+ * known source.
+ */
 export async function findGroups(system: CheckedSystem, text: string): Promise<Answers['groups']> {
   if (text === '') return { groups: [] }
   const unchecked: Unchecked = new Set()
@@ -44,7 +50,10 @@ export async function findGroups(system: CheckedSystem, text: string): Promise<A
   return { groups, ...omitUndefined({ unchecked: ifAny(unchecked) }) }
 }
 
-/** No table lists the sources. These are the ones that the routes name, and those in the first 1 MB of the outbox table. */
+/**
+ * Collects source names from the routes, the workers, and the first 1 MB of the outbox table, because no complete list
+ * is stored.
+ */
 async function knownSources(system: CheckedSystem, unchecked: Unchecked): Promise<readonly string[]> {
   const readSample = async (): Promise<readonly string[]> => {
     if (system.outboxTable === undefined) return []

@@ -9,8 +9,8 @@ import { sinceFirstFailure } from './failing-since.ts'
 import type { VerifyRun } from './verify-runs.ts'
 
 /**
- * The verdict of `status`, and its causes, with the losses that the page's latest `run` of `verify` has found. In `dev`, with
- * what only `dev` knows, and without advice about deployments.
+ * Returns the result of `status`, grouped by root cause, plus any unaccounted events from the console's latest `verify`
+ * run. Under `dev`, it adds load errors and unhandled event types, and omits advice about deployments.
  */
 export async function readHealth(
   system: CheckedSystem,
@@ -24,7 +24,8 @@ export async function readHealth(
   const lost: readonly Concern[] = unaccounted > 0 ? [{ kind: 'unaccounted', text, command: 'verify' }] : []
   const status = { ...read, concerns: [...lost, ...read.concerns] }
   const handlers = await sinceFirstFailure(system, read.handlers)
-  // The page names the system in each command that it shows, but a note is only text to it.
+  // Add the system flags to the commands inside notes. The browser adds them to other commands, but treats notes as
+  // plain text.
   const named = status.notes.filter(({ isGuess }) => !isGuess).map((note) => noticeText(note, systemFlags))
   if (dev === undefined) return { ...asResult(status), notes: named, causes: findCauses({ ...status, handlers }) }
   const broken = dev
@@ -37,7 +38,7 @@ export async function readHealth(
   const planned = status.notes
     .filter(({ kind }) => ['planned', 'put-off', 'different-limits'].includes(kind))
     .map((note) => noticeText(note, systemFlags))
-  // The local sweeper first runs after a minute, and there is no CloudWatch to ask.
+  // Under `dev`, do not warn about a missing sweeper heartbeat. `dev` always runs a sweeper itself.
   const concerns = status.concerns.filter(({ kind }) => kind !== 'no-sweeper')
   const causes = [
     ...broken.map(

@@ -12,23 +12,31 @@ import type { DevTools, EventLine } from './api.ts'
 import { describeState, failureOf, statesOf, worstState } from './describe-state.ts'
 import { awaitedHandlers, UNHANDLED } from './event-story.ts'
 
-/** All that the tables of `dev` have. */
+/** The contents of the local outbox and ledger tables of `dev`. */
 export type LocalTables = {
   readonly rows: readonly RowSummary[]
   /** The outbox table has more rows than were read. */
   readonly more: boolean
-  /** Here, `wrote` has the events of all pages. */
+  /**
+   * The rows of all ledgers. For a handler that commits in pages, `wrote` includes the follow-up events of every page.
+   */
   readonly ledgerRows: readonly LedgerRow[]
 }
 
 const MAX_SCANNED = 50_000
-/** A scan of more rows takes the processor from the handlers. So all views share it, and it rests for each row. */
+/**
+ * Scans of more rows than this are cached for `REST_MS_PER_ROW` per row, because repeating them would take CPU time
+ * from the handlers.
+ */
 const CHEAP_ROWS = 1000
 const REST_MS_PER_ROW = 0.5
 
 const shared = new WeakMap<CheckedSystem, { readonly tables: Promise<LocalTables>; readonly until: number }>()
 
-/** Scans the outbox table and all ledgers. Only for `dev`. With thousands of events, the answer may be some seconds old. */
+/**
+ * Scans the outbox table and all ledgers. Only for `dev`. With thousands of events, the result is cached for a few
+ * seconds.
+ */
 export async function readLocalTables(system: CheckedSystem): Promise<LocalTables> {
   const known = shared.get(system)
   if (known !== undefined && system.clock.now() < known.until) return known.tables

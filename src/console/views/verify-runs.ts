@@ -4,13 +4,13 @@ import type { CheckedSystem } from '../../ops/system.ts'
 import { AFTER_SECONDS } from '../../ops/verify/check.ts'
 import { checkVerify, type VerifyOptions, type VerifyResult, verify } from '../../ops/verify/verify.ts'
 
-/** One call of `verify` that the page has asked for. Times are in ms since 1970. */
+/** A `verify` run started from the console. Times are in epoch milliseconds. */
 export type VerifyRun = {
   readonly afterSeconds: number
   readonly began: number
-  /** How many rows and letters it has read. */
+  /** How many rows and stored messages the run has read. */
   readonly seen: number
-  /** Absent while it runs. Then it has either `result` or `error`. */
+  /** When the run ended. Once this is set, so is either `result` or `error`. */
   readonly ended?: number
   readonly result?: VerifyResult
   readonly error?: string
@@ -22,19 +22,25 @@ export type VerifyAct = Check & { readonly reason?: string; readonly dryRun?: bo
 export type VerifyRuns = {
   /** The latest run. It is kept in memory, so asking for it sends no request. */
   readonly latest: () => VerifyRun | undefined
-  /** What a run would read. Undefined without an outbox table. */
+  /** Estimates the size of a run's table scan. Returns undefined if there is no outbox table. */
   readonly estimate: () => Promise<ScanEstimate | undefined>
-  /** Starts a run that changes nothing, and does not wait for it. While one runs, it starts no other. */
+  /** Starts a read-only run in the background, unless one is already in progress. */
   readonly start: (check: Check) => void
   readonly stop: () => void
-  /** Repairs or accepts, or with `dryRun` only checks. It waits for the result, which also becomes the latest run. */
+  /**
+   * Runs `verify` with `repair` or `accept`, or previews it with `dryRun`. Waits for the result, which also becomes the
+   * latest run.
+   */
   readonly act: (action: 'repair' | 'accept', request: VerifyAct & { readonly by: string }) => Promise<VerifyResult>
 }
 
 const CHECK = { afterSeconds: true } satisfies Record<keyof Check, true>
 const ACT = { ...CHECK, reason: true, dryRun: true, by: true } satisfies Record<keyof VerifyAct | 'by', true>
 
-/** A run reads the whole table, so it outlives the request that starts it. `closed` stops it. */
+/**
+ * Manages the console's `verify` runs. A run scans the whole table, so it continues after the HTTP request that started
+ * it. `closed` aborts it.
+ */
 export function createVerifyRuns(
   system: CheckedSystem,
   explain: (error: unknown) => string,
@@ -77,7 +83,7 @@ export function createVerifyRuns(
     start: (check) => {
       checkOptions('verify', check, CHECK)
       const afterSeconds = inRange('afterSeconds', check.afterSeconds, AFTER_SECONDS)
-      // The run keeps its error for the page.
+      // The rejection can be ignored, because `run` stores the error for the console to show.
       if (latest === undefined || latest.run.ended !== undefined) run(afterSeconds).catch(() => {})
     },
     stop: () => latest?.stop.abort(),
@@ -88,7 +94,7 @@ export function createVerifyRuns(
       const afterSeconds = inRange('afterSeconds', request.afterSeconds, AFTER_SECONDS)
       const signed = { by, ...omitUndefined({ reason }) }
       const act = action === 'repair' ? { repair: signed, dryRun } : dryRun ? {} : { accept: signed }
-      // A refused request must not replace the result that the page shows.
+      // Validate first, so that an invalid request does not replace the result that the console shows.
       checkVerify(system, act)
       return run(afterSeconds, act)
     },

@@ -20,28 +20,28 @@ type Member = {
   readonly depth: number
   readonly cause?: string
   writtenBy?: string
-  /** Only if it was read by its id. */
+  /** The event's outbox and ledger rows. Set only if the event was read individually. */
   found?: FoundEvent
   state?: Pick<EventPreview, 'stateName' | 'failure'>
-  /** Undefined until they are known. */
+  /** The follow-up events. Undefined until they have been read. */
   effects?: Member[]
 }
 
 const MAX_CAUSES = 25
 const MAX_COUNTED = 20_000
-/** To read an event takes one request for each ledger, and one for its row. */
+/** The request budget for one tree. Each event costs one request per ledger, plus one for its outbox row. */
 const MAX_REQUESTS = 600
 const MIN_READ = 50
 const CONCURRENCY = 25
-/** In `dev`, more events are looked up in a scan. */
+/** Under `dev`, a tree with more events than this is read with a table scan instead of individual requests. */
 const LOCAL_READS = 12
-/** More events of one type are only counted. */
+/** If a tree has more events of one type than this, they are counted instead of listed. */
 const MAX_ALIKE = 3
 const MAX_DETAILED = 50
 
 /**
- * Reads the tree around an event. `events`: those to tell one by one, depth first. These are the event, its causes, and
- * the events whose type does not repeat. `summary` counts the others.
+ * Reads the tree of an event's causes and follow-up events. `events` lists those to show in detail, depth first: the
+ * event, its causes, and events of rare types. `summary` counts the rest.
  */
 export async function readWholeChain(
   system: CheckedSystem,
@@ -81,7 +81,10 @@ function counted({ id, names, state = { stateName: NOT_READ } }: Member): Counte
 
 type Walked = Pick<ChainSummary, 'unread' | 'isCut' | 'mayHideFailures'> & { readonly members: readonly Member[] }
 
-/** Fills in the states and effects below the `path`. If not all can be read, the effects of its last event come first. */
+/**
+ * Reads the states and descendants of the events in `path`. It starts with the last one, the requested event, because
+ * the request budget may run out.
+ */
 async function walk(
   system: CheckedSystem,
   path: readonly Member[],
@@ -128,7 +131,7 @@ async function walk(
 
   const unread = [...members.values()].filter(({ effects }) => effects === undefined)
   if (unread.length === 0 && !isCut) return { members: [...members.values()], unread: 0, isCut, mayHideFailures: false }
-  // A failure must not hide among them. The index of each ledger has all open events.
+  // Some events were not read, and may have failed. Look for them in the ledgers' indexes of unfinished events.
   const { open, isWhole } = await readOpenEvents(system)
   for (const { id, names, ...state } of open) {
     const cause = members.get(names?.cause ?? '')
@@ -140,7 +143,7 @@ async function walk(
   return { members: all, unread: all.filter(({ effects }) => !effects).length, isCut, mayHideFailures: !isWhole }
 }
 
-/** The first event of each type, then the second of each, and so on. So a rare type is read before the reads run out. */
+/** Orders events round-robin by type, so that rare types are read before the request budget runs out. */
 function typeByType(members: readonly Member[]): readonly Member[] {
   return [...Map.groupBy(members, ({ names }) => names?.type).values()]
     .flatMap((some) => some.map((member, n) => ({ member, n })))
@@ -148,7 +151,10 @@ function typeByType(members: readonly Member[]): readonly Member[] {
     .map(({ member }) => member)
 }
 
-/** An effect of the path's last event is compared only with that event's other effects. Returns them depth first. */
+/**
+ * Chooses the events to show in detail, depth first: those in `path`, and those of rare types. Below the requested
+ * event (the last in `path`), rarity is measured within its subtree only.
+ */
 function chooseDetailed(path: readonly Member[]): ReadonlySet<Member> {
   const typesBelow = (top: Member | undefined): ReadonlyMap<string | undefined, readonly Member[]> => {
     const all = [...(top?.effects ?? [])]

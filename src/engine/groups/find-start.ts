@@ -12,38 +12,49 @@ import {
   readUpward,
 } from './read-group.ts'
 
-/** How many earlier rows the relay searches for the start of the pending rows. After that, the sweeper handles the group. */
+/**
+ * How many earlier rows the relay reads, at most, to find a group's oldest pending row. A longer backlog is left to the
+ * sweeper.
+ */
 const MAX_LOOKBACK_ROWS = { near: 100, far: 1000 }
 /**
- * While a destination is behind, a search without `looksFar` looks for its first missing row only at every 23rd number. So a
- * busy group soon recovers from a short failure, and a long outage costs few reads. It is a prime, because own numbers
- * are often round.
+ * While a destination has a backlog, the relay searches back for the first event that it missed only if a new event's
+ * sequence number is a multiple of this value, unless `looksFar` is set. A busy group still recovers quickly from a
+ * short failure, and a long outage costs few reads. The value is a prime, because user-supplied sequence numbers are
+ * often round.
  */
 const SEARCH_EVERY = 23
 
-/** With more pending rows before its new ones, a group is always handed over. */
+/**
+ * If more than this many of a group's earlier rows are pending, the stream invocation does not send them itself, and
+ * passes the group to the hand-over queue.
+ */
 export const MAX_INLINE_BACKLOG = 8
 
 export type Search = GroupLimit & {
-  /** The rows to send, in ascending order. */
+  /** The sequence numbers of the rows to send, in ascending order. */
   readonly sequences: readonly number[]
   readonly bounded: boolean
   readonly onlyIfNear?: boolean
   readonly looksFar?: boolean
 }
 
-/** `ahead`: earlier rows are pending, so only these destinations may get the rows. */
+/**
+ * The rows with which sending a group starts. `ahead` is set if earlier rows are still pending. It lists the
+ * destinations that are not waiting for those earlier rows, and only they may be sent these rows.
+ */
 export type Start = GroupRows & { readonly ahead?: ReadonlySet<string> | undefined }
 
 /**
- * Finds where to begin, so that `sequence` is sent in its turn. That is right after the last settled row before it,
- * because a row is only settled after all earlier ones. Usually one read is enough.
+ * Finds the row from which a group must be sent, so that the event numbered `sequence` does not overtake an earlier
+ * event. The start is right after the last earlier row that is relayed or dead, because rows reach those states in
+ * order. Usually one read is enough.
  *
- * While a destination is down, that row is further and further away. The other destinations then continue after the last
- * row that names them in `ahead`.
+ * While a destination is down, all new rows stay pending, so that row falls further and further back. The healthy
+ * destinations then resume after the last row whose attribute `ahead` lists them as up to date.
  *
- * `behind`: more than a few earlier rows may be pending, and the search does not allow that. Undefined: the start is too far away, or the
- * time is up. Throws if the table does not answer.
+ * Returns `behind` if `search.onlyIfNear` is set and more than a few earlier rows may be pending. Returns undefined if
+ * the start is too far back, or the deadline has passed. Throws if the table cannot be read.
  */
 export async function findStart(run: Run, search: Search, sequence: number): Promise<Start | 'behind' | undefined> {
   const rows = fromLastSettled(
@@ -60,7 +71,8 @@ export async function findStart(run: Run, search: Search, sequence: number): Pro
   if (found === undefined || found === 'behind') return found
   const { lowest, settled, ahead } = found
   const start = lowest === first ? rows : await readUpward(run, search, lowest.key.sk)
-  // Nothing is sent of a row that ends the search, so the row before it does not matter.
+  // The destinations in `ahead` do not need `lowest`, so that row is not sent. Setting `below` skips the check for its
+  // predecessor.
   if (ahead !== undefined) return { ...start, ahead, below: lowest.sequence }
   return settled === undefined ? start : { ...start, readings: [settled, ...start.readings] }
 }
@@ -96,7 +108,10 @@ function countAhead(reading: OrderedReading | undefined): number {
   return reading?.ahead?.size ?? 0
 }
 
-/** `best`: of the rows `seen`, the one after which most destinations can continue. */
+/**
+ * Returns whether the backward search through a group can stop. `seen` is the number of rows read so far. `best` is the
+ * row among them that lists the most destinations as up to date (`ahead`).
+ */
 function isFarEnough(
   run: Run,
   { bounded, sequences, looksFar }: Search,
@@ -112,8 +127,9 @@ function isFarEnough(
 }
 
 /**
- * Finds the highest row from the sort key `from` on that none of these destinations needs, nor any row before it. So a
- * sweep does not read the backlog of a destination that is down again and again.
+ * Finds the group's newest row, at or after the sort key `from`, that lists all the destinations in `names` as up to
+ * date (`ahead`). The sweeper resumes there, so that it does not keep rereading the backlog of another destination that
+ * is down.
  */
 export async function findAhead(
   run: Run,

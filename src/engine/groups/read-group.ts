@@ -6,46 +6,55 @@ import { isOrderedKey } from '../../table/row.ts'
 import type { KeyedReading } from '../relay-rows.ts'
 import type { Run } from '../run.ts'
 
-/** How many reads in a row may miss a row of the group. After that, the sweeper handles the group. */
+/**
+ * How often to repeat a Query that misses a row of the group, which can happen while the row's transaction is still
+ * being applied. After that, the group is left to the sweeper.
+ */
 export const TORN_READS = 5
 /** How many rows of a group are read and sent at a time. */
 export const CHUNK_ROWS = 25
 /**
- * How much of a group is in memory at a time, in characters of the bodies.
+ * The maximum total length of the event bodies that are kept in memory for one group, in characters.
  *
- * One page of DynamoDB can have 1 MB. With 100 groups at once, that would not fit into the 256 MB of the function. Then
- * a backlog of large rows would crash it again and again.
+ * A Query can return 1 MB. With 100 concurrent groups, full pages would not fit into the function's 256 MB, so a
+ * backlog of large rows would crash it repeatedly.
  */
 const CHUNK_LENGTH = 262_144
 
-/** How many rows the first reads downward return. They are few at first, because the search usually ends at once. */
+/**
+ * The page sizes of the first queries when a group is read from newest to oldest. They start small, because the search
+ * usually ends within the first few rows.
+ */
 export const PAGES_DOWNWARD = [4, 24, 72] as const
 
-/** A row of a group. */
+/** A parsed outbox row that belongs to a group, with its sequence number. */
 export type OrderedReading = KeyedReading & {
   readonly sequence: number
-  /** Of a relayed row, in seconds since 1970. */
+  /** The TTL of a relayed row, in epoch seconds. */
   readonly expires?: number | undefined
 }
 
-/** Rows of a group that follow each other in the table. */
+/** Consecutive rows of one group. */
 export type GroupRows = {
-  /** In ascending order. */
+  /** The parsed rows, in ascending order of sequence number. */
   readonly readings: readonly OrderedReading[]
   /** The sort key where the next read starts. Undefined if there are no more rows. */
   readonly next: string | undefined
-  /** When the read started, in ms. With this time, rows never seem newer than they are. */
+  /**
+   * When the read started, in epoch milliseconds. Using the start of the read ensures that the rows never seem fresher
+   * than they are.
+   */
   readonly readAt: number
-  /** The sequence of the row right before them, if that row is known to be settled. */
+  /** The sequence number of the row just before `readings`, if that row is known not to need sending. */
   readonly below?: number
 }
 
-/** A group, and the highest sequence that may be sent. */
+/** A group's partition key, and the highest sequence number that may be sent. */
 export type GroupLimit = { readonly pk: string; readonly last: number }
 
 /**
- * Reads a group upward, starting with the sort key `from`. It keeps only as many rows as `CHUNK_LENGTH` allows, but at
- * least one. The others are read again later.
+ * Reads a group's rows in ascending order, starting at the sort key `from`. Returns only as many rows as fit in
+ * `CHUNK_LENGTH`, but always allows one. The caller can read the remaining rows later, starting at `next`.
  */
 export async function readUpward(run: Run, { pk, last }: GroupLimit, from: string): Promise<GroupRows> {
   const wanted = last - Number.parseInt(from, 10) + 1
@@ -62,8 +71,8 @@ export async function readUpward(run: Run, { pk, last }: GroupLimit, from: strin
 }
 
 /**
- * Reads upward from `back` numbers before a row. A hint may arrive while the transaction of its row is still being
- * applied, so a missing row is read again a few times.
+ * Reads a group's rows in ascending order, starting at the sequence number `sequence - back`. The relay can be notified
+ * of a row while its transaction is still being applied, so the read is retried a few times if the row is missing.
  */
 export async function readAround(run: Run, group: GroupLimit, sequence: number, back = 1): Promise<GroupRows> {
   for (let reads = 1; ; reads += 1) {
@@ -74,7 +83,10 @@ export async function readAround(run: Run, group: GroupLimit, sequence: number, 
   }
 }
 
-/** Reads the states of a range, the highest row first. The last row of one read comes again in the next. */
+/**
+ * Yields the rows in a range from newest to oldest, with only their state attributes. Pages overlap, so the last row of
+ * each page is yielded twice.
+ */
 export async function* readDownward(
   run: Run,
   range: Pick<GroupRange, 'pk' | 'from' | 'to'>,
@@ -90,10 +102,11 @@ export async function* readDownward(
 }
 
 /**
- * Finds the first row whose predecessor may be missing.
+ * Finds the first row whose predecessor may exist in the table but is missing from `readings`.
  *
- * A Query is not a snapshot: it can show row 8 of a transaction, and not yet row 7. So if the row that the writer saw
- * before row 8 is not there, it is read on its own. If it does not exist, it has expired, or its number was never used.
+ * A Query is not a snapshot: it can return row 8 of a transaction before row 7 is visible. So a predecessor that is
+ * missing from the result is checked with a transactional read. If that read does not find it either, there is no gap:
+ * the predecessor has expired, or its sequence number was never used.
  */
 export async function findGap(
   run: Run,
@@ -112,12 +125,17 @@ export async function findGap(
   return undefined
 }
 
-/** The sequence of the row before this one, as its writer saw it. 0 if there was none. */
+/**
+ * Returns the sequence number of the group's previous row, as the producer saw it when it wrote this row, or 0 if there
+ * was none.
+ */
 export function precedingSequence(reading: OrderedReading): number {
   return (reading.kind === 'pending' ? reading.row.prev : undefined) ?? reading.sequence - 1
 }
 
-/** Skips rows with a sort key in another form, because other programs wrote them. */
+/**
+ * Queries one page of a group. Skips rows whose sort key is not a sequence number, because other programs wrote them.
+ */
 async function readRows(run: Run, range: GroupRange): Promise<GroupRows> {
   const readAt = run.clock.now()
   const { images, more } = await run.ask((store, signal) => store.readGroup(range, signal))
@@ -129,16 +147,17 @@ async function readRows(run: Run, range: GroupRange): Promise<GroupRows> {
   })
   const last = keyOf(images.at(-1))?.sk
   if (!more || last === undefined) return { readings, next: undefined, readAt }
-  // Downward, this row is read again. That does no harm, because nothing is sent then.
+  // In descending order, the next page starts with the last row again. That is harmless, because descending reads are
+  // only used for searching, not for sending.
   return { readings, next: range.descending ? last : sortKeyAfter(last), readAt }
 }
 
-/** A sort key between this one and that of the next row. */
+/** Returns a sort key just after `sk`, so that a query that starts there begins with the next row. */
 export function sortKeyAfter(sk: string): string {
   return `${sk} `
 }
 
-/** Whether a row does not wait for this relay: it is relayed, dead, or for a worker. */
+/** Whether this relay can skip a row, because it is already relayed or dead, or is meant for a worker. */
 export function needsNoRelay({ kind }: Pick<OrderedReading, 'kind'>): boolean {
   return kind === 'settled' || kind === 'passed'
 }

@@ -6,44 +6,54 @@ import type { Run } from '../run.ts'
 import { findAhead, findStart, type Search, type Start } from './find-start.ts'
 import { findGap, type GroupRows, needsNoRelay, type OrderedReading, readUpward, TORN_READS } from './read-group.ts'
 
-/** If a row was marked less than this time ago, another process is probably sending the rows after it. ms */
+/**
+ * If a row was marked as relayed within this many milliseconds, another process is probably still sending the group's
+ * later rows.
+ */
 export const ACTIVE_MS = 5_000
 
 type GroupWork = {
   readonly pk: string
-  /** The rows that the stream or the index has named, in ascending order. Settled rows between them are not read. */
+  /**
+   * The sequence numbers of the rows that were found in the stream batch or the index, in ascending order. Relayed and
+   * dead rows between them are not read.
+   */
   readonly sequences: readonly number[]
-  /** The first of these rows, if they are known to be the next ones to send. */
+  /** The first rows of `sequences`, if the caller already has them and knows that they are the next ones to send. */
   readonly start?: GroupRows | undefined
   /**
-   * Whether to stop after these rows and the rows before them. Later rows have their own stream records.
+   * Whether to stop after the last row in `sequences`. Later rows trigger the relay through their own stream records.
    *
-   * Without this limit, a writer that is faster than the queue would keep the invocation busy. All other groups of the
-   * shard would have to wait.
+   * Without this limit, a producer that writes faster than the relay sends would keep the invocation busy, and block
+   * all other groups on the stream shard.
    */
   readonly bounded: boolean
-  /** Whether to stop if more than a few rows before these may be pending. */
+  /** Whether to stop, and return `behind`, if more than a few rows before `sequences` may still be pending. */
   readonly onlyIfNear?: boolean
-  /** Whether to search far back for the first row that a destination misses, at every number. */
+  /**
+   * Whether to use the long backward search for the first event that a destination has missed. Otherwise the search is
+   * shorter, and runs only for some sequence numbers.
+   */
   readonly looksFar?: boolean
-  /** Whether to stop where another process is sending the group. */
+  /** Whether to stop if another process seems to be sending the same group. */
   readonly givesWay?: boolean
 }
 
 type GroupEnd = {
-  /** Rows that are relayed or dead, as `keyText`. */
+  /** The keys of the rows that are relayed or dead, formatted with `keyText`. */
   readonly settled: ReadonlySet<string>
-  /** Whether a destination did not accept a row. */
+  /** True if some destination did not accept one of the rows. */
   readonly unsent: boolean
-  /** Whether it stopped because of `onlyIfNear`. */
+  /** True if sending stopped because `onlyIfNear` was set and too many earlier rows may be pending. */
   readonly behind: boolean
 }
 
 /**
- * Sends a group from its lowest pending row upward. It reads, sends and marks a few rows at a time. It stops when no
- * pending row follows, the time is up, or no destination accepts more.
+ * Sends a group's events in order, starting at its oldest pending row. It reads a few rows at a time, sends them, and
+ * marks them as relayed. It stops when no pending row follows, the deadline has passed, or no destination accepts more
+ * events.
  *
- * Throws if the table does not answer. Rows that were accepted before that stay accepted.
+ * Throws if the table cannot be read. Some events may already have been sent by then.
  */
 export async function relayGroup(run: Run, work: GroupWork): Promise<GroupEnd> {
   const { sequences, bounded } = work
@@ -66,7 +76,10 @@ export async function relayGroup(run: Run, work: GroupWork): Promise<GroupEnd> {
   return { settled, unsent, behind: false }
 }
 
-/** Waits for throttled marks. Returns whether there is still time. */
+/**
+ * Waits for any throttled writes that mark rows as relayed, and then returns whether there is still time to read more
+ * rows.
+ */
 export async function mayRead(run: Run): Promise<boolean> {
   await run.marker.caughtUp()
   return !run.over()
@@ -78,7 +91,10 @@ function laneFrom(run: Run, { ahead }: Start, settled: Set<string>): Lane {
   return { ...openLane(settled), blocked: true, heldBack: new Set(behind) }
 }
 
-/** Returns the highest sequence that is done. Undefined if this run can do nothing more for the group. */
+/**
+ * Sends a group chunk by chunk, beginning with `start`. Returns the highest sequence number that was processed, or
+ * undefined if this run can do nothing more for the group.
+ */
 async function relayUpward(
   run: Run,
   lane: Lane,
@@ -112,7 +128,10 @@ async function relayUpward(
   return undefined
 }
 
-/** Reads the next rows of a lane. When a destination has dropped out, it first skips what all others have. */
+/**
+ * Returns a function that reads the next chunk of a group. After a destination has failed, that function skips the rows
+ * that all remaining destinations have already received.
+ */
 function createReader(
   run: Run,
   lane: Lane,
@@ -120,7 +139,8 @@ function createReader(
 ): (from: string, before: OrderedReading | undefined) => Promise<GroupRows> {
   let droppedOut = 0
   return async (from, before) => {
-    // After a redriven row, more of them may follow, and `ahead` of later rows says nothing about those.
+    // Never skip rows after a redriven row. More redriven rows may follow, and they need to be sent even if a later row
+    // lists the destination as up to date in `ahead`.
     if (group.bounded || lane.heldBack.size === droppedOut || !isFirstRound(before)) return readUpward(run, group, from)
     droppedOut = lane.heldBack.size
     const found = await findAhead(run, { pk: group.pk, from }, reachable(run, lane))
@@ -129,7 +149,10 @@ function createReader(
   }
 }
 
-/** Whether another process has just marked the row before a pending one. `expires` tells when. */
+/**
+ * Whether another process seems to be sending this group, because it has just marked the predecessor of a pending row
+ * as relayed. The time of that write is the row's TTL (`expires`) minus the retention period.
+ */
 function isBeingSent({ clock, keepSeconds }: Run, { settled }: Lane, { readings }: GroupRows): boolean {
   return readings.some(({ kind, key, expires = 0 }, n) => {
     const isFresh = kind === 'settled' && Math.abs(clock.now() - (expires - keepSeconds) * 1000) < ACTIVE_MS

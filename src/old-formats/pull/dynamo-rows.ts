@@ -15,7 +15,10 @@ import { groupQuery, pairRead, shardQuery } from '../../table/queries.ts'
 import { keyOf, numberOf, type RowImage, textOf } from '../../table/read-row.ts'
 import { isOrderedKey, type RowKey, rowState, workerShards } from '../../table/row.ts'
 
-/* The requests of `outbox.pull()`. They use nothing of the relay, because every writer has this code in its bundle. */
+/*
+ * The DynamoDB requests of the legacy `outbox.pull()`. They import no relay code, because this file is in every
+ * producer's bundle.
+ */
 
 export type PullTable = {
   readonly client: DynamoDBClient
@@ -24,7 +27,7 @@ export type PullTable = {
   readonly clock: Clock
 }
 
-/** A row as it was read or claimed. `lease` is its `due`. */
+/** An outbox row as it was last read or claimed. `lease` is the value of its `due` attribute. */
 export type SeenRow = {
   readonly key: RowKey
   readonly shard: string
@@ -33,10 +36,13 @@ export type SeenRow = {
 }
 
 const PAGE_ROWS = 100
-/** Longer than the longest backoff. A later `due` comes from a wrong clock. */
+/**
+ * Exceeds the maximum backoff. A `due` further in the future must come from clock skew, so the row is treated as due
+ * now.
+ */
 const HORIZON_MS = 25 * 3_600_000
 
-/** Rows of a source that are due. Of a group, only the first pending row. */
+/** Yields the outbox rows of a source that are due. For a group, yields only its first pending row. */
 export async function* dueRows(table: PullTable, source: string): AsyncGenerator<RowImage> {
   const { clock } = table
   const isDue = (row: RowImage): boolean => {
@@ -54,7 +60,10 @@ export async function* dueRows(table: PullTable, source: string): AsyncGenerator
   }
 }
 
-/** Begins with a random shard, so that a busy one does not hide the others. */
+/**
+ * Yields a source's GSI entries, shard by shard. Starts at a random shard, so that a busy shard cannot starve the
+ * others.
+ */
 async function* indexEntries({ client, tableName, clock }: PullTable, source: string): AsyncGenerator<RowImage> {
   const shards = workerShards(source)
   const start = Math.floor(clock.random() * shards.length)
@@ -70,7 +79,10 @@ async function* indexEntries({ client, tableName, clock }: PullTable, source: st
   }
 }
 
-/** Reads backward from a row until one is settled. Undefined if this row is settled, or an earlier one is not visible yet. */
+/**
+ * Finds a group's first pending row, by reading backward from this row until it reaches a finished one. Returns
+ * undefined if this row is finished, or if an earlier row exists but was not visible to the query.
+ */
 async function firstPending(table: PullTable, { pk, sk }: RowKey, limit = 2): Promise<RowImage | undefined> {
   const { client, tableName } = table
   const isOrdered = isOrderedKey({ pk, sk })
@@ -84,7 +96,8 @@ async function firstPending(table: PullTable, { pk, sk }: RowKey, limit = 2): Pr
   const prev = numberOf(first?.['prev'])
   const before = formatSequence(prev ?? Number(key.sk) - 1)
   if (prev === 0 || before === keyOf(Items[settled])?.sk) return first
-  // A query can show the second row of a transaction before the first.
+  // A `Query` can return the second row of a transaction before the first is visible, so check for the predecessor with
+  // a transactional read.
   try {
     const { Responses } = await client.send(new TransactGetItemsCommand(pairRead(tableName, { ...key, before })))
     return Responses?.[0]?.Item === undefined ? first : undefined
@@ -94,7 +107,10 @@ async function firstPending(table: PullTable, { pk, sk }: RowKey, limit = 2): Pr
   }
 }
 
-/** Changes a row if it still has this token and lease. Also true if an earlier try of the SDK has made the change. */
+/**
+ * Updates a row on the condition that its token and lease are unchanged. Returns true on success, including when the
+ * SDK retried a request that had already been applied.
+ */
 export async function changeRow({ client, tableName }: PullTable, row: SeenRow, change: Change): Promise<boolean> {
   const token = row.token === undefined ? undefined : { S: row.token }
   const expect = { due: { N: String(row.lease) }, token }

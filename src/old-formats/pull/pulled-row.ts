@@ -3,7 +3,7 @@ import { decodeRerun, type Rerun } from '../../event/codec.ts'
 import { noteOf, numberOf, type RowImage } from '../../table/read-row.ts'
 import { type RowKey, workerShard } from '../../table/row.ts'
 
-/** @deprecated Use `Rerun`, which calls the `life` a `round`. */
+/** @deprecated Use `Rerun`, in which `life` is renamed to `round`. */
 export type LifeNote = Pick<Rerun, 'handlers' | 'attempts' | 'reason'> & { readonly life: number }
 
 /** What `outbox.pull()` stores in a row. */
@@ -14,7 +14,10 @@ export type PulledRow = {
   readonly note?: LifeNote
 }
 
-/** A row with `claims` belongs to workers, also if it has no `origin`. */
+/**
+ * Reads the attributes that the legacy `outbox.pull()` stored. A row with `claims` is a worker's row even if it stores
+ * no `origin`, so `origin` is derived from its key.
+ */
 export function readPulledRow(image: RowImage, key: RowKey): PulledRow & { readonly origin?: string } {
   const claims = image['v'] && numberOf(image['claims'])
   return omitUndefined({

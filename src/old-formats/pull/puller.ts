@@ -24,7 +24,7 @@ export type PullOptions = {
   readonly telemetry?: Telemetry
 }
 
-/** @deprecated A `ClaimedEvent` keeps its claim itself. */
+/** @deprecated Use `ClaimedEvent`, which tracks its claim internally. */
 export type Hold = {
   readonly key: RowKey
   readonly shard: string
@@ -57,7 +57,7 @@ export type Puller = {
   readonly fail: (claimed: PulledEvent, reason: string) => Promise<FailOutcome>
   readonly release: (claimed: PulledEvent, due?: number) => Promise<boolean>
   readonly deadLetter: (claimed: PulledEvent, reason: string, note?: LifeNote) => Promise<boolean>
-  /** For `runPullWorker`. */
+  /** The table and client settings, which `runPullWorker` needs. */
   readonly table?: PullTable
 }
 
@@ -75,7 +75,10 @@ const LIMIT = { min: 1, max: 100, default: 1, unit: 'events' }
 
 const number = (value: number): AttributeValue => ({ N: String(value) })
 
-/** Its callers have no ledger table, which `createClaimer` needs. So a claim is stored in the row: `due` is its lease. */
+/**
+ * Implements the legacy `outbox.pull()`. It cannot use `createClaimer`, because its users have no ledger table. So it
+ * stores each claim in the outbox row itself, with `due` as the lease expiry.
+ */
 export function createPuller(table: PullTable, options: PullOptions): Puller {
   checkOptions('pull', options, OPTIONS)
   const source = checkName('source', options.source, 'source')

@@ -28,9 +28,12 @@ export type Pass = Choice & {
   readonly signal?: AbortSignal
   readonly pace: Pace
   readonly unchecked: Unchecked
-  /** The warnings for an event that is about to be redriven. */
+  /** Finds a waiting event of the same group that a redriven event would be queued behind. */
   readonly checkWaits: ReturnType<typeof createWaitCheck>
-  /** Called once for each row or message that was read. Unless it is `left`, `items` are those that were chosen. */
+  /**
+   * Called once for each row or message that was read. If it was selected, `items` contains only its selected dead
+   * letters.
+   */
   readonly report: (items: readonly DeadItem[], result: Result) => void
 }
 
@@ -40,7 +43,7 @@ export type Result = Resolution & {
   readonly pages?: number
 }
 
-/** What a pass has found or done besides its outcomes. */
+/** The totals of a redrive or discard that are not reported per dead letter. */
 type Rest = {
   readonly hidden: number
   readonly leftover: number
@@ -54,11 +57,13 @@ const LEFT: Result = { outcome: 'left' }
 const SPARED: Result = { outcome: 'spared' }
 
 /**
- * Acts on the selected letters and messages, each group in order.
+ * Redrives or discards the selected dead letters, in order within each group.
  *
- * The table says what there is to do, and the dead-letter queues say when: a letter's turn comes with its copy, which
- * is deleted right afterwards. So the alarm stays on for what an interrupted pass has left, and messages without a
- * letter keep their place in the group. Letters whose copies are gone or hidden follow at the end.
+ * Dead letters are listed from the ledger, but processed in DLQ order: each one when its DLQ copy is received, after
+ * which the copy is deleted. If the command is interrupted, the remaining copies therefore keep the alarm on. Messages
+ * that exist only in the DLQ also keep their position in the group.
+ *
+ * Dead letters for which SQS returns no copy are processed last.
  */
 export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest> {
   const { system, select, dryRun, signal, report } = pass
@@ -88,7 +93,10 @@ export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest>
       queuedBehind: await pass.checkWaits(letter.item, letter),
     })
   const stuck = new Set<string>()
-  /** What a redrive would do: an event that stays also keeps the later ones of its group. */
+  /**
+   * Predicts the outcome in a dry run. If an event cannot be redriven (`note` says why), the later events of its group
+   * are kept back too.
+   */
   const foresee = ({ name, groupHash }: DeadLetter, note: string | undefined): Resolution => {
     const group = `${name} ${groupHash}`
     if (note === undefined) return stuck.has(group) ? REFUSED : { outcome: 'planned' }
@@ -98,7 +106,10 @@ export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest>
   const chosenOf = ({ items, letter }: Copy): readonly DeadItem[] =>
     items.filter((item) => judge({ ...letter, item }) === 'chosen')
 
-  /** Reports stored letters. Returns the results for messages, which still have to be deleted. */
+  /**
+   * Redrives or discards `targets`. Results for dead letters in the ledger are reported immediately. Results for
+   * DLQ-only messages are returned, because those messages must be deleted first.
+   */
   const actOn = async (targets: readonly Target[]): Promise<ReadonlyMap<Copy, Result>> => {
     const ofCopies = new Map<Copy, Result>()
     for (const page of chunksOf(targets, Math.min(CONCURRENCY, pass.perSecond ?? CONCURRENCY))) {
@@ -121,7 +132,10 @@ export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest>
     return ofCopies
   }
 
-  /** A redriven event dies in the next round. One that was parked or being retried dies in the same. */
+  /**
+   * Whether this DLQ message is a new failure of an event that this run has already redriven. A dead letter comes back
+   * with a higher redrive round. A parked or retrying event keeps its round, but changes its state.
+   */
   const diedAgain = ({ letter }: Copy): boolean => {
     const sent = pass.action === 'redrive' ? resolved.get(letter.tag) : undefined
     return sent !== undefined && (sent.round < letter.round || sent.item.state !== letter.item.state)
@@ -170,7 +184,10 @@ export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest>
   return { hidden: rest.hidden, leftover: rest.leftover + undeleted, ...counts, onlyQueued }
 }
 
-/** Who discards events that are not dead wants to stop them all. So the result says what stays in the queue. */
+/**
+ * With `retrying` or `parked`, counts the queued messages that `discard` cannot reach. The operator probably wants to
+ * stop those too, so the result warns about them.
+ */
 async function findOnlyQueued(
   { system, select, retrying, parked }: Pass,
   stored: Stored,
@@ -186,7 +203,10 @@ async function findOnlyQueued(
 
 const NOT_DELETED: Result = { outcome: 'kept', note: 'it could not be deleted from the dead-letter queue' }
 
-/** Wakes the holds that this discard has changed, and those that an interrupted one with this selection has left. */
+/**
+ * Resumes the held groups that this discard has unblocked, and any that an interrupted discard with the same selection
+ * left stalled.
+ */
 function wakeSelected(
   { system, select }: Pass,
   { letters, named }: Stored,
@@ -206,12 +226,12 @@ function refusal({ action, select }: Pass, { item, consumer }: DeadLetter): Reso
 }
 
 type PendingLetters = {
-  /** Takes this letter, if it is in line, and those before it in its group. */
+  /** Removes and returns this dead letter, if it is still pending, and the earlier ones of its group. */
   readonly takeUpTo: (letter: DeadLetter) => readonly Target[]
   readonly takeAll: () => readonly Target[]
 }
 
-/** The letters whose turn has not come yet. */
+/** Tracks the selected dead letters that have not been processed yet, in order within each group. */
 function createPendingLetters(letters: readonly DeadLetter[]): PendingLetters {
   const sorted = letters.toSorted((a, b) => (a.order < b.order ? -1 : Number(a.order > b.order)))
   const groups = Map.groupBy(sorted, ({ groupHash }) => groupHash)

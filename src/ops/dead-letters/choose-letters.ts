@@ -6,7 +6,7 @@ import { type DeadLetter, type Stored, storedLetter } from '../letters/stored-le
 import { isSelected, type Selection } from '../selection.ts'
 import type { CheckedSystem } from '../system.ts'
 
-/** What a `redrive` or `discard` was asked for. */
+/** The options that determine which events a `redrive` or `discard` affects. */
 export type Choice = {
   readonly system: CheckedSystem
   readonly action: 'redrive' | 'discard'
@@ -16,10 +16,16 @@ export type Choice = {
   readonly as?: string
 }
 
-/** `spared`: it matches the selection, but `discard` does not take it in its state. */
+/**
+ * Classifies a stored message. `spared` means that it matches the selection, but `discard` skips it because of its
+ * state.
+ */
 export type Selector = (letter: Pick<DeadLetter, 'item' | 'hold'>) => 'chosen' | 'spared' | 'other'
 
-/** Decides what a command acts on. `discard` asks again right before it writes. */
+/**
+ * Creates the function that decides which events to redrive or discard. `discard` calls it again right before each
+ * write, in case the state has changed.
+ */
 export function createSelector(choice: Choice, stored: Stored): Selector {
   const { action, select } = choice
   if (action === 'redrive') {
@@ -33,7 +39,10 @@ export function createSelector(choice: Choice, stored: Stored): Selector {
   }
 }
 
-/** Without ids, only what nothing else would ever end: an event that is parked or on its way may still be handled. */
+/**
+ * Whether `discard` drops a matching event. Parked and retrying events may still succeed, so they are dropped only if
+ * selected by id, or with `parked` or `retrying`.
+ */
 function isDiscarded(
   { select, retrying = false, parked = false }: Choice,
   item: DeadItem,
@@ -41,20 +50,24 @@ function isDiscarded(
 ): boolean {
   const state = itemState(item)
   const isNamed = select.ids !== undefined
-  // If an event has failed in one handler and is parked in another, its id means the failure.
+  // If an event has failed in one handler and is parked in another, discarding it by id affects only the handler that
+  // failed.
   if (state === 'parked') return parked || (isNamed && !failedElsewhere)
   return state === 'dead' || state === 'unknown' || isNamed || retrying
 }
 
-/** The named events that a selected handler has failed. A discarded failure counts, so that a repeated command takes no more. */
+/**
+ * Returns the requested ids that have failed in a selected handler. Failures that are already discarded count too, so
+ * that repeating the command does not discard the event where it is only parked.
+ */
 function failedEvents({ system, select }: Choice, { named }: Stored): ReadonlySet<string> {
   const failures = named.filter(({ row }) => row === undefined || hasFailed(row))
   return new Set(failures.filter((one) => isSelected(select, storedLetter(system, one).item)).map(({ id }) => id))
 }
 
 /**
- * The old name never runs again, so `as` takes each hold whole. That includes a hold whose dead letter an interrupted
- * command has moved.
+ * Returns the held groups that `redrive --as` moves to the new handler name. Each moves as a whole, because the old
+ * handler will never run again. Includes groups whose dead letter was already moved by an interrupted run.
  */
 function movingHolds(select: Selection, { letters, named }: Stored): ReadonlySet<string | undefined> {
   const own = letters.filter(({ item }) => isSelected(omitUndefined({ handler: select.handler }), item))

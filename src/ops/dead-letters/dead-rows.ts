@@ -36,7 +36,7 @@ function byGroupAndNumber(a: RowKey, b: RowKey): number {
   return a.pk < b.pk ? -1 : 1
 }
 
-/** Yields the dead rows of one shard with their positions, and reads only as far as the caller goes. */
+/** Lazily yields the dead outbox rows of one shard, each with its pagination cursor. */
 export async function* deadRowsOf(
   system: CheckedSystem,
   shard: string,

@@ -17,7 +17,10 @@ import type { Choice, Selector } from './choose-letters.ts'
 const DENIED =
   'a replay may run discarded messages that had no ledger row: that needs dynamodb:UpdateItem on the ledger'
 
-/** The listing is a moment old. So each row is judged again as it is read for its write. */
+/**
+ * Creates the function that discards dead letters. It checks each row against `judge` again before writing, because the
+ * row may have changed since it was listed.
+ */
 export function createDiscard(
   { system, unchecked }: Choice & { readonly unchecked: Unchecked },
   act: HistoryEntry,
@@ -25,7 +28,10 @@ export function createDiscard(
 ): Resolve {
   const samples = new Map<string, Promise<ReadonlySet<string>>>()
 
-  /** The name in the system may differ from that in `createConsumer`, which only the ledger shows. */
+  /**
+   * Finds the consumer's name as given to `createConsumer`, by sampling its ledger. That name may differ from the one
+   * in the system's configuration.
+   */
   const consumerNames = async ({ ledger, consumer }: DeadLetter): Promise<readonly string[]> => {
     if (!samples.has(ledger.tableName)) samples.set(ledger.tableName, sampleConsumers(ledger))
     const names = [...((await samples.get(ledger.tableName)) ?? [])]
@@ -33,10 +39,13 @@ export function createDiscard(
     return own.length > 0 || consumer === undefined ? own : [consumer.name]
   }
 
-  /** Closes a row for each handler that has none. `consumer/-` stands for all handlers of a message that names none. */
+  /**
+   * Writes a `discarded` ledger row for each of the message's handlers that has no row. If the message lists no
+   * handlers, the placeholder `consumer/-` covers them all.
+   */
   const closeUnstarted = async (letter: DeadLetter, { message, ledgerEntries }: Copy): Promise<void> => {
     const { handlers, event, hasId } = readDeadLetter(message)
-    // No replay can bring a message that is not an event.
+    // A message that is not an event cannot be replayed, so it needs no `discarded` row.
     if (event === undefined && !hasId) return
     const names = handlers.length > 0 ? handlers : (await consumerNames(letter)).map((name) => `${name}/-`)
     for (const name of names.filter((wanted) => !ledgerEntries.some((one) => one.name === wanted))) {
@@ -52,7 +61,8 @@ export function createDiscard(
   const discardCopy = async (letter: DeadLetter, copy: Copy): Promise<Resolution> => {
     const takes = ({ redrivenAt }: LedgerEntry): boolean =>
       redrivenAt === undefined || judge({ item: { ...letter.item, handler: letter.name, redriven: true } }) === 'chosen'
-    // A message that SQS moved is for all handlers of its consumer that have not ended.
+    // A message that SQS itself moved to the DLQ names no handler, so it applies to all unfinished handlers of its
+    // consumer.
     const isForIt = (one: LedgerEntry): boolean =>
       one.name === letter.name || (!isDead(one.row) && consumerOf(system, one) === letter.consumer)
     for (const one of copy.ledgerEntries.filter((found) => found.parts === 0 && isForIt(found)))

@@ -24,9 +24,9 @@ import { createLineRestarts } from './restart-lines.ts'
 import { createStopPlanner, type StopPlan } from './rows-to-close.ts'
 
 export type DiscardRelatedOptions = SearchOptions & {
-  /** Who does this. Recorded in each row. 1–64 printable ASCII characters. */
+  /** The operator's name, which is recorded in each row. 1–64 printable ASCII characters. */
   readonly by: string
-  /** Why. Recorded too. 1–128 bytes. */
+  /** The reason for discarding, which is recorded in each row. 1–128 bytes. */
   readonly reason: string
   /** Only this handler, as `consumer/handler`, or this `consumer`. Default: all. */
   readonly handler?: string
@@ -50,41 +50,45 @@ export type DiscardRelatedSummary = MaybeUnchecked & {
   readonly id: string
   /** No selected handler that is declared, or has run with their type, starts one of these events any more. In a dry run: nothing speaks against that. */
   readonly stopped: boolean
-  /** Why it is not `stopped`, and what to do. */
+  /** Why `stopped` is false, and what to do about it. */
   readonly problems?: readonly string[]
-  /** How many effects the event has, so far. */
+  /** The number of direct and indirect follow-up events found so far. */
   readonly effects: number
-  /** The rows that were discarded, or would be. Each stands for one event in one handler. */
+  /** The number of ledger rows discarded, or to be discarded in a dry run. There is one row per event and handler. */
   readonly rows: number
-  /** These rows by handler, and then by the state that they had: `{ 'mail/send': { 'not started': 80 } }`. */
+  /** The discarded rows, counted by handler and previous state: `{ 'mail/send': { 'not started': 80 } }`. */
   readonly counts: Readonly<Record<string, Readonly<Record<string, number>>>>
-  /** These rows by the type of their event. */
+  /** The discarded rows, counted by event type. */
   readonly types: Readonly<Record<string, number>>
-  /** Those of them that were running. Such a handler can no longer commit, but may still make its call. */
+  /**
+   * How many of the discarded rows had a running handler. Such a handler can no longer commit, but may still call an
+   * external service.
+   */
   readonly running: number
   /**
-   * How many unfinished events have no known handler, so that no row could be closed. A handler that is deployed without
-   * a declaration, and has not run yet, still gets them. This does not change `stopped`.
+   * How many unfinished events could not be discarded, because no handler is known for them. A deployed handler that is
+   * undeclared and has never run will still receive them. This does not affect `stopped`.
    */
   readonly withoutHandler?: number
-  /** With `handler`: what the other handlers have not finished, like `counts`. */
+  /** If `handler` is set: the unfinished events of the other handlers, in the same format as `counts`. */
   readonly spared?: Readonly<Record<string, Readonly<Record<string, number>>>>
-  /** Held groups that go on. */
+  /** The number of held groups that were resumed. */
   readonly woken?: number
-  /** Messages that stay in the dead-letter queues for now. Those of discarded rows do not run again. */
+  /** The number of messages that remain in the dead-letter queues. Messages of discarded events will not run again. */
   readonly leftover?: number
-  /** The signal has ended the call early. */
+  /** Set if `signal` aborted the call before it finished. */
   readonly aborted?: true
 }
 
 const MAX_PASSES = 5
 
 /**
- * Stops a fan-out: gives up all that is not finished of an event and of its effects, also if it is queued, pending or
- * scheduled. The messages stay in their queues until they are next received. Check `stopped` in the result.
+ * Stops a fan-out by discarding all unfinished work for an event and its follow-up events, including those that are
+ * queued, pending or scheduled. The messages stay in their queues until they are next received. Check `stopped` in the
+ * result.
  *
- * You can stop it at any time and run it again. Throws `INVALID_SETTING`, also if it does not find the event,
- * `UNAVAILABLE`, and errors of the AWS SDK unchanged. What was discarded before the error stays discarded.
+ * You can interrupt the call at any time and run it again. Throws `INVALID_SETTING` for invalid options or an unknown
+ * event, `UNAVAILABLE`, and AWS SDK errors unchanged. Events discarded before an error stay discarded.
  */
 export async function discardRelated(
   outbox: OutboxSystem,
@@ -112,8 +116,9 @@ const NOT_FOUND =
   'Event not found. It was never written, or it has expired, or only a scan finds it: use its source and key. For several events, discard each on its own.'
 
 /**
- * A dead letter, and any other head of a hold, must outlast the events that are parked behind it. Otherwise they run if
- * the command is interrupted. So these rows are left to the usual `discard`, after each pass.
+ * Whether a row is left for the normal `discard`, which runs after each traversal. That applies to dead letters and to
+ * the first event of a held group. If they were removed first and the command was interrupted, the events parked behind
+ * them would run.
  */
 function goesLast({ row, parts }: LedgerEntry): boolean {
   if (parts === 0 || stateOf(row) === 'parked') return false
@@ -148,14 +153,17 @@ async function stop(
     tally.add(name, state)
     addOne(types, type)
   }
-  /** Effects that are finished or closed, and have none of their own. No later pass has to read them. */
+  /** The ids of finished or discarded events that have no follow-up events. Later traversals skip them. */
   const settled = new Set<string>()
   const writers = new Set<string>()
   const lines = createLineRestarts()
   let isMatched = handler === undefined
   let seen = 0
 
-  /** Closes each event before it reads its effects. `found`: something was not finished. */
+  /**
+   * Traverses the tree once. Each event is discarded before its follow-up events are read, so that its handlers cannot
+   * add more. `found` is true if any event was unfinished.
+   */
   const pass = async (root: StoredEvent) => {
     const spared = createTally()
     let found = false
@@ -174,7 +182,8 @@ async function stop(
         ? own.map((last) => ({ last, isClosed: true }))
         : await stopLedgerEntries(now, act, (one) => !goesLast(one))
       for (const { last, isClosed } of results) if (isClosed) note(last.name, stateName(last), typeOf.get(last.id))
-      // An interrupted run may have discarded rows without freeing their turns.
+      // Include rows that were already discarded, because an interrupted run may not have freed their rate-limit
+      // reservations.
       const earlier = events
         .flatMap(({ ledgerEntries }) => ledgerEntries)
         .filter(({ row }) => stateOf(row) === 'discarded')
@@ -207,7 +216,10 @@ async function stop(
   }
 
   const rest = { woken: 0, leftover: 0 }
-  /** Also takes dead rows, deletes copies, and wakes the holds that an interrupted run has left. */
+  /**
+   * Runs the normal `discard` on the tree. That also covers dead outbox rows, deletes DLQ copies, and resumes held
+   * groups left by an interrupted run.
+   */
   const discardLetters = async (ids: ReadonlySet<string>): Promise<void> => {
     const summary = await discardInTree(system, new Set([id, ...ids]), {
       ...{ by, reason, retrying: true, parked: true, select: { cause: id, ...omitUndefined({ handler }) } },

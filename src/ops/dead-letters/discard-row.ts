@@ -8,12 +8,13 @@ import { readEverywhere } from '../store/read-event.ts'
 import type { CheckedSystem } from '../system.ts'
 
 const TRIES = 8
-/** A transaction has 100 actions, and one is for the outbox row. */
+/** The maximum number of ledger rows per transaction. DynamoDB allows 100 actions, and the outbox row needs one. */
 const MAX_TOGETHER = 99
 
 /**
- * The dead row of a worker stands for the dead ledger rows of its handlers. Once it is discarded, no command finds
- * them. So they end in one transaction with it, and those that do not fit end before it.
+ * Discards a dead outbox row. For a worker's event, it discards the dead ledger rows in the same transaction, because
+ * the CLI can find them only through the outbox row. Ledger rows that do not fit into the transaction are discarded
+ * first.
  */
 export async function discardRow(system: CheckedSystem, row: RowSummary, entry: HistoryEntry): Promise<RowChange> {
   if (row.origin === undefined) return discardDeadRow(system, row, entry)

@@ -25,7 +25,7 @@ import { nameRow } from './name-row.ts'
 
 export type DeadLetterOptions = ProgressOptions &
   PageOptions & {
-    /** Which dead letters. Default: all. */
+    /** Selects the dead letters to list. Default: all. */
     readonly select?: Selection
     /** Also returns the `body` of each item, which contains the event's data. That takes a request for each. Default: false. */
     readonly data?: boolean
@@ -37,22 +37,29 @@ const OPTIONS = { select: true, data: true, limit: true, after: true, signal: tr
 >
 
 export type DeadLetters = MaybeUnchecked & {
-  /** `body` is the event as CloudEvents JSON, or any other message as it came. Only with `data`, and if it is still there. */
+  /**
+   * The dead letters. `body` is the event as CloudEvents JSON, or the raw message if it is not an event. It is present
+   * only if you set `data` and the body is still stored.
+   */
   readonly items: readonly (DeadItem & { readonly body?: string })[]
   /** `items` by handler and kind of failure, without parked events. */
   readonly groups: readonly DeadGroup[]
   /**
-   * Messages in the dead-letter queues that no stored dead letter accounts for, and that SQS did not show: ten older ones
-   * of their group come first, or somebody else is reading them.
+   * The number of unknown messages in the dead-letter queues: SQS did not return them, and they are not copies of
+   * stored dead letters. This happens if ten older messages of the same group come first, or if another process is
+   * reading them.
    */
   readonly hidden: number
-  /** Copies in the dead-letter queues whose dead letters are resolved. The next redrive or discard deletes those it sees. */
+  /**
+   * The number of stale DLQ copies, whose dead letters are already resolved. The next redrive or discard deletes the
+   * ones it receives.
+   */
   readonly leftover?: number
-  /** The groups that a handler holds. Not with `limit`. */
+  /** The groups that are held behind a dead letter. Omitted if you set `limit`. */
   readonly holds?: readonly HeldGroup[]
-  /** There are more items. Pass this as `after`. */
+  /** The cursor for the next page, if there are more items. Pass it as `after`. */
   readonly next?: string
-  /** The signal has ended the listing early. */
+  /** Set if `signal` aborted the listing before it finished. */
   readonly aborted?: true
 }
 
@@ -117,7 +124,7 @@ type Listing = {
   readonly wants: (item: DeadItem) => boolean
   readonly signal: AbortSignal | undefined
   readonly unchecked: Unchecked
-  /** Only with `data`: how to read the body of each item that was seen. */
+  /** A function that reads the body, for each item seen. Undefined unless `data` is set. */
   readonly bodies: Map<DeadItem, () => Promise<string | undefined>> | undefined
 }
 
@@ -174,7 +181,7 @@ async function listAll(listing: Listing): Promise<UngroupedLetters> {
   }
 }
 
-/** Lists what the dead-letter queues have besides the copies of stored letters. */
+/** Lists the DLQ messages that are not copies of dead letters stored in a ledger. */
 async function listCopies(
   listing: Listing,
   { letters }: Awaited<ReturnType<typeof readStored>>,
@@ -233,14 +240,14 @@ export type DeadGroup = {
   readonly handler: string
   readonly failure: string
   readonly count: number
-  /** `since` of the oldest and of the newest one, in ms. */
+  /** The earliest and latest `since` of these dead letters, in epoch milliseconds. */
   readonly firstSince: number
   readonly lastSince: number
-  /** The id of the oldest one. */
+  /** The event id of the oldest dead letter. */
   readonly example: string
 }
 
-/** Returns the groups, the largest first. */
+/** Groups dead letters by handler and kind of failure, largest group first. */
 export function groupDeadLetters(items: readonly DeadItem[]): readonly DeadGroup[] {
   const groups = new Map<string, DeadGroup>()
   for (const { handler, reason, since, id } of items) {

@@ -13,12 +13,14 @@ import type { Unchecked } from '../unchecked.ts'
 
 type Selecting = { readonly system: CheckedSystem; readonly select: Selection; readonly unchecked: Unchecked }
 
-/** `isShared`: it may also be the dead letter of a handler that was not selected. */
+/** `isShared` is true if the row may also be a dead letter for a handler that was not selected. */
 type NamedRow = { readonly item: DeadItem; readonly isShared: boolean }
 
 /**
- * Gives a dead row the other names that a selection may use. A foreign row has a second id, that of the event in its
- * body. A worker's row stands for all handlers that gave it up: its reason names one, and the ledger has the others.
+ * Looks up the additional id and handler names by which a selection can match a dead outbox row.
+ *
+ * A row written by another program can have a different event id in its body. A worker's row covers all handlers that
+ * failed, but its failure reason names only one, so the others are read from the ledger.
  */
 export async function nameRow({ system, select, unchecked }: Selecting, row: RowSummary): Promise<NamedRow> {
   const { ids } = select

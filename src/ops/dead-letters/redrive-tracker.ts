@@ -2,18 +2,21 @@ import type { Message } from '@aws-sdk/client-sqs'
 import { sha256 } from '../../event/event.ts'
 import { readDeadLetter } from '../letters/read-copy.ts'
 
-/** The messages that this pass has sent back to their queue, and that became dead letters again. */
+/** `add` records a redriven message. `has` tells whether a DLQ message is one of those, back after failing again. */
 type RedriveTracker = { readonly has: (message: Message) => boolean; readonly add: (message: Message) => void }
 
 /**
- * If a handler still fails, its message comes back at once. Without this check, a pass would redrive it again and
- * again. A message has come back if it has the same body and handlers as one that was sent, and is newer by SQS's
- * clock. `as`: the new name under which the messages were sent.
+ * Prevents a redrive loop. If a handler still fails, its message can return to the DLQ while the redrive is still
+ * reading that queue.
+ *
+ * A message counts as returned if it has the same body and handlers as a redriven one, and a later SQS timestamp. `as`
+ * is the new handler name, if the redrive uses one.
  */
 export function createRedriveTracker(as?: string): RedriveTracker {
   const received = new Map<string, number>()
   const nameOf = (handlers: readonly string[], { Body }: Message): string => sha256(`${handlers.join()} ${Body}`)
-  // A message that SQS moved names no handler. It comes back as one message for each handler that fails.
+  // Also match without handler names. A message that SQS itself moved to the DLQ has none, but returns as one message
+  // per failing handler.
   const namesOf = (message: Message): string[] =>
     [readDeadLetter(message).handlers, []].map((handlers) => nameOf(handlers, message))
   return {

@@ -29,15 +29,15 @@ import { discardRow } from './discard-row.ts'
 import { nameRow } from './name-row.ts'
 
 export type RedriveOptions = ProgressOptions & {
-  /** Which dead letters. */
+  /** Selects the dead letters. */
   readonly select: Selection
-  /** Who does this. Recorded in the row, or in the ledger. 1–64 printable ASCII characters. */
+  /** The operator's name, which is recorded in the outbox row or the ledger. 1–64 printable ASCII characters. */
   readonly by: string
-  /** Why. Recorded too. 1–128 bytes. */
+  /** The reason, which is recorded with the operator's name. 1–128 bytes. */
   readonly reason?: string
   /** Reports what would be done, and changes nothing. Default: false. */
   readonly dryRun?: boolean
-  /** Most events per second, 1–1000. Default: as fast as possible. */
+  /** The maximum number of events per second, 1–1000. Default: as fast as possible. */
   readonly perSecond?: number
   /** Called for each selected dead letter, as soon as its outcome is known. */
   readonly onOutcome?: (outcome: RedriveOutcome) => void
@@ -56,75 +56,91 @@ const OPTIONS = {
 
 type RenameOptions = {
   /**
-   * The new name of `select.handler`, if that handler was renamed: `consumer/handler`. An unknown name is refused if
-   * the consumer's `handlers` are declared. Otherwise it gets a warning.
+   * The new name of `select.handler`, if that handler was renamed: `consumer/handler`. An unknown name is an error if
+   * the consumer's `handlers` are declared, and otherwise a warning.
    */
   readonly as?: string
 }
 
 type DiscardOptions = {
-  /** Also gives up selected events that are running, retrying, waiting or redriven. Default: false. */
+  /** Also discards selected events that are running, retrying, waiting or redriven. Default: false. */
   readonly retrying?: boolean
-  /** Also gives up selected events that are parked. Default: false. */
+  /** Also discards selected events that are parked. Default: false. */
   readonly parked?: boolean
 }
 
 export type RedriveOutcome = DeadItem & {
-  /** `planned`: a dry run selected it. `kept`: it was selected and has not moved. */
+  /** `done`: redriven or discarded. `planned`: selected in a dry run. `kept`: selected, but could not be processed. */
   readonly outcome: 'done' | 'kept' | 'planned'
-  /** Why it was kept. */
+  /** The reason, if `outcome` is `kept`. */
   readonly note?: string
   /**
-   * In a redrive: later events of its group were handled or are on their way, so it may overwrite a newer state.
-   * `unknown`: that could not be checked, for example because their rows have expired.
+   * Set in a redrive if later events of the group are already handled or in transit, so that this event may overwrite
+   * newer state. `unknown` means that this could not be checked, for example because their rows have expired.
    */
   readonly overtaken?: 'yes' | 'unknown'
-  /** In a redrive: this event of its group waits in the queue, so the redriven one cannot run before that has ended. */
+  /**
+   * Set in a redrive if another event of the group is waiting in the queue. The redriven event cannot run until that
+   * event has finished.
+   */
   readonly queuedBehind?: { readonly id: string; readonly handler: string }
-  /** In a redrive: its handler has written so many pages, and goes on with the next one. */
+  /**
+   * In a redrive: the number of pages of work that the handler has already committed. It resumes with the next page.
+   */
   readonly pages?: number
 }
 
-/** The numbers of messages and rows. A message that names several handlers counts once. */
+/** The result of a redrive or discard, as counts of messages and rows. A message for several handlers counts once. */
 export type RedriveSummary = MaybeUnchecked &
   MaybeWarned & {
     readonly done: number
     readonly kept: number
     readonly planned: number
-    /** Read, but not selected, spared, or dead again. */
+    /**
+     * The number that were read but skipped: they did not match the selection, are counted in `spared`, or failed again
+     * during this redrive.
+     */
     readonly left: number
-    /** What is `done` or `planned`, by handler and by the state that it had. Absent if nothing is. */
+    /** The `done` or `planned` events, counted by handler and previous state. Absent if there are none. */
     readonly counts?: HandlerCounts
-    /** What matched the selection of `discard`, and is `left` because of its state. See `retrying` and `parked`. */
+    /**
+     * Counts of the matching events that `discard` skipped because of their state. Set `retrying` or `parked` to
+     * include them.
+     */
     readonly spared?: HandlerCounts
-    /** With `retrying` or `parked`: messages that `discard` cannot see. `discardRelated` reaches those of a fan-out. */
+    /**
+     * With `retrying` or `parked`: queued messages that `discard` cannot reach, because no handler has started them. If
+     * they belong to a fan-out, use `discardRelated`.
+     */
     readonly onlyQueued?: readonly OnlyQueued[]
-    /** Held groups that go on after `discard`. */
+    /** The number of held groups that `discard` has resumed. */
     readonly woken?: number
     /**
-     * Messages that are only in a dead-letter queue, and that SQS did not show. Some of them may match the selection.
+     * The number of messages that exist only in a dead-letter queue, and that SQS did not return. Some may match the
+     * selection.
      */
     readonly hidden: number
     /** Copies of resolved dead letters that are still in a dead-letter queue. */
     readonly leftover?: number
-    /** Such copies that were deleted on the way. */
+    /** The number of DLQ copies of previously resolved dead letters that this call deleted. */
     readonly cleared?: number
     /** The ids in `select` that matched no dead letter. */
     readonly missing?: readonly string[]
-    /** The signal has ended the call early. */
+    /** Set if `signal` aborted the call before it finished. */
     readonly aborted?: true
   }
 
 /**
- * Sends the selected dead letters and parked events again, each group in order. Only handlers that have not finished
- * run again. A stored dead letter stays listed, with `redriven`, until it is handled. With `as`, a held group moves
- * as a whole. A handler that has written pages goes on from its cursor, also under its new name.
+ * Sends the selected dead letters and parked events again, in order within each group. Only handlers that have not
+ * finished run again. A stored dead letter stays listed as `redriven` until it is handled. With `as`, all events of a
+ * held group move to the new handler name. A handler that has committed pages of work resumes from its cursor, even
+ * under a new name.
  *
- * You can stop it at any time, run it again for the rest, and run it twice at the same time. A message is deleted from
- * the dead-letter queue only after its queue has accepted it. Events that fail again during the redrive stay dead
- * letters.
+ * You can interrupt the call at any time, repeat it for the rest, and run it concurrently. A message is deleted from
+ * the dead-letter queue only after the consumer's queue has accepted it. Events that fail again during the redrive stay
+ * dead letters.
  *
- * Throws `INVALID_SETTING`, and errors of the AWS SDK unchanged. What was sent before the error stays sent.
+ * Throws `INVALID_SETTING`, and AWS SDK errors unchanged. Events sent before an error stay sent.
  */
 export async function redrive(system: OutboxSystem, options: RedriveOptions & RenameOptions): Promise<RedriveSummary> {
   checkOptions('redrive', options, { ...OPTIONS, as: true })
@@ -141,11 +157,12 @@ export async function redrive(system: OutboxSystem, options: RedriveOptions & Re
 }
 
 /**
- * Gives up the selected dead letters, for a `reason` that is recorded. Their stored messages and copies are deleted, and
- * a held group goes on with its next event. Events that are parked or were redriven are given up only if `select.ids`
- * names them, or with `parked` or `retrying`. Rows are marked as relayed without being sent, and expire like relayed rows.
+ * Permanently drops the selected dead letters, and records the `reason`. Their stored messages and DLQ copies are
+ * deleted, and a held group resumes with its next event. Parked or redriven events are discarded only if `select.ids`
+ * lists them, or with `parked` or `retrying`. Dead outbox rows are marked as relayed without being sent, and expire
+ * like relayed rows.
  *
- * You can stop it at any time and run it again. Throws `INVALID_SETTING`, `UNAVAILABLE`, and errors of the AWS SDK
+ * You can interrupt the call at any time and run it again. Throws `INVALID_SETTING`, `UNAVAILABLE`, and AWS SDK errors
  * unchanged.
  */
 export async function discard(system: OutboxSystem, options: RedriveOptions & DiscardOptions): Promise<RedriveSummary> {
@@ -154,7 +171,9 @@ export async function discard(system: OutboxSystem, options: RedriveOptions & Di
   return act('discard', system, options)
 }
 
-/** `discard` for a `cause` whose effects are known. */
+/**
+ * Like `discard` with `select.cause`, for a caller that already has the ids of the event and its descendants (`tree`).
+ */
 export function discardInTree(
   system: OutboxSystem,
   tree: ReadonlySet<string>,
@@ -163,7 +182,7 @@ export function discardInTree(
   return act('discard', system, options, tree)
 }
 
-/** Acts first on messages, then on rows. */
+/** Runs a redrive or discard: first on the consumers' dead letters, then on dead outbox rows. */
 async function act(
   action: Pass['action'],
   outbox: OutboxSystem,
@@ -207,7 +226,7 @@ async function act(
   const { as } = options
   const [from = ''] = valuesOf(select.handler)
   const warnings = as === undefined ? [] : await checkNewName(system, { from, as }, pass.unchecked)
-  // Does not read the queues without need, because that hides their messages from others.
+  // Skip the DLQs if only outbox rows are selected, because receiving messages makes them invisible to other readers.
   const {
     hidden,
     leftover,

@@ -4,11 +4,17 @@ import type { LedgerEntry } from '../../ledger/ledger-entries.ts'
 import type { Rate } from '../../ledger/ledger-row.ts'
 import { rateOf } from '../planned-waits.ts'
 
-/** Discarded events keep their turns under a rate limit, so new events would wait behind them. This frees those turns. */
+/**
+ * Frees the times that a rate limit has reserved for discarded events. Otherwise new events would wait behind those
+ * unused reservations.
+ */
 export type LineRestarts = {
-  /** Notes the rate limit of a discarded row, if its turn is still ahead. */
+  /** Remembers the rate limit of a discarded row, if its reserved time is still in the future. */
   readonly add: (discarded: LedgerEntry) => void
-  /** Sends one `UpdateItem` for each noted limit. It has no effect on a limit with `key`, because rows do not store that key. */
+  /**
+   * Resets the backlog of each remembered rate limit with one `UpdateItem`. This has no effect on limits with a `key`,
+   * because ledger rows do not store it.
+   */
   readonly restart: () => Promise<void>
 }
 

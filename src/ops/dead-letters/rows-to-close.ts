@@ -19,12 +19,12 @@ type Handler = Pick<LedgerEntry, 'name' | 'ledger'>
 /** `isPrecaution`: the handler is not expected to run the event, but could after a deployment or a redelivery. */
 type RowToClose = Parameters<typeof stopLedgerEntries>[0][number] & { readonly isPrecaution: boolean }
 
-/** What it takes to stop one event. */
+/** The ledger rows to mark as discarded in order to stop one event. */
 export type StopPlan = {
-  /** One for each handler that can still run it, with or without a ledger row. */
+  /** One entry per handler that can still run the event, whether or not its ledger row exists yet. */
   readonly rows: readonly RowToClose[]
   readonly doubts: readonly Doubt[]
-  /** It is on its way, but no handler is known for which a row could be closed. */
+  /** True if the event is still to be delivered, but no handler is known for which to discard it. */
   readonly lacksHandler: boolean
 }
 
@@ -32,8 +32,8 @@ const consumerKey = ({ name, ledger }: Handler): string => `${ledger.tableName} 
 const typeOf = ({ names, row }: StoredEvent): string => names?.type ?? row?.summary.type ?? ''
 
 /**
- * Returns a function that plans the stop of one event, without a request. In doubt, it includes a handler: an unnecessary
- * row costs one write, but a missing one lets the handler run.
+ * Returns a function that lists the ledger rows to discard for one event, without calling AWS. If in doubt, it includes
+ * a handler: an unnecessary row costs one write, but a missing row lets the handler run.
  */
 export function createStopPlanner(system: CheckedSystem, recipients: Recipients): (event: StoredEvent) => StopPlan {
   const keeps = new Map<string, number>()
@@ -51,7 +51,8 @@ export function createStopPlanner(system: CheckedSystem, recipients: Recipients)
       .owedBy.filter(({ state }) => state === 'not started')
       .map(({ name, ledgerTable }) => ({ name, ledger: ledgerNamed(system, ledgerTable) }))
     if (row === undefined) doubts.push(...doubtsWithoutRow(recipients, event, known))
-    // A forgotten event may have lost its destinations, but a message that is in a queue still runs.
+    // `forget` may have erased where the event was sent, while its message is still queued. Treat the destinations as
+    // unknown.
     const isInDoubt = doubts.length > 0 || event.forgotten || row?.summary.forgotten !== undefined
     const open = ledgerEntries.filter((one) => !isDone(one.row))
     const awaited = new Set([...open, ...owed].map(consumerKey))
@@ -72,7 +73,8 @@ export function createStopPlanner(system: CheckedSystem, recipients: Recipients)
       ...emptyLedgerEntry(ledger, { id, name }),
       ...omitUndefined({ event: names }),
     })
-    // An earlier event with the same hashed id may have left a finished row. Its handler stays in the plan, so the stop fails.
+    // A handler may have a finished row from an earlier event with the same legacy hashed id. Keep that handler in the
+    // plan, so that the command reports that it could not stop the event.
     const notStarted = owed.filter((one) => !open.some((other) => handlerKey(other) === handlerKey(one)))
     const rows = [
       ...open.map((one) => toClose(one)),
@@ -93,15 +95,19 @@ function doubtsWithoutRow(
   return known.length + ledgerEntries.length === 0 ? [...doubts, { kind: 'no-trace' }] : doubts
 }
 
-/** Whether a message can reach a handler that does not owe the event. It meets the version that is deployed at that time. */
+/**
+ * Whether a handler that is not expected to run the event could still receive it. That depends on the code that is
+ * deployed when the message arrives.
+ */
 function mayStillGet(recipients: Recipients, event: StoredEvent, handler: KnownHandler): boolean {
   const siblings = event.ledgerEntries.filter((one) => consumerKey(one) === consumerKey(handler))
-  // A declaration proves that a former handler is not deployed now. So it needs no row for an event that is handled.
+  // Skip a handler from an earlier version if the deployment's handler list shows that it is gone, and its consumer has
+  // already handled the event.
   const isDeclared = recipients.all.some(({ queueUrl, handlers }) => queueUrl === handler.queueUrl && handlers)
   if (handler.kind === 'former' && isDeclared && siblings.some(({ row }) => stateOf(row) === 'handled')) return false
   // SQS can deliver a message again, even if all its handlers have finished.
   if (siblings.length > 0) return true
-  // The relay uses the routes of the moment in which it sends, and these may differ from the stored ones.
+  // An unsent event could reach any consumer's queue, because the routes may change before the relay sends it.
   if (waitsForRelay(event)) return handler.queueUrl !== undefined
   return addressees(recipients, event).some(({ queueUrl }) => queueUrl === handler.queueUrl)
 }

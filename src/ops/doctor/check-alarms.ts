@@ -11,7 +11,7 @@ import {
   type TopicFacts,
 } from './deployment.ts'
 
-/** Each fault that stops events must raise an alarm, and the alarm must reach somebody. */
+/** Checks that every failure that stops events has a CloudWatch alarm, and that each alarm notifies someone. */
 export function checkAlarms(deployment: Deployment): readonly Finding[] {
   const { names, sweeper } = deployment
   const isUnwatched = sweeper?.environment[NO_METRICS_VARIABLE] === 'true'
@@ -22,7 +22,10 @@ export function checkAlarms(deployment: Deployment): readonly Finding[] {
   ]
 }
 
-/** Its owner has chosen that, so it stands for all missing alarms. */
+/**
+ * The finding for an outbox whose metrics were deliberately turned off. It replaces the individual findings for missing
+ * alarms.
+ */
 function unwatched(name: string): Finding {
   return {
     severity: 'warning',
@@ -74,7 +77,8 @@ function consumerAlarms({ queueUrl, deadLetterQueueUrl, queue }: ConsumerFacts):
     { metric: 'ApproximateNumberOfMessagesVisible', of: dead, unseen: 'dead letters' },
     onQueue('ApproximateAgeOfOldestMessage', 'a consumer that is down or too slow (OldestMessage)'),
     onQueue('ApproximateNumberOfMessagesNotVisible', 'a queue that fills with waiting events (QueueFilling)'),
-    // The age of a standard queue leaves out messages that were received three times.
+    // A standard queue needs an extra alarm, because `ApproximateAgeOfOldestMessage` ignores messages that were
+    // received three times.
     ...(queue?.fifo === false ? [onQueue('NumberOfMessagesDeleted', 'messages that are stuck (MessagesStuck)')] : []),
   ]
 }
@@ -116,7 +120,8 @@ function checkTopic(topic: TopicFacts): readonly Finding[] {
   const findings: Finding[] = []
   if (topic.subscriptions === 0) {
     const command = 'subscribe your address to it in the SNS console, then confirm the mail'
-    // A subscription is optional. A topic that is gone or refuses the alarms is a mistake.
+    // Report this only as advice, because a subscription is optional. A missing topic, or one that CloudWatch cannot
+    // publish to, is a real problem.
     findings.push({ ...found('has no confirmed subscription', 'topic.addSubscription', command), advice: true })
   }
   if (!topic.allowsAlarms) {

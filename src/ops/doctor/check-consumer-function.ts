@@ -2,7 +2,10 @@ import { describeShortTimeout, ON_MANAGED_INSTANCES } from '../../deployment/dec
 import { consumerSettingsIn, trustsMapping, VARIABLES } from '../../deployment/settings.ts'
 import type { ConsumerFacts, Finding } from './deployment.ts'
 
-/** What a consumer's function needs beside its tables and queues. All of it is advice, because no event is lost. */
+/**
+ * Checks the timeout, capacity provider and environment of a consumer's Lambda function. All findings are only advice,
+ * because none of them loses events.
+ */
 export function checkConsumerFunction(consumer: ConsumerFacts): readonly Finding[] {
   const { name, handlerName, handler, timeLimit, ownFunction, mappings, queue } = consumer
   if (handler === undefined) return []
@@ -41,7 +44,8 @@ export function checkConsumerFunction(consumer: ConsumerFacts): readonly Finding
         command: 'set that variable to the output of the stack whose name ends with Settings',
       }),
     )
-  // With that variable, one mapping without the setting loses events.
+  // Recommend the `batchItemFailures` variable only if every event source mapping has `ReportBatchItemFailures`.
+  // Otherwise setting it would lose events.
   const readers = mappings.filter((one) => one.sourceArn === queue?.arn)
   if (!trustsMapping(environment) && readers.length > 0 && readers.every(({ reportsFailures }) => reportsFailures))
     findings.push(
@@ -49,7 +53,8 @@ export function checkConsumerFunction(consumer: ConsumerFacts): readonly Finding
         wrong: `lacks ${VARIABLES.batchItemFailures}=true, although its mapping reports partial batch failures`,
         effect: 'Each retry and each wait counts as an error of the function, and Lambda polls more slowly.',
         property,
-        // The setting may come from `--fix`. Then the next deployment turns it off again.
+        // Ask for both settings. If `doctor --fix` enabled `ReportBatchItemFailures`, the next deployment would turn it
+        // off again.
         command: `where you deploy the function, set both ReportBatchItemFailures and ${VARIABLES.batchItemFailures}=true. The variable alone loses events`,
       }),
     )

@@ -43,7 +43,10 @@ export function checkDeployment(deployment: Deployment): readonly Finding[] {
   return findings.sort((a, b) => Number(a.severity === 'warning') - Number(b.severity === 'warning'))
 }
 
-/** For findings about a consumer's function or mapping. If another tool deploys these, the stack cannot fix them. */
+/**
+ * If the user deploys the consumer's function with another tool, rewrites the fix instructions to refer to that tool.
+ * Redeploying the stack would not help.
+ */
 function whereDeployed({ ownFunction }: ConsumerFacts, findings: readonly Finding[]): readonly Finding[] {
   if (!ownFunction) return findings
   return findings.map((finding) => {
@@ -68,7 +71,9 @@ function checkProcess({ name, handlerName, handler }: ConsumerFacts): readonly F
   ]
 }
 
-/** When AWS stops patching a runtime, in ms. Older runtimes are not patched any more. */
+/**
+ * When AWS stops patching each Lambda runtime, in epoch milliseconds. Runtimes older than these are already deprecated.
+ */
 const DEPRECATED: Readonly<Record<string, number>> = {
   'nodejs20.x': Date.UTC(2026, 3, 30),
   'nodejs22.x': Date.UTC(2027, 3, 30),
@@ -122,7 +127,8 @@ function checkFunction({ title, name, facts, expected, now }: Checked): readonly
     const unread = notChecked({ resource: `environment of ${resource}`, reason: facts.environmentError, advice })
     return [unread, ...checkRuntime(resource, facts, now)]
   }
-  // A consumer may get its names in another way. So a missing variable is fine, and a different value is wrong.
+  // Report only variables with a wrong value. A missing variable is fine, because a consumer can set its table and
+  // queue names in code.
   const wrong = Object.keys(expected).filter(
     (variable) => ![undefined, expected[variable]].includes(facts.environment[variable]),
   )

@@ -22,8 +22,9 @@ const FAULTS = {
 } satisfies Record<string, Fault>
 
 /**
- * Compares the filters of the stream with what this deployment needs. They may select more: Regions that an operator
- * has added, timers, and replaced rows. `patterns` are the right filters, and keep all of that.
+ * Compares the relay's stream filters with those that the deployment needs. Filters may additionally match other
+ * Regions, timers, and rows overwritten by another Region. The returned `patterns` are the corrected filters, which
+ * preserve those additions.
  */
 export function checkFilters(
   { region, relay, outboxTable }: Deployment,
@@ -49,7 +50,10 @@ export function checkFilters(
   return { fault: faultOf(), patterns: streamFilters({ regions, wakeUps, globalTable }) }
 }
 
-/** Sorts all lists, because their order means nothing. Undefined if the text is not JSON. */
+/**
+ * Parses JSON and sorts all arrays, so that filters compare as equal regardless of order. Returns undefined for invalid
+ * JSON.
+ */
 function parse(text = ''): unknown {
   const byText = (a: unknown, b: unknown): number => JSON.stringify(a).localeCompare(JSON.stringify(b))
   try {

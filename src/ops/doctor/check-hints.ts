@@ -5,7 +5,10 @@ import { type Deployment, type Finding, missing } from './deployment.ts'
 
 const PROPERTY = 'hints: true of TransactionalOutbox'
 
-/** What happens without a queue, and if nothing reads it. */
+/**
+ * For each of the relay's internal queues: the consequence if the queue is missing (`without`), and if nothing polls it
+ * (`unread`).
+ */
 const EFFECTS = {
   handOverQueueUrl: {
     without: 'A busy group delays the other events of its stream shard.',
@@ -18,7 +21,10 @@ const EFFECTS = {
   },
 } satisfies Record<HintSetting, object>
 
-/** Checks the relay's queues for hand-overs and wake-ups. */
+/**
+ * Checks the relay's two internal SQS queues: one hands busy groups over to another invocation, and one wakes the relay
+ * for timers.
+ */
 export function checkHints(deployment: Deployment): readonly Finding[] {
   const { relay, hintQueues } = deployment
   if (relay === undefined || relay.environmentError !== undefined || hintQueues === undefined) return []

@@ -11,7 +11,7 @@ import {
   missing,
 } from './deployment.ts'
 
-/** The constructs deploy these values. */
+/** The retry limit and maximum record age that the CDK constructs set on the relay's event source mapping. */
 const RETRIES = 10
 const MAX_AGE_SECONDS = 82_800
 const DAY_SECONDS = 86_400
@@ -89,7 +89,10 @@ export function checkQueueMappings(consumer: ConsumerFacts): readonly Finding[] 
   })
 }
 
-/** A filter of a released stack may be meant to drop what its consumer does not need. So it is only advice there. */
+/**
+ * Reports a filter on a consumer's event source mapping. Unless `isError` is set, this is only advice, because an
+ * existing stack may deliberately filter out events that it does not need.
+ */
 function checkNoFilter(resource: string, { id, filters }: MappingFacts, isError = false): readonly Finding[] {
   if (filters.length === 0) return []
   return [

@@ -5,7 +5,7 @@ import { type ConsumerFacts, type Finding, inShell, missing, type QueueFacts } f
 /** The highest values that SQS allows. */
 const MAX_RETENTION_SECONDS = 1_209_600
 const MAX_RECEIVES = 1000
-/** A consumer that is throttled for a day can use up fewer receives than this. */
+/** The lowest acceptable `maxReceiveCount`. A day of Lambda throttling could exhaust a lower one. */
 const FEW_RECEIVES = 100
 const SHORTEST_VISIBILITY_SECONDS = 1800
 const DAY_SECONDS = 86_400
@@ -90,7 +90,10 @@ function checkRetention(queue: QueueFacts, dead: QueueFacts): readonly Finding[]
   ]
 }
 
-/** The consumer stores a waiting event as a dead letter before SQS deletes it. So it must know when that is. */
+/**
+ * Checks that the consumer does not overestimate its queue's retention period. It needs the real value to save a
+ * waiting event as a dead letter before SQS deletes it.
+ */
 function checkAssumedRetention({ handler }: ConsumerFacts, queue: QueueFacts): readonly Finding[] {
   const variable = VARIABLES.queueRetentionSeconds
   if (handler === undefined || handler.environmentError !== undefined) return []
@@ -130,7 +133,7 @@ function checkRedrivePolicy({ url, redrive }: QueueFacts, dead: QueueFacts): rea
   ]
 }
 
-/** If the ledger forgets an event before its message expires, the event can be handled twice. */
+/** Checks that ledger rows outlive messages in the queue and DLQ. Otherwise an event could be handled twice. */
 function checkLedgerRetention(consumer: ConsumerFacts, queue: QueueFacts, dead: QueueFacts): readonly Finding[] {
   const kept = Number(consumer.handler?.environment['LEDGER_KEEP_DAYS'] ?? LEDGER_DAYS)
   const longest = (queue.retentionSeconds + dead.retentionSeconds) / DAY_SECONDS

@@ -35,7 +35,8 @@ export function checkLedgerTable(name: string, facts: TableFacts | undefined): r
   if (facts === undefined) return [missing(table.title, 'The consumer handles no event.', 'OutboxConsumer.ledgerTable')]
   return [
     ...checkShape(table, facts, LEDGER_TABLE),
-    // `--fix` does not add it. If a stack owns the table, its next deployment would fail on the existing index.
+    // `--fix` does not create a missing index. If a stack owns the table, its next deployment would fail because the
+    // index already exists.
     ...checkIndex(table, facts, LEDGER_TABLE, {
       severity: 'warning',
       advice: true,
@@ -72,7 +73,8 @@ function checkShape({ title, name }: TitledTable, facts: TableFacts, definition:
       ...inShell(
         `aws dynamodb update-time-to-live --table-name ${name} --time-to-live-specification Enabled=true,AttributeName=${timeToLiveAttribute}`,
       ),
-      // Otherwise the old attribute must be disabled first, and DynamoDB allows one change per hour.
+      // Offer an automatic fix only if TTL is off. Switching the TTL attribute takes two changes, and DynamoDB allows
+      // only one per hour.
       ...(facts.timeToLive === undefined
         ? { fix: { kind: 'time-to-live', table: name, attribute: timeToLiveAttribute } as const }
         : {}),
@@ -90,7 +92,8 @@ function checkStream({ title, name }: TitledTable, { streamArn, streamView }: Ta
       wrong: streamArn === undefined ? 'has no stream' : `has a stream without new images (${streamView})`,
       effect: 'The relay gets no events. The sweeper delivers them, up to 3 minutes late.',
       property: 'dynamoStream: StreamViewType.NEW_IMAGE of the table',
-      // A new stream has a new ARN, and the source of a mapping cannot be changed.
+      // A deployment is needed too, because the new stream has a new ARN, and an event source mapping cannot change its
+      // source.
       ...inShell(
         `aws dynamodb update-table --table-name ${name} --stream-specification StreamEnabled=true,StreamViewType=NEW_IMAGE`,
         'run this, then deploy the stack again, which connects the relay to the new stream',
@@ -149,7 +152,10 @@ function strongReplicas({ title }: TitledTable): Finding {
   }
 }
 
-/** An index without `id` works, so it is not a finding. But a deployment must not try to change it. */
+/**
+ * Returns upgrade advice if the outbox's GSI does not project `id`. Such an index still works, but `cdk deploy` needs a
+ * context flag so that it does not try to change the projection.
+ */
 export function upgradeAdvice(outboxTable: TableFacts | undefined): string | undefined {
   const includes = outboxTable?.indexes.find(({ name }) => name === OUTBOX_TABLE.index?.name)?.includes
   if (includes === undefined || includes.includes('id') || includes.includes('*')) return undefined

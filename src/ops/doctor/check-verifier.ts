@@ -4,7 +4,9 @@ import type { Deployment, Finding, TableFacts } from './deployment.ts'
 
 const ADVICE = { severity: 'warning', advice: true } as const
 
-/** The verifier's pass must end in time, and leave most of each table's capacity to the app. */
+/**
+ * Checks that the daily `verify` scan can finish in time, while leaving most of each table's read capacity to the app.
+ */
 export function checkVerifier({ verifier, outboxTable, consumers }: Deployment): readonly Finding[] {
   if (verifier === undefined || outboxTable === undefined) return []
   const ledgers = new Map(consumers.flatMap(({ ledger }) => (ledger ? [[ledger.name, ledger] as const] : [])))
@@ -15,7 +17,10 @@ export function checkVerifier({ verifier, outboxTable, consumers }: Deployment):
   ]
 }
 
-/** A pass that has ended in a day shows that the verifier has more than the default memory. */
+/**
+ * Warns if the table is too large for a verifier with the default memory size. Skipped if the last scan took at most a
+ * day, which implies more memory.
+ */
 function checkSize({ name, load }: TableFacts, passDays: number | undefined): readonly Finding[] {
   if (load === undefined || load.rows <= mostRows() || (passDays !== undefined && passDays <= 1)) return []
   return [

@@ -6,24 +6,29 @@ import { asFlags } from '../command-line.ts'
 
 /** A deployment as plain data, for `checkDeployment`. A resource that does not exist is undefined. */
 export type Deployment = {
-  /** The current time, in ms. */
+  /** The current time, in epoch milliseconds. */
   readonly now: number
   readonly region: string
   readonly names: DeployedOutbox
   readonly outboxTable: TableFacts | undefined
   readonly relay: FunctionFacts | undefined
   readonly sweeper: FunctionFacts | undefined
-  /** Mappings that feed the relay. */
+  /** The relay's event source mappings. */
   readonly relayMappings: readonly MappingFacts[]
-  /** Those queues for hints that the relay's variables name, and that exist. Absent: not read. */
+  /**
+   * The relay's internal hand-over and wake-up queues, if they are configured and exist. Absent if they were not read.
+   */
   readonly hintQueues?: readonly QueueFacts[]
-  /** When the sweeper of this Region last ran, in ms. */
+  /** When the sweeper of this Region last ran, in epoch milliseconds. */
   readonly sweptAt: number | undefined
-  /** Set if a verifier has run here. `passDays`: how long its last pass took, unless the next one is late. */
+  /**
+   * Set if the daily verifier has ever run. `passDays` is the duration of its last full scan, or undefined if none has
+   * finished or the next is overdue.
+   */
   readonly verifier?: { readonly passDays: number | undefined } | undefined
   readonly consumers: readonly ConsumerFacts[]
   readonly alarms: readonly AlarmFacts[]
-  /** The topics of these alarms. */
+  /** The SNS topics that the alarms notify. */
   readonly topics?: readonly TopicFacts[]
   /** Parts that were not read. Each becomes a warning. */
   readonly unchecked?: readonly Unchecked[]
@@ -35,7 +40,10 @@ export type ConsumerFacts = {
   readonly name: string
   /** Undefined if the operator did not name the function. Then the function and its mapping are not checked. */
   readonly handlerName: string | undefined
-  /** Another tool deploys the function. Then `mappings` are those of the queue, and the first one names the function. */
+  /**
+   * Set if the user deploys the function with another tool. `mappings` then lists the queue's event source mappings,
+   * and the first one identifies the function.
+   */
   readonly ownFunction?: true | undefined
   readonly timeLimit?: DeclaredTimeLimit | undefined
   readonly queueUrl: string
@@ -45,15 +53,15 @@ export type ConsumerFacts = {
   readonly deadLetterQueue: QueueFacts | undefined
   readonly handler: FunctionFacts | undefined
   readonly ledger: TableFacts | undefined
-  /** Mappings that feed the handler. */
+  /** The event source mappings of the consumer's function. */
   readonly mappings: readonly MappingFacts[]
 }
 
 export type TableFacts = {
   readonly name: string
-  /** Names and types, such as `pk:S`. */
+  /** The names and types of the key attributes, such as `pk:S`. */
   readonly keys: readonly string[]
-  /** The attribute of the time to live, if it is enabled. */
+  /** The TTL attribute, if TTL is enabled. */
   readonly timeToLive: string | undefined
   readonly streamArn: string | undefined
   readonly streamView: string | undefined
@@ -76,14 +84,14 @@ export type FunctionFacts = {
   readonly onManagedInstances?: boolean
   /** Only the variables that this package reads. */
   readonly environment: Readonly<Record<string, string | undefined>>
-  /** Why Lambda did not show the variables. */
+  /** The error code, if Lambda could not return the environment variables. */
   readonly environmentError?: string | undefined
 }
 
 export type MappingFacts = {
   readonly id: string
   readonly sourceArn: string
-  /** With its version or alias. */
+  /** The target function's name, including any version or alias. */
   readonly functionName?: string | undefined
   /** `Enabled`, `Disabled`, or a change between them, such as `Enabling`. */
   readonly state: string
@@ -92,7 +100,7 @@ export type MappingFacts = {
   readonly bisects: boolean
   readonly batchSize?: number | undefined
   readonly maxConcurrency?: number | undefined
-  /** -1: no limit. */
+  /** `MaximumRetryAttempts`. -1 means unlimited. */
   readonly retries: number | undefined
   readonly maxAgeSeconds: number | undefined
   readonly filters: readonly string[]
@@ -112,43 +120,52 @@ export type QueueFacts = {
 export type AlarmFacts = {
   readonly name: string
   readonly metric: string
-  /** The values of its dimensions. */
+  /** The metric's dimension values, such as a table or queue name. */
   readonly of: readonly string[]
-  /** The ARNs of its enabled actions, with those of composite alarms that contain it. Absent: not read. */
+  /**
+   * The ARNs of the alarm's enabled actions, including those of composite alarms that contain it. Absent if they were
+   * not read.
+   */
   readonly actions?: readonly string[]
 }
 
-/** An SNS topic, or the name of the error that reading it gave. Only confirmed subscriptions count. */
+/**
+ * An SNS topic's settings, or the error name if it could not be read. `subscriptions` counts only confirmed
+ * subscriptions.
+ */
 export type TopicFacts = { readonly arn: string } & (
   | { readonly subscriptions: number; readonly allowsAlarms: boolean; readonly key: string | undefined }
   | { readonly error: string }
 )
 
-/** A difference between a deployment and what this version needs. `resource` and `wrong` together are a sentence. */
+/**
+ * A difference between a deployment and what this version needs. `resource` followed by `wrong` forms a sentence, such
+ * as "queue orders" + "has no redrive policy".
+ */
 export type Finding = {
   /**
-   * `error`: events are late, handled wrongly, or not delivered. `warning`: everything works, but not well or not for
-   * long.
+   * `error`: events are delayed, handled incorrectly, or not delivered. `warning`: the system works, but is degraded or
+   * will have problems later.
    */
   readonly severity: 'error' | 'warning'
   /**
-   * A warning that a sound system can have: an optional part is not set up, or a part could not be checked. `doctor` exits
-   * with 1 for it only with `--strict`.
+   * Marks a warning that a healthy system can have: an optional feature is not set up, or something could not be
+   * checked. It makes `doctor` exit with 1 only with `--strict`.
    */
   readonly advice?: true
-  /** Advice that no change of a setting resolves, so `--strict` ignores it. */
+  /** Marks purely informational advice, which no setting can resolve. Even `--strict` ignores it. */
   readonly note?: true
   readonly resource: string
   /** Printed instead of `resource`, if that lists names which the command repeats. */
   readonly label?: string
   readonly wrong: string
-  /** What happens because of it. */
+  /** The consequence of the problem. */
   readonly effect: string
-  /** The property that sets it in the CDK. */
+  /** The CDK prop that controls the setting. */
   readonly property: string
   /** How to fix it: a sentence, a command, or a sentence and then a command. */
   readonly command: string
-  /** The end of `command`, if that can be pasted into a shell as it is. */
+  /** The trailing part of `command` that can be pasted into a shell, if there is one. */
   readonly shell?: string
   /** What `--fix` does. Absent if AWS cannot change this in place. */
   readonly fix?: Fix
@@ -156,7 +173,7 @@ export type Finding = {
   readonly ownFunction?: true
 }
 
-/** A fix with a command to paste. `before` says what else to do, and in which order. */
+/** Builds fix instructions that end with a shell command. `before` is optional text that precedes the command. */
 export function inShell(shell: string, before?: string): Pick<Finding, 'command' | 'shell'> {
   return { command: before === undefined ? shell : `${before}: ${shell}`, shell }
 }
@@ -165,14 +182,17 @@ export const DEPLOY_AGAIN = 'deploy the stack again'
 /** Where to change a function or a mapping that the stack does not deploy. */
 export const OWN_TOOL = 'your own tool, such as SAM or Terraform'
 
-/** Tables and functions of another Region or account can have the same names. */
+/**
+ * Appends `--region` and `--profile` to a finding's shell command, because another Region or account can have resources
+ * with the same names.
+ */
 export function inRegion(finding: Finding, region: string | undefined, profile?: string): Finding {
   const { command, shell } = finding
   const flag = asFlags({ region, profile })
   return shell === undefined ? finding : { ...finding, command: command + flag, shell: shell + flag }
 }
 
-/** What a fix says before its `shell`. This also runs in the browser. */
+/** Returns the fix instructions without the trailing shell command. Also used in the browser. */
 export function sentenceOf({ command, shell = '' }: Pick<Finding, 'command' | 'shell'>): string {
   return command.slice(0, command.length - shell.length).trimEnd()
 }

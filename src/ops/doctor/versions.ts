@@ -5,27 +5,36 @@ import { readHeartbeats } from '../store/dynamo-outbox-rows.ts'
 import type { CheckedSystem } from '../system.ts'
 import { readDeployed } from '../wiring/wiring.ts'
 
-/** The first version that records itself. */
+/** The first release that records its package version in the tables. */
 export const FIRST_RECORDED = '0.2.0'
 
-/** Each process renews its record every hour. So a version that was not seen for two hours is idle or gone. */
+/**
+ * A package version that was not recorded for this long (two hours) is idle or no longer deployed. Active processes
+ * record their version every hour.
+ */
 export const RECENT_MS = 2 * MANIFEST_EVERY_MS
 
-/** A version of this package in one part of a system. A part that runs two versions has two of these. */
+/** The package version that one component of the system runs. A component that runs two versions has two entries. */
 export type PartVersion = {
   readonly part: 'command' | 'sweeper' | 'consumer' | 'worker'
-  /** Of a consumer or worker. For a sweeper: its Region, if it has run. */
+  /** The consumer's or worker's name, or the Region of a sweeper that has run. */
   readonly name?: string
   readonly version?: string
-  /** Why there is no `version`. `older`: it has run without recording one. `no-record`: it is older, or has not run. */
+  /**
+   * Why `version` is missing. `older`: the component runs a release that does not record its version. `no-record`: it
+   * runs such a release, or has never run. `unread`: the read failed.
+   */
   readonly unknown?: 'older' | 'no-record' | 'unread'
-  /** With `unread`: the name of the error. */
+  /** The error name, if `unknown` is `unread`. */
   readonly reason?: string
-  /** When it last recorded that it runs, in ms since 1970. */
+  /** When the component last recorded that it was running, in epoch milliseconds. */
   readonly lastSeen?: number
 }
 
-/** Reads the heartbeats, and the manifests of each ledger. Never rejects: `doctor` must go on if a table is missing. */
+/**
+ * Reads the package versions that sweepers, consumers and workers have recorded. Never rejects, so that `doctor` can
+ * continue if a table is missing.
+ */
 export async function readVersions(system: CheckedSystem): Promise<readonly PartVersion[]> {
   const ledgerTables = new Set([
     ...system.consumers.map(({ ledgerTable }) => ledgerTable),
@@ -35,7 +44,9 @@ export async function readVersions(system: CheckedSystem): Promise<readonly Part
   return [{ part: 'command', version: PACKAGE_VERSION }, ...parts.flat()]
 }
 
-/** Whether two parts are known to differ. A part without a record may have any version, so it does not count. */
+/**
+ * Whether the components are known to run different package versions. Components without a version record are ignored.
+ */
 export function isMixed(versions: readonly PartVersion[]): boolean {
   const known = versions.flatMap(({ version, unknown }) => version ?? (unknown === 'older' ? unknown : []))
   return new Set(known).size > 1
@@ -48,7 +59,7 @@ async function ofSweepers(system: CheckedSystem): Promise<readonly PartVersion[]
     const beats = await readHeartbeats(system)
     if (beats.length === 0) return [{ part, unknown: 'no-record' }]
     const newest = Math.max(...beats.map(({ at }) => at))
-    // The heartbeat of a Region that was given up stays in a global table.
+    // Skip old heartbeats, because a global table keeps the heartbeat of a decommissioned Region.
     return beats
       .filter(({ at }) => at > newest - RECENT_MS)
       .map(({ region: name, at: lastSeen, packageVersion: version }) =>
@@ -59,7 +70,10 @@ async function ofSweepers(system: CheckedSystem): Promise<readonly PartVersion[]
   }
 }
 
-/** Each ledger is read by itself, so that a missing one does not hide the others. */
+/**
+ * Reads the package versions in one ledger. Errors are caught per ledger, so that a missing table does not affect the
+ * others.
+ */
 async function ofLedger(system: CheckedSystem, table: string): Promise<readonly PartVersion[]> {
   const consumers = system.consumers.filter(({ ledgerTable }) => ledgerTable === table)
   const unread = (reason: string): readonly PartVersion[] =>
@@ -77,7 +91,8 @@ async function ofLedger(system: CheckedSystem, table: string): Promise<readonly 
         ? [{ part: 'consumer', name, unknown: 'no-record' }]
         : seen.map((one) => ({ part: 'consumer', name, ...one }))
     })
-    // A worker records itself even without events. So one that was not seen lately does not run.
+    // List only recently seen workers. A worker records its version even when idle, so an old record means that it has
+    // stopped.
     const workers = Map.groupBy(
       deployed.others.filter(({ queueUrl }) => queueUrl === undefined),
       ({ name }) => name,
@@ -95,7 +110,7 @@ async function ofLedger(system: CheckedSystem, table: string): Promise<readonly 
 
 type SeenVersion = { readonly version: string; readonly lastSeen: number }
 
-/** Each version once, the most recently seen first. */
+/** Returns the distinct package versions, most recently seen first. */
 function seenVersions(manifests: readonly Manifest[]): readonly SeenVersion[] {
   const all = manifests.flatMap(({ packageVersions = {} }) => Object.entries(packageVersions))
   const latest = new Map(all.sort(([, a], [, b]) => a - b))

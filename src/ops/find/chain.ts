@@ -16,12 +16,15 @@ export type ChainEvent = Names &
     readonly id: string
     /** 0 for the first event of the tree. */
     readonly depth: number
-    /** The event whose handler wrote this one, and that handler. */
+    /** `cause` is the id of the event whose handler wrote this event. `writtenBy` is that handler's name. */
     readonly cause?: string
     readonly writtenBy?: string
-    /** Of its row: `waiting` means scheduled. Absent if the row has expired, or is in another outbox. */
+    /**
+     * The state of the outbox row, where `waiting` means scheduled. Absent if the row has expired, or is in another
+     * outbox.
+     */
     readonly state?: RowState
-    /** In ms since 1970. */
+    /** When the event was created, in epoch milliseconds. */
     readonly created?: number
     readonly forgotten?: true
     readonly handlers: readonly HandlerState[]
@@ -30,19 +33,24 @@ export type ChainEvent = Names &
 export type Chain = {
   /** Depth first: each event is followed by its effects. */
   readonly events: readonly ChainEvent[]
-  /** Counts from 1. */
+  /** The page number, starting at 1. */
   readonly page: number
   /** Whether there is another page. */
   readonly more: boolean
-  /** The cause of the tree's first event. It is too far up to be shown, or no known ledger has it. */
+  /**
+   * The id of the event that caused the tree's root. That event is omitted because it is too many levels up, or is in
+   * no known ledger.
+   */
   readonly earlier?: string
 }
 
 type Step = Pick<ChainEvent, 'id' | 'depth' | 'cause' | 'writtenBy'> & { readonly names: EventNames | undefined }
 
 /**
- * Walks from an event through all its effects, depth first, with one query per event and ledger. The pages of a handler are
- * read as the walk reaches them. Skips `seen` ids. `ahead`: by the id of a cause, an effect that comes before its others.
+ * Traverses an event and its follow-up events depth first, with one query per event and ledger. Follow-up events that a
+ * handler wrote in pages are loaded lazily.
+ *
+ * Ids in `seen` are skipped. `ahead` maps a parent's id to the child that is visited first.
  */
 export async function* walkEffects(
   system: CheckedSystem,
@@ -73,7 +81,9 @@ type Link = Pick<Step, 'id' | 'names' | 'writtenBy'>
 const pagedEntriesOf = ({ ledgerEntries }: LedgerEvent): readonly LedgerEntry[] =>
   ledgerEntries.filter(({ row }) => row?.paged)
 
-/** Whether the effect is among the first `most` of a cause. Undefined if it is not, and the cause has more. */
+/**
+ * Whether `id` is one of the event's follow-up events. Returns undefined if the search gave up after `most` of them.
+ */
 async function hasEffect({ ledgerEntries }: LedgerEvent, id: string, most: number): Promise<boolean | undefined> {
   let passed = 0
   for await (const { names } of readEffects(ledgerEntries)) {
@@ -83,12 +93,15 @@ async function hasEffect({ ledgerEntries }: LedgerEvent, id: string, most: numbe
   return false
 }
 
-/** To search all pages for each effect would cost more than the answer is worth. */
+/**
+ * The maximum number of follow-up events searched to confirm a parent. A handler that works in pages can write too many
+ * to search them all.
+ */
 const MAX_SEARCHED = 1000
 
 /**
- * Up to `most` causes of an event, the nearest first. A cause counts only if its ledger rows name the effect, or if its pages
- * have too many effects to search.
+ * Reads up to `most` ancestors of an event, nearest first. A parent is accepted only if its ledger rows list the child,
+ * or if it has too many children to search.
  */
 export async function readCauses(
   system: CheckedSystem,
@@ -106,7 +119,10 @@ export async function readCauses(
   return causes
 }
 
-/** Pages can have any number of effects. The one that leads to the event must not be far behind the others. */
+/**
+ * For each ancestor with a large fan-out, returns the child that leads to the requested event, so that it is listed
+ * first. Otherwise any number of siblings could precede it.
+ */
 async function linksAhead(path: readonly FoundEvent[], near: number): Promise<ReadonlyMap<string, Link>> {
   const links = new Map<string, Link>()
   for (const [n, { id, names }] of path.entries()) {
@@ -123,7 +139,10 @@ async function linksAhead(path: readonly FoundEvent[], near: number): Promise<Re
   return links
 }
 
-/** Reads one page of the tree around an event. It starts at most half a page above. Undefined for a lone event. */
+/**
+ * Reads one page of the tree of an event's causes and follow-up events. Ancestors take up at most half a page. Returns
+ * undefined if the event has no related events.
+ */
 export async function readChain(
   system: CheckedSystem,
   event: FoundEvent,
@@ -148,7 +167,7 @@ export async function readChain(
   return { events: await Promise.all(steps.map(describe)), page, more, ...omitUndefined({ earlier: top.names?.cause }) }
 }
 
-/** Joins the place of an event in a tree with what the tables have about it. */
+/** Combines an event's position in the tree with its state from the outbox and ledgers. */
 export function describeInChain(step: Omit<Step, 'names'>, found: FoundEvent, findProgress: FindProgress): ChainEvent {
   const { names, row, ledgerEntries, forgotten } = found
   const facts = omitUndefined({

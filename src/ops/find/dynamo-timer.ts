@@ -10,10 +10,11 @@ import { checkSystem, type OutboxSystem } from '../system.ts'
 import { type EventRef, readKnown } from './find-event.ts'
 
 /**
- * The event to which a timer was last set, also if it was cleared since. Undefined if none is remembered.
+ * Finds the event that a named timer last scheduled, even if the timer has since been cleared. Returns undefined if
+ * there is no record of one.
  *
- * The pointer outlives the event's row, and then another event can take the key. `expired`: that has happened, and
- * the pointer has no id because it was cleared.
+ * The timer's pointer row outlives the event's row, so another event may have reused the key. If so, and the pointer
+ * has no event id because the timer was cleared, the result is `expired`.
  */
 export async function findTimer(
   system: OutboxSystem,
@@ -31,7 +32,7 @@ export async function findTimer(
   const id = Item?.['eventId']?.S
   if (id !== undefined) return row?.summary.id === id ? byKey : { id }
   if (row === undefined) {
-    // An event without a key is stored under its id.
+    // `key` may really be an event id, because an event without a key is stored under its id.
     const { names } = await readKnown(checked, key)
     return names?.source === source && names.key === undefined ? { id: key } : byKey
   }

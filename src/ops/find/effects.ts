@@ -26,21 +26,32 @@ type Named = Pick<Effect, 'id' | 'names'>
 type Walk = ProgressOptions & {
   readonly system: CheckedSystem
   readonly recipients: Recipients
-  /** Also reads what says who owes an effect. Otherwise only the rows that can name further effects. */
+  /**
+   * Also reads each event's outbox row, to determine which handlers have yet to run. Otherwise only ledger rows are
+   * read, which is enough to traverse the tree.
+   */
   readonly withOwed: boolean
-  /** These effects are counted, but not read again. They must have no effects of their own. */
+  /** The ids of events to count without reading them again. They must have no follow-up events. */
   readonly settled?: ReadonlySet<string>
-  /** It stops before it passes so many effects. */
+  /** The maximum number of follow-up events to visit. */
   readonly most?: number
 }
 
-/** `ids`: of the effects that it has passed. `isWhole`: there are no others, so far. */
+/**
+ * `ids` lists the follow-up events found. `isWhole` is true if the traversal covered the entire tree as it currently
+ * exists.
+ */
 type Walked = { readonly ids: ReadonlySet<string>; readonly isWhole: boolean }
 
-/** Gets up to a hundred effects. Returns their ledger rows, through which the walk goes on. */
+/**
+ * Called with up to 100 follow-up events. Returns the ledger rows whose own follow-up events should be traversed next.
+ */
 type Visit = (effects: readonly Effect[]) => Promise<readonly LedgerEntry[]> | readonly LedgerEntry[]
 
-/** Visits the effects below these ledger rows. It reads the effects of an event only after the visit of that event. */
+/**
+ * Visits all direct and indirect follow-up events of the ledger rows in `causes`. An event's children are read only
+ * after `visit` has finished for that event.
+ */
 export async function walkAllEffects(walk: Walk, causes: readonly LedgerEntry[], visit: Visit): Promise<Walked> {
   const { signal, settled, most = Number.POSITIVE_INFINITY } = walk
   const ids = new Set<string>()
@@ -69,7 +80,10 @@ async function* namedBy(causes: readonly LedgerEntry[]): AsyncGenerator<Named> {
     }
 }
 
-/** Whether the handler may have written effects. Only its pages can tell for certain. */
+/**
+ * Whether the handler may have written follow-up events. A handler that works in pages always counts, because its
+ * events are listed in separate items.
+ */
 export function hasWritten({ row }: LedgerEntry): boolean {
   return row?.wrote !== undefined || row?.paged !== undefined
 }
@@ -82,7 +96,7 @@ async function readBatch({ system, recipients, withOwed }: Walk, batch: readonly
     readInLedgers(keys),
     readRowsWithoutData(system, withOwed ? batch.map(({ id, names }) => rowKeyOf(id, names)) : []),
   ])
-  // A key can be used again after its row has expired.
+  // Match outbox rows by id, because another event can reuse a key once the original row has expired.
   const rowsById = new Map(rows.map((row) => [row.summary.id, row]))
   const forgotten = rows.flatMap(({ summary }) => (summary.forgotten === undefined ? [] : summary.id))
   const tombstones = await Promise.all(ledgers(system).map((ledger) => readTombstones(ledger, forgotten)))
@@ -99,7 +113,10 @@ async function readBatch({ system, recipients, withOwed }: Walk, batch: readonly
 
 type Key = Pick<LedgerEntry, 'id' | 'name' | 'ledger'>
 
-/** A consumer that was sent an event, and has no row of a handler, may have given it up as a whole. */
+/**
+ * Returns the `consumer/-` ledger keys of consumers that were sent the event but have no handler row for it. A dead
+ * letter that belongs to no handler is stored under that key.
+ */
 function keysOfNoHandler(recipients: Recipients, { id, names, row, ledgerEntries }: Effect): readonly Key[] {
   return (row?.sent?.to ?? [])
     .flatMap((hash) => recipients.of(hash, row?.summary.region))
@@ -111,7 +128,7 @@ function keysOfNoHandler(recipients: Recipients, { id, names, row, ledgerEntries
     })
 }
 
-/** The rows that exist, by the id of their event. */
+/** Batch-reads the ledger rows with these keys, and groups those that exist by event id. */
 async function readInLedgers(keys: readonly Key[]): Promise<ReadonlyMap<string, readonly LedgerEntry[]>> {
   const tables = new Map<string, LedgerTable>(keys.map(({ ledger }) => [ledger.tableName, ledger]))
   const read = (ledger: LedgerTable): Promise<readonly LedgerEntry[]> =>

@@ -24,8 +24,9 @@ import {
 } from './search.ts'
 
 /**
- * Names an event by its id, by its source and key, or by its place in a group. Unless `exact` is set, the key can also
- * be "group sequence". That short form is refused if it fits two events.
+ * Identifies an event by its id, by source and key, or by source, group and sequence number. Unless `exact` is set,
+ * `key` can also be a group and sequence number, such as `orders 7`. This short form is rejected if it matches two
+ * events.
  */
 export type EventRef =
   | { readonly id: string }
@@ -34,9 +35,9 @@ export type EventRef =
 
 type NamedRef = Exclude<EventRef, { readonly id: string }>
 
-/** What a search has found of one event. */
+/** The stored data that a search has found for one event. */
 export type FoundEvent = StoredEvent & {
-  /** Whether the outbox may have a row of it that only a scan would find. */
+  /** True if the event may have an outbox row that only a table scan would find. */
   readonly needsScan: boolean
   /** Its messages in the dead-letter queues, if those were read. */
   readonly copies?: readonly Copy[] | undefined
@@ -60,7 +61,10 @@ export function checkRef(owner: string, ref: EventRef): void {
 /** Longer names do not fit into the key of a row. */
 const MAX_NAME_BYTES = 1536
 
-/** The id of the event in the ledger and in the dead-letter queues. A foreign row may have a different id. */
+/**
+ * Returns the id under which the ledger and DLQs know a row's event. For a row written by another program, this can
+ * differ from the row's `id`.
+ */
 export function eventIdOf({
   summary,
   body = '',
@@ -69,14 +73,17 @@ export function eventIdOf({
   return decoded.ok ? uniqueId(decoded.event) : summary.id
 }
 
-/** A UUID is the same in every table. The ledger puts the source before any other id. */
+/**
+ * Whether the ledger may store this event under a different id. UUIDs are used as they are, but other ids get the
+ * source as a prefix.
+ */
 export function mayHaveOtherId({ id = '' }: { readonly id?: string }): boolean {
   return !/^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i.test(id)
 }
 
 const NAMED = 5
 
-/** The id that all candidates have. Throws `INVALID_SETTING` if they are several events. */
+/** Returns the candidates' common id. Throws `INVALID_SETTING` if they have different ids. */
 export function onlyId(candidates: readonly Known[], what: string, advice: string): string | undefined {
   const ids = [...new Set(candidates.map(({ id }) => id))]
   if (ids.length <= 1) return ids[0]
@@ -84,7 +91,7 @@ export function onlyId(candidates: readonly Known[], what: string, advice: strin
   throw new OutboxError('INVALID_SETTING', `${ids.length} events ${what}: ${list}. ${advice}.`)
 }
 
-/** Finds only the row of an event. By its names, that takes a few reads. */
+/** Finds an event's outbox row. A lookup by key or sequence number takes only a few reads. */
 export async function findRow(system: CheckedSystem, ref: EventRef, how: SearchOptions): Promise<FoundRow | undefined> {
   if ('id' in ref) return (await findEvent(system, ref, { ...how, unchecked: new Set() }))?.row
   const rows = await Promise.all(readingsOf(ref).map((names) => readRow(system, rowKey(names))))
@@ -98,8 +105,11 @@ export async function findRow(system: CheckedSystem, ref: EventRef, how: SearchO
 const AMBIGUOUS = ['have this name', 'Use an id, or --key, or --group with --sequence'] as const
 
 /**
- * Finds an event. A ledger row leads to the outbox row, and the other way round. Only what neither has is searched.
- * Undefined if names lead to no id. An id is returned even if nothing is known about it.
+ * Finds an event's outbox row and ledger rows. Either can be derived from the other, so a broader search runs only if
+ * direct lookups fail.
+ *
+ * Returns undefined if a key or sequence number matches no event. A lookup by id always returns a result, even if
+ * nothing is stored.
  */
 export async function findEvent(system: CheckedSystem, ref: EventRef, search: Search): Promise<FoundEvent | undefined> {
   if ('id' in ref) return findById(system, ref.id, search)
@@ -118,7 +128,10 @@ export async function findEvent(system: CheckedSystem, ref: EventRef, search: Se
   return event?.needsScan ? findById(system, event.id, search) : event
 }
 
-/** `orders 7` is a key, or sequence 7 in the group `orders`. */
+/**
+ * Returns the possible interpretations of a reference. For example, `orders 7` can be a key, or sequence number 7 in
+ * the group `orders`.
+ */
 function readingsOf(ref: NamedRef): readonly RowNames[] {
   if (!('key' in ref)) return [ref]
   const { source, key, exact } = ref
@@ -152,17 +165,18 @@ const ledgerNames = ({ ledgerEntries }: LedgerEvent): EventNames | undefined =>
   ledgerEntries.find(({ event }) => event)?.event
 const namesIn = ([copy]: readonly Copy[]): EventNames | undefined => copy && readDeadLetter(copy.message).event
 
-/** Reads an event by its ledger id, and its row where its names lead. It searches nothing. */
+/** Reads an event's ledger rows by id, then its outbox row by the key or sequence number found there. Never scans. */
 export async function readKnown(system: CheckedSystem, id: string, known?: EventNames): Promise<FoundEvent> {
   const found = await readEverywhere(system, id)
   const names = ledgerNames(found) ?? known
   const there = names && (await readRow(system, rowKeyOf(id, names)))
-  // A key can be used again after its row has expired, and a foreign event can have the names of one of ours.
+  // Check that the row belongs to this event. Keys can be reused after a row expires, and another program's event can
+  // have the same source and key.
   const row = there !== undefined && isRowOf(there, id, names) ? there : undefined
   return { ...found, id, names, row, needsScan: row === undefined && (names?.id ?? id) !== id }
 }
 
-/** The id that the writer gave an event. */
+/** Returns the id that the producer gave the event, without any prefix or suffix added by the ledger. */
 function ownId(id: string, names: EventNames | undefined): string {
   return names?.id ?? id.replace(/@[0-9a-f]{16}$/, '')
 }
@@ -189,7 +203,7 @@ async function findById(system: CheckedSystem, id: string, search: Search): Prom
   let rows: readonly FoundRow[] | undefined = (
     await Promise.all(indexed.filter(mayFit).map((key) => readRow(system, key)))
   ).filter(fits)
-  // Rows of older versions do not name their event, but a copy does.
+  // Ledger rows from older releases lack the event's source and key, so try to get them from a DLQ copy.
   const mayHaveCopy =
     event.ledgerEntries.length === 0 || event.ledgerEntries.some(({ row, parts }) => isDead(row) && parts === 0)
   if (rows.length === 0 && event.names === undefined && mayHaveCopy) {
@@ -210,7 +224,10 @@ async function findById(system: CheckedSystem, id: string, search: Search): Prom
     : { ...event, names: event.names ?? found[0].names, row: found[0].row, needsScan: false }
 }
 
-/** A foreign row that only a consumer's `decode` can read does not show its event's id. A stored letter has its body. */
+/**
+ * Scans the outbox table for an event's row. If a row's format needs a consumer's custom `decode`, its event id is
+ * unreadable here, so its body is compared with the message stored in the ledger.
+ */
 async function scanForRow(
   system: CheckedSystem,
   { id, names, ledgerEntries }: FoundEvent,
@@ -234,5 +251,5 @@ export function isOpaque({ body }: FoundRow): boolean {
   return body !== undefined && !readContent(body).ok
 }
 
-/** Names all events of a group. */
+/** Selects all events of a group. */
 export type GroupRef = { readonly source: string; readonly group: string; readonly sequence?: never }

@@ -4,19 +4,19 @@ import { stripVTControlCharacters } from 'node:util'
 
 /** Line ends, spaces of any kind, a byte order mark, and other characters that you cannot see. */
 const BLANK = /^[\s\p{Cc}\p{Cf}]+|[\s\p{Cc}\p{Cf}]+$/gu
-/** What is left of a file in UTF-16 that was read as UTF-8: its byte order mark, and the second byte of each character. */
+/** Matches the artifacts of reading a UTF-16 file as UTF-8: the garbled byte order mark, and NUL bytes. */
 const OF_UTF_16 = /^\uFFFD{2}|\0/g
 const QUOTED = /^(?:"(.+)"|'(.+)'|`(.+)`|[“„](.+)[”“]|[‘‚](.+)[’‘]|«(.+)»)[,;]?$/su
-/** A UUID or its first characters, with the name of a field in front, or punctuation and borders of a table around it. */
+/** Extracts a UUID or UUID prefix from pasted text, ignoring a label such as `id:`, punctuation and table borders. */
 const IN_TEXT =
   /^[\s"'`“„‘([{<|│]*(?:(?:event[_ -]?)?id["']?\s*[:=]\s*["']?|urn:uuid:)?([0-9a-f][0-9a-f-]{5,35})[\s"'`”“’)\]}>|│,;:.…]*$/iu
 const DASH = /[\u2010-\u2015\u2212]/g
-/** An id of another program can be this long. Longer text is not searched for patterns. */
+/** The maximum length of an event id from another program. Longer input is used as it is, without cleanup. */
 const LONGEST = 2048
 
 /**
- * The ids that a text may mean, the most literal first. The text itself comes first, because the id that another program
- * gave its event can contain any character. Empty if the text is blank.
+ * Returns the ids that pasted text could mean, from literal to most cleaned up. The unchanged text comes first, because
+ * ids from other programs can contain any character. Returns an empty list for blank text.
  */
 export function spellingsOf(text: string): readonly string[] {
   if (text.length > LONGEST) return [text]
@@ -35,7 +35,7 @@ export function splitIds(text: string): readonly string[] {
   return areUuids ? words : text.split(/\r\n?|\n/).filter(isId)
 }
 
-/** Whether this is a UUID as this package writes it. */
+/** Whether `id` is a lowercase UUID, the format that this package generates. */
 export function isOwnId(id: string): boolean {
   return /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/.test(id)
 }

@@ -22,10 +22,11 @@ import {
 const BEGINNING = /^[0-9a-f][0-9a-f-]{5,34}$/
 
 /**
- * Turns what a person has typed or pasted into whole ids: the first characters of an id (at least 6), the id that another
- * program gave its event or row, an id with quotes, line ends or in upper case, and a list of ids in one text. Other text
- * is returned unchanged. Throws `INVALID_SETTING` if several events fit, or none fits a beginning, and errors of the AWS
- * SDK unchanged.
+ * Resolves typed or pasted text to full event ids. It accepts an id prefix of at least 6 characters, an event or row id
+ * assigned by another program, an id with quotes, line endings or uppercase letters, and several ids in one string.
+ * Other text is returned unchanged.
+ *
+ * Throws `INVALID_SETTING` if several events match or a prefix matches none, and AWS SDK errors unchanged.
  */
 export async function resolveIds(
   system: OutboxSystem,
@@ -39,7 +40,10 @@ export async function resolveIds(
   return resolveEach(checked, typed, (text) => resolveId(checked, text, { ...options, unchecked: new Set() }, true))
 }
 
-/** For functions that take whole ids. It only undoes what pasting has added, and reads nothing for a plain id. */
+/**
+ * Removes copy-and-paste artifacts, such as quotes, from full ids. It does not expand prefixes, and makes no request
+ * for a clean id.
+ */
 function readPastedIds(
   system: CheckedSystem,
   ids: readonly string[],
@@ -50,7 +54,10 @@ function readPastedIds(
   )
 }
 
-/** The same for the ids in a selection. It also reads the effects of its `cause`. */
+/**
+ * Removes copy-and-paste artifacts from the ids in a selection. If `cause` is set, also reads the ids of its follow-up
+ * events.
+ */
 export async function readPastedSelection(
   system: CheckedSystem,
   select: Selection,
@@ -62,7 +69,10 @@ export async function readPastedSelection(
   return { ...select, ...omitUndefined({ ids }), ...(cause && { tree: await readTree(system, cause, reading) }) }
 }
 
-/** The same for a reference to one event. Throws `INVALID_SETTING` if its id is a list. */
+/**
+ * Removes copy-and-paste artifacts from the id in an event reference. Throws `INVALID_SETTING` if it contains several
+ * ids.
+ */
 export async function readPastedRef<Ref extends object>(
   system: CheckedSystem,
   ref: Ref,
@@ -72,7 +82,7 @@ export async function readPastedRef<Ref extends object>(
   return { ...ref, id: oneId(await readPastedIds(system, [ref.id], options)) }
 }
 
-/** Throws `INVALID_SETTING` if a text has turned out to be several ids. */
+/** Returns the only id in the list. Throws `INVALID_SETTING` if there are several. */
 export function oneId([id = '', ...more]: readonly string[]): string {
   if (more.length === 0) return id
   throw new OutboxError('INVALID_SETTING', `These are ${more.length + 1} ids. Name one event at a time.`)
@@ -89,7 +99,7 @@ async function resolveEach(
     const isOne = parts.length === 1 || (await isInLedger(system, text))
     for (const part of isOne ? [text] : parts) ids.push(await resolve(part))
   }
-  // No id must never mean "no selection".
+  // Reject blank input, because an empty id list could be mistaken for "no filter".
   if (ids.length === 0 && typed.length > 0) throw invalidSetting('An id', 'must not be blank')
   return ids
 }
@@ -100,7 +110,7 @@ async function isInLedger(system: CheckedSystem, id: string): Promise<boolean> {
 
 async function resolveId(system: CheckedSystem, text: string, search: Search, completes: boolean): Promise<string> {
   const spellings = spellingsOf(text)
-  // Another program may write its UUIDs in upper case. Then the lower case is only a guess.
+  // Only a UUID typed in lowercase is returned without a lookup. An uppercase UUID could be another program's exact id.
   const uuid = spellings.find((id) => !mayHaveOtherId({ id }))
   if (uuid !== undefined && isOwnId(uuid)) return uuid
   for (const id of spellings) if (await isInLedger(system, id)) return id
@@ -116,7 +126,8 @@ async function resolveId(system: CheckedSystem, text: string, search: Search, co
     async () => {
       const { found } = await searchLedgers(system, fits, search)
       const rows = await searchIndex(system, ({ id }) => id === undefined || fits({ id }))
-      // A foreign row that a handler has seen is in both tables, under two ids.
+      // Avoid counting an event twice. An event written by another program can have different ids in the outbox and in
+      // the ledger.
       return [...found, ...rows.filter((row) => fits(row) && !found.some(({ event }) => event?.id === row.id))]
     },
     async () => (await searchQueues(system, fits, search)).map(({ letter }) => letter),

@@ -25,7 +25,10 @@ import { count } from '../words.ts'
 
 export type SearchOptions = ProgressOptions &
   ScanConsent & {
-    /** Reads whole ledger tables to find events whose rows have expired. Default: open failures, and the first 1 MB. */
+    /**
+     * Scans entire ledger tables, to find events whose outbox rows have expired. Default: searches only unresolved
+     * failures and the first 1 MB of each ledger.
+     */
     readonly scanLedgers?: boolean
   }
 
@@ -36,12 +39,12 @@ const CONCURRENCY = 8
 /** Reading this much costs about 2,000 read units, and takes a second or two. */
 const SMALL_TABLE_BYTES = 16 * 1024 ** 2
 
-/** Agrees to scan a table for which that costs next to nothing. */
+/** An `onEstimate` callback that approves a scan only if the table is small enough for the cost to be negligible. */
 export function isSmallTable({ bytes }: { readonly bytes: number }): boolean {
   return bytes <= SMALL_TABLE_BYTES
 }
 
-/** Searches the rows that are not relayed yet. `mayFit` decides from the index, whose `id` can be missing. */
+/** Searches the GSI of unsent outbox rows. `mayFit` filters the index entries, which may lack `id`. */
 export async function searchIndex(
   system: CheckedSystem,
   mayFit: (row: IndexedRow) => boolean,
@@ -55,7 +58,9 @@ export async function searchIndex(
   return found
 }
 
-/** Searches the whole outbox table. Undefined if `onEstimate` does not agree, or if the signal aborts. */
+/**
+ * Scans the outbox table for matching rows. Returns undefined if `onEstimate` declines the scan, or the signal aborts.
+ */
 export async function searchOutbox(
   system: CheckedSystem,
   fits: (row: FoundRow) => boolean,
@@ -72,7 +77,7 @@ export async function searchOutbox(
 
 export type Known = { readonly id: string; readonly event?: Partial<EventNames> | undefined }
 
-/** Searches the ledgers. `whole`: finished events were all searched too. */
+/** Searches the ledgers. `whole` is true if every ledger was scanned completely, including finished events. */
 export async function searchLedgers(
   system: CheckedSystem,
   fits: (known: Known) => boolean,

@@ -14,10 +14,13 @@ import { readWiring, type WiredConsumer, type Wiring } from '../wiring/wiring.ts
  * functions say "never" only on a record. Today's routes are none: they may have changed since the event was sent.
  */
 
-/** The wiring, and where the relay has sent each of the events, by its id. */
+/** The deployed consumers and routes, plus `sent`: when and where the relay sent each event, keyed by event id. */
 export type Deliveries = Wiring & { readonly sent: ReadonlyMap<string, Sent> }
 
-/** What may not be read is left out. Then `forget` names more queues. */
+/**
+ * Reads where the events were sent. Data for which access is denied is omitted, so `forget` then warns about more
+ * queues.
+ */
 export async function readDeliveries(system: CheckedSystem, events: readonly FoundEvent[]): Promise<Deliveries> {
   const { dynamo: client, outboxTable: tableName = '', clock } = system
   const relayed = events.flatMap(({ id, row }) => (row?.summary.state === 'relayed' ? [{ id, row: row.summary }] : []))
@@ -31,8 +34,9 @@ export async function readDeliveries(system: CheckedSystem, events: readonly Fou
   for (const item of items) {
     const event = byKey.get(keyText(keyOf(item) ?? { pk: '', sk: '' }))
     const mark = readSent(item)
-    // The mark of a row that was forgotten first may lack destinations to which a relay had sent it before. It has
-    // only those in `accepted`. So in the second in which both happened, a mark with others is whole.
+    // Trust `sent` only if it was written before `forget` cleared the row. If written afterward, it lists only the
+    // destinations in `accepted`, and may miss others. If both happened within the same second, `sent` is trusted only
+    // if it lists destinations although the row has no `accepted`.
     const isWhole = mark !== undefined && mark.to.length > 0 && item['accepted'] === undefined
     const latest = (event?.row.forgotten ?? clock.now()) - (isWhole ? 0 : 1000)
     if (event && mark && mark.at <= latest) sent.set(event.id, mark)
@@ -40,7 +44,10 @@ export async function readDeliveries(system: CheckedSystem, events: readonly Fou
   return { ...wiring, sent }
 }
 
-/** Whether the relay has sent the event only to other queues. A bus or an unknown destination may pass it on. */
+/**
+ * Whether the relay sent the event only to known queues other than this consumer's. An event bus or unknown destination
+ * makes this false, because it could forward the event.
+ */
 export function wentElsewhere(deliveries: Deliveries, consumer: WiredConsumer, { id, row }: FoundEvent): boolean {
   const { consumers, routes = [], sent } = deliveries
   const hashesOf = (urls: readonly string[]): string[] => urls.map((url) => queueHash(url, row?.summary.region))
@@ -53,8 +60,8 @@ export function wentElsewhere(deliveries: Deliveries, consumer: WiredConsumer, {
 }
 
 /**
- * Whether a queue that seems empty is spared the doubt about SQS's late counts: the relay has sent the event only to
- * other destinations, and nothing says that one of them passes it on to this consumer.
+ * Whether the event was sent only to other destinations, and nothing suggests that they forward it to this consumer. If
+ * so, `forget` trusts that an empty queue does not contain the event, even though SQS message counts lag.
  */
 export function wasNotMeantFor(
   { routes, sent }: Deliveries,
@@ -70,7 +77,10 @@ export function wasNotMeantFor(
   return !manifests.some(({ name }) => mayTake(consumer, name, { row }))
 }
 
-/** False only if no declared or recorded version of a handler, or of a consumer, takes the type of the event. */
+/**
+ * Whether the handler or consumer `name` might subscribe to the event's type. Returns false only if its versions are
+ * known, and none of them does.
+ */
 export function mayTake(
   { manifests = [], declared, hasUnknownTypes }: WiredConsumer,
   name: string,
@@ -85,9 +95,12 @@ export function mayTake(
 }
 
 /**
- * Whether the consumer has dropped an event for which it has no handler, if it got it at all. That leaves no row. Ask
- * only if no message waits in its queue. Then the event can only be there if the function does not start, or behind a
- * retry in its group. `after`: from when a message that was received must have come back, in ms since 1970.
+ * Whether the event can no longer be queued for a consumer that has no handler for it. Such a consumer drops the
+ * message without writing a ledger row.
+ *
+ * Call this only if the queue has no visible messages. The event can then still be there only if the function fails to
+ * start, or if a retry is blocking its group. `after` is when the message's first visibility timeout ends, in epoch
+ * milliseconds.
  */
 export async function wasDropped(consumer: WiredConsumer, event: FoundEvent, after: number): Promise<boolean> {
   const { manifests = [], ledger } = consumer

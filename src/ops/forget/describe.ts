@@ -6,18 +6,24 @@ import type { FoundEvent } from '../find/find-event.ts'
 import { type Names, namesOf } from '../letters/dead-item.ts'
 import { isUndelivered } from './erase.ts'
 
-/** An event as it was before the call. */
+/** An event and its state before `forget` ran. */
 export type NamedEvent = Names & {
   readonly id: string
-  /** Of its row in the outbox, if it has one: `waiting` means scheduled. */
+  /** The state of the event's outbox row, if it has one. `waiting` means scheduled. */
   readonly state?: RowState
-  /** Its state in each handler, as `consumer/handler`. `unknown`: only its stored message is left. */
+  /**
+   * The event's state in each handler. `name` is `consumer/handler`. The state `unknown` means that the ledger row is
+   * gone, and only the stored message remains.
+   */
   readonly handlers?: readonly { readonly name: string; readonly state: HandlerStateName }[]
-  /** It was not sent yet, or a handler is still going to run. */
+  /** Set if the event has not been sent yet, or a handler has yet to finish it. */
   readonly undelivered?: true
-  /** The handlers that it was sent to, and that have not started. Only `undelivered` keeps them from running. Empty: they are not known. */
+  /**
+   * The handlers that were sent the event but have not started it. They will still run unless you set the `undelivered`
+   * option. An empty list means that the handlers are unknown.
+   */
   readonly queuedFor?: readonly string[]
-  /** It is a dead letter. Once it is forgotten, it cannot be redriven. */
+  /** Set if the event is a dead letter. After `forget`, it can no longer be redriven. */
   readonly deadLetter?: true
 }
 

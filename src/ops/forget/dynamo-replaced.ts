@@ -11,8 +11,8 @@ import { mayScan } from '../store/scan.ts'
 import type { CheckedSystem } from '../system.ts'
 
 /**
- * Finds the events that an older version has replaced under the timer of this event. It left their data in their rows,
- * and only a scan leads to them.
+ * Finds earlier events of the same named timer that still contain data. Older releases kept an event's payload when its
+ * timer was rescheduled. Finding those rows requires a table scan.
  */
 export async function findReplaced(
   system: CheckedSystem,
@@ -21,7 +21,8 @@ export async function findReplaced(
 ): Promise<readonly FoundEvent[]> {
   if (row === undefined || row.summary.group !== undefined) return []
   const pointerKey = pointerKeyOf(row)
-  // A row without its data does not say whether it had a timer. The scan finds out.
+  // The timer's name is stored in `body`. If that is already erased, only a scan can tell whether the event had a
+  // timer.
   const isNeeded = row.body === undefined || (pointerKey !== undefined && (await mayHaveData(system, pointerKey, row)))
   if (!isNeeded) return []
   if (!(await mayScan(system, search))) {

@@ -17,7 +17,7 @@ const UNDELIVERED: ReadonlySet<RowState> = new Set(['pending', 'waiting', 'worke
 const isUnsent = (row: RowSummary | undefined): boolean =>
   row !== undefined && UNDELIVERED.has(row.state) && row.forgotten === undefined
 
-/** Whether its handler is still going to run. */
+/** Whether the entry's handler is running the event, or will run it again. */
 export const isOpen = ({ row }: LedgerEntry): boolean => isActive(row)
 
 export function isUndelivered({ row, ledgerEntries }: FoundEvent): boolean {
@@ -34,7 +34,7 @@ export function undeliveredError(what: string): OutboxError {
 }
 
 export type Erased = {
-  /** The event as the ledgers have it afterwards. */
+  /** The event, with its ledger rows as they are after the erasure. */
   readonly event: FoundEvent
   /** The number of ledger rows that were cleared. */
   readonly entries: number
@@ -42,11 +42,11 @@ export type Erased = {
 }
 
 /**
- * Deletes the data of an event from all tables. The tombstones come first, so that no letter appears after the rows
- * were read:
+ * Deletes an event's data from all tables. It writes the tombstones first, so that a consumer cannot store the message
+ * as a dead letter after the ledger rows were read:
  *
  *     forget:    tombstone ── reads the rows ── closes them
- *     consumer:          last attempt fails ── stores the letter if there is no tombstone ──▶ refused
+ *     consumer:          last attempt fails ── stores the message if there is no tombstone ──▶ rejected
  */
 export async function erase(
   system: CheckedSystem,
@@ -70,7 +70,7 @@ export async function erase(
     rememberBody(letter, ledgerEntry)
     if (ledgerEntry.parts > 0) letters.push(letter)
   }
-  // The row comes last, because only its body may lead a second run to the ledger.
+  // Erase the outbox row last. After an interruption, a second run may need its body to find the ledger rows.
   if (event.names !== undefined && (event.names.group !== undefined || event.row === undefined))
     await forgetKey(system, { id: event.id, ...event.names })
   const summary = await eraseRow(system, event.row?.summary, act, undelivered)
@@ -81,14 +81,20 @@ export async function erase(
   }
 }
 
-/** An event has two ids if some handlers saw an event of another source with its id first. */
+/**
+ * Returns all ledger ids of an event. It has a second id if, for some handlers, its own id was already taken by an
+ * event from another source.
+ */
 export function idsOf({ id, ledgerEntries }: FoundEvent): readonly string[] {
   return [...new Set([id, ...ledgerEntries.map((one) => one.id)])]
 }
 
 const TRIES = 5
 
-/** Returns the row as it was right before. Undefined if there is none. */
+/**
+ * Erases the data in an outbox row, retrying on conflicts. Returns the row as it was before, or undefined if there is
+ * none.
+ */
 async function eraseRow(
   system: CheckedSystem,
   first: RowSummary | undefined,

@@ -20,17 +20,17 @@ import { findNamed, findRelated, isGroup } from './select.ts'
 export { type GroupRef, isGroup }
 
 export type ForgetOptions = SearchOptions & {
-  /** Who does this. Recorded. 1–64 printable ASCII characters. */
+  /** The operator's name, which is recorded. 1–64 printable ASCII characters. */
   readonly by: string
-  /** Why. Recorded. 1–128 bytes. */
+  /** The reason for the deletion, which is recorded. 1–128 bytes. */
   readonly reason?: string
   /**
-   * Also forgets an event that was not delivered yet, or is retried or parked. No handler tries it again. One that is on
-   * its way may still run once: see `remains`. Without it, an event that only sits in a queue is forgotten, but its handlers
-   * still run: see `queuedFor`. Default: false.
+   * Also erases events that are unsent, retrying or parked, and keeps handlers from running them. An event that is
+   * already in transit may still run once (see `remains`). Without this option, a queued event is erased from the
+   * tables, but its handlers still run (see `queuedFor`). Default: false.
    */
   readonly undelivered?: boolean
-  /** Also forgets the events that it caused, and those that they caused. Default: they are only listed. */
+  /** Also erases the event's direct and indirect follow-up events. Default: they are only listed. */
   readonly related?: boolean
   /** Reports which events would be forgotten, and changes nothing. Default: false. */
   readonly dryRun?: boolean
@@ -52,38 +52,46 @@ const OPTIONS = {
 } satisfies Record<keyof ForgetOptions, true>
 
 export type ForgetReport = MaybeUnchecked & {
-  /** `not-found`: no row was found. `remains` says if there may be one. */
+  /**
+   * Whether an outbox row was found and erased. With `not-found`, check `remains` to see whether a row may still exist.
+   */
   readonly row: 'forgotten' | 'not-found'
-  /** Ledger rows whose texts and stored messages were deleted. */
+  /** The number of ledger rows whose error messages and stored SQS messages were deleted. */
   readonly entries: number
   /** Messages deleted from dead-letter queues. */
   readonly messages: number
-  /** The forgotten events. Only if there are several or one is queued, for a group, with `related` or `listEvents`, and in a dry run. */
+  /**
+   * The erased events. Present in a dry run, for a group, with `related` or `listEvents`, if several events matched, or
+   * if an event is still queued.
+   */
   readonly events?: readonly NamedEvent[]
   /** Causes and effects that were not forgotten, and may contain the same data. */
   readonly related?: readonly (NamedEvent & {
     readonly relation: 'cause' | 'effect'
-    /** A cause that has led to a fan-out, so it is about other people too. */
+    /** Set if this cause started a fan-out, so that its data may concern other people too. */
     readonly shared?: true
   })[]
-  /** Where data is left, or may be. */
+  /** The places where the event's data remains, or may remain. */
   readonly remains?: readonly Remnant[]
 }
 
 const CONCURRENCY = 8
 
 /**
- * Deletes the data of one event or of a whole group, for a privacy request: from the outbox, from the ledgers with their
- * stored dead letters and cursors, and from the dead-letter queues. It is complete if the report has no `remains` and no `unchecked`.
+ * Deletes the data of one event or a whole group, for a privacy request. It covers the outbox, the ledgers with their
+ * stored dead letters and cursors, and the dead-letter queues. The deletion is complete if the report has neither
+ * `remains` nor `unchecked`.
  *
- * A key, or a group with a sequence, names every event that was written with it, also an earlier one that is still a dead letter.
+ * A key, or a group and sequence number, selects every event that has used it, including an earlier event that is still
+ * a dead letter.
  *
- * Until the rows expire, they still show the event's source, type, key or group, its times, and which handlers ran. So
- * a key that contains personal data stays until then. This function cannot reach records in the stream (24 hours),
- * backups, and data that your handlers have stored.
+ * Until the rows expire, they still contain the event's source, type, key or group, timestamps, and handler names.
+ * Personal data in a key therefore stays until then. This function cannot delete stream records (kept for 24 hours),
+ * backups, or data that your handlers have stored.
  *
- * You can repeat the call if it fails. Throws `INVALID_USE` for an event that is not sent, or that a handler has begun and not finished, unless `undelivered` is
- * set; `INVALID_SETTING`; `UNAVAILABLE`; and errors of the AWS SDK unchanged.
+ * You can repeat the call if it fails. Unless `undelivered` is set, it throws `INVALID_USE` if an event is unsent, or a
+ * handler has started but not finished it. It also throws `INVALID_SETTING`, `UNAVAILABLE`, and AWS SDK errors
+ * unchanged.
  */
 export async function forget(
   system: OutboxSystem,

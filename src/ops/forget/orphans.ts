@@ -19,25 +19,31 @@ import { count, shellWord } from '../words.ts'
  * whose effects they are, and `forget --related` must not claim that it has found all.
  */
 
-/** An event that a handler has written. `at`: at this time or before it, in ms since 1970. */
+/** An event that a handler wrote. `at` is the latest time at which it can have been written, in epoch milliseconds. */
 type Effect = { readonly id: string; readonly cause: string; readonly at: number; readonly isInOutbox?: boolean }
-/** An event that a ledger has, with its own cause. */
+/** A parent event as recorded in a ledger. `cause` is the id of its own parent. */
 type Cause = { readonly cause: string | undefined; readonly at: number; readonly hasPages: boolean }
 
 const CONCURRENCY = 8
 const USUAL_KEEP_MS = 30 * 86_400_000
-/** A timer that sets itself makes a long chain. Beyond this length, it counts as not traced. */
+/**
+ * The maximum number of ancestors to follow. A longer chain, such as that of a recurring timer, is reported as
+ * untraceable.
+ */
 const MAX_STEPS = 1000
 const NAMED = 5
 
 type Scope = {
-  /** Undefined for a group, which may have had events at any time. */
+  /** The events that the operator selected. Undefined for a whole group, whose events may be of any age. */
   readonly named: readonly FoundEvent[] | undefined
-  /** The events that are forgotten anyway. */
+  /** The events that this call already erases, and that need no warning. */
   readonly found: readonly FoundEvent[]
 }
 
-/** Adds the timers and dead letters to `unchecked` that may be effects of the named events, and cannot be traced. */
+/**
+ * Warns in `unchecked` about timers and dead letters whose ancestry cannot be traced, and that could therefore descend
+ * from the selected events.
+ */
 export async function reportOrphans(system: CheckedSystem, { named, found }: Scope, search: Search): Promise<void> {
   const expiredBefore = system.clock.now() - (await shortestKeep(system))
   const since = named === undefined || named.length === 0 ? 0 : Math.min(...named.map(begin))
@@ -69,18 +75,21 @@ async function shortestKeep(system: CheckedSystem): Promise<number> {
   return Math.min(...keeps.map((keep) => keep ?? USUAL_KEEP_MS))
 }
 
-/** No effect of this event is older. 0 if that is not known. */
+/** Returns the earliest time at which this event can have caused a follow-up event, or 0 if unknown. */
 function begin({ row, ledgerEntries }: FoundEvent): number {
   if (row?.summary.created !== undefined) return row.summary.created
   const isFirstRound = ledgerEntries.length > 0 && ledgerEntries.every((one) => one.row?.round === 0)
-  // A commit takes its time a moment before the row does.
+  // Subtract a margin, because follow-up events get their timestamp slightly before the ledger row does.
   return isFirstRound ? firstSeen(ledgerEntries) - 600_000 : 0
 }
 
 const firstSeen = (ledgerEntries: readonly LedgerEntry[]): number =>
   Math.min(...ledgerEntries.map(({ row, since }) => since ?? row?.changed ?? 0))
 
-/** Follows the causes of an effect upwards, and says whether the row of one has expired. */
+/**
+ * Returns a function that follows an event's ancestors, and reports whether the chain is broken, for example by an
+ * expired ledger row.
+ */
 function createTracer(
   system: CheckedSystem,
   since: number,
@@ -103,9 +112,11 @@ function createTracer(
     let effect = first
     for (let steps = 0; steps < MAX_STEPS && effect.at >= since; steps++) {
       const cause = await causeAt(effect.cause)
-      // A young event from another outbox has its cause in the ledger of another service.
+      // The parent is in no known ledger. That is normal for a recent event from another outbox, whose parent is in
+      // another service's ledger.
       if (cause === undefined) return effect.isInOutbox === true || effect.at < expiredBefore
-      // A row with a cursor outlives the names of the events of its first pages.
+      // The parent is being erased, but did not list this event. That happens if its handler works in pages, and the
+      // event lists of the early pages have expired.
       if (cause.hasPages && own.has(effect.cause)) return true
       if (cause.cause === undefined) return false
       effect = { id: effect.cause, cause: cause.cause, at: cause.at }
@@ -114,7 +125,7 @@ function createTracer(
   }
 }
 
-/** The effects that never expire: rows that wait for their time or are dead, and the open failures of the ledgers. */
+/** Yields the follow-up events that have no TTL: scheduled or dead outbox rows, and dead or retrying ledger entries. */
 async function* lastingEffects(system: CheckedSystem, since: number, search: Search): AsyncGenerator<Effect[]> {
   const { signal, unchecked } = search
   for (const shard of [...ALL_WAITING_SHARDS, ...ALL_DEAD_SHARDS])
@@ -124,7 +135,8 @@ async function* lastingEffects(system: CheckedSystem, since: number, search: Sea
       const rows = await Promise.all(keys.map((key) => readRow(system, key)))
       yield rows.flatMap((row) => {
         const decoded = decodeBody(row?.body ?? '')
-        // Any writer can set a `causationid` of its own, but `ctx.commit` also gives each event a depth.
+        // Recognize events written by `ctx.commit` by their `causationdepth`. `causationid` is not enough, because any
+        // producer can set it.
         const isEffect = decoded.ok && decoded.event.headers['causationdepth'] !== undefined
         const { cause } = isEffect ? causeOf(decoded.event) : {}
         if (row === undefined || cause === undefined) return []

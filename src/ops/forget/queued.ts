@@ -3,8 +3,8 @@ import type { CheckedSystem } from '../system.ts'
 import { readProgress } from '../wiring/owed.ts'
 
 /**
- * The handlers that an event was sent to, and that have not started it, by its id. They have no ledger row that `forget`
- * could close. The list is empty if none has started, and it is not known who gets the event.
+ * Maps event ids to the handlers that were sent the event but have not started it. These handlers have no ledger row
+ * yet for `forget` to mark. An empty list means that no handler has started, and the recipients are unknown.
  */
 export async function findQueued(
   system: CheckedSystem,

@@ -19,20 +19,23 @@ import { count } from '../words.ts'
 import { type Deliveries, mayTake, readDeliveries, wasDropped, wasNotMeantFor, wentElsewhere } from './deliveries.ts'
 import { type Erased, idsOf, isOpen } from './erase.ts'
 
-/** A place where data of a forgotten event is, or may be. */
+/** A place that may still contain an event's data after `forget`. */
 export type Remnant = {
   readonly where: 'outbox' | 'ledger' | 'queue' | 'dead-letter queue'
   /** The table or queue. */
   readonly name: string
-  /** Of the event. */
+  /** The event's id. */
   readonly id?: string
-  /** Why, and what to do. */
+  /** Why the data may remain, and what to do about it. */
   readonly text: string
-  /** When it is deleted at the latest, in ms since 1970. */
+  /** The latest time at which the data will be deleted, in epoch milliseconds. */
   readonly until?: number
 }
 
-/** Names the data of an event that is under another id, or in a table that the system does not name. */
+/**
+ * Yields warnings about event data that `forget` cannot reach, because it is stored under another id or in an unknown
+ * table.
+ */
 export function* unreachableData(
   { ledgerTables }: CheckedSystem,
   { row, ledgerEntries }: FoundEvent,
@@ -70,7 +73,10 @@ export function inTables(
 /** The longest time from a relay's read of a row until the end of the request that sends it. */
 const SENDING_MS = READ_AGE_MS + LONGEST_CALL_MS
 
-/** A relay sends a pending row as it has read it. It reads a new row from the stream, which `forget` cannot change. */
+/**
+ * Warns if the relay may still send a pending event with its data. The relay may have read the row already, or may get
+ * it from a stream record, which `forget` cannot erase.
+ */
 export function inRelay({ clock, outboxTable = '' }: CheckedSystem, { id, row }: FoundEvent): readonly Remnant[] {
   if (row?.summary.state !== 'pending') return []
   const now = clock.now()
@@ -81,7 +87,10 @@ export function inRelay({ clock, outboxTable = '' }: CheckedSystem, { id, row }:
   return minutes > 0 ? [{ where: 'outbox', name: outboxTable, id, text }] : []
 }
 
-/** Deletes the copies of events, and those of other dead letters that are resolved. `found`: the events before. */
+/**
+ * Deletes the DLQ copies of the erased events, and any stale copies of resolved dead letters. `found` contains the
+ * events as they were before the erasure.
+ */
 export async function eraseCopies(
   system: CheckedSystem,
   found: readonly FoundEvent[],
@@ -150,10 +159,13 @@ async function retentionOf({ sqs }: CheckedSystem, queueUrl: string): Promise<nu
   return (await readQueueTimes(sqs, queueUrl))?.retentionMs ?? LONGEST_RETENTION_MS
 }
 
-/** Messages come back within this time, even after a pause of some days. */
+/** After a pause ends, SQS redelivers the waiting messages within this time, even if the pause lasted days. */
 const AFTER_PAUSE_MS = 3_600_000
 
-/** SQS may count a message a minute late, or later. So a count of 0 says nothing about messages of this time. */
+/**
+ * SQS message counts can lag by a minute or more. A count of 0 therefore does not rule out messages sent within this
+ * window.
+ */
 const COUNT_LAG_MS = 120_000
 
 /** For how long the relays keep a relayed row, in seconds. */
@@ -162,15 +174,17 @@ async function readOutboxRetentions(system: CheckedSystem): Promise<readonly num
   return [KEEP_RELAYED_SECONDS, ...beats.flatMap(({ keepSeconds }) => keepSeconds ?? [])]
 }
 
-/** When a message of this event was last sent, as far as the tables say. In ms since 1970. */
+/** Estimates from the tables when the event was last sent to a queue, in epoch milliseconds. */
 function lastSent({ row, ledgerEntries }: FoundEvent, keeps: readonly number[], now: number): number {
-  // The message of a row that `forget` has closed was sent before that.
+  // If `forget` closed a ledger row whose message was still queued, the time of that change is an upper bound for the
+  // send time.
   const closed = ledgerEntries.flatMap((one) => (one.row && messageDue(one.row) !== undefined ? one.row.changed : []))
-  // Other destinations may have accepted a dead row.
+  // A dead row may have been sent too: one destination can reject an event that others accept.
   if (row?.summary.state === 'dead') return Math.max((row.summary.due ?? 0) - GRACE_MS, ...closed)
   if (row?.summary.state !== 'relayed') return Math.max(0, ...closed)
   const { due = 0, expires = 0, forgotten = 0 } = row.summary
-  // A row becomes due a while after its first sending. The expiry tells when the row was marked as relayed, unless `forget` has set it.
+  // Use the later of two estimates: `due` minus the sweeper's grace period, and the TTL minus the retention, which is
+  // when the row was marked as relayed. Ignore a TTL that `forget` has set.
   const marks = keeps.map((keep) => (expires - keep) * 1000).filter((at) => at < now + 1000)
   const marked = marks.filter((at) => at !== Math.floor(forgotten / 1000) * 1000)
   return Math.max(due - GRACE_MS, ...marked, ...closed)
@@ -181,7 +195,8 @@ function uncountedText({ name }: ConsumerResources): string {
 }
 
 /**
- * SQS cannot delete one message from a queue, or look for it. So this infers from the ledger which may be there.
+ * Infers from the ledgers which events may still be in a consumer's queue. SQS offers no way to search for a message or
+ * delete it by id.
  */
 export async function inQueues(system: CheckedSystem, events: readonly FoundEvent[]): Promise<readonly Remnant[]> {
   if (events.length === 0 || system.consumers.length === 0) return []
@@ -225,7 +240,8 @@ async function inQueue(
           until: ended.changed + retentionMs,
         },
       ]
-    // These handlers may keep the message in the queue before they have a row.
+    // A paused handler, or the target of `redrive --as`, may keep the message in the queue without having a ledger row
+    // yet.
     const awaited = [
       ...pauses
         .filter(
@@ -242,7 +258,7 @@ async function inQueue(
       due = created,
     } = row?.summary ?? {}
     const until = Math.max(created, due, ...rows.map(({ movedTo, changed }) => (movedTo ? changed : 0))) + retentionMs
-    // A row is sent first, and marked afterwards.
+    // A pending row may already have been sent, because the relay marks a row as relayed only after sending it.
     const mayBeSent = state === 'relayed' || state === 'pending' || accepted.length > 0
     if (isReached || until < now || !mayBeSent) return []
     if (rows.length === 0 && wentElsewhere(deliveries, consumer, event)) return []
@@ -258,13 +274,19 @@ async function inQueue(
   return remains
 }
 
-/** The consumer that runs a handler. In a shared ledger, its manifests tell if the system has another name for it. */
+/**
+ * Finds the consumer that runs a handler. In a shared ledger, the recorded handler lists identify a consumer even if
+ * the CLI knows it by another name.
+ */
 function findOwner({ consumers }: Deliveries, clue: HandlerClue): ConsumerResources | undefined {
   const match = matchConsumer(consumers, clue)
   return match.status === 'found' ? match.consumers[0] : undefined
 }
 
-/** A finished row does not name its queue. In a shared ledger, only the consumer's name says whose row it is. */
+/**
+ * Explains why the event may still be in the consumer's queue. In a shared ledger, a finished row can be attributed
+ * only by consumer name, so the message asks for matching names if the owner is unknown.
+ */
 function unhandledText(
   consumer: ConsumerResources,
   ledgerEntries: FoundEvent['ledgerEntries'],
@@ -277,7 +299,10 @@ function unhandledText(
   return `the queue is not empty, and the shared ledger does not say whether ${unknown.name} is a handler of ${consumer.name}. Give each consumer the name that it has in \`createConsumer\`, with \`consumerName\` or --consumer. Then run \`forget\` again`
 }
 
-/** Finds effects that were out of reach: those written during the call, and those in the outbox of another service. */
+/**
+ * Finds follow-up events that `forget` could not erase: those written during the call, and those in another service's
+ * outbox.
+ */
 export async function inEffects(
   { clock, outboxTable = '' }: CheckedSystem,
   events: readonly FoundEvent[],

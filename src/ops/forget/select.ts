@@ -19,16 +19,22 @@ import { findReplaced } from './dynamo-replaced.ts'
 
 /* Which events a call of `forget` names, and which are related to them. */
 
-/** `sequence: undefined` is a mistake, and must not select a whole group. */
+/**
+ * Whether `ref` selects a whole group. An explicit `sequence: undefined` does not, so that a caller's bug cannot erase
+ * an entire group.
+ */
 export function isGroup(ref: EventRef | GroupRef): ref is GroupRef {
   return 'group' in Object(ref) && !('sequence' in ref)
 }
 
-/** `isWhole`: false if the ledgers may have more events of the group. `unchecked` then says so. */
+/**
+ * The selected events. `isWhole` is false if the ledgers may contain more events of the group, which is also reported
+ * in `unchecked`.
+ */
 type NamedEvents = {
   readonly events: readonly FoundEvent[]
   readonly isWhole: boolean
-  /** The names that earlier events may have had too. */
+  /** The selected key, or group and sequence number, which earlier events may also have used. */
   readonly reused?: RowNames
 }
 
@@ -43,7 +49,10 @@ export async function findNamed(system: CheckedSystem, ref: EventRef | GroupRef,
   return { events: [...events.values()], isWhole: true, ...omitUndefined({ reused }) }
 }
 
-/** A key, or a place in a group, is free again when its row has expired. The earlier event may still be a dead letter. */
+/**
+ * Returns the key, or group and sequence number, that an earlier event may also have used. These become free when an
+ * outbox row expires, even if its event is still a dead letter.
+ */
 function reusableNames(ref: EventRef, { names }: FoundEvent): RowNames | undefined {
   if ('id' in ref) return undefined
   if (!('key' in ref)) return ref
@@ -55,12 +64,12 @@ function reusableNames(ref: EventRef, { names }: FoundEvent): RowNames | undefin
     : { source, group, sequence }
 }
 
-/** Many events are held in memory, and their bodies are not needed. */
+/** Drops the event's body to save memory, because `forget` can hold many events at once. */
 function withoutBody(event: FoundEvent): FoundEvent {
   return { ...event, row: event.row && { ...event.row, body: undefined } }
 }
 
-/** The outbox has the recent events of a group. */
+/** Finds all events of a group: recent ones in the outbox table, and older ones in the ledgers and DLQs. */
 async function findGroup(system: CheckedSystem, group: GroupRef, search: Search): Promise<NamedEvents> {
   const events = new Map<string, FoundEvent>()
   for await (const key of groupRows(system, group)) {
@@ -78,7 +87,7 @@ async function findGroup(system: CheckedSystem, group: GroupRef, search: Search)
   return { ...older, events: [...events.values(), ...older.events] }
 }
 
-/** Finds further events with these names in the ledgers and the dead-letter queues. */
+/** Searches the ledgers and DLQs for events with the same key, group or sequence number that are not in `known`. */
 async function findOlder(
   system: CheckedSystem,
   names: Parameters<typeof hasNames>[1],
@@ -90,7 +99,8 @@ async function findOlder(
   const fits = (one: Known): boolean => hasNames(one, names) && !ids.has(one.id) && !events.has(one.id)
   const { found, whole } = await searchLedgers(system, fits, search)
   for (const { id } of found) events.set(id, await readKnown(system, id))
-  // A search of the queues takes seconds. If their counts are out of date, `eraseCopies` still reports such a copy.
+  // For a single event, skip the slow DLQ search if the queues report no messages. If that count is stale,
+  // `eraseCopies` still reports the missed copy.
   const mayHaveCopies = (names.key ?? names.sequence) === undefined || (await hasDeadLetters(system))
   for (const copy of mayHaveCopies ? await searchQueues(system, fits, search) : [])
     events.set(copy.letter.id, { ...(await readKnown(system, copy.letter.id)), copies: [copy] })
@@ -108,7 +118,10 @@ type Related = Record<'causes' | 'effects', readonly FoundEvent[]> & {
   readonly shared: ReadonlySet<string>
 }
 
-/** Causes are never forgotten with their effects, because they may be about other people too. */
+/**
+ * Finds the ancestors and descendants of the selected events. Ancestors are only reported and never erased, because
+ * they may concern other people too.
+ */
 export async function findRelated(
   system: CheckedSystem,
   named: readonly FoundEvent[],
@@ -137,7 +150,10 @@ export async function findRelated(
   return { causes: [...causes.values()], effects, shared }
 }
 
-/** Whether the handlers of a cause have written pages, or more events like this effect than the `own` ones. */
+/**
+ * Whether a parent event started a fan-out: one of its handlers works in pages, or wrote another event of the same type
+ * as `effect` that is not in `own`.
+ */
 function fansOut({ ledgerEntries }: FoundEvent, effect: FoundEvent, own: ReadonlySet<string>): boolean {
   const isSibling = ({ id, type }: WrittenEvent): boolean =>
     type === effect.names?.type && id !== effect.id && !own.has(id)

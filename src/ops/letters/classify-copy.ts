@@ -17,19 +17,21 @@ import { type DeadLetter, storedLetter } from './stored-letters.ts'
 /** A message in a dead-letter queue, and what the ledger says about it. */
 export type Copy = {
   /**
-   * `stored`: the ledger has its letter. `only`: there is nothing but this message, because an older version sent it
-   * or SQS moved it. `resolved`: the event was handled, discarded or forgotten, or has died again since.
+   * How the DLQ message relates to the ledger:
+   * - `stored`: the ledger also stores the message.
+   * - `only`: it exists only in the DLQ, because an older release sent it or SQS moved it there.
+   * - `resolved`: it is stale. The event has since been handled, discarded, erased, or dead-lettered again.
    */
   readonly kind: 'stored' | 'only' | 'resolved'
   readonly message: Message
   readonly letter: DeadLetter
-  /** One for each handler that the message names. */
+  /** One dead letter for each handler that the message lists. */
   readonly items: readonly DeadItem[]
   /** The ledger rows that the message is for, if they were read. */
   readonly ledgerEntries: readonly LedgerEntry[]
 }
 
-/** Asks the ledger about a message. `system` has only the consumers that use its dead-letter queue. */
+/** Classifies a DLQ message by reading its ledger rows. `system` must contain only the consumers that use this DLQ. */
 export async function classifyCopy(
   system: CheckedSystem,
   message: Message,
@@ -42,7 +44,7 @@ export async function classifyCopy(
   const { handlers, attempts, round = 0, since = 0, event } = facts
   const [name = 'sqs'] = handlers
   const ledgerEntries = all.filter((one) => handlers.length === 0 || handlers.includes(one.name))
-  // Only a consumer's copy has a number of attempts.
+  // `attempts` is set only if a consumer sent the message to the DLQ, and not if SQS moved it there.
   const own = attempts === undefined ? undefined : ledgerEntries[0]
   const isResolved = forgotten || (own?.row !== undefined && isOutdated(round, own.row))
   const consumer = consumerOf(system, { name }) ?? (system.consumers.at(-1) as ConsumerResources)
@@ -79,16 +81,18 @@ export async function classifyCopy(
   return { kind: isResolved ? 'resolved' : 'only', message, letter, items, ledgerEntries }
 }
 
-/** A copy has the round after the one in which its event died. */
+/** Whether a DLQ copy is stale. A current copy has a redrive round one higher than its ledger row. */
 function isOutdated(round: number, row: LedgerRow): boolean {
   if (isDone(row)) return true
-  // An open row without a letter still needs its message: SQS has moved it here during its round.
+  // If the row is unfinished and has no stored message, SQS moved the message to the DLQ during its retries. It is the
+  // only copy, so it is not stale.
   return round <= row.round && (isDead(row) || hasLetter(row))
 }
 
 /**
- * Stores a copy of an older version as a letter, so that it outlives the queue. Does nothing unless its row is dead. The
- * transaction fails if the row has changed, or if the event was forgotten in the meantime.
+ * Saves a DLQ message from an older release in the ledger, so that it survives the DLQ's retention period. Does nothing
+ * unless the ledger row is dead. The transaction fails if the row has changed, or if `forget` has erased the event in
+ * the meantime.
  */
 export async function storeCopy({ kind, message, letter, ledgerEntries: [found] }: Copy): Promise<void> {
   const { event, attempts, since = 0 } = readDeadLetter(message)

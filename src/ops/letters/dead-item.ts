@@ -4,35 +4,42 @@ import type { OpenState } from '../../ledger/state.ts'
 import { rowNames } from '../../table/row.ts'
 import type { RowSummary } from '../row-summary.ts'
 
-/** How people know an event. A message that is not an event has no names. */
+/** The human-readable identifiers of an event. They are all absent for a message that is not an event. */
 export type Names = Partial<Pick<EventNames, 'type' | 'source' | 'key' | 'group' | 'sequence'>>
 
 export function namesOf({ type, source, key, group, sequence }: Names = {}): Names {
   return omitUndefined({ type, source, key, group, sequence })
 }
 
-/** A dead row in the outbox, or a message that a consumer has given up or parked. */
+/** A dead row in the outbox, or a message that a consumer has dead-lettered or parked. */
 export type DeadItem = Names & {
   readonly where: 'row' | 'message'
   readonly id: string
-  /** `consumer/handler`. For a row: `relay` or `worker`. For a message that SQS moved after 1,000 receives: `sqs`. */
+  /**
+   * Where the event failed, as `consumer/handler`. It is `relay` or `worker` for a dead outbox row, and `sqs` for a
+   * message that SQS moved to the DLQ after 1,000 receives.
+   */
   readonly handler: string
   readonly reason: string
-  /** When it became a dead letter, in ms. For a row, which does not store that: when it was created. */
+  /**
+   * When the event became a dead letter, in epoch milliseconds. Outbox rows do not store that time, so they report
+   * their creation time.
+   */
   readonly since: number
   readonly attempts?: number
   /** The dead-letter queue of a message. */
   readonly queueUrl?: string
   /**
-   * Only if the ledger stores the message. `parked`: it waits behind a dead letter of its group. `retrying`, `waiting`,
-   * `running`: it was sent again, and is not handled yet. `unknown`: its ledger row is gone, so it may have been handled.
+   * The event's state, if the ledger stores its message. `parked`: it waits behind a dead letter of its group.
+   * `retrying`, `waiting`, `running`: it was sent again, and is not handled yet. `unknown`: its ledger row is gone, so
+   * it may have been handled.
    */
   readonly state?: OpenState | 'unknown'
-  /** It was sent again, and no consumer has claimed it since. */
+  /** Set if the event was redriven, and no consumer has started it yet. */
   readonly redriven?: true
   /** In a held group: the id of the first event, which this one waits for. */
   readonly behind?: string
-  /** For a worker's row that was selected by handler: the handlers that are known to have given it up. */
+  /** The handlers that are known to have failed. Set only for a worker's dead row that was selected by handler name. */
   readonly handlers?: readonly string[]
 }
 
@@ -42,7 +49,7 @@ export function rowItem(row: RowSummary): DeadItem {
   return { where: 'row', id, handler, reason: failure, since: created, ...omitUndefined({ type }), ...rowNames(row) }
 }
 
-/** The `state` of a `DeadItem`, with `redriven` apart from `dead`. An item without a `state` counts as dead. */
+/** The `state` of a `DeadItem`, plus `redriven` as a state of its own. An item without a `state` counts as `dead`. */
 export type ItemState = NonNullable<DeadItem['state']> | 'redriven'
 
 export function itemState({ state = 'dead', redriven }: Pick<DeadItem, 'state' | 'redriven'>): ItemState {

@@ -14,7 +14,7 @@ import { groupOf, readDeadLetter } from './read-copy.ts'
 import { copyId, type DeadLetter, readStored } from './stored-letters.ts'
 import { VISIBLE_PER_GROUP, walkDeadLetters } from './walk-queue.ts'
 
-/** Deletes copies from their queue. Returns those that are gone. */
+/** Deletes messages from the DLQ, and returns those that were deleted successfully. */
 export type RemoveCopies = (copies: readonly Copy[]) => Promise<readonly Copy[]>
 
 type Visit = (copies: readonly Copy[], remove: RemoveCopies) => Promise<void>
@@ -22,28 +22,34 @@ type Visit = (copies: readonly Copy[], remove: RemoveCopies) => Promise<void>
 type Options = {
   readonly signal?: AbortSignal | undefined
   readonly unchecked: Unchecked
-  /** Ledger rows of events that the caller looks for. They identify old copies that only `decode` can read. */
+  /**
+   * The ledger rows of the events that the caller is looking for. They identify legacy DLQ messages whose body only the
+   * consumer's custom `decode` can parse.
+   */
   readonly named?: readonly LedgerEntry[]
-  /** Only the groups of `letters` matter, and the search ends when their expected copies were seen. */
+  /** Restricts the search to the groups of `letters`, and stops it once their DLQ copies have been received. */
   readonly isExact?: boolean
 }
 
-/** What a pass has left in one dead-letter queue. */
+/** The messages that remain in one DLQ after it was read. */
 type DlqRemainder = {
   readonly queueUrl: string
-  /** Messages that SQS did not show, and that the ledger does not account for. */
+  /** The number of messages that SQS did not return, and that match nothing in the ledger. */
   readonly hidden: number
-  /** Copies that SQS did not show, and that the ledger accounts for. */
+  /** The DLQ copies that should exist according to the ledger, but that SQS did not return. */
   readonly unseen: readonly ExpectedCopy[]
-  /** Copies of dead letters that were resolved before this pass. */
+  /** The number of stale copies, whose dead letters were resolved before this read. */
   readonly leftover: number
-  /** Notes the unseen copies of these letters as leftovers. Returns their number. */
+  /**
+   * Records in the ledger which of these resolved dead letters still have an unreachable DLQ copy. Returns their
+   * number.
+   */
   readonly leave: (resolved: readonly DeadLetter[]) => Promise<number>
 }
 
 type DlqRemainders = Pick<DlqRemainder, 'hidden' | 'leftover'> & { readonly queues: readonly DlqRemainder[] }
 
-/** Reads all dead-letter queues, and matches their messages with the stored `letters`. */
+/** Reads all DLQs, and matches their messages to the dead letters from the ledgers (`letters`). */
 export async function eachCopy(
   system: CheckedSystem,
   letters: readonly DeadLetter[],
@@ -63,7 +69,9 @@ export async function eachCopy(
   return { queues, hidden: options.isExact ? 0 : sum('hidden'), leftover: sum('leftover') }
 }
 
-/** How far the time in a ledger row can be from the time that SQS gives its copy, in ms. */
+/**
+ * The tolerated difference between a dead letter's time in the ledger and the `SentTimestamp` of its DLQ copy, in ms.
+ */
 const SKEW_MS = 60_000
 
 async function readQueue(
@@ -79,11 +87,14 @@ async function readQueue(
   const dead = new Map(letters.filter(({ item }) => item.state === 'dead').map((letter) => [copyId(letter), letter]))
   const unseen = new Map([...noted, ...[...dead.values()].map(expectedCopy)].map((copy) => [copy.copyId, copy]))
   let byGroup = Map.groupBy(unseen.values(), ({ groupHash }) => groupHash)
-  /** The first message that stays, of each group in SQS. Hidden copies are newer than it. */
+  /** The oldest undeleted message of each SQS message group. Any copies that SQS did not return must be newer. */
   const fronts = new Map<string, Pick<ExpectedCopy, 'groupHash' | 'since'>>()
   const staying = new Map<string, number>()
   const notedIds = new Set(noted.map((copy) => copy.copyId))
-  /** A redrive deletes each copy that it can reach. Then its letter neither asks for a search nor explains a message. */
+  /**
+   * Whether a redriven dead letter's DLQ copy is presumably gone, because a redrive deletes every copy that it can
+   * receive. Such a copy is neither searched for nor counted as still in the queue.
+   */
   const isDeleted = (id: string, group: string): boolean =>
     dead.get(id)?.item.redriven === true &&
     !options.isExact &&
@@ -135,7 +146,10 @@ async function readQueue(
   }
   const signal = AbortSignal.any([allSeen.signal, options.signal ?? allSeen.signal])
   const expected = (group: string): number => hiddenIn(group).length
-  /** An event that has died since the listing has a letter too. Reading the index again is cheaper than a search. */
+  /**
+   * Reloads the dead letters from the ledger, to account for DLQ messages that arrived after the first listing. That is
+   * cheaper than searching the queue for them.
+   */
   const refresh = async (): Promise<void> => {
     for (const letter of (await readStored(system, { signal, unchecked: new Set() })).letters) {
       const id = copyId(letter)
@@ -182,22 +196,31 @@ function expectedCopy(letter: DeadLetter): ExpectedCopy {
   }
 }
 
-/** Call it before a letter is deleted, so that its copy can still be recognized. */
+/**
+ * Remembers the hash of a large message body. Call this before deleting the stored message, so that its DLQ copy can
+ * still be matched.
+ */
 export function rememberBody(letter: DeadLetter, ledgerEntry: LedgerEntry | undefined): void {
   try {
     letter.bodyHash ??= largeHash(ledgerEntry?.letter()?.body)
   } catch {
-    // A damaged letter matches no copy.
+    // The stored message is corrupt. An empty hash matches no DLQ copy.
     letter.bodyHash = ''
   }
 }
 
-/** Empty if the body leaves room for our attribute. */
+/**
+ * Hashes a body that is too large for its DLQ copy to carry the identifying message attribute. Returns '' for smaller
+ * bodies.
+ */
 function largeHash(body = ''): string {
   return Buffer.byteLength(body) > MAX_BODY_BYTES ? sha256(body) : ''
 }
 
-/** Finds the dead letter of a message. It reads the ledger only for messages that the listing does not explain. */
+/**
+ * Returns a function that matches a DLQ message to its dead letter. It queries the ledger only if the message cannot be
+ * matched from `dead` alone.
+ */
 function createMatcher(
   system: CheckedSystem,
   dead: ReadonlyMap<string, DeadLetter>,

@@ -15,8 +15,9 @@ import { byHold, type DeadLetter, headOf, storedLetter } from './stored-letters.
 /* Parked events have no message. If the dead letter before them is closed, a command must send one. */
 
 /**
- * The heads of holds that no dead letter blocks, in the handlers and groups of a selection. Its `failure` and `ids` do
- * not count: they describe the dead letter, which an interrupted command has closed.
+ * Returns the first event of each selected held group that is no longer blocked by a dead letter, as after an
+ * interrupted command. The `failure` and `ids` filters are ignored, because they describe the dead letter that is
+ * already gone.
  */
 export function stalledHolds(
   letters: readonly DeadLetter[],
@@ -27,12 +28,18 @@ export function stalledHolds(
   return heads.filter(({ item }) => item.state !== 'dead' && isSelected(scope, item))
 }
 
-/** Only SQS knows the group of a foreign event that has none of its own. Then all such groups of the handler match. */
+/**
+ * Returns the event's source and group. Returns undefined for another program's event that has only an SQS message
+ * group, in which case the caller searches all of the handler's groups.
+ */
 function groupOf({ event }: LedgerEntry): { readonly source: string; readonly group: string } | undefined {
   return event?.group === undefined ? undefined : { source: event.source, group: event.group }
 }
 
-/** Those of `heads` that are in the handler and group of one of these rows. A closed row no longer names its hold. */
+/**
+ * Filters `heads`, the first events of held groups, to those with the same handler and group as one of `rows`. A
+ * discarded, erased or moved row no longer stores which held group it blocked.
+ */
 export function holdsBehind(heads: readonly DeadLetter[], rows: readonly LedgerEntry[]): readonly DeadLetter[] {
   const isBehind = ({ name, item }: DeadLetter, row: LedgerEntry): boolean =>
     name === row.name &&
@@ -42,24 +49,29 @@ export function holdsBehind(heads: readonly DeadLetter[], rows: readonly LedgerE
 }
 
 type Waking = {
-  /** Letters that this command has closed, or found closed. */
+  /** The dead or parked events that this command has discarded or erased, or found in that state. */
   readonly left: readonly DeadLetter[]
-  /** The rows of the events that it names, as they were before. Those that were closed may have a hold behind them. */
+  /**
+   * The ledger rows of the requested events, as read before this command. Any that an earlier run already discarded or
+   * erased may still have events parked behind them.
+   */
   readonly named?: readonly LedgerEntry[]
-  /** Heads of other holds that may go on. */
+  /** The first events of other held groups that are no longer blocked. */
   readonly stalled?: readonly DeadLetter[]
 }
 
 const CONCURRENCY = 8
 
 /**
- * Lets held groups go on after `discard` or `forget`: sends the first remaining event of each. Returns their number. If
- * the process dies before, the events are still listed, and the same command wakes them when it runs again.
+ * Resumes held groups after `discard` or `forget`, by sending the first parked event of each to the queue. Returns the
+ * number of groups resumed. If the process crashes first, the parked events stay listed, and repeating the command
+ * resumes them.
  *
- * Throws `UNAVAILABLE` if a queue refuses one, after it has tried the others.
+ * If a queue rejects a message, throws `UNAVAILABLE` after trying the other groups.
  */
 export async function wakeHolds(system: CheckedSystem, { left, named = [], stalled = [] }: Waking): Promise<number> {
-  // A hold that this command has not changed may belong to a consumer of another system.
+  // Skip a stalled group if its consumer is unknown and this command did not change it, because it may belong to
+  // another system.
   const others = [...stalled, ...(await findStalled(system, named))].filter(({ consumer }) => consumer !== undefined)
   const holds = new Map([...others, ...left].map((letter) => [`${letter.ledger.tableName} ${letter.hold}`, letter]))
   const unsent: string[] = []
@@ -67,7 +79,8 @@ export async function wakeHolds(system: CheckedSystem, { left, named = [], stall
   await forEachConcurrently(holds.values(), CONCURRENCY, async ({ hold, ledger, consumer, name }) => {
     if (hold === undefined) return
     const { row, letter } = (await firstInHold(ledger, hold)) ?? {}
-    // If the handler was removed, no consumer would ever empty the hold.
+    // No parked event is left, so clean up the group's list here. If the handler was removed, no consumer would ever do
+    // it.
     if (letter === undefined) return trimHold(ledger, hold)
     if (row === undefined || isGivenUp(row)) return
     const rerun = { round: row.round, handlers: [row.name], attempts: row.attempts, id: row.id }
@@ -80,7 +93,10 @@ export async function wakeHolds(system: CheckedSystem, { left, named = [], stall
   return woken
 }
 
-/** One query for each handler and group. Without the index it finds nothing, and listings say that it is missing. */
+/**
+ * Finds held groups that are still waiting behind already resolved rows, with one query per handler and group. If the
+ * ledger's GSI is missing, it finds nothing, and the listing commands report that.
+ */
 async function findStalled(system: CheckedSystem, named: readonly LedgerEntry[]): Promise<readonly DeadLetter[]> {
   const closed = named.filter(({ row }) => isClosed(row))
   const places = new Map(closed.map((one) => [JSON.stringify([one.ledger.tableName, one.name, groupOf(one)]), one]))
@@ -90,7 +106,7 @@ async function findStalled(system: CheckedSystem, named: readonly LedgerEntry[])
     const letters: DeadLetter[] = []
     for await (const entry of openEntries(ledger, { list: 'dead', handler, group: groupOf(one) }, new Set()))
       letters.push(storedLetter(system, { ...entry, ledger }))
-    // The index may still show the closed row itself.
+    // Exclude the resolved rows themselves, which the eventually consistent GSI may still return.
     const open = letters.filter(({ id }) => !closed.some((row) => row.id === id && row.name === handler))
     found.push(...holdsBehind(stalledHolds(open, {}), [one]))
   })

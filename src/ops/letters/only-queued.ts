@@ -3,12 +3,15 @@ import { readQueueDepth } from '../store/sqs-queues.ts'
 import type { OutboxSystem } from '../system.ts'
 import { consumerOf, matchConsumer } from '../wiring/consumer-of.ts'
 
-/** About so many messages in the queue of a consumer have no open ledger row. So no selection of rows reaches them. */
+/**
+ * The approximate number of messages in a consumer's queue that have no unfinished ledger row. Commands that select
+ * ledger rows cannot reach them.
+ */
 export type OnlyQueued = { readonly consumer: string; readonly messages: number }
 
 /**
- * Compares the queues of the selected handlers with the open rows that have a message there. A name that fits no consumer
- * stands for all. A queue that cannot be read is left out.
+ * Estimates the queued messages without a ledger row, by subtracting the events in `rows` from each queue's depth. If a
+ * handler name matches no consumer, all queues are checked. Unreadable queues are omitted.
  */
 export async function readOnlyQueued(
   system: OutboxSystem,

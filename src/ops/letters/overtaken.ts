@@ -13,24 +13,34 @@ import { type Deployed, readDeployed } from '../wiring/wiring.ts'
 import type { DeadItem } from './dead-item.ts'
 import type { DeadLetter } from './stored-letters.ts'
 
-/** Whether later events of its group run before this one. `unknown`: their rows are gone, or out of reach. */
+/**
+ * Whether later events of the group run before a redriven event. `unknown` means that this could not be checked, for
+ * example because their rows have expired.
+ */
 export type Overtaken = 'yes' | 'unknown' | undefined
 
 /**
- * The highest sequence that was handled, and the lowest one down to which that was checked. `doubted`: the highest one
- * that may be on its way to a handler whose types are not known.
+ * The result of reading a group from newest to oldest, as sequence numbers:
+ * - `handled`: the newest event that runs before the redriven one.
+ * - `checked`: the oldest event that was checked.
+ * - `doubted`: the newest event that might run first, if the handler's event types are unknown.
  */
 type HandledUpTo = { readonly handled: number; readonly checked: number; readonly doubted: number }
 
-/** Whether a handler holds the group, and which types it takes, if a manifest says so. */
+/**
+ * Whether the handler keeps the group held behind its dead letter, and which event types it subscribes to, if known.
+ */
 type HandlerFacts = { readonly isHeld: boolean; readonly types: readonly string[] | undefined }
 
-/** Most events of one group that are looked up in the ledger. */
+/** The maximum number of events per group that are looked up in the ledger. */
 const MAX_LOOKUPS = 200
 
 /**
- * Creates the check for one redrive. Ask for the events of a group in their order, before they are sent: the first
- * question reads the group from its newest row down, and answers the later ones too. `as`: the handler's new name.
+ * Creates a function that checks whether later events of its group have overtaken a dead letter. `as` is the handler's
+ * new name, if any.
+ *
+ * Call it for a group's events in order, before sending them. The first call reads the group from newest to oldest, and
+ * later calls reuse that result.
  */
 export function createOrderCheck(
   system: CheckedSystem,
@@ -60,7 +70,8 @@ export function createOrderCheck(
       ({ name }) => name === as || handler === 'sqs' || covers(handler.replace(/\/-$/, ''), name),
     )
     if (own.some((one) => stateOf(one.row) === 'handled' && wasHandled(one.row))) return true
-    // A redriven event goes to the end of its queue. But a hold parks those before it, and SQS may have moved them too.
+    // Queued events normally run first, because a redriven event joins the end of the queue. That does not apply to a
+    // held group, which parks them, or if SQS may have moved them to the DLQ too.
     if (isHeld || handler === 'sqs') return false
     if (own.length > 0) return own.some((one) => isActive(one.row))
     return types?.includes(row.type ?? '') ?? (row.type === type || 'unknown')
@@ -83,7 +94,8 @@ export function createOrderCheck(
       taker ??= { isHeld: staysHeld(letter), types: letter && (await typesOf(letter)) }
       const isFirst = await comesFirst(item, row, taker)
       if (isFirst === true) return { handled: checked, checked, doubted }
-      // `consumer/-` had no handler for its own type.
+      // A dead letter under `consumer/-` had no handler, so there is no handler whose other event types could overtake
+      // it.
       if (isFirst === 'unknown' && !item.handler.endsWith('/-')) doubted = Math.max(doubted, checked)
     }
     return { handled: -1, checked, doubted }
@@ -105,7 +117,10 @@ export function createOrderCheck(
   }
 }
 
-/** Whether only SQS knows the group of this event. One without a group has its id as its message group. */
+/**
+ * Whether the event has an SQS `MessageGroupId` set by another program, rather than a `group` of its own. An ungrouped
+ * event would use its id as `MessageGroupId`.
+ */
 function hasForeignGroup({ id, name, item, consumer, groupHash }: DeadLetter): boolean {
   return (
     item.type !== undefined && isFifo(consumer?.queueUrl ?? '') && groupHash !== groupAt(indexSortKey({ id, name }))

@@ -14,12 +14,15 @@ import type { DeadLetter } from './stored-letters.ts'
 const NO_OWN_ID =
   'it has written pages, and its message has no id of its own, so a redrive would start at the first page again. Read its cursor with `show` and --data, send a new message that starts there, and discard this one'
 const STILL_PAGING = 'it is writing pages under its old name. Deploy the new name first, then run this again'
-/** A handler that has written nothing for so long is not between two pages. */
+/** If a ledger row has not changed for this long, its handler is assumed to have stopped working through its pages. */
 const BETWEEN_PAGES_MS = 60_000
 
 export const hasCursor = ({ row }: LedgerEntry): boolean => !isDone(row) && cursorOf(row) !== undefined
 
-/** Why a dead letter with pages must not be sent. `as`: the new name of its handler. */
+/**
+ * Returns the reason why a redrive could not safely resume from the handler's cursor, or undefined if it can. `as` is
+ * the handler's new name, if any.
+ */
 export function whyCannotResumePages(
   found: LedgerEntry,
   copy: Copy | undefined,
@@ -33,23 +36,32 @@ export function whyCannotResumePages(
   return as !== undefined && isBusy ? STILL_PAGING : undefined
 }
 
-/** SQS gives a message a new id whenever it is sent. */
+/**
+ * Whether the ledger identifies this event by its SQS message id. A redriven message gets a new id, so it would not
+ * find its ledger row and cursor.
+ */
 function hasIdOfSqs({ id, letter }: LedgerEntry, copy: Copy | undefined): boolean {
   const messageId = copy === undefined ? letter()?.messageId : undefined
   if (copy === undefined) return messageId !== undefined && id.includes(messageId)
-  // A copy does not say which id its message had. But an id of its own stands in the message.
+  // A DLQ copy does not record the original SQS message id. So assume that the ledger id came from SQS if it appears in
+  // neither the body nor the attributes.
   const { Body, MessageAttributes: { [RERUN_ATTRIBUTE]: _, ...attributes } = {} } = copy.message
   const [uuid] = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/.exec(id) ?? []
   const isStated = uuid === undefined || JSON.stringify([Body, attributes]).includes(uuid)
   return !isStated && readDeadLetter(copy.message).event === undefined
 }
 
-/** `note`: why a redrive would keep it. */
+/**
+ * `pages` is how many pages of work the handler has committed. `note` explains why the event cannot be redriven, if so.
+ */
 export type PagesAhead = { readonly pages?: number; readonly note?: string }
 
 type Looked = { readonly letter: DeadLetter; readonly copy?: Copy }
 
-/** Says for each dead letter how many pages it has written. One read for each ledger, and one for each that has pages. */
+/**
+ * Reads how many pages of work each dead letter's handler has committed. Takes one batch read per ledger, plus one read
+ * per dead letter with a cursor.
+ */
 export async function readPagesAhead(
   targets: readonly Looked[],
   as: string | undefined,
@@ -74,7 +86,7 @@ export async function readPagesAhead(
   return ahead
 }
 
-/** A role that may only query the ledger reads each row by itself. */
+/** Ignores a denied `BatchGetItem`, so that the caller can fall back to one `Query` per row. */
 function ignoreDenied(error: unknown): undefined {
   if (!isDenied(error)) throw error
 }

@@ -1,7 +1,10 @@
 import type { Message } from '@aws-sdk/client-sqs'
 import { groupOf } from './read-copy.ts'
 
-/** Bytes in one request. SQS allows 1,048,576; the rest is for what `sizeOf` does not count. */
+/**
+ * The maximum size of one batch request. SQS allows 1,048,576 bytes, and the margin covers overhead that `sizeOf`
+ * ignores.
+ */
 const MAX_BYTES = 1_000_000
 
 /**

@@ -7,22 +7,24 @@ import { type EventNames, nameEvent } from '../../ledger/ledger-row.ts'
 import type { Letter } from '../../ledger/letter.ts'
 import { roundFrom } from '../../old-formats/hashed-id.ts'
 
-/** What a message in a dead-letter queue says about itself. */
+/** The metadata that can be read from a DLQ message alone, without the ledger. */
 export type CopyFacts = {
-  /** The id in the ledger. If the message is not an event and does not state one: its SQS message id. */
+  /**
+   * The event's id in the ledger. Falls back to the SQS message id if neither the body nor the attributes contain one.
+   */
   readonly id: string
-  /** Whether a consumer has stated the id. */
+  /** Whether the consumer recorded the id in a message attribute. */
   readonly hasId: boolean
-  /** The round that the message starts. */
+  /** The redrive round that this message starts if it is sent back to the queue. */
   readonly round?: number
   readonly event?: EventNames
-  /** The handlers that have given up, as `consumer/handler`. Empty if SQS moved the message. */
+  /** The handlers that failed, as `consumer/handler`. Empty if SQS itself moved the message to the DLQ. */
   readonly handlers: readonly string[]
   readonly attempts?: number
   readonly reason?: string
   /** The event's type. Absent if the message is not an event. */
   readonly type?: string
-  /** When the message came into the dead-letter queue, in ms. */
+  /** When the message entered the DLQ, in epoch milliseconds. */
   readonly since?: number
 }
 
@@ -51,7 +53,7 @@ export function groupOf({ Attributes }: Message): string | undefined {
   return Attributes?.MessageGroupId
 }
 
-/** The attributes of a message in the form that Lambda uses, and letters too. */
+/** Converts message attributes from the SDK's format to that of Lambda events, which the ledger also uses. */
 export function attributesOf({ MessageAttributes = {} }: Message): Letter['attributes'] {
   return Object.fromEntries(
     Object.entries(MessageAttributes).map(([name, { DataType: dataType = 'String', StringValue, BinaryValue }]) => [

@@ -20,27 +20,33 @@ import { hasCursor, whyCannotResumePages } from './paged-letters.ts'
 import { createOrderedSend, messageFromDlqCopy, messageFromLetter } from './send-again.ts'
 import { copyId, type DeadLetter } from './stored-letters.ts'
 
-/** A selected dead letter. `copy`: only if there is no stored letter. */
+/**
+ * A dead letter to redrive or discard. `copy` is its DLQ message, and is set only if the ledger does not store the
+ * message.
+ */
 export type Target = { readonly letter: DeadLetter; readonly copy?: Copy }
 
 /**
- * `left`: it has changed since it was listed, and is no longer what was selected. `spared`: it matches the selection, but
- * `discard` does not take it in its state.
+ * The outcome for one dead letter. `left`: it has changed since it was listed, and no longer matches. `spared`: it
+ * matches, but `discard` skips it because of its state.
  */
 export type Resolution = { readonly outcome: 'done' | 'kept' | 'left' | 'spared' | 'planned'; readonly note?: string }
 
-/** Acts on up to ten dead letters, those of a group in order. */
+/** Redrives or discards up to ten dead letters, in order within each group. */
 export type Resolve = (targets: readonly Target[]) => Promise<readonly Resolution[]>
 
 type Prepared = {
   readonly message: Message
-  /** What follows once SQS has the message. */
+  /** Called after SQS has accepted the message. */
   readonly sent?: () => Promise<void>
-  /** What follows if SQS has refused it, or it was not sent because of an earlier one. */
+  /** Called if SQS rejected the message, or if it was held back because an earlier message failed. */
   readonly unsent?: () => Promise<unknown>
 }
 
-/** The round of a message to the handler's new name, and the mark if the event is a dead letter there too. */
+/**
+ * The redrive round to use under the handler's new name. `mark` is set if the event was a dead letter under that name
+ * too, and has now been marked as redriven.
+ */
 type Renamed = Pick<Rerun, 'round'> & { readonly mark?: Mark }
 
 type Plan = { readonly letter: DeadLetter; readonly plan: Prepared | Resolution }
@@ -50,28 +56,37 @@ export const REFUSED: Resolution = {
   note: 'the queue did not accept it, or an earlier event of its group',
 }
 
-/** `as`: the new name of the handler. */
+/** Creates the function that redrives dead letters. `as` is the handler's new name, if it was renamed. */
 export function createRedrive(system: CheckedSystem, act: HistoryEntry, as: string | undefined): Resolve {
   const sendInOrder = createOrderedSend()
   /** Groups in which an event could not be sent. Their later events must not overtake it. */
   const stuck = new Set<string>()
 
-  /** The handler may know the event under its new name already, from a replay. Then it must not finish it again. */
+  /**
+   * Chooses the redrive round for the new handler name. A replay may already have created a ledger row under that name,
+   * and the event must not be handled twice.
+   */
   const renamed = async ({ ledger, id }: DeadLetter, name: string): Promise<Renamed> => {
     const known = await readLedgerEntry(ledger, { id, name })
     if (known?.row === undefined) return { round: 0 }
-    // The event was moved away from this name before, and now comes back.
+    // An earlier `redrive --as` moved the event away from this name. Start a new round, so that it can run here again.
     if (stateOf(known.row) === 'moved') return { round: known.row.round + 1 }
     return { round: nextRound(known.row), ...(isGivenUp(known.row) && { mark: await markRedriven(known, act) }) }
   }
 
-  /** The old row is closed only once SQS has the message. Otherwise a crash in between would lose the event. */
+  /**
+   * Prepares a redrive to a different ledger row. The old row is marked as moved only after SQS accepts the message,
+   * because a crash in between would otherwise lose the event.
+   */
   const moving = async (message: Message, found: LedgerEntry, keepsLetter: boolean): Promise<Prepared> => {
     await recordOperatorAction(found, act)
     return { message, sent: () => moveLedgerEntry(found, act, { movedTo: as, keepsLetter }) }
   }
 
-  /** Undefined if the message may be sent, and then goes on from its cursor. */
+  /**
+   * Makes sure that the handler can resume from its cursor, moving the cursor to the new name if needed. Returns
+   * undefined if the message may be sent, or else the outcome to report.
+   */
   const keepCursor = async (found: LedgerEntry, copy?: Copy): Promise<Resolution | undefined> => {
     const note = whyCannotResumePages(found, copy, as)
     if (note !== undefined) return { outcome: 'kept', note }
@@ -104,7 +119,8 @@ export function createRedrive(system: CheckedSystem, act: HistoryEntry, as: stri
     rememberBody(listed, found)
     if (found !== undefined && isDone(row)) {
       await deleteStaleLetter(found)
-      // A parked event runs as soon as the one before it is redriven.
+      // Count an already handled event as a success. A parked event runs as soon as its predecessor is redriven,
+      // possibly before this command gets to it.
       return { outcome: stateOf(row) === 'handled' ? 'done' : 'left' }
     }
     if (forgotten) return { outcome: 'kept', note: 'the event was to be forgotten: run `forget` again' }
@@ -115,12 +131,14 @@ export function createRedrive(system: CheckedSystem, act: HistoryEntry, as: stri
     const refusal = await keepCursor(found)
     if (refusal !== undefined) return refusal
 
-    // Without a row, the round must be later than that of any copy, and the same for each redrive.
+    // Without a ledger row, use the stored message's timestamp as the redrive round. It is higher than any DLQ copy's
+    // round, and the same if the redrive is repeated.
     const round = row === undefined ? (found.since ?? 0) : nextRound(row)
     const to: Renamed = as === undefined ? { round } : await renamed(listed, as)
     const rerun = { round: to.round, handlers: [as ?? name], attempts: row?.attempts ?? 0, id }
     const hasOwnId = !id.includes(letter.messageId)
-    // SQS must not drop it as a duplicate if an earlier message is gone: purged, or in a hold deleted without a run.
+    // Reuse the DLQ copy's deduplication id only for a plain first redrive. Otherwise SQS could drop the message as a
+    // duplicate of one that never ran, because it was purged or its group was held.
     const isLikeCopy = row !== undefined && row.hold === undefined && as === undefined && !listed.item.redriven
     const deduplicationId = isLikeCopy ? copyId({ ...row, round: round - 1 }) : system.clock.id()
     const message = messageFromLetter(letter, rerun, consumer?.queueUrl ?? '', deduplicationId)
@@ -164,7 +182,10 @@ export function createRedrive(system: CheckedSystem, act: HistoryEntry, as: stri
     const plans = settled.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []))
     const failed = settled.find((one) => one.status === 'rejected')
     const mayHave: Message[] = []
-    /** What was certainly not sent must not be listed as redriven. The first error says more than a later one. */
+    /**
+     * Undoes the `redriven` state of messages that were definitely not sent, then rethrows. Errors during the undo are
+     * ignored, so that they do not mask the original error.
+     */
     const giveUp = async (error: unknown): Promise<never> => {
       await Promise.allSettled(
         plans.map(({ plan }) => 'message' in plan && !mayHave.includes(plan.message) && plan.unsent?.()),

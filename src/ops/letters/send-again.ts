@@ -9,7 +9,7 @@ import { type DeadLetterQueue, send } from '../store/sqs-queues.ts'
 import { planRedrive } from './plan-requests.ts'
 import { groupOf } from './read-copy.ts'
 
-/** A stored letter as it is sent back to its queue. */
+/** Builds the SQS message for redriving a message that is stored in the ledger. */
 export function messageFromLetter(letter: Letter, rerun: Rerun, queueUrl: string, deduplicationId: string): Message {
   const hasGroup = isFifo(queueUrl) || letter.groupId !== letter.messageId
   return {
@@ -20,10 +20,12 @@ export function messageFromLetter(letter: Letter, rerun: Rerun, queueUrl: string
 }
 
 /**
- * A message of the dead-letter queue as it is sent back. It stays the same, apart from `change` in our attribute.
+ * Builds the SQS message for redriving a DLQ message. The content is unchanged, except that `change` is merged into
+ * `RERUN_ATTRIBUTE`.
  *
- * The deduplication id of a consumer's copy is made of event, handler and round. So SQS drops a repeated redrive within
- * five minutes, but not a redrive right after the event was first sent. A message that SQS moved gets its message id.
+ * A copy sent by a consumer keeps its deduplication id, which is derived from the event, handler and redrive round. SQS
+ * therefore drops a second redrive within five minutes, but does not mistake the first for the original message. A
+ * message that SQS moved to the DLQ uses its message id instead.
  */
 export function messageFromDlqCopy(message: Message, change?: Partial<Rerun>): Message {
   const { Attributes, MessageAttributes, MessageId = '' } = message
@@ -40,8 +42,8 @@ export function messageFromDlqCopy(message: Message, change?: Partial<Rerun>): M
 }
 
 /**
- * Sends up to ten messages, and returns those that the queue has accepted. `mayHave` collects all that it may have, which
- * the caller needs if a request throws.
+ * Sends up to ten messages, and returns those that SQS accepted. Every message that may have been accepted is also
+ * appended to `mayHave`, which the caller needs if a request throws.
  */
 type OrderedSend = (
   queue: DeadLetterQueue,
@@ -49,7 +51,10 @@ type OrderedSend = (
   mayHave?: Message[],
 ) => Promise<readonly Message[]>
 
-/** After a queue refuses a message, the rest of its group is not sent, also in later calls. */
+/**
+ * Creates a sender that preserves group order. Once SQS rejects a message, the rest of its group is skipped, even in
+ * later calls.
+ */
 export function createOrderedSend(): OrderedSend {
   const stuck = new Set<string>()
   return async (queue, messages, mayHave = []) => {

@@ -12,26 +12,32 @@ import type { Unchecked } from '../unchecked.ts'
 import { consumerOf } from '../wiring/consumer-of.ts'
 import { type DeadItem, type Names, namesOf } from './dead-item.ts'
 
-/** A dead or parked message as a listing saw it, without its data. */
+/** A dead or parked message at the time it was listed, without its body. */
 export type DeadLetter = LedgerKey & {
   readonly item: DeadItem
-  /** The same for one event, handler and ledger in every round. */
+  /** A unique key for the combination of ledger, handler and event. It does not change across redrives. */
   readonly tag: string
   readonly ledger: LedgerTable
-  /** Undefined if the system has no consumer with its queue. */
+  /** The consumer that the message belongs to. Undefined if no known consumer reads its queue. */
   readonly consumer: ConsumerResources | undefined
   readonly round: number
-  /** The same for all events that have to stay in order. */
+  /** A hash that identifies the event's ordered group. */
   readonly groupHash: string
-  /** Sorts the events of a group. */
+  /** A sort key for the events within a group. */
   readonly order: string
   readonly hold?: string
   readonly position?: number
-  /** Set once its message was read. It identifies a copy that had no room for our attribute. */
+  /**
+   * The hash of a large body, set once the stored message has been read. It identifies a DLQ copy that was too large to
+   * carry the identifying message attribute.
+   */
   bodyHash?: string
 }
 
-/** Identifies the copy of one death. The consumer uses it as deduplication id. */
+/**
+ * Returns the id of the DLQ copy for one event, handler and redrive round. The consumer uses it as
+ * `MessageDeduplicationId`.
+ */
 export function copyId({ id, name, round }: LedgerKey & { readonly round: number }): string {
   return sha256(`${id} ${name} ${round}`)
 }
@@ -80,24 +86,27 @@ export function storedLetter(system: CheckedSystem, found: LetterFacts): DeadLet
 
 export type Stored = {
   readonly letters: readonly DeadLetter[]
-  /** Letters whose handlers are done. They only have to be deleted. */
+  /** Stored messages whose handlers have finished. They only need to be cleaned up. */
   readonly finished: readonly DeadLetter[]
-  /** All rows and letters of the events that were named by id. */
+  /** All ledger entries of the events that were requested by id. */
   readonly named: readonly LedgerEntry[]
-  /** The named events are fully known without the index and the queues. Nothing else was read. */
+  /**
+   * True if reading the requested ids directly was sufficient. The ledger's GSI was then not queried, so other dead
+   * letters are not listed.
+   */
   readonly isExact: boolean
 }
 
 type LetterQuery = {
   readonly signal?: AbortSignal | undefined
   readonly unchecked: Unchecked
-  /** These events are read from the table, which needs no index and does not lag. */
+  /** Event ids to read directly from the table, which works without the GSI and avoids its replication lag. */
   readonly ids?: readonly string[] | undefined
-  /** Also lists events that are being retried, and have no letter. */
+  /** Also lists events that are still being retried, and have no stored message. */
   readonly retrying?: boolean | undefined
 }
 
-/** Lists the letters of all ledgers. */
+/** Lists the dead and parked messages that are stored in all ledgers. */
 export async function readStored(system: CheckedSystem, reading: LetterQuery): Promise<Stored> {
   const { signal, unchecked, ids = [], retrying = false } = reading
   const all = new Map<string, DeadLetter>()
@@ -112,7 +121,8 @@ export async function readStored(system: CheckedSystem, reading: LetterQuery): P
   for (const id of ids) {
     const { ledgerEntries } = await readEverywhere(system, id)
     const open = ledgerEntries.filter(({ row }) => !isDone(row))
-    // An event that was moved may have left parked ones behind, which only the index shows.
+    // If `redrive --as` moved the event, later events of its group may still be parked under the old name. Finding them
+    // requires the GSI.
     const wasMoved = ledgerEntries.some(({ row }) => stateOf(row) === 'moved')
     isExact &&= !wasMoved && open.length > 0 && open.every((one) => isListed(one) && one.row?.hold === undefined)
     named.push(...ledgerEntries)
@@ -130,13 +140,16 @@ export async function readStored(system: CheckedSystem, reading: LetterQuery): P
 
 /** A group whose later events a handler does not run, because one of its events became a dead letter. */
 export type HeldGroup = Pick<Names, 'source' | 'group'> &
-  /** The first event of the group. If it is `parked`, nothing blocks the group, and a redrive lets it go on. */
+  /**
+   * Describes the group's first unfinished event. If its state is `parked`, the dead letter is gone, and a redrive
+   * resumes the group.
+   */
   Pick<DeadItem, 'id' | 'handler' | 'state' | 'since'> & {
     /** How many events are parked. */
     readonly parked: number
   }
 
-/** The longest held first. */
+/** Summarizes the held groups among these dead and parked events, oldest first. */
 export function heldGroups(letters: readonly DeadLetter[]): readonly HeldGroup[] {
   const groups = [...byHold(letters).values()].map((members): HeldGroup => {
     const { id, handler, since, state, source, group } = headOf(members).item

@@ -10,12 +10,14 @@ import { consumerOf } from '../wiring/consumer-of.ts'
 import type { DeadItem } from './dead-item.ts'
 import type { DeadLetter } from './stored-letters.ts'
 
-/** An event that waits in a queue, with the handler that lets it wait. */
+/** An event that is waiting in a queue, and the handler that deferred it. */
 export type WaitingEvent = { readonly id: string; readonly handler: string }
 
 /**
- * A redrive goes to the end of its FIFO group. If an event there waits for the redriven one, neither runs. This check
- * finds such an event. It lists the retries of a ledger once, or with `byGroup` those of each group that is asked for.
+ * Creates a check for a possible deadlock. A redriven event joins the end of its FIFO group, so if an event ahead of it
+ * is waiting for it, neither can run. The check returns such a waiting event.
+ *
+ * It lists each ledger's retries once. With `byGroup`, it queries only the groups that it is called for.
  */
 export function createWaitCheck(
   system: CheckedSystem,
@@ -43,7 +45,7 @@ export function createWaitCheck(
         return isInQueue && isFifo(queueUrl) && !(id === item.id && name === item.handler)
       }
       const found = (await lists.get(key))?.get(hash)?.find(blocks)
-      // A turn or a next page comes without the redriven event.
+      // Ignore waits for a rate limit or the next page of work, because they do not depend on the redriven event.
       const [row] = found === undefined ? [] : await readRows(ledger, [found])
       if (found !== undefined && !(row && plannedWait(row))) return { id: found.id, handler: found.name }
     }

@@ -3,40 +3,52 @@ import { isFifo } from '../../base/options.ts'
 import { countMessages, type DeadLetterQueue, receive, release } from '../store/sqs-queues.ts'
 import { groupOf } from './read-copy.ts'
 
-/** Gets messages that were not seen before. Returns those that it has deleted from the queue. */
+/** Called with each batch of newly received messages. Returns those that it has deleted from the queue. */
 type Visit = (messages: readonly Message[]) => Promise<readonly Message[]>
 
 /** SQS returns at most ten messages of a group at a time. */
 export const VISIBLE_PER_GROUP = 10
-/** After this many groups in a row without a message, the search ends: somebody else is reading the queue. */
+/**
+ * The search stops after this many consecutive released groups return no messages, which suggests that another process
+ * is reading the queue.
+ */
 const MAX_EMPTY_GROUPS = 3
-/** A search may spend this many requests in vain for each page of the first pass. That took two: receive and release. */
+/**
+ * Limits the search for missed messages: this many unsuccessful requests are allowed per batch of the first pass. That
+ * keeps it cheaper than the first pass, which takes two per batch (receive and release).
+ */
 const EMPTY_REQUESTS_PER_PAGE = 1.6
-/** So a small queue is always searched completely. */
+/** The minimum budget of unsuccessful requests, so that a small queue is always searched completely. */
 const MIN_EMPTY_REQUESTS = 16
 
 type WalkOptions = {
   readonly signal?: AbortSignal | undefined
-  /** How many messages of a group are expected, and were not seen yet. That spares asking all other groups. */
+  /**
+   * Returns how many expected messages of a group have not been received yet, so that the search can focus on those
+   * groups.
+   */
   readonly expected?: (group: string) => number
-  /** Called once before a long search: `expected` may learn of messages that have come during the first pass. */
+  /**
+   * Called once before a long search, so that the caller can update `expected` with messages that arrived during the
+   * first pass.
+   */
   readonly refresh?: () => Promise<void>
-  /** Does not search for other messages that the first pass has missed. */
+  /** After the first pass, searches only for the messages that `expected` reports. */
   readonly onlyExpected?: boolean | undefined
 }
 
 /**
- * Reads a whole dead-letter queue, the messages of each group in order. At the end, the remaining messages are visible
- * to others again.
+ * Reads an entire DLQ, in order within each group. Undeleted messages are made visible again at the end.
  *
- * In a FIFO queue, SQS returns no more messages of a group while some of them are in flight. So the first pass may see
- * only a part of each group. If messages are missing, groups are released and read again. That shows the first ten
- * messages of a group. `hidden` counts the messages behind them, and those that somebody else is reading.
+ * A FIFO queue returns no more messages of a group while some are in flight, so the first pass may see only part of
+ * each group. If messages are missing, groups are released and received again, which reveals up to ten messages per
+ * group. `hidden` counts the messages beyond those, and any that another process is reading.
  *
- * SQS's count can be a minute old. So messages that the ledger expects are missing whatever it says, and a count below the
- * number of messages in hand is not used. A search that finds nothing costs no more than the first pass.
+ * SQS's message count can be a minute old. It is therefore ignored if it is lower than the number of messages currently
+ * held, and expected messages are searched for regardless of it. An unsuccessful search costs no more than the first
+ * pass.
  *
- * An abort ends it after the current page. Throws errors of `visit` and of the AWS SDK unchanged.
+ * An abort takes effect after the current batch. Errors from `visit` and the AWS SDK are thrown unchanged.
  */
 export async function walkDeadLetters(
   queue: DeadLetterQueue,
@@ -58,7 +70,10 @@ export async function walkDeadLetters(
   let silent = 0
   const canGoOn = (): boolean => silent < MAX_EMPTY_GROUPS && !signal?.aborted
 
-  /** Releases groups that fit into one page, and receives them again. Returns whether that showed new messages. */
+  /**
+   * Makes these groups' messages visible and receives them again. They must fit into one batch. Returns whether any new
+   * messages appeared.
+   */
   const readAgain = async (groups: readonly string[]): Promise<boolean> => {
     const [handles, before] = [groups.flatMap(inHand.handles), seen]
     await release(queue, handles)
@@ -82,9 +97,10 @@ export async function walkDeadLetters(
 
   try {
     const before = await countMessages(queue)
-    /** The last group of a full page is the most likely to have more. */
+    /** The groups that came last in a full batch. They were probably cut off, so they are searched first. */
     const cut = new Set<string>()
-    // In a long pass, messages become visible and come again. After a whole round of known ones, there are no new ones.
+    // During a long read, visibility timeouts expire and messages are redelivered. Stop once the consecutive repeats
+    // outnumber the messages held, because nothing new is left.
     for (let known = 0; known <= inHand.size() && !signal?.aborted; ) {
       const { page, fresh } = await readPage()
       if (page.length === 0) break
@@ -110,14 +126,16 @@ export async function walkDeadLetters(
     }
     const likelyFirst = groups.filter((group) => !isFull(group)).sort((a, b) => Number(cut.has(b)) - Number(cut.has(a)))
     for (const some of inChunks(likelyFirst, (group) => inHand.handles(group).length)) {
-      // A page has at most one such group, so asking all of them costs no more than the first pass.
+      // Search cut-off groups even if the request budget is spent. There is at most one per batch, so this costs no
+      // more than the first pass.
       const isLikely = some.some((group) => cut.has(group))
       if ((inVain >= allowed && !isLikely) || !isMissing()) break
       await search(some)
     }
     const full = groups.filter(isFull)
     if (!Number.isFinite(total)) return { hidden: full.length === 0 ? 0 : explained() + full.length }
-    // SQS may still count what was just deleted. If no group hides anything, the count from before limits that error.
+    // SQS's count may still include messages that were just deleted. If no group has reached the limit of ten, cap the
+    // total at the count from before the read.
     const counted = full.length > 0 ? total : Math.min(total, before ?? total)
     return { hidden: Math.max(explained(full), counted - seen) }
   } finally {
@@ -125,7 +143,7 @@ export async function walkDeadLetters(
   }
 }
 
-/** Packs groups so that a chunk has room for all their messages, and for one more. */
+/** Packs groups into chunks of at most nine known messages, so that one receive has room for a new message too. */
 function inChunks(groups: readonly string[], sizeOf: (group: string) => number): readonly (readonly string[])[] {
   const chunks: string[][] = []
   let size = VISIBLE_PER_GROUP
@@ -145,12 +163,15 @@ type InFlightMessages = {
   readonly take: (page: readonly Message[]) => readonly Message[]
   readonly drop: (messages: readonly Message[]) => void
   readonly handles: (group: string) => readonly string[]
-  /** The groups that have messages in hand, the largest first. */
+  /** Returns the groups that have in-flight messages, largest first. */
   readonly groups: () => readonly string[]
   readonly size: () => number
 }
 
-/** The messages that this pass has received and not deleted. It keeps only their handles, because one can have 1 MiB. */
+/**
+ * Tracks the messages that were received and not deleted. Stores only receipt handles, because a message can be up to 1
+ * MiB.
+ */
 function trackInFlightMessages(): InFlightMessages {
   const groups = new Map<string, Map<string | undefined, string>>()
   let size = 0

@@ -2,7 +2,10 @@ import { deriveRoutes } from '../../deployment/declaration.ts'
 import type { RouteOutline } from '../../table/stored-routes.ts'
 import type { MapFacts, MappedConsumer } from './read-map.ts'
 
-/** The map with the routes that a deployment would derive from these consumers. `dev` sends events the same way. */
+/**
+ * Builds the event map for undeployed consumers, deriving the routes from their handlers as a deployment would. The
+ * `dev` command routes events the same way.
+ */
 export function deriveMap(consumers: readonly MappedConsumer[]): MapFacts {
   const derived = consumers.map((consumer) => ({ consumer, routes: routesOf(consumer) }))
   return {

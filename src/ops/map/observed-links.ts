@@ -12,7 +12,7 @@ export function withWrites(rows: readonly LedgerRow[], handler: MapHandler): Map
   return { ...handler, writes: distinct([...handler.writes, ...wrote.map(({ type }) => type)]).sort() }
 }
 
-/** The handlers of these rows, with the types that they have got. */
+/** Lists the handlers that appear in these ledger rows, each with the event types it has received. */
 export function handlersSeen(rows: readonly LedgerRow[]): readonly MapHandler[] {
   return Array.from(
     Map.groupBy(rows, ({ name }) => name),
@@ -20,7 +20,10 @@ export function handlersSeen(rows: readonly LedgerRow[]): readonly MapHandler[] 
   ).sort((a, b) => a.name.localeCompare(b.name))
 }
 
-/** An event comes from the handlers that write its source and type. Without a cause or such a handler, from its source. */
+/**
+ * Derives the map's sources and links from ledger rows. A follow-up event is linked to the handlers that write events
+ * of its source and type. Any other event, or one with no such handler, is linked to its source.
+ */
 export function linksOf(rows: readonly LedgerRow[]): Pick<SystemMap, 'sources' | 'links'> {
   const writers = distinct(
     rows.flatMap(({ name, wrote = [] }) => wrote.map(({ source, type }) => ({ name, source, type }))),

@@ -22,14 +22,14 @@ import { withPages } from './with-pages.ts'
 type ReadDeployment = (() => Promise<Deployment>) | undefined
 type Destination = RouteOutline['to'][number]
 
-/** The source of a route that takes all. No real source has this name. */
+/** Placeholder source name for a route that matches every source. A real source name is never empty. */
 const ANY_SOURCE = ''
 
-/** A consumer or worker, with what decides which events it gets. */
+/** A consumer or worker, together with the routes and settings that determine which events it receives. */
 export type MappedConsumer = MapConsumer & {
-  /** `unknown`: only rows of a ledger show that it exists. */
+  /** `unknown` means that it is known only from its ledger rows, so it could be a consumer or a worker. */
   readonly kind: 'consumer' | 'worker' | 'unknown'
-  /** The routes that lead straight to its queue. */
+  /** The routes that send events directly to this consumer's queue. */
   readonly ways: readonly RouteOutline[]
   /** Whether all its handlers and their types are known. */
   readonly isWhole: boolean
@@ -37,21 +37,22 @@ export type MappedConsumer = MapConsumer & {
   readonly decodeFirst?: true
 }
 
-/** What the console's picture and the command `map` are both made of. */
+/** The routing data behind both the console's diagram and the `map` command. */
 export type MapFacts = {
-  /** Undefined if they are not known. */
+  /** The relay's routes, or undefined if they are unknown. */
   readonly routes: readonly RouteOutline[] | undefined
   readonly consumers: readonly MappedConsumer[]
   /** The destinations that are not the queue of a known consumer. */
   readonly foreign: readonly Destination[]
-  /** Some ledger rows were not read. */
+  /** True if only a sample of the ledger rows was read. */
   readonly sampled: boolean
   readonly unchecked: readonly string[]
 }
 
 /**
- * Reads the routes of a deployed system, and the handlers that are declared or have stored a manifest. A sample of
- * each ledger adds what handlers write, and the handlers of versions without a manifest.
+ * Reads the routes and handlers of a deployed system. Handlers come from the deployment's declarations and from the
+ * manifests that consumers store. A sample of each ledger adds the event types that handlers write, and any handlers
+ * that have no manifest.
  */
 export async function readMapFacts(
   system: CheckedSystem,
@@ -133,7 +134,7 @@ export async function readMap(
   }
 }
 
-/** So many of the events that a handler has written in pages are read. */
+/** Maximum number of follow-up events to sample for a handler that commits its work in pages. */
 const SAMPLED_OF_PAGES = 200
 
 type SampledRow = LedgerRow & { readonly ledger: LedgerTable }
@@ -150,7 +151,7 @@ async function sampleLedgers(
       return false
     })
   const whole = await Promise.all(ledgers(system).map(read))
-  // One row stands for all of a handler with pages, and its first pages for the others.
+  // For each handler that commits its work in pages, sample only one ledger row, and only that row's first pages.
   const paging = new Map(rows.filter(({ paged }) => paged).map((row) => [row.name, row]))
   const addPages = (row: SampledRow): Promise<SampledRow> =>
     withPages(row.ledger, row, SAMPLED_OF_PAGES).catch((error: unknown) => {
@@ -161,13 +162,19 @@ async function sampleLedgers(
   return { rows: [...rows, ...paged], sampled: whole.includes(false) || paged.length > 0 }
 }
 
-/** Undefined for a row of a worker, or of a consumer that the system does not name. */
+/**
+ * Finds the consumer that wrote a ledger row. Returns undefined if a worker wrote it, or a consumer that is not listed
+ * in the system.
+ */
 function ownerOf({ consumers, others }: Wiring, row: SampledRow): WiredConsumer | undefined {
   if (others.some(({ name }) => name === consumerPart(row.name))) return undefined
   return matchConsumer(consumers, row).consumers[0]
 }
 
-/** An older sweeper stores no routes, but the relay has them in its settings. */
+/**
+ * Reads the routes from the relay's environment variables. This is the fallback for older sweepers, which do not store
+ * the routes in the table.
+ */
 async function readRelayRoutes(deployment: ReadDeployment, unchecked: Unchecked): Promise<Wiring['routes']> {
   try {
     const relay = (await deployment?.())?.relay
@@ -197,7 +204,7 @@ export function handlersIn(outline: ConsumerOutline): readonly MapHandler[] {
   })
 }
 
-/** A consumer of which only its outline is known. */
+/** Builds a consumer's map entry from just its handler names and event types, without routes. */
 export function outlined(outline: ConsumerOutline): MappedConsumer {
   const { name, ignore, decodeFirst } = outline
   const handlers = handlersIn(outline)
@@ -213,7 +220,10 @@ export function outlined(outline: ConsumerOutline): MappedConsumer {
   }
 }
 
-/** The deployment decides which handlers there are, or else the manifest, or else the rows. */
+/**
+ * Lists a consumer's handlers from the first available source: the deployment's declaration, the consumer's manifest,
+ * or the sampled ledger rows.
+ */
 function handlersOf(
   consumer: WiredConsumer,
   takes: DeclaredTypes,
@@ -248,7 +258,10 @@ function noteOn(
   return notes.filter(Boolean).join(' ') || undefined
 }
 
-/** With `decodeFirst`, any event in the queue may become one of the handler's types. */
+/**
+ * Links a handler to the sources whose routes match its event types. With `decodeFirst` every route counts, because
+ * `decode` can change an event's type.
+ */
 function linksTo({ name, takes }: MapHandler, { ways, decodeFirst }: MappedConsumer) {
   const feeds = ({ type }: RouteOutline): boolean => decodeFirst || takes.some((one) => type?.includes(one) ?? true)
   return ways
@@ -256,7 +269,10 @@ function linksTo({ name, takes }: MapHandler, { ways, decodeFirst }: MappedConsu
     .flatMap(({ source = [ANY_SOURCE] }) => source.map((from) => ({ kind: 'source' as const, from, to: name })))
 }
 
-/** A source has no `types` if one of its routes takes all. */
+/**
+ * Lists the sources in the routes, each with its event types. `types` is empty if one of the source's routes matches
+ * every type.
+ */
 function sourcesOf(routes: readonly RouteOutline[]): SystemMap['sources'] {
   const sending = routes.filter(({ to }) => to.length > 0)
   const ofSource = sending.flatMap(({ source = [ANY_SOURCE], type }) => source.map((name) => ({ name, type })))
@@ -269,7 +285,10 @@ function sourcesOf(routes: readonly RouteOutline[]): SystemMap['sources'] {
   ).sort((a, b) => a.name.localeCompare(b.name))
 }
 
-/** A worker is in no list of consumers, but it stores a manifest without a queue. An older one has only its rows. */
+/**
+ * Finds the workers, which the system does not list. A worker is recognized by a manifest without a queue URL. Workers
+ * of older releases store no manifest, so they are found through their ledger rows.
+ */
 function workersOf({ others }: Wiring, rows: readonly LedgerRow[]): readonly MappedConsumer[] {
   const newestFirst = others.filter(({ queueUrl }) => queueUrl === undefined).sort((a, b) => b.lastSeen - a.lastSeen)
   const known = newestFirst

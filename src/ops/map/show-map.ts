@@ -3,18 +3,22 @@ import { checkSystem, type OutboxSystem } from '../system.ts'
 import { readMapFacts } from './read-map.ts'
 import { type EventMap, whoGets } from './who-gets.ts'
 
-/** Which events to look at. */
+/** Filters for the events that `showMap` reports on. */
 export type MapOptions = {
-  /** Only these types. `*` stands for any text, as in `order.*`. Default: each type that a route or a handler names. */
+  /**
+   * Only these event types. `*` is a wildcard, as in `order.*`. Default: every type that appears in a route or a
+   * handler.
+   */
   readonly types?: readonly string[]
-  /** Only routes that take events of this source. Default: all routes. */
+  /** Only routes that match events from this source. Default: all routes. */
   readonly source?: string
 }
 
 /**
- * Says which consumers and handlers get each type of event. It reads the routes of the sweeper's last run, and the handlers
- * with which each consumer last ran. That takes a few queries, and a scan of at most 1 MB of each ledger. Throws
- * `INVALID_SETTING`, and errors of DynamoDB unchanged. What the role may not read is listed in `unchecked`.
+ * Reports which consumers and handlers receive each event type. It uses the routes that the sweeper stored on its last
+ * run, and the handlers that each consumer had when it last ran. This costs a few queries, and a scan of at most 1 MB
+ * of each ledger. Throws `INVALID_SETTING`, and passes DynamoDB errors through. Reads that IAM denies are listed in
+ * `unchecked`.
  */
 export async function showMap(system: OutboxSystem, options: MapOptions = {}): Promise<EventMap> {
   const checked = checkSystem('showMap', system)

@@ -2,34 +2,39 @@ import type { MaybeUnchecked } from '../unchecked.ts'
 
 export type MapHandler = {
   readonly name: string
-  /** Empty if its types are not known. */
+  /** The event types that the handler subscribes to. Empty if they are unknown. */
   readonly takes: readonly string[]
-  /** The types in its `emits`, and those that it has written, as far as the ledger rows that were read show. */
+  /** The event types that the handler writes, according to its `emits` option and the sampled ledger rows. */
   readonly writes: readonly string[]
-  /** Those of `takes` that no route sends to it. Absent if there are none, or if the routes are not known. */
+  /**
+   * Event types that the handler subscribes to, but that no route delivers to it. Absent if there are none, or if the
+   * routes are unknown.
+   */
   readonly unrouted?: readonly string[]
 }
 
 export type MapConsumer = {
   readonly name: string
-  /** Its file in `dev`, or the routes that lead to it. */
+  /** Display text: the consumer's file name under the `dev` command, otherwise a description of its routes. */
   readonly detail: string
   readonly handlers: readonly MapHandler[]
-  /** What is not known about it. */
+  /** A note for the user that explains which information about this consumer is missing. */
   readonly note?: string
 }
 
 export type SystemMap = MaybeUnchecked & {
   /**
-   * The sources that the routes name. An empty `name` stands for any source, and empty `types` for all. Also the
-   * sources whose events no known handler has written.
+   * The event sources: those listed in the routes, and those of events in the ledger that no known handler wrote. An
+   * empty `name` means any source, and empty `types` means all types.
    */
   readonly sources: readonly { readonly name: string; readonly types: readonly string[] }[]
   readonly consumers: readonly MapConsumer[]
-  /** Events go from this source or handler to that handler. */
+  /** The edges of the map: events flow from the source or handler in `from` to the handler in `to`. */
   readonly links: readonly { readonly kind: 'source' | 'handler'; readonly from: string; readonly to: string }[]
   /** Destinations that are not the queue of a known consumer, with their routes. */
   readonly others: readonly { readonly name: string; readonly detail: string }[]
-  /** Some ledger rows were not read, so `writes` and the links between handlers may lack something. */
+  /**
+   * True if only a sample of the ledger rows was read, so `writes` and the links between handlers may be incomplete.
+   */
   readonly sampled: boolean
 }

@@ -5,15 +5,21 @@ import { ifAny, type MaybeUnchecked } from '../unchecked.ts'
 import { distinct } from './observed-links.ts'
 import type { MapFacts, MappedConsumer } from './read-map.ts'
 
-/** A consumer, worker or destination that gets a type, or that should get it. */
+/** A consumer, worker or destination that receives an event type, or should receive it. */
 export type Receiver = {
   readonly name: string
   /**
-   * `handled`: a route sends the type to these handlers. `worker`: they take it from the table, if it has their source.
-   * `ignored`: the consumer ignores it. `no-handler`: a route sends it to a consumer without a handler for it.
-   * `unrouted`: handlers take it, but no route sends it to them. `indirect`: no route names their queue, but it may come
-   * through a bus. `route-unknown`: handlers take it, and the routes are not known. `handlers-unknown`: a route sends it
-   * to a consumer whose handlers or types are not known. `destination`: it goes to a bus, or a queue of no known consumer.
+   * Whether and how the event type reaches this receiver.
+   *
+   * - `handled`: a route sends the type to the receiver's handlers.
+   * - `worker`: a worker reads these events from the outbox table, if they have the worker's source.
+   * - `ignored`: the consumer ignores the type.
+   * - `no-handler`: a route sends the type to a consumer that has no handler for it.
+   * - `unrouted`: handlers subscribe to the type, but no route sends it to them.
+   * - `indirect`: no route targets the consumer's queue, but the events may arrive through an event bus.
+   * - `route-unknown`: handlers subscribe to the type, but the routes are unknown.
+   * - `handlers-unknown`: a route sends the type to a consumer whose handlers or event types are unknown.
+   * - `destination`: the type goes to an event bus, or to a queue that belongs to no known consumer.
    */
   readonly status:
     | 'handled'
@@ -25,51 +31,64 @@ export type Receiver = {
     | 'route-unknown'
     | 'handlers-unknown'
     | 'destination'
-  /** Those that take the type, as `consumer/handler`. */
+  /** The handlers that subscribe to the event type, as `consumer/handler`. */
   readonly handlers: readonly string[]
-  /** The routes that send it there, as positions in `routes`. */
+  /** The routes that send the event type to this receiver, as indexes into the map's `routes`. */
   readonly routes: readonly number[]
 }
 
-/** Who gets which event. */
+/** Describes which consumers and handlers receive each event type. */
 export type EventMap = MaybeUnchecked & {
-  /** The source that you have asked for. All answers are only about its events. */
+  /** The `source` filter that you passed. If it is set, the map covers only events from this source. */
   readonly source?: string
   readonly types: readonly {
     readonly type: string
-    /** Whether a handler gets it. `unknown` if that depends on something that is not known. */
+    /**
+     * Whether any handler receives this event type. `unknown` if the available routes and handlers are not enough to
+     * tell.
+     */
     readonly handled: 'yes' | 'no' | 'unknown'
     readonly receivers: readonly Receiver[]
-    /** The routes that take it, as positions in `routes`. That includes routes without a destination. */
+    /**
+     * The routes that match this event type, as indexes into the map's `routes`. Includes routes without a destination.
+     */
     readonly routes: readonly number[]
-    /** The handlers that have it in `emits`, or have written it in a sample of the ledgers. */
+    /** The handlers that declare this event type in `emits`, or that wrote it according to the sampled ledger rows. */
     readonly writtenBy: readonly string[]
   }[]
-  /** Who gets a type that nothing names. Empty if you have asked for exact types. */
+  /**
+   * The catch-all receivers, which get event types that no route or handler lists. Empty if you asked for exact types
+   * only.
+   */
   readonly otherTypes: readonly Receiver[]
-  /** The patterns that you have asked for, and that no known type fits. */
+  /** The wildcard patterns that you passed and that match no known event type. */
   readonly unmatched: readonly string[]
-  /** Without `source` or `type`, a route takes all. Absent if the routes are not known. */
+  /**
+   * The relay's routes. A route without `source` matches every source, and one without `type` every type. Absent if the
+   * routes are unknown.
+   */
   readonly routes?: readonly {
     readonly source?: readonly string[]
     readonly type?: readonly string[]
     readonly to: readonly string[]
   }[]
-  /** All consumers and workers, each with its handlers. `types` is empty if they are not known. */
+  /** All consumers and workers, each with its handlers. A handler's `types` is empty if its event types are unknown. */
   readonly consumers: readonly {
     readonly name: string
     readonly kind: 'consumer' | 'worker' | 'unknown'
     readonly handlers: readonly { readonly name: string; readonly types: readonly string[] }[]
   }[]
-  /** Some ledger rows were not read, or may not be read. So `writtenBy` may lack handlers. */
+  /** True if some ledger rows were skipped or could not be read, so `writtenBy` may be incomplete. */
   readonly sampled: boolean
-  /** What is not known about a consumer, and names that look like patterns. */
+  /**
+   * Notes about consumers whose details are unknown, and about source or type names that look like wildcard patterns.
+   */
   readonly notes: readonly string[]
 }
 
 type Question = { readonly types?: readonly string[]; readonly source?: string }
 
-/** No event has this type, so only routes for all types take it. */
+/** Placeholder for any unlisted event type. No real type is empty, so only catch-all routes match it. */
 const OTHER_TYPE = ''
 
 export function whoGets(facts: MapFacts, { types: asked = [], source }: Question = {}): EventMap {
@@ -121,7 +140,7 @@ export function whoGets(facts: MapFacts, { types: asked = [], source }: Question
   }
 }
 
-/** Whether `type` has the parts between the stars of `pattern`, in their order. */
+/** Whether `type` matches `pattern`, in which `*` is a wildcard. */
 function fits(pattern: string, type: string): boolean {
   const [first = '', ...parts] = pattern.split('*')
   const last = parts.pop() ?? ''
@@ -138,7 +157,9 @@ function positionsOf({ routes = [] }: MapFacts, some: readonly RouteOutline[]): 
   return some.map((route) => routes.indexOf(route))
 }
 
-/** `taking`: the routes that take the type. */
+/**
+ * Lists the consumers, workers and destinations for an event type. `taking` contains the routes that match the type.
+ */
 function receiversOf(facts: MapFacts, type: string, taking: readonly RouteOutline[]): readonly Receiver[] {
   const toBus = taking.filter(({ to }) => facts.foreign.some((one) => one.queueUrl === undefined && has(to, one.name)))
   const consumers = facts.consumers.flatMap((consumer): readonly Receiver[] => {
@@ -170,7 +191,10 @@ function ifRouted(consumer: MappedConsumer, type: string, handlers: readonly str
   return consumer.isWhole ? 'no-handler' : 'handlers-unknown'
 }
 
-/** Undefined if the consumer has nothing to do with the type. */
+/**
+ * Returns a consumer's status for an event type that no route sends to its queue. Undefined if the consumer neither
+ * handles nor ignores the type.
+ */
 function ifNotRouted(
   { kind, ways, ignore, decodeFirst }: MappedConsumer,
   type: string,
@@ -179,7 +203,8 @@ function ifNotRouted(
 ): Receiver['status'] | undefined {
   if (handlers.length === 0) return ignore?.includes(type) ? 'ignored' : undefined
   if (kind === 'worker') return 'worker'
-  // Its `decode` may give this type to an event of any other one.
+  // With `decodeFirst`, the consumer's `decode` could convert any routed event into this type, so the routes prove
+  // nothing.
   if (kind === 'unknown' || !routes.areKnown || (decodeFirst && ways.length > 0)) return 'route-unknown'
   return ways.length === 0 && routes.goToBus ? 'indirect' : 'unrouted'
 }
@@ -190,13 +215,14 @@ function verdictOn(
   source?: string,
 ): 'yes' | 'no' | 'unknown' {
   const statuses = receivers.map(({ status }) => status)
-  // A worker takes the events of one source, and does not record which.
+  // A worker handles events of only one source, which it does not record. So it counts as a sure receiver only without
+  // a source filter.
   if (statuses.includes('handled') || (statuses.includes('worker') && source === undefined)) return 'yes'
   const isSure = statuses.every((status) => status === 'ignored' || status === 'no-handler' || status === 'unrouted')
   return isSure && routes !== undefined && consumers.every(({ kind }) => kind !== 'unknown') ? 'no' : 'unknown'
 }
 
-/** Consumers with the same note share it. */
+/** Returns the notes about the consumers, merging identical notes into one line. */
 function notesOn(consumers: readonly MappedConsumer[]): readonly string[] {
   return Array.from(Map.groupBy(consumers, noteOn)).flatMap(([note, same]) =>
     note === undefined ? [] : `${same.map(({ name }) => name).join(', ')}: ${note}`,

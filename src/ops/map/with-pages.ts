@@ -3,7 +3,10 @@ import type { LedgerTable } from '../../ledger/items.ts'
 import { emptyLedgerEntry } from '../../ledger/ledger-entries.ts'
 import type { LedgerRow, WrittenEvent } from '../../ledger/ledger-row.ts'
 
-/** A row names only the events of its handler's last page. This adds those of the other pages to `wrote`, up to `most`. */
+/**
+ * If a handler commits its work in pages, the ledger row's `wrote` lists only the events written by the last page. This
+ * adds up to `most` events from the earlier pages.
+ */
 export async function withPages<Row extends LedgerRow>(
   ledger: LedgerTable,
   row: Row,

@@ -9,15 +9,19 @@ import { areDeclared, consumerPart, handlersOf, hasHandler, suggest, undeclaredE
 import { type Deployed, readDeployed } from '../wiring/wiring.ts'
 
 export type KnownNames = MaybeWarned & {
-  /** Whether a handler of this name is known. If not, the name may be wrong, and then nothing stops. */
+  /**
+   * Whether a handler with this name is known. If not, the name may be misspelled, in which case the pause has no
+   * effect.
+   */
   readonly confirmed: boolean
-  /** The handlers that are known: those that are declared, or else those that last ran. */
+  /** The known handlers: those that the deployment declares, or else those of the version that last ran. */
   readonly handlers: readonly string[]
 }
 
 /**
- * Finds the ledgers that need the pause of a handler or consumer: all of them if its consumer is unknown. Throws
- * `INVALID_SETTING` if the deployment declares that consumer's handlers, and no version has had this one.
+ * Finds the ledgers in which to store a pause, or returns all ledgers if the consumer is unknown. Throws
+ * `INVALID_SETTING` if the consumer's handlers are declared, and no current or earlier version has a handler with this
+ * name.
  */
 export async function findPaused(
   system: CheckedSystem,
@@ -29,7 +33,8 @@ export async function findPaused(
   // During a deployment, a handler that is no longer declared may still run.
   const versions = [...owners.flatMap(({ manifests = [] }) => manifests), ...deployed.others]
   const hasRun = versions.some((one) => hasHandler(one, name))
-  // After a rollback to a version without manifests, the newest one may lack a handler that runs.
+  // If the name is in no recorded handler list, also check the ledger rows. After a rollback to a release that does not
+  // record its handlers, the lists may be outdated.
   const isRecorded = hasRun || areDeclared(owners)
   const all = await Promise.all(
     ledgers(system).map(async (ledger) => {
@@ -55,7 +60,10 @@ export async function findPaused(
   }
 }
 
-/** The handlers that are declared, or last ran. `isWhole`: no consumer of this ledger lacks such a list. */
+/**
+ * Lists a ledger's handlers, as declared by the deployment or recorded in the last run. `isWhole` is true if this
+ * covers every consumer of the ledger.
+ */
 function listedIn(
   { consumers, others }: Deployed,
   ledger: LedgerTable,
@@ -67,7 +75,10 @@ function listedIn(
   return { listed, isWhole: listed.length > 0 && own.every((one) => handlersOf(one).length > 0) }
 }
 
-/** Older versions store no manifest, so only a sample of their rows has their names. It has `name` if that has an open failure. */
+/**
+ * Collects handler names from a sample of ledger rows, for older releases that do not record their handlers. `name` is
+ * always found if it has a retrying or dead event.
+ */
 async function handlersOnRows(ledger: LedgerTable, name: string): Promise<readonly string[]> {
   const names = new Set<string>()
   const isWhole = await scanLedger(ledger, (row) => names.add(row.name))

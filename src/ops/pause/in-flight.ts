@@ -14,7 +14,10 @@ export function* aboutFillingQueues({ consumers }: Queues): Generator<Concern> {
       yield { kind: 'filling', text: `${name} has ${count(queue.inFlight, 'message')} in flight. ${LIMIT}` }
 }
 
-/** A second limit, with the same number. A long queue that flows is sound, so this is only a note. */
+/**
+ * Notes when a FIFO queue approaches 120,000 messages, beyond which SQS does not look for deliverable ones. This is not
+ * reported as a problem, because a long queue is healthy as long as it is draining.
+ */
 export function* aboutLongQueues({ consumers }: Queues): Generator<Notice> {
   for (const { name, queue } of consumers) {
     const messages = queue.visible + queue.inFlight
@@ -26,13 +29,19 @@ export function* aboutLongQueues({ consumers }: Queues): Generator<Notice> {
   }
 }
 
-/** A repair cannot tell which of its events are still in the queue, and adds a message for each. */
+/**
+ * Warns if a repair would bring the queue close to the SQS in-flight limit. A repair adds a message for every event,
+ * because it cannot tell which are still queued.
+ */
 export function warnBeforeRepair(name: string, { visible, inFlight }: QueueDepth, more: number): string | undefined {
   if (visible + inFlight + more < IN_FLIGHT.warning) return undefined
   return `The repair would add ${count(more, 'message')} to the ${(visible + inFlight).toLocaleString('en')} in the queue of ${name}. ${LIMIT}. If a handler is paused or failing, fix that first.`
 }
 
-/** During a pause, the messages that are visible now will be in flight too. */
+/**
+ * Warns if a pause would bring the queue close to the SQS in-flight limit. Visible messages count too, because they
+ * will wait in flight during the pause.
+ */
 export function warnBeforePause(name: string, { visible, inFlight }: QueueDepth): string | undefined {
   if (visible + inFlight < IN_FLIGHT.warning) return undefined
   return `The queue of ${name} has ${count(visible + inFlight, 'message')}. ${LIMIT}, also for other handlers.`

@@ -15,8 +15,9 @@ import { warnBeforePause } from './in-flight.ts'
 export type PauseState = Pause & {
   readonly ledgerTable: string
   /**
-   * When SQS would delete the oldest of its events, in ms since 1970. Without `readOldestMessage`, it counts from the
-   * start of the pause or the oldest open failure, and an older message goes earlier. Absent for workers.
+   * When the oldest paused event reaches the queue's retention period, in epoch milliseconds. Without
+   * `readOldestMessage`, this is estimated from the start of the pause or the oldest retrying event, so an older
+   * message can expire sooner. Absent for workers.
    */
   readonly deadline?: number
 }
@@ -29,11 +30,11 @@ export type ResumeOptions = {
 }
 
 export type PauseOptions = ResumeOptions & {
-  /** Who does this. Recorded. 1–64 printable ASCII characters. */
+  /** The operator's name, which is recorded. 1–64 printable ASCII characters. */
   readonly by: string
-  /** Why. Recorded. 1–128 bytes. */
+  /** The reason for the pause, which is recorded. 1–128 bytes. */
   readonly reason?: string
-  /** When the pause ends by itself, in ms since 1970. Default: it lasts until `resume`. */
+  /** When the pause ends automatically, in epoch milliseconds. Default: it lasts until `resume`. */
   readonly until?: number
 }
 
@@ -41,17 +42,18 @@ const RESUME = { name: true, dryRun: true } satisfies Record<keyof ResumeOptions
 const PAUSE = { ...RESUME, by: true, reason: true, until: true } satisfies Record<keyof PauseOptions, true>
 
 export type PauseReport = KnownNames & {
-  /** One for each ledger that got the pause. */
+  /** One entry for each ledger in which the pause is stored. */
   readonly pauses: readonly PauseState[]
 }
 
 /**
- * Pauses a handler or a consumer. Within 10 seconds, it starts no more events. They wait in their queue, in order, and
- * use up no attempts. The pause is stored in the ledger, so it survives deployments. Their messages count as in flight, and
- * at 120,000 the queue delivers nothing more: `warnings` says so once it has half as many.
+ * Pauses a handler or a consumer. Within 10 seconds, it stops starting new events. They wait in their queue, in order,
+ * and use up no attempts. The pause is stored in the ledger, so it survives deployments. Paused messages count toward
+ * the SQS limit of 120,000 in-flight messages, at which the queue stops delivering. `warnings` tells you if the queue
+ * already has half that many.
  *
- * Throws `INVALID_SETTING`, also for an unknown handler of a consumer whose `handlers` are declared, and errors of the
- * AWS SDK unchanged.
+ * Throws `INVALID_SETTING` for invalid options, or for an unknown handler if the consumer's `handlers` are declared.
+ * Throws AWS SDK errors unchanged.
  */
 export async function pause(system: OutboxSystem, options: PauseOptions): Promise<PauseReport> {
   checkOptions('pause', options, PAUSE)
@@ -68,7 +70,7 @@ export async function pause(system: OutboxSystem, options: PauseOptions): Promis
     const consumer = consumerOf(checked, { ledger, name })
     const filling = consumer && warnBeforePause(consumer.name, await readQueueDepth(checked.sqs, consumer.queueUrl))
     if (filling !== undefined) warnings.push(filling)
-    // A repeated pause keeps its start, because events have waited since then.
+    // If the name is already paused, keep the original start time, because events have been waiting since then.
     const since = (await listPauses(ledger)).find((one) => one.name === name)?.operator?.since ?? at
     const operator = { by, since, ...omitUndefined({ reason, until }) }
     pauses.push(await withDeadline(checked, ledger, { name, operator }))
@@ -87,8 +89,8 @@ export type ResumeReport = {
 }
 
 /**
- * Ends the pause with this name, whether an operator or the handler has set it. A consumer and each of its handlers have
- * pauses of their own. Throws `INVALID_SETTING`, and errors of the AWS SDK unchanged.
+ * Ends the pause with this name, whether an operator or the handler set it. Resuming a consumer does not end the pauses
+ * of its individual handlers, or the other way around. Throws `INVALID_SETTING`, and AWS SDK errors unchanged.
  */
 export async function resume(system: OutboxSystem, options: ResumeOptions): Promise<ResumeReport> {
   checkOptions('resume', options, RESUME)

@@ -5,19 +5,24 @@ import { ifAllowed, type Unchecked } from '../unchecked.ts'
 import { type HandlerRow, readHandlers, staysDiscarded } from './read-handlers.ts'
 import type { ReplayOptions } from './replay-options.ts'
 
-/** What a replay does with one event. */
+/** Which handlers a replay sends one event to, or why it skips the event. */
 export type HandlerChoice = {
-  /** The handlers that get it, each with the state of its ledger row. `unknown`: the ledger cannot be read. */
+  /**
+   * The handlers that will receive the event, each with the state of its ledger row. The state is `unknown` if the
+   * ledger cannot be read.
+   */
   readonly subscribers: readonly {
     readonly name: string
     readonly state: State | 'unknown'
     readonly hasFinished?: boolean
-    /** It goes on from its cursor, so it writes no page again. */
+    /**
+     * True if the handler will resume from its saved cursor, without repeating the pages of work that it has committed.
+     */
     readonly hasCursor?: boolean
   }[]
-  /** The handlers for which it stays discarded. */
+  /** The handlers that are skipped because an operator discarded the event for them. */
   readonly discarded: readonly string[]
-  /** Why no handler gets it. Absent if none needs it. */
+  /** Why the event is sent to no handler. Absent if it is sent, or if all handlers have already finished it. */
   readonly because?: 'dead' | 'discarded' | 'too-old' | 'other-type'
 }
 
@@ -30,7 +35,10 @@ export const subscriberOf = ({ name, row }: HandlerRow): HandlerChoice['subscrib
   hasCursor: cursorOf(row) !== undefined,
 })
 
-/** Chooses all handlers but those for which an event was discarded. Errors of the AWS SDK stop the replay. */
+/**
+ * Returns a function that selects the requested handlers for an event, except those for which an operator discarded it.
+ * AWS SDK errors stop the replay.
+ */
 export function chooseUndiscarded(
   system: CheckedSystem,
   { ledgerTable }: ConsumerResources,
@@ -39,7 +47,8 @@ export function chooseUndiscarded(
 ): Choose {
   const ledger = ledgerNamed(system, ledgerTable)
   const names = [...new Set(handlers)]
-  // The role of an older version may replay without reading the ledger.
+  // IAM roles created for older releases cannot read the ledger. They must still be able to replay, so a denial only
+  // adds this warning.
   const denied = `which events were discarded, so none is left out: that needs dynamodb:BatchGetItem on table ${ledgerTable}`
   let isDenied = false
   return async (row) => {

@@ -7,10 +7,13 @@ import { knownSince } from './ledger-retention.ts'
 import type { ReplayOptions } from './replay-options.ts'
 import { readKeepSeconds } from './stale-start.ts'
 
-/** How far back the outbox table has all its rows, in ms since 1970. */
+/** How far back the outbox table is complete. Rows older than `at` (epoch milliseconds) may have expired. */
 export type Horizon = { readonly at: number; readonly hidesEvents: boolean }
 
-/** `hidesEvents`: the selection reaches back beyond the horizon, and the system is old enough to have lost rows. */
+/**
+ * Finds how far back the outbox table is complete. `hidesEvents` is true if the replay starts before that time, and the
+ * system is old enough for rows to have expired.
+ */
 export async function readHorizon(
   system: CheckedSystem,
   consumer: WiredConsumer,
@@ -21,7 +24,8 @@ export async function readHorizon(
   const at = clock.now() - keepSeconds * 1000
   if (from >= at) return { at, hidesEvents: false }
   if (knownSince(consumer) < at) return { at, hidesEvents: true }
-  // A function that never started has no manifest of that time.
+  // Also check the table's age. The system can be older than the consumer's first manifest, because a consumer that
+  // fails to start writes none.
   const described = await ifAllowed(dynamo.send(new DescribeTableCommand({ TableName })), 'its age', new Set())
   return { at, hidesEvents: described === undefined || Number(described.Table?.CreationDateTime) < at }
 }

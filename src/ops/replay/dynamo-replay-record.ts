@@ -7,19 +7,25 @@ import { type Attributes, type ItemUpdate, numberValue, updateItem } from '../st
 import type { CheckedSystem } from '../system.ts'
 import type { Position } from './walk-table.ts'
 
-/** Partition key of the records of replays. No event has it, and the index never contains it. */
+/**
+ * Partition key of the replay checkpoints in the outbox table. No event uses this key, and these items never appear in
+ * the GSI.
+ */
 const REPLAY_PK = 'H#replay'
-/** A replay that is not finished after this time starts from the beginning. */
+/** TTL of a replay's checkpoint. After it expires, running an unfinished replay again starts from the beginning. */
 const KEEP_SECONDS = 30 * 86_400
 
 /** A replay that is running or has ended. */
 export type ReplayRecord = {
   readonly name: string
-  /** When the replay began, in ms. This is also the round of the replayed events. */
+  /**
+   * When the replay began, in epoch milliseconds. It is also the messages' round number, which keeps the consumer from
+   * dropping them as duplicates.
+   */
   readonly round: number
-  /** Undefined at the beginning. */
+  /** The checkpoint to resume from. Undefined until the first one is saved. */
   readonly position?: Position | undefined
-  /** When the replay had sent its last event, in ms. */
+  /** When the replay finished sending, in epoch milliseconds. */
   readonly ended?: number
 }
 
@@ -27,18 +33,19 @@ type Beginning = {
   readonly name: string
   readonly again: boolean
   readonly entry: HistoryEntry
-  /** What continues it, for `status`. */
+  /** The CLI command that resumes this replay. It is stored so that `status` can print it. */
   readonly command?: string
 }
 
 /**
- * Starts a replay, or finds the one with this name:
+ * Creates the record of a new replay, or returns the existing record with this name, so that an interrupted replay
+ * resumes:
  *
- *     operator: starts (round 7) ── sends 1, 2 in round 7 ── crashes
- *     again:    refused, finds round 7 ── sends 2 in round 7: already handled ── sends 3, 4 … ── ends
+ *     first run:  creates the record (round 7) ── sends events 1, 2 ── crashes
+ *     second run: finds the record (round 7) ── resends 2, which is dropped as a duplicate ── sends 3, 4 … ── ends
  *
- * If two run at the same time, they share one round, and each handler runs once in it. `again`: repeats a replay that
- * has ended. `former`: a new record takes over its round and its end.
+ * Concurrent runs share one round number, and a handler runs an event only once per round. `again` restarts a finished
+ * replay. If a legacy record is passed as `former`, the new record inherits its round and end time.
  */
 export async function beginReplay(
   system: CheckedSystem,
@@ -68,7 +75,10 @@ export async function beginReplay(
   return found === undefined ? recordOf(name, set) : recordOf(name, found)
 }
 
-/** The same replay as commit cf28da9 has recorded it. It goes on in its round, in which each handler runs once. */
+/**
+ * Reads a replay's record in the legacy format of commit cf28da9. Resuming with that record's round number keeps
+ * handlers from running the same events twice.
+ */
 export async function findFormerReplay(
   { dynamo, outboxTable, clock }: CheckedSystem,
   name: string,
@@ -82,7 +92,7 @@ export async function findFormerReplay(
     : undefined
 }
 
-/** Stores how far the replay has come. If it has ended or was started again meanwhile, nothing changes. */
+/** Saves the replay's checkpoint. Does nothing if the replay has finished or been restarted in the meantime. */
 export async function noteProgress(
   system: CheckedSystem,
   { name, round }: ReplayRecord,
@@ -93,20 +103,25 @@ export async function noteProgress(
   await update(system, name, { set, condition, values: { ':mine': numberValue(round) } })
 }
 
-/** The record stays, so that the same command replays nothing if somebody runs it again. */
+/** Marks the replay as finished. The record is kept, so that running the same command again sends nothing. */
 export async function endReplay(system: CheckedSystem, { name, round }: ReplayRecord): Promise<void> {
   const set = { ended: numberValue(system.clock.now()) }
   await update(system, name, { set, condition: '#round = :mine', values: { ':mine': numberValue(round) } })
 }
 
-/** `changed`: when it last stored its position, in ms. Older versions store neither that nor the `command`. */
+/**
+ * A replay as `listReplays` returns it. `changed` is the time of its last checkpoint, in epoch milliseconds. Older
+ * releases store neither `changed` nor `command`.
+ */
 export type ListedReplay = Omit<ReplayRecord, 'position'> & {
   readonly by: string
   readonly changed?: number
   readonly command?: string
 }
 
-/** All records that have not expired, except those of commit cf28da9. Rejects with the errors of the AWS SDK. */
+/**
+ * Lists all unexpired replay records, except those in the legacy format of commit cf28da9. Rejects with AWS SDK errors.
+ */
 export async function listReplays({ dynamo, outboxTable, clock }: CheckedSystem): Promise<readonly ListedReplay[]> {
   if (outboxTable === undefined) return []
   const query = { KeyConditionExpression: 'pk = :pk', ExpressionAttributeValues: { ':pk': { S: REPLAY_PK } } }
@@ -143,7 +158,10 @@ function recordOf(name: string, item: Attributes): ReplayRecord {
   }
 }
 
-/** Older versions store `afterPk` and `afterSk`. If one of them starts a replay again, it leaves an old `position`. */
+/**
+ * Parses the checkpoint, which older releases store as `afterPk` and `afterSk`. Those releases leave a stale `position`
+ * behind when they restart a replay, so `position` is used only if its round number matches.
+ */
 function positionOf({ round, position, afterPk, afterSk }: Attributes): Position | undefined {
   const stored: (Position & { readonly round: number }) | null = JSON.parse(position?.S ?? 'null')
   if (stored?.round === Number(round?.N)) return stored

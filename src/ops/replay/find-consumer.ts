@@ -8,8 +8,8 @@ import { readDeployed, type WiredConsumer } from '../wiring/wiring.ts'
 import type { ReplayOptions } from './replay-options.ts'
 
 /**
- * Finds the consumer whose queue gets a replay: by its name in the system, or else by its name in `createConsumer`.
- * Throws `INVALID_SETTING` if there is none, or more than one.
+ * Finds the consumer to replay into. It matches the names in `system.consumers` first, then the names passed to
+ * `createConsumer`. Throws `INVALID_SETTING` unless exactly one consumer matches.
  */
 export async function findConsumer(
   system: CheckedSystem,
@@ -18,7 +18,8 @@ export async function findConsumer(
 ): Promise<WiredConsumer> {
   const name = into ?? consumerPart(handler)
   const named = byName(system.consumers, name, into)
-  // Other ledgers are only read to find the consumer. The role may not allow them.
+  // If the name already identifies the consumer, read only its ledger, because IAM may deny access to the other
+  // ledgers.
   const consumers = system.consumers.filter(({ ledgerTable }) => ledgerTable === (named[0]?.ledgerTable ?? ledgerTable))
   const deployed = await readDeployed({ ...system, consumers, ledgerTables: [] }, unchecked)
   const fitting = deployed.consumers.filter((one) => one.name === (named[0]?.name ?? one.name))
@@ -40,7 +41,7 @@ export async function findConsumer(
 
 function byName(consumers: readonly ConsumerResources[], name: string, into?: string): readonly ConsumerResources[] {
   const same = consumers.filter((one) => one.name === name)
-  // In `dev`, a consumer also answers to the name of its file, which its queue has.
+  // The `dev` command names each queue after the consumer's file, so accept that file name too.
   return same.length > 0 ? same : consumers.filter(({ queueUrl }) => queueUrl.endsWith(`/${into}.fifo`))
 }
 

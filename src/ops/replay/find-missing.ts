@@ -23,9 +23,10 @@ export function renameWarnings(consumer: WiredConsumer, { handlers = [], from = 
 }
 
 /**
- * Chooses the handlers that have not finished an event. `too-old`: the ledger may have forgotten it. `other-type`: no
- * handler takes its type. `doubts` tells afterwards what such a replay could not repair. Throws `INVALID_USE` if the
- * ledger is empty.
+ * Prepares `replay --missing`. The returned `choose` selects the handlers that have not finished an event. It skips the
+ * event as `too-old` if its ledger rows may have expired, or as `other-type` if no handler subscribes to its type.
+ * After the replay, `doubts` returns warnings about losses that it could not repair. Throws `INVALID_USE` if the ledger
+ * is empty.
  */
 export async function chooseMissing(
   system: CheckedSystem,

@@ -3,12 +3,15 @@ import { handlersOf, hasHandler, lastWith, typesIn, typesOfHandler } from '../wi
 import type { WiredConsumer } from '../wiring/wiring.ts'
 import { ranUntil } from './ledger-retention.ts'
 
-/** A handler that `name` may have replaced. `until`: when it may have run for the last time, in ms since 1970. */
+/**
+ * A possible rename of the handler `former` to `name`. `until` is the latest time at which `former` may have run, in
+ * epoch milliseconds.
+ */
 export type FormerName = { readonly name: string; readonly former: string; readonly until: number }
 
 /**
- * Finds the handlers that were removed when this one came, and took one of its types. No record says whether that was a
- * rename, so a replay only warns of them.
+ * Finds possible earlier names of a handler: removed handlers that share an event type with it, and were never deployed
+ * together with it. Renames are not recorded, so a replay uses this guess only for warnings.
  */
 export function formerNames(consumer: WiredConsumer, name: string): readonly FormerName[] {
   const { manifests = [] } = consumer

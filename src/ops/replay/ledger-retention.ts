@@ -2,19 +2,26 @@ import { MANIFEST_EVERY_MS, type Manifest } from '../../ledger/dynamo-manifests.
 import { sampleRetention } from '../../ledger/dynamo-reads.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
 
-/** Whether the ledger may have forgotten an event that was first delivered at this time, in ms since 1970. */
+/**
+ * Tells whether an event's ledger rows may have expired, given the time of its first delivery in epoch milliseconds.
+ */
 export type MayHaveExpired = (deliveredAt: number) => boolean
 
-/** Until when a version may have run, in ms since 1970. */
+/**
+ * The latest time at which a consumer version may have run, in epoch milliseconds. `lastSeen` is refreshed only
+ * periodically, so one interval is added.
+ */
 export const ranUntil = ({ lastSeen }: Manifest): number => lastSeen + MANIFEST_EVERY_MS
 
-/** When the consumer stored its first manifest, in ms since 1970. Infinity if it has none. */
+/** When the consumer first recorded its handlers in a manifest, in epoch milliseconds. Infinity if it never has. */
 export const knownSince = ({ manifests = [] }: WiredConsumer): number =>
   Math.min(...manifests.map(({ firstSeen }) => firstSeen))
 
 /**
- * The shortest retention of the versions that may have handled an event counts. For the time before the first manifest,
- * only the rows can tell. Undefined if the ledger has neither manifests nor rows. Rejects with errors of the AWS SDK.
+ * Returns a function that tells whether an event's ledger rows may have expired. It assumes the shortest retention of
+ * all consumer versions that may have handled the event. For events older than the first manifest, the retention is
+ * estimated from sampled rows. Returns undefined if the ledger has neither manifests nor rows. Rejects with AWS SDK
+ * errors.
  */
 export async function readLedgerRetention(consumer: WiredConsumer): Promise<MayHaveExpired | undefined> {
   const { manifests = [], current, ledger } = consumer

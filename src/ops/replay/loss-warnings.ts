@@ -9,10 +9,13 @@ import type { FormerName } from './former-names.ts'
 import { knownSince } from './ledger-retention.ts'
 import type { HandlerRow } from './read-handlers.ts'
 
-/** What a replay of missing events has seen, and cannot repair. */
+/** Warnings about problems that `replay --missing` noticed but cannot repair. */
 export type LossWarnings = { readonly warnings: readonly string[]; readonly mayBeLost: boolean }
 
-/** An event whose ledger rows were read. `at`: its first delivery, in ms since 1970. */
+/**
+ * An event and its ledger rows, as read during the replay. `at` is the time of its first delivery, in epoch
+ * milliseconds.
+ */
 type Seen = {
   readonly id: string
   readonly type: string
@@ -22,10 +25,16 @@ type Seen = {
   readonly handledBy: readonly FormerName[]
 }
 
-/** A redriven event that has not run for this long is no longer just on its way. `status` has this limit for messages. ms */
+/**
+ * A redriven event that has not run after this many milliseconds may be lost. The `status` command uses the same
+ * threshold for late messages.
+ */
 const REDRIVEN_LATE_MS = 300_000
 
-/** Collects the signs that "nothing is missing" would be a wrong answer. */
+/**
+ * Collects signs of lost events that `replay --missing` cannot resend, so that an empty result is not mistaken for
+ * "nothing was lost".
+ */
 export function collectLossWarnings(
   consumer: WiredConsumer,
   horizon: Horizon,
@@ -54,7 +63,8 @@ export function collectLossWarnings(
   }
   const doubts = (): LossWarnings => {
     const waited = oldest === undefined ? 0 : waitOf(consumer, oldest)
-    // SQS keeps a message longer than the outbox keeps its row. So an outage shows only in the oldest rows.
+    // SQS retains a message longer than the outbox retains its row, so a message that expired in SQS has no row left.
+    // The only sign of such an outage is that the oldest remaining event waited a long time.
     const wasBehind = horizon.hidesEvents && waited > (clock.now() - horizon.at) / 2
     const warnings = [
       ...Array.from(repeated, ([former, events]) => `${former} has already handled ${events} of these events.`),
@@ -70,10 +80,13 @@ export function collectLossWarnings(
   return { notice, doubts }
 }
 
-/** How long an event waited for its first handler, in ms. 0 if that is not known, as after a rerun or for a new handler. */
+/**
+ * How long an event waited until its first handler ran, in milliseconds. Returns 0 if unknown, such as after a redrive
+ * or replay, or for a new handler.
+ */
 function waitOf({ manifests = [], ledger }: WiredConsumer, { type, at, rows }: Seen): number {
   const stored = rows.flatMap(({ row }) => row ?? [])
-  // Only the message of the first delivery leaves a version.
+  // Measure only rows from the original delivery. Rows created by a redrive or replay have no `version`.
   if (stored.length > 0)
     return Math.min(...stored.map((row) => (row.round === 0 && row.version ? (row.since ?? row.changed) - at : 0)))
   const wasOwed = manifests.some(

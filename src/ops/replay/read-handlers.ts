@@ -6,11 +6,14 @@ import { stateOf, wasHandled } from '../../ledger/state.ts'
 import type { PendingRow } from '../../table/read-row.ts'
 import { eventIn, identityOf } from '../store/row-event.ts'
 
-/** What the ledger has about an event for one handler. */
+/** The ledger row of one event for one handler. */
 export type HandlerRow = {
   readonly name: string
   readonly own: LedgerRow | undefined
-  /** Its own row, or that of "no handler of this consumer": such a dead letter belongs to all handlers. */
+  /**
+   * The handler's own row, or else the `<consumer>/-` row. The latter is a dead letter that never reached a handler, so
+   * it applies to all handlers.
+   */
   readonly row: LedgerRow | undefined
 }
 
@@ -30,19 +33,24 @@ export async function readHandlers(
     ).filter((one) => one !== undefined)
   const event = eventIn(row.body)
   const found = await read(identityOf(row).id)
-  // If an event of another source has taken the id, this one is stored under a longer id.
+  // If an event from another source already uses the same id, the ledger stores this event under an id that includes
+  // its source.
   const own = found.filter((one) => event === undefined || (one.event ?? event).source === event.source)
   const rows = event === undefined || own.length === found.length ? own : [...own, ...(await read(sourcedId(event)))]
   const rowOf = (name: string): LedgerRow | undefined => rows.find((one) => one.name === name)
   return handlers.map((name) => ({ name, own: rowOf(name), row: rowOf(name) ?? rowOf(unhandled(name)) }))
 }
 
-/** The ledger's name for "no handler of this consumer". */
+/**
+ * Converts `<consumer>/<handler>` to `<consumer>/-`, the name under which the ledger stores messages that reached no
+ * handler.
+ */
 export const unhandled = (name: string): string => name.replace(/\/.*/, '/-')
 
 /**
- * Whether an operator has given the event up for this handler. If the handler had finished it before, only a failed rerun
- * was given up, and a rebuild without the event would end in an old state.
+ * Whether a replay must skip the event because an operator discarded it for this handler. False if the handler had
+ * handled it earlier: the operator then discarded only a failed repetition, and rebuilding a read model without the
+ * event would leave outdated data.
  */
 export function staysDiscarded({ row }: HandlerRow): boolean {
   return stateOf(row) === 'discarded' && !wasHandled(row)

@@ -7,9 +7,9 @@ import { groupText } from '../words.ts'
 import { groupsOf, type ReplayOptions } from './replay-options.ts'
 
 /**
- * Throws `INVALID_USE` if a handler holds a selected group. The replay would park its finished events behind the newer
- * ones. It finds nothing without the ledger's index. For a hold that it does not see, the consumer runs the newer events
- * once more at the end.
+ * Throws `INVALID_USE` if a selected group is blocked (held) by a dead letter, because the replayed events would be
+ * parked behind newer events and run out of order. The check needs the ledger's GSI. If it misses a held group, the
+ * consumer restores the order by running the newer events again at the end.
  */
 export async function refuseHeld(
   system: CheckedSystem,

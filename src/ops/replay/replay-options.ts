@@ -10,69 +10,81 @@ import type { CheckedSystem } from '../system.ts'
 
 export type ReplayOptions = ProgressOptions &
   ScanConsent & {
-    /** Only events from this source, or from these. */
+    /** The source, or list of sources, whose events are replayed. */
     readonly source: string | readonly string[]
-    /** Only events of this type, or of these. Default: all types. */
+    /** The event type, or list of types, to replay. Default: all types. */
     readonly type?: string | readonly string[]
     /**
-     * Only events of this group, or of these. Then no other rows are read, and `onEstimate` is not called. Default: all
-     * events.
+     * The group, or list of groups, to replay. With this option the table is not scanned, and `onEstimate` is not
+     * called. Default: all events.
      */
     readonly group?: string | readonly string[]
-    /** Only events created at this time or later, in ms since 1970. Default: all events that still have a row. */
+    /**
+     * Only events created at or after this time, in epoch milliseconds. Default: all events that are still in the
+     * outbox table.
+     */
     readonly from?: number
     /**
-     * Only events created before this time, in ms since 1970. Default: all, including those written during the replay.
+     * Only events created before this time, in epoch milliseconds. Default: all, including those written during the
+     * replay.
      */
     readonly to?: number
     /**
-     * The handlers that run again, as `consumer/handler`. All must belong to one consumer. An unknown name is refused if
-     * that consumer's `handlers` are declared. Otherwise it gets a warning.
+     * The handlers to run again, as `consumer/handler`. All must belong to one consumer. An unknown name is rejected if
+     * the system lists that consumer's `handlers`, and otherwise causes a warning.
      */
     readonly handlers?: readonly string[]
     /**
-     * Use this instead of `handlers` to get the events in this process, those of a group in order. It is for the
-     * handlers of workers, which have no queue, and for filling a new data store. If it throws, the replay stops. Run
-     * it again to continue with that event.
+     * A callback that receives the events in this process, in order within each group. Use it instead of `handlers` to
+     * backfill a new data store, or for workers, which have no queue. If it throws, the replay stops. Run the replay
+     * again to resume at that event.
      */
     readonly handle?: (event: Event) => unknown
     /**
-     * The consumer whose queue gets the events: a `name` in the system's `consumers`. Default: the consumer that has
-     * the handlers. You only need it if several have that name in `createConsumer`, or none has recorded it yet.
+     * The consumer whose queue receives the events: a `name` in the system's `consumers`. You need it only if several
+     * consumers pass the same name to `createConsumer`, or if the consumer has not recorded that name yet. Default: the
+     * consumer that has the handlers.
      */
     readonly consumer?: string
     /**
-     * Runs only handlers that have not finished the event. Use it after a queue was purged. Events that the ledger may
-     * have forgotten are left out. Default: every handler runs again.
+     * Runs only handlers that have not finished the event. Use it after a queue was purged. Events whose ledger rows
+     * may have expired are skipped. Default: every handler runs again.
      */
     readonly missing?: boolean
     /**
-     * Handlers that have finished an event before write its follow-up events and cancels again. Default: their
-     * `ctx.commit` writes only its items.
+     * Lets a handler write and cancel follow-up events again when it reruns an event that it has already finished.
+     * Default: in such a rerun, `ctx.commit` writes only the handler's items.
      */
     readonly withEvents?: boolean
     /**
-     * Also sends events that an operator has discarded. Not with `missing`. Default: a handler does not get an event that
-     * was discarded for it, unless it had finished that event before.
+     * Also sends events that an operator has discarded. Cannot be combined with `missing`. Default: a handler does not
+     * receive an event that was discarded for it, unless it had finished that event earlier.
      */
     readonly withDiscarded?: boolean
-    /** Who runs the replay. Recorded. 1–64 printable ASCII characters. */
+    /** Who runs the replay, for the audit trail. 1–64 printable ASCII characters. */
     readonly by: string
-    /** Why. Recorded. 1–128 bytes. */
+    /** The reason for the replay, for the audit trail. 1–128 bytes. */
     readonly reason?: string
     /** Counts the events and sends nothing. It still reads the whole table. */
     readonly dryRun?: boolean
-    /** Runs a replay again that has ended. Default: a replay with the same options does nothing and returns `ended`. */
+    /**
+     * Repeats a replay that has already finished. Default: a replay with the same options does nothing and returns
+     * `ended`.
+     */
     readonly again?: boolean
-    /** Most events per second, 1–1000. Default: 100, so that the consumer can also handle new events. */
+    /** Maximum events per second, 1–1000. Default: 100, so that the consumer can also handle new events. */
     readonly perSecond?: number
-    /** Called for each event and each handler that takes its type, also in a dry run. Not with `handle`. */
+    /**
+     * Called for each replayed event, once per handler that subscribes to its type, even in a dry run. Not called if
+     * you use `handle`.
+     */
     readonly onSent?: (sent: ReplayedEvent) => void
-    /** Called before the table is read, for each of the `warnings` that is known by then. To stop, abort `signal`. */
+    /** Called for each warning that is known before the outbox table is read. To cancel the replay, abort `signal`. */
     readonly onWarning?: (warning: string) => void
     /**
-     * Called before anything is sent, with what will be `repeated`. To stop, abort `signal`. Counting reads the selection
-     * once more. Not in a dry run, and not with `missing` or `handle`.
+     * Called before anything is sent, with the number of events that handlers would process a second time (`repeated`
+     * in the result). To cancel the replay, abort `signal`. Counting costs an extra read of the selected events. Not
+     * called in a dry run, or with `missing` or `handle`.
      */
     readonly onCounted?: (repeated: number) => void
   }
@@ -80,7 +92,10 @@ export type ReplayOptions = ProgressOptions &
 export type ReplayedEvent = {
   readonly id: string
   readonly handler: string
-  /** Of its ledger row before the replay, such as `handled` or `dead`. `none`: it has no row. `unknown`: not readable. */
+  /**
+   * The state of the event's ledger row before the replay, such as `handled` or `dead`. It is `none` if there is no
+   * row, and `unknown` if the ledger cannot be read.
+   */
   readonly state: string
 }
 
@@ -110,7 +125,10 @@ const OPTIONS = {
 } satisfies Record<keyof ReplayOptions, true>
 const MAX_HANDLERS = 20
 
-/** Replays with the same selection have the same name. The name is stored, so an option that is not set adds nothing. */
+/**
+ * Hashes the options into the key of the replay's checkpoint, so that the same options resume the same replay. Newer
+ * options are hashed only when set, so that existing keys stay valid.
+ */
 export function nameOf(options: ReplayOptions): string {
   const { source, type, from, to, handlers = [], consumer, group, withEvents, withDiscarded } = options
   const isPlain = group === undefined && !withEvents && !withDiscarded
@@ -120,20 +138,23 @@ export function nameOf(options: ReplayOptions): string {
   )
 }
 
-/** The name under which commit cf28da9 stores this replay. Undefined if it is a new one in any case. */
+/**
+ * Returns this replay's checkpoint key in the legacy format of commit cf28da9. Undefined if the options rule out
+ * resuming a legacy replay.
+ */
 export function formerNameOf(options: ReplayOptions): string | undefined {
   const { source, type, from, to, handlers, group, withEvents, withDiscarded, missing, again } = options
   if (handlers === undefined || group !== undefined || withEvents || withDiscarded || missing || again) return undefined
   return sha256(JSON.stringify([stored(source), stored(type), from ?? 0, to ?? 0, handlers.toSorted()]))
 }
 
-/** A list of one is the same selection as its name, and the order of a list does not matter. */
+/** Normalizes a filter for hashing: `['a']` becomes `'a'`, and longer lists are sorted. */
 function stored(names: Several | undefined): Several {
   const values = valuesOf(names)
   return values.length > 1 ? values.toSorted() : (values[0] ?? '')
 }
 
-/** Each selected group, in each selected source. Empty without `group`. */
+/** Returns every combination of the selected sources and groups. Empty if `group` is not set. */
 export function groupsOf({
   source,
   group,

@@ -13,7 +13,7 @@ import type { CheckedSystem } from '../system.ts'
 import type { ReplayRecord } from './dynamo-replay-record.ts'
 import type { ReplayOptions } from './replay-options.ts'
 
-/** Sends one event of a replay. False if the event is refused. */
+/** Sends one event of a replay. Resolves to false if the event is rejected. */
 export type Send = (row: PendingRow, handlers: readonly string[]) => Promise<boolean>
 
 /** Passes each event to the caller's function. If that throws, `stop` aborts before another call can begin. */
@@ -31,7 +31,7 @@ export function callHandle({ handle }: ReplayOptions, stop: AbortController): Se
   }
 }
 
-/** Sends each event to a consumer's queue, in the relay's format. */
+/** Returns a function that sends an event to a consumer's queue, in the same message format as the relay. */
 export function openQueue(
   { sqs, clock }: CheckedSystem,
   queueUrl: string,
@@ -44,7 +44,8 @@ export function openQueue(
   const pause = createPause(clock)
   const sender = createSender({ publisher, pause, clock, budget, logger, telemetry: silentTelemetry })
   return async (row, handlers) => {
-    // Round 0 is the event's first round. So a handler that has finished in the meantime does not run again.
+    // With `missing`, reuse round 0, the round of the original delivery. A handler that has finished in the meantime
+    // then drops the message as a duplicate.
     const rerun = encodeRerun({ round: missing ? 0 : round, handlers, ...(withEvents && { events: true }) })
     const message = { ...outgoingMessage(row), deduplicationId: sha256(`${name} ${round} ${keyText(row)}`), rerun }
     const outcome = await sender.send(message, Number.POSITIVE_INFINITY)

@@ -27,78 +27,88 @@ export type { ReplayedEvent, ReplayOptions }
 
 export type ReplaySummary = MaybeUnchecked &
   MaybeWarned & {
-    /** When the replay began, in ms since 1970. Absent in a dry run. */
+    /** When the replay began, in epoch milliseconds. Absent in a dry run. */
     readonly round?: number
     /** Events that this call has sent. In a dry run: events that would be sent. */
     readonly replayed: number
-    /** Those of `replayed` whose types the handlers did not take when they last ran. The consumer drops them. */
+    /**
+     * How many replayed events have a type that the handlers did not subscribe to when they last ran. The consumer
+     * drops these events.
+     */
     readonly notTaken?: number
     /**
-     * Those of `replayed` that a handler commits again: it has finished them before, or the ledger cannot tell. A handler
-     * that adds counts them twice. Absent if there are none.
+     * How many replayed events a handler has already finished, or may have, and will commit again. A handler that
+     * increments a counter counts them twice. Absent if there are none.
      */
     readonly repeated?: number
-    /** Those of `replayed` for which a handler goes on from its cursor, and not from the first page. Absent if there are none. */
+    /**
+     * How many replayed events a handler resumes from its saved cursor, instead of starting at the first page of work.
+     * Absent if there are none.
+     */
     readonly resumed?: number
     /** @deprecated Use `round`. */
     readonly life?: number | undefined
-    /** @deprecated Always 0: an event that an earlier run has sent too counts in `replayed`. */
+    /** @deprecated Always 0. Events that an earlier run also sent are included in `replayed`. */
     readonly before?: number
     /** Selected events that were not sent. */
     readonly left: number
-    /** Why they were not sent, with the number for each reason. Absent if `left` is 0. */
+    /** The number of unsent events for each reason. Absent if `left` is 0. */
     readonly leftBecause?: Readonly<Partial<Record<LeftReason, number>>>
     /**
-     * For each handler, the events that it did not get because they were discarded for it. Absent if there are none. An
-     * event that another handler got counts in `replayed` too.
+     * For each handler, the number of events that were skipped because an operator had discarded them. Absent if there
+     * are none. An event that was still sent to another handler also counts in `replayed`.
      */
     readonly discarded?: Readonly<Record<string, number>>
     /**
-     * Names in a list, and names with a comma, that no selected event has. Absent if there are none, and if this call did
-     * not read the whole selection.
+     * Probable typos: values of `source`, `type` or `group` that matched no event. Only values that are part of a list
+     * or contain a comma are checked. Absent if there are none, or if this call did not read all selected events.
      */
     readonly unmatched?: Unmatched
     /**
-     * Only with `missing`: events that were not sent, because the ledger may have forgotten which handlers have finished
-     * them.
+     * Only with `missing`: the number of events that were skipped because their ledger rows may have expired, so it is
+     * unknown which handlers finished them.
      */
     readonly tooOld?: number
     /**
-     * Only with `missing`, and if there are some: types that were skipped, because the handlers did not take them when
-     * they last ran. Set `type` to send them anyway.
+     * Only with `missing`: event types that were skipped because the handlers did not subscribe to them when they last
+     * ran. Set `type` to send them anyway. Absent if there are none.
      */
     readonly otherTypes?: readonly string[]
     /**
-     * Only with `missing`: there are signs of lost events that it cannot send. These are redriven dead letters that have
-     * not run for 5 minutes, and events whose rows have expired while the consumer was behind. `warnings` says which.
+     * Only with `missing`: set if events may be lost that this replay cannot resend. Either a redriven dead letter has
+     * not run for 5 minutes, or outbox rows expired while the consumer had a backlog. See `warnings` for details.
      */
     readonly mayBeLost?: true
     /**
-     * Replayed events that are older than the ledger remembers, if there are some. Their handlers write their follow-up
-     * events again, even without `withEvents`.
+     * How many replayed events are older than the ledger's retention. The consumer cannot tell that they were handled
+     * before, so handlers write their follow-up events again, even without `withEvents`. Absent if there are none.
      */
     readonly mayRepeatEvents?: number
     /**
-     * Whether nothing is left to do. If not, the replay was stopped, or events are pending: run it again to continue. In
-     * a dry run: whether everything was read.
+     * Whether the replay is complete. If false, it was stopped or some events are still pending: run it again to
+     * resume. In a dry run, whether all selected events were read.
      */
     readonly whole: boolean
-    /** When the same replay ended before, in ms. This call did nothing. */
+    /**
+     * Set if this call did nothing because the same replay had already finished: the time it finished, in epoch
+     * milliseconds.
+     */
     readonly ended?: number
   }
 
 /**
- * Sends delivered events again to the queue of one consumer. There the named handlers run again, even if they have
- * finished these events before. No row changes, and other consumers get nothing. Events of a group come in order, and
- * the newest one comes last. So a handler that stores the latest state ends with the right one. For the same reason, a
- * group does not begin with events that are so old that later ones may be deleted. A discarded event stays discarded.
+ * Resends delivered events to one consumer's queue. The listed handlers run again, even for events that they have
+ * already finished. The events' outbox rows do not change, and other consumers receive nothing. Each group is sent in
+ * order up to its newest event, so a handler that stores the latest state ends up with current data. For the same
+ * reason, a group's oldest events are skipped if TTL may already have deleted later ones. Discarded events are skipped.
  *
- * Without `group`, it reads the whole table, if `onEstimate` agrees. You can stop it at any time, and run it twice at
- * the same time. The same options continue an interrupted replay. After its end they do nothing for 30 days, unless
- * `again` is set. With `missing`, each call starts from the beginning, because the queue may have been purged again.
+ * Without `group`, the replay scans the whole table, provided that `onEstimate` approves the cost. It is safe to stop
+ * at any time, and to run twice concurrently. Calling it with the same options resumes an interrupted replay. Once the
+ * replay has finished, such a call does nothing for 30 days, unless `again` is set. With `missing`, each call starts
+ * from the beginning, because the queue may have been purged again.
  *
- * Throws `INVALID_SETTING`, `INVALID_USE` without `onEstimate` or for a held group, `UNAVAILABLE` if the queue does
- * not answer, and errors of the AWS SDK unchanged.
+ * Throws `INVALID_SETTING`, `INVALID_USE` without `onEstimate` or for a held group, and `UNAVAILABLE` if the queue does
+ * not respond. AWS SDK errors are passed through.
  */
 export async function replay(
   system: OutboxSystem,
@@ -162,8 +172,8 @@ async function mayRead(system: CheckedSystem, options: ReplayOptions): Promise<b
 }
 
 /**
- * The price if every row is selected. Beside the scan, a row may be read again, consistently, and its ledger rows are
- * read. Then the end of its group is read. `missing` does not do that.
+ * Estimates the read units if every row is selected. In addition to the scan, each row can cost a strongly consistent
+ * read, reads of its ledger rows, and (except with `missing`) a query for later events of its group.
  */
 function estimateReplay(scan: ScanEstimate, options: ReplayOptions): ScanEstimate {
   const { missing, handlers = [] } = options
@@ -174,11 +184,11 @@ function estimateReplay(scan: ScanEstimate, options: ReplayOptions): ScanEstimat
 }
 
 type Sending = {
-  /** Undefined if `handle` gets the events. */
+  /** The consumer to replay into. Undefined if the events go to the `handle` callback. */
   readonly consumer: WiredConsumer | undefined
   readonly choose: Choose | undefined
   readonly unchecked: Unchecked
-  /** Absent in a dry run. */
+  /** The replay's stored round number and checkpoint. Absent in a dry run. */
   readonly record?: ReplayRecord
   readonly start?: Position | undefined
 }
@@ -197,7 +207,10 @@ async function sendAll(system: CheckedSystem, options: ReplayOptions, sending: S
   const discarded: Record<string, number> = {}
   const matches = watchMatches(options)
 
-  /** The consumer drops the others. A selected `type` may be one that the handler has only just gained. */
+  /**
+   * Whether the handler may subscribe to this event type. If not, the consumer drops the event. An explicit `type`
+   * option is trusted, because the subscription may have just been deployed.
+   */
   const mayTake = (name: string, type: string): boolean =>
     options.type !== undefined || ((consumer && typesOfHandler(consumer, name))?.includes(type) ?? true)
   const leave = (reason: LeftReason): void => {
@@ -264,11 +277,11 @@ async function sendAll(system: CheckedSystem, options: ReplayOptions, sending: S
   return { replayed, left, ...details, whole }
 }
 
-/** If the ledger is empty or cannot be read, it may have forgotten all events that are older than a day. */
+/** Reads the ledger's retention. If the ledger is empty or unreadable, assumes the minimum retention of one day. */
 async function readRetentionOrMinimum(consumer: WiredConsumer): Promise<MayHaveExpired> {
   const isForgotten = await readLedgerRetention(consumer).catch(() => undefined)
   return isForgotten ?? ((at) => at < consumer.ledger.clock.now() - MIN_RETENTION_MS)
 }
 
-/** The least `keepDays`. */
+/** The shortest ledger retention that `keepDays` allows: one day. */
 const MIN_RETENTION_MS = 86_400_000

@@ -10,7 +10,7 @@ export function fitsReplay(image: RowImage, options: ReplayOptions): boolean {
   const { source, type, from = 0, to = Number.POSITIVE_INFINITY } = options
   const key = keyOf(image)
   if (key === undefined || (image['body'] === undefined && image['forgotten'] === undefined)) return false
-  // A foreign row may have nothing but its body and `due`.
+  // A row written by another program may lack `created`, so estimate the creation time from `due`.
   const created = numberOf(image['created']) ?? Math.max(0, (numberOf(image['due']) ?? 0) - GRACE_MS)
   const names = namesIn(image)
   return (
@@ -21,7 +21,10 @@ export function fitsReplay(image: RowImage, options: ReplayOptions): boolean {
   )
 }
 
-/** The names by which a row can be selected. A foreign row also has those in its body. */
+/**
+ * Returns the source, type and group that replay filters are matched against. For a row written by another program, the
+ * source and type in its body match too.
+ */
 export function namesIn(
   image: RowImage,
 ): Readonly<Record<'source' | 'type' | 'group', readonly (string | undefined)[]>> {

@@ -5,9 +5,10 @@ import { isDiscarded } from '../store/row-event.ts'
 import type { CheckedSystem } from '../system.ts'
 
 /**
- * Returns a function that tells whether later rows of a row's group may be gone already. A replay that began with such a
- * row could leave the handler in an old state. DynamoDB deletes expired rows late and in any order. A row that was dead
- * outlives the later ones, because its time only starts when it is redriven or discarded.
+ * Returns a function that tells whether TTL may already have deleted newer rows of a row's group. Replaying the row
+ * without them could leave the handler with outdated data. This applies to expired rows, because DynamoDB deletes them
+ * late and in any order. It also applies to old rows that were dead letters, because their TTL starts only when they
+ * are redriven or discarded.
  */
 export function createStaleCheck(system: CheckedSystem): (image: RowImage) => Promise<boolean> {
   let keepSeconds: Promise<number> | undefined
@@ -22,7 +23,10 @@ export function createStaleCheck(system: CheckedSystem): (image: RowImage) => Pr
   }
 }
 
-/** How long relayed rows are kept. Workers and older sweepers do not say: then it is the default. */
+/**
+ * Reads the retention of relayed rows from the sweeper's heartbeat. Falls back to the default, because workers and
+ * older sweepers do not record it.
+ */
 export async function readKeepSeconds(system: CheckedSystem): Promise<number> {
   const told = (await readHeartbeats(system)).flatMap(({ keepSeconds }) => keepSeconds ?? [])
   return told.length === 0 ? KEEP_RELAYED_SECONDS : Math.min(...told)

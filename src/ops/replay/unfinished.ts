@@ -7,10 +7,16 @@ import { duration, shellWord, time } from '../words.ts'
 import { type ListedReplay, listReplays } from './dynamo-replay-record.ts'
 import type { ReplayOptions } from './replay-options.ts'
 
-/** So that the record stays far below the size of an item, beside its position. */
+/**
+ * Maximum length of the stored resume command. It keeps the replay's record, which also holds the checkpoint, well
+ * below DynamoDB's item size limit.
+ */
 const MAX_CHARACTERS = 2000
 
-/** The command that continues a replay, without `dynamodb-outbox`. Empty with `handle`, and for very long lists. */
+/**
+ * Builds the CLI command that resumes a replay, without the program name. Returns an empty string if the replay uses a
+ * `handle` callback, or if the command would be too long.
+ */
 export function commandOf(options: ReplayOptions): string {
   const { source, type, group, handlers, consumer, from, to, missing, withEvents, withDiscarded } = options
   const [start, end] = [from, to].map((at) => (at === undefined ? undefined : (new Date(at).toJSON() ?? undefined)))
@@ -21,13 +27,14 @@ export function commandOf(options: ReplayOptions): string {
   return handlers === undefined || command.length > MAX_CHARACTERS ? '' : command
 }
 
-/** A replay that has begun and not ended. Times are in ms since 1970. */
+/** A replay that has started but not finished. Times are in epoch milliseconds. */
 export type UnfinishedReplay = Pick<ListedReplay, 'round' | 'by' | 'changed' | 'command'>
 
 /** The replays of the last 30 days that are running or have stopped, the newest first. One query. */
 export async function readUnfinished(system: CheckedSystem): Promise<readonly UnfinishedReplay[]> {
   const all = (await listReplays(system)).toSorted((one, other) => other.round - one.round)
-  // Each replay of missing events has a record of its own, and starts from the beginning. So only the last one counts.
+  // Every run of `replay --missing` creates a new record and starts over, so only the latest run with the same options
+  // matters.
   const bySelection = Map.groupBy(all, ({ name }) => name.replace(/ .*/, ' missing'))
   return [...bySelection.values()].flatMap(([last]) => {
     if (last === undefined || last.ended !== undefined) return []

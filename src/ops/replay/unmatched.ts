@@ -10,7 +10,10 @@ export type Unmatched = { readonly [Field in (typeof FIELDS)[number]]?: readonly
 
 type Matches = { readonly notice: (image: RowImage) => void; readonly unmatched: () => Unmatched | undefined }
 
-/** Finds mistakes that the number of events does not show: one wrong name in a list, or a list written with commas. */
+/**
+ * Tracks filter values that match no event. This reveals mistakes that the event count would not: a typo in one entry
+ * of a list, or several names passed as one comma-separated string.
+ */
 export function watchMatches(options: ReplayOptions): Matches {
   let unseen = FIELDS.flatMap((field) => {
     const names = valuesOf(options[field])

@@ -11,49 +11,68 @@ import { groupsOf, type ReplayOptions } from './replay-options.ts'
 import { fitsReplay } from './select-row.ts'
 import { createStaleCheck } from './stale-start.ts'
 
-/** How far a replay has come. A lane is a group, or one row without a group. */
+/** A replay's checkpoint. Progress is tracked per lane, which is either one ordered group or one ungrouped event. */
 export type Position = {
-  /** All lanes up to this row of the scan have begun. */
+  /** The key at which the table scan resumes. The replay has started every group and ungrouped event up to this key. */
   readonly after?: RowKey | undefined
-  /** The next row of each lane that has begun and not ended. */
+  /** The next row to send, for each group or ungrouped event that was started but not finished. */
   readonly open: readonly Next[]
 }
 
-/** `leading`: no row of this group was visited yet. Once one was, all later ones must follow, even if they have expired. */
+/**
+ * The next row to replay. `leading` is set until the first row of its group is sent. Expired rows are skipped only
+ * until then, so that a replay never stops in the middle of a group.
+ */
 type Next = RowKey & { readonly leading?: true }
 
 export type Walk = {
   readonly start?: Position | undefined
-  /** Aborted by the first error. `visit` must check it after each wait. */
+  /** Aborted when the first error occurs. `visit` must check the signal after each `await`. */
   readonly stop: AbortController
-  /** Returns false if it was stopped before it did anything. */
+  /** Processes one row. Returns false if the replay was stopped before the row was processed. */
   readonly visit: (row: PendingRow) => Promise<boolean>
   readonly leave?: (reason: LeftReason) => void
-  /** Gets each selected row, in any state. */
+  /** Called for every row that matches the replay's filters, whatever its state. */
   readonly notice?: (image: RowImage) => void
   readonly save?: (position: Position) => Promise<void>
 }
 
-/** `readAt`: in ms. `more`: the lane may have rows after these. */
+/**
+ * A batch of rows from one group, or one ungrouped row. `readAt` is when they were read, in epoch milliseconds. `more`
+ * is true if later rows may exist.
+ */
 type Rows = { readonly images: readonly RowImage[]; readonly readAt: number; readonly more: boolean }
 
 const CONCURRENT_LANES = 8
 const GROUP_PAGE = 25
 const END_OF_GROUP = '9'.repeat(SEQUENCE_DIGITS)
-/** The position is stored this often, so a killed replay repeats at most the events of this time. */
+/** Interval between checkpoints. If a replay is killed, resuming it resends at most this much of its work. */
 const SAVE_MS = 5000
-/** A row that was read longer ago is read again before it is sent, because it may have been forgotten. */
+/**
+ * A row that was read longer ago than this is read again before it is sent, because `forget` may have erased its data
+ * since.
+ */
 const FRESH_MS = 5000
-/** How many seconds to wait for a pending row. After one wait in vain, no other row is waited for. */
+/**
+ * How many seconds a replay waits for the relay to send a pending row. After the first timeout, it stops waiting for
+ * pending rows.
+ */
 const WAIT_SECONDS = 5
-/** A group that gets new events faster than they are replayed is left open when it has fallen behind by this much. */
+/**
+ * If a group receives new events faster than they are replayed, the replay leaves the group unfinished once its lag has
+ * grown by this much.
+ */
 const BEHIND_MS = 60_000
-/** The replay stops when the keys of open lanes have this many bytes, because they must fit into one item. */
+/**
+ * The replay stops when the keys of its unfinished groups and events exceed this size, because the checkpoint must fit
+ * in one DynamoDB item.
+ */
 const MAX_OPEN_BYTES = 100_000
 
 /**
- * Visits the selected rows, those of a group in order. A lane stays open at a pending row, and the next walk continues
- * there. Returns whether nothing is left to do. After an error, it starts nothing more, stores its position, and throws.
+ * Visits the selected outbox rows, in order within each group. A group stops at a row that is still pending, and the
+ * next run resumes there. Returns true if nothing is left to do. After an error, it starts no new work, saves the
+ * checkpoint, and rethrows.
  */
 export async function walkTable(system: CheckedSystem, options: ReplayOptions, walk: Walk): Promise<boolean> {
   const { dynamo: client, outboxTable: tableName = '', clock } = system
@@ -63,7 +82,8 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
   const store = createDynamoRowStore({ client, tableName, clock })
   const isStale = createStaleCheck(system)
   const open = new Map((walk.start?.open ?? first).map((key) => [laneOf(key), key]))
-  // The consumer may just have got newer events of a group. They are replayed too, so that the newest comes last.
+  // Also replay events that are added to a group during the replay. The consumer may have handled them before the
+  // replayed ones, and the newest event must run last.
   const follows = !dryRun && !missing && to === undefined
   let after = walk.start?.after
   let isPatient = !dryRun && !missing
@@ -86,7 +106,7 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
   }
 
   const currentRow = async (read: RowImage, readAt: number): Promise<PendingRow | LeftReason> => {
-    // If DynamoDB has deleted the expired row meanwhile, the replay still has it.
+    // If TTL has deleted the row in the meantime, fall back to the copy that was read earlier.
     const readAgain = async () => deliveredRow((await readOne(keyIn(read)))[0] ?? read, options)
     let row = !dryRun && clock.now() - readAt > FRESH_MS ? await readAgain() : deliveredRow(read, options)
     for (let waits = 1; row === 'pending' && isPatient && !isStopped(); waits += 1) {
@@ -97,7 +117,10 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
     return row
   }
 
-  /** Yields the selected rows of a lane. The next ones are read after these were visited. */
+  /**
+   * Yields the selected rows of one group, or one ungrouped row. The next batch is read only after the current one has
+   * been consumed.
+   */
   async function* rowsOf(key: RowKey, scanned?: Rows): AsyncGenerator<readonly [RowImage, number]> {
     for (let rows = scanned ?? (await readFrom(key)); !isStopped(); ) {
       const selected = rows.images.filter((image) => fitsReplay(image, options))
@@ -108,11 +131,12 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
     }
   }
 
-  /** Returns false if the lane stays open. */
+  /** Replays one group or one ungrouped event. Returns false if it is left unfinished. */
   const walkLane = async (key: Next, scanned?: Rows): Promise<boolean> => {
     const isBehind = watchLag(system)
     let isBlocked = false
-    // With `missing`, the handlers have not had the event, so it is never an old state.
+    // With `missing`, do not skip a group's expired rows. Only unhandled events are sent, so no old event is applied a
+    // second time.
     let leading = key.leading === true && !missing
     for await (const [image, readAt] of rowsOf(key, scanned)) {
       notice?.(image)
@@ -122,7 +146,8 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
       if (typeof row === 'string') leave?.(row)
       else if (await visit(row)) leading = false
       else return false
-      // With `missing`, nothing is left to do for a pending event: it is still on its way.
+      // A pending row blocks the rest of its group. With `missing` it is just skipped, because the relay will still
+      // deliver it.
       isBlocked = row === 'pending' && !missing
       if (isBlocked) continue
       if (isOrderedKey(key)) open.set(laneOf(key), { ...nextKey(keyIn(image)), ...(leading && { leading }) })
@@ -148,7 +173,8 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
   }
 
   const scan = async (): Promise<void> => {
-    // A group that has begun reads its other rows itself.
+    // Ignore scanned rows of a group that has already been started, because that group queries its remaining rows
+    // itself.
     const hasBegun = (key: RowKey): boolean => isOrderedKey(key) && key.pk === after?.pk && key.sk <= after.sk
     for await (const items of scanItems(system, { index: 0, total: 1, after })) {
       const readAt = clock.now()
@@ -175,7 +201,8 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
     await forEachConcurrently([...open.values()], CONCURRENT_LANES, runLane)
     if (group === undefined && !isStopped()) await scan()
   } catch (error) {
-    // The first error says more. Without this position, the next run continues at the one before.
+    // Ignore a failure to save, so that the original error is thrown. The next run then resumes from the previous
+    // checkpoint.
     await savePosition().catch(() => {})
     throw error
   }
@@ -183,7 +210,7 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
   return open.size === 0 && !isStopped()
 }
 
-/** Returns a function that tells whether a lane falls further and further behind its writer. */
+/** Returns a function that detects when the replay of a group keeps falling further behind the group's producer. */
 function watchLag({ clock }: CheckedSystem): (image: RowImage) => boolean {
   const begun = clock.now()
   let least = Number.POSITIVE_INFINITY

@@ -1,6 +1,9 @@
 import { MAX_FRAME_LENGTH } from '../../base/thrown.ts'
 
-/** Older versions stored only the end of a long stack frame, which may begin in the middle of a word. */
+/**
+ * Formats a stored stack frame. Older releases cut off the start of long frames, so the partial first path segment is
+ * replaced with an ellipsis.
+ */
 export function frameText(frame: string): string {
   return frame.length < MAX_FRAME_LENGTH ? frame : frame.replace(/^(?:[^/\\]*(?=[/\\]))?(.*?)\)?$/, '…$1')
 }

@@ -19,23 +19,34 @@ import { openEntries } from '../store/open-lists.ts'
 import { checkSystem, ledgers, type OutboxSystem } from '../system.ts'
 import { ifAllowed, ifAny, type MaybeUnchecked, type Unchecked } from '../unchecked.ts'
 
-/** An event that a handler will try again. Times are in ms since 1970. */
+/** An event that a handler will try again. Times are in epoch milliseconds. */
 export type Retry = Names &
   Headway & {
     readonly id: string
     readonly handler: string
-    /** `retrying`: its last attempt failed. `waiting`: its last run used up no attempt. `running`: it is being tried. */
+    /**
+     * `retrying`: the last attempt failed. `waiting`: the event was deferred without using up an attempt. `running`: an
+     * attempt is in progress.
+     */
     readonly state: OpenEntry['state']
     /** When it first failed or had to wait. */
     readonly since: number
     readonly attempts: number
-    /** When it is tried next. While it runs: when its lease ends. */
+    /** The time of the next attempt. For a running event, this is when its lease expires. */
     readonly nextAt: number
-    /** If it has failed, and then had to wait for its turn: that error. */
+    /**
+     * Why the event failed or is waiting. If it failed and its retry is waiting for a rate limit, this is the error.
+     */
     readonly reason: string
-    /** It has no failed attempt. It waits for its turn or its next page, or runs after such a wait. */
+    /**
+     * Set if the event is waiting, or has just waited, without a failed attempt: `turn` for a rate limit, or `page`
+     * between pages of work.
+     */
     readonly planned?: 'turn' | 'page'
-    /** With `planned`: its last call failed without using up an attempt, as after `retryLater`. `reason` says why. */
+    /**
+     * Set together with `planned` if the last handler call was deferred without using up an attempt, for example by
+     * `retryLater`. `reason` says why.
+     */
     readonly putOff?: true
   }
 
@@ -48,14 +59,14 @@ const OPTIONS = { handler: true, limit: true, after: true } satisfies Record<key
 
 export type RetryList = MaybeUnchecked & {
   readonly items: readonly Retry[]
-  /** There are more items. Pass this as `after`. */
+  /** The cursor for the next page, if there are more items. Pass it as `after`. */
   readonly next?: string
 }
 
 /**
- * Lists the events that handlers are retrying or waiting with, 100 at a time by default. Events behind them in their
- * groups have not started, and are not listed. It reads about one page, and the rows of events that have waited. Throws `INVALID_SETTING`, and errors of the AWS
- * SDK unchanged.
+ * Lists the events that are retrying or waiting in a handler, 100 at a time by default. Later events of their groups
+ * have not started, and are not listed. It reads about one page of the ledger's index, plus the rows of events that
+ * have waited. Throws `INVALID_SETTING`, and AWS SDK errors unchanged.
  */
 export async function listRetries(system: OutboxSystem, options: RetryOptions = {}): Promise<RetryList> {
   const tables = ledgers(checkSystem('listRetries', system))
@@ -84,7 +95,10 @@ type Listed = { readonly ledger: LedgerTable; readonly entry: OpenEntry }
 export const NEEDS_ROWS =
   'which events wait for a rate limit, or write pages: that needs dynamodb:BatchGetItem on the ledger'
 
-/** Only its row has the turn and the pages of an event. */
+/**
+ * Converts GSI entries to retries. Reads the full ledger row where needed, because the GSI does not project rate-limit
+ * waits or page counts.
+ */
 async function withRows(listed: readonly Listed[], unchecked: Unchecked): Promise<readonly Retry[]> {
   const retries = new Map(listed.map(({ entry }) => [entry, retryOf(entry)]))
   const wanted = listed.filter(({ entry }) => mayHaveTurnOrPages(entry))
@@ -93,7 +107,8 @@ async function withRows(listed: readonly Listed[], unchecked: Unchecked): Promis
     const rows = (await ifAllowed(readRows(ledger, entries), NEEDS_ROWS, unchecked)) ?? []
     for (const [n, entry] of entries.entries()) {
       if (isActive(rows[n])) retries.set(entry, retryOf(entry, rows[n]))
-      // The index is a moment old. Without its row, the wait of a finished event would look like a failure.
+      // Drop an event that has finished since the GSI was updated. Its stale entry would make a normal wait look like a
+      // failure.
       else if (isDone(rows[n])) retries.delete(entry)
     }
   }
@@ -102,7 +117,7 @@ async function withRows(listed: readonly Listed[], unchecked: Unchecked): Promis
 
 export const NO_LEDGER = 'what handlers did: no consumer or ledger table is known (--consumer, --ledger-table)'
 
-/** `row`: the whole row, if it was read. */
+/** Converts a GSI entry to a `Retry`. Pass the full ledger row as `row` if it was read. */
 export function retryOf(entry: OpenEntry, row = entry.row): Retry {
   const { id, name, since, event } = entry
   const { attempts = 0, failure = 'its process ended while it ran' } = row ?? {}

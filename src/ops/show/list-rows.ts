@@ -19,11 +19,11 @@ import type { MaybeUnchecked } from '../unchecked.ts'
 export type ListOptions = ProgressOptions &
   ScanConsent & {
     /**
-     * Only rows in this state. `worker`: pending for workers. `waiting` is the older name of `scheduled`, and such rows
-     * have it as their `state`. `pull` is the deprecated name of `worker`.
+     * The state to list. `worker` means pending for a worker, and `pull` is its deprecated name. `waiting` is the older
+     * name of `scheduled`, and is still the `state` of the returned rows.
      */
     readonly state: RowState | 'scheduled' | 'pull'
-    /** Most rows to return. Default: 1000. */
+    /** The maximum number of rows to return. Default: 1000. */
     readonly limit?: number
   }
 
@@ -41,7 +41,7 @@ export type RowList = MaybeUnchecked & {
   readonly more: boolean
 }
 
-/** The values of `state` that help and errors offer. */
+/** The `state` values that are listed in help text and error messages. */
 export const LISTED_STATES = ROW_STATES.map((state) => (state === 'waiting' ? 'scheduled' : state))
 
 const CONCURRENCY = 8
@@ -51,12 +51,12 @@ const NEEDS_SCAN =
   'the event by its source and key.'
 
 /**
- * Lists the rows of one state, without their data. Pending, scheduled and dead rows come from the index, the longest due
- * first. That takes one query for each partition of the index, and one read per 100 rows. Rows of workers come from
- * there too, if `workerSources` names their sources. Any other state needs a scan of the whole table, and `onEstimate`
- * must agree to it.
+ * Lists the outbox rows in one state, without their payloads. Pending, scheduled and dead rows are read from the GSI,
+ * earliest due time first. That takes one query per index partition, and one read per 100 rows. The same applies to
+ * rows for workers, if `workerSources` lists their sources. Any other state requires a full table scan, which
+ * `onEstimate` must approve.
  *
- * Throws `INVALID_SETTING`, `INVALID_USE` if it needs a scan and `onEstimate` is missing, and errors of the AWS SDK
+ * Throws `INVALID_SETTING`, `INVALID_USE` if a scan is needed and `onEstimate` is missing, and AWS SDK errors
  * unchanged.
  */
 export async function listRows(system: OutboxSystem, options: ListOptions): Promise<RowList> {

@@ -26,13 +26,16 @@ import { type EffectTotals, readTotals } from './totals.ts'
 import { type Blocker, findBlockers } from './waits-behind.ts'
 
 export type ShowOptions = SearchOptions & {
-  /** Also returns the body, which contains the event's data, and the `cursor` of a handler with pages. Default: false. */
+  /**
+   * Also returns the body, which contains the event's data, and the `cursor` of any handler that commits its work in
+   * pages. Default: false.
+   */
   readonly data?: boolean
-  /** The page of `chain`, from 1. Default: 1. */
+  /** Which page of related events to return in `chain`, starting at 1. Default: 1. */
   readonly page?: number
   /** Events on a page of `chain`, 1–1000. Default: 50. */
   readonly pageSize?: number
-  /** Also counts the effects, up to 50,000. That takes about three requests for a hundred. Default: false. */
+  /** Also counts the follow-up events, up to 50,000. This takes about three requests per 100 events. Default: false. */
   readonly totals?: boolean
 }
 
@@ -64,30 +67,40 @@ export type EventView = MaybeUnchecked &
     readonly body?: string
     /** What each handler has done with the event. Those that have not started are only in `owedBy`. */
     readonly handlers: readonly (HandlerState & { readonly ledgerTable: string })[]
-    /** Its dead letters, also parked ones. */
+    /** The event's dead letters, and its parked messages. */
     readonly deadLetters: readonly DeadItem[]
-    /** `unrouted`: it is pending, and no route takes it. `ignored`: its routes had no destination, as for a type in `ignore`. */
+    /**
+     * Why the event was not sent. `unrouted`: it is pending, and no route matches. `ignored`: its routes have no
+     * destination, for example because its type is listed in `ignore`.
+     */
     readonly notSent?: 'unrouted' | 'ignored'
     readonly waitsBehind?: readonly Blocker[]
-    /** Pauses of handlers that have not finished it. They matter if these handlers take its type. */
+    /**
+     * The active pauses of handlers that have not finished the event. A pause delays the event only if the handler
+     * subscribes to its type.
+     */
     readonly pauses?: readonly PauseState[]
-    /** What caused it, and what it caused. */
+    /** The tree of events that caused this event, and of its follow-up events. */
     readonly chain?: Chain
-    /** How far all its effects are. Only with the option `totals`, and if it has effects. */
+    /** The progress of all follow-up events. Present only if you set `totals` and there are any. */
     readonly totals?: EffectTotals
     readonly forgotten?: true
-    /** Only if nothing is left of it but a loss that the verifier has stored. `sentAt` is in ms since 1970. */
+    /**
+     * Set if the only remaining trace of the event is the daily verifier's record of its loss. `sentAt` is in epoch
+     * milliseconds.
+     */
     readonly lost?: { readonly sentAt?: number }
   }
 
 /**
- * Shows one event: its row, what each handler and each operator has done, which handlers still owe it, its dead
- * letters, what it waits for, and its causes and effects. Undefined if it finds nothing.
+ * Returns the details of one event: its outbox row, handler states and operator actions, the handlers that have yet to
+ * finish it, its dead letters, what it is waiting for, and its causes and follow-up events. Returns undefined if the
+ * event is not found.
  *
- * It reads the dead-letter queues only if the tables cannot say where the event is. Nobody else can receive these
- * messages in the meantime.
+ * It reads the dead-letter queues only if the tables do not show where the event is. During that read, other processes
+ * cannot receive those messages.
  *
- * Throws `INVALID_SETTING`, and errors of the AWS SDK unchanged.
+ * Throws `INVALID_SETTING`, and AWS SDK errors unchanged.
  */
 export async function showEvent(
   system: OutboxSystem,
@@ -147,9 +160,10 @@ function whyNotSent({ row, ledgerEntries }: FoundEvent, { routes, all }: Recipie
   if (row === undefined) return undefined
   if (lacksRoute(row.summary, routes)) return 'unrouted'
   const { type = '', forgotten } = row.summary
-  // A forgotten event is also sent nowhere. And a replay can have sent an ignored one since.
+  // An empty destination list does not prove that the event was ignored: `forget` also leaves it empty, and a replay
+  // may have delivered the event since.
   if (row.sent?.to.length !== 0 || forgotten !== undefined || ledgerEntries.length > 0) return undefined
-  // The mark of a worker names no destination either. So a route or a consumer must confirm it.
+  // Rows handled by a worker have no destinations either, so confirm that a route or consumer really ignores this type.
   const isIgnored =
     routesOf(row.summary, routes ?? []).some(({ to }) => to.length === 0) ||
     all.some(({ manifests }) => manifests.some(({ ignore }) => ignore.includes(type)))
@@ -173,10 +187,16 @@ async function showLost(system: CheckedSystem, id: string): Promise<EventView | 
   return { id, ...omitUndefined({ event }), owedBy, handlers: [], deadLetters: [], lost: omitUndefined({ sentAt }) }
 }
 
-/** On a mere suspicion, longer dead-letter queues are not read. */
+/**
+ * If nothing proves that the event is dead, the DLQs are searched only if they hold at most this many messages in
+ * total.
+ */
 const SHORT_QUEUES = 1000
 
-/** Finds messages without a letter: the copies of an older version, and what SQS has moved. */
+/**
+ * Searches the DLQs for messages of this event that the ledger does not store: those sent by an older release, or moved
+ * there by SQS.
+ */
 async function findCopies(
   system: CheckedSystem,
   { id, row, ledgerEntries }: FoundEvent,

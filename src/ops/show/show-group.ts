@@ -23,13 +23,16 @@ import { NO_LEDGER } from './list-retries.ts'
 export type ShowGroupOptions = {
   /** Events on a page, 1–1000. Default: 50. */
   readonly limit?: number
-  /** `next` of the page before. It is a sequence as text, so you can also start behind any other. Default: the first page. */
+  /**
+   * The `next` cursor from the previous page. It is a sequence number as a string, so you can also start after any
+   * sequence number. Default: the first page.
+   */
   readonly after?: string
-  /** The page, from 1. The pages before it are read too, so prefer `after`. Default: 1. */
+  /** The page number, starting at 1. All earlier pages are read too, so prefer `after`. Default: 1. */
   readonly page?: number
   /** Also returns the bodies, which contain the events' data. Default: false. */
   readonly data?: boolean
-  /** Reads whole ledger tables, to list handled events whose rows have expired too. Default: false. */
+  /** Scans entire ledger tables, to also list handled events whose outbox rows have expired. Default: false. */
   readonly scanLedgers?: boolean
   /** Stops the call, which then rejects with the reason of the signal. */
   readonly signal?: AbortSignal
@@ -48,13 +51,13 @@ const LIMIT = { min: 1, max: 1000, default: 50, unit: 'events' }
 const PAGE = { min: 1, max: 1_000_000, default: 1, unit: 'pages' }
 const CONCURRENCY = 8
 
-/** An event of a group. Times are in ms since 1970. */
+/** An event of a group. Times are in epoch milliseconds. */
 export type GroupEvent = EventProgress & {
   readonly id: string
   readonly sequence: number
   readonly type?: string
   readonly key?: string
-  /** Of its row in the outbox table. `no row`: it has expired, or is in another outbox. */
+  /** The state of the event's outbox row. `no row` means that the row has expired, or is in another outbox. */
   readonly state: NameInOutbox | 'no row'
   readonly created?: number
   /** When a scheduled event is sent. */
@@ -68,16 +71,19 @@ export type GroupEvent = EventProgress & {
 export type GroupView = MaybeUnchecked & {
   readonly source: string
   readonly group: string
-  /** In the order of the group. */
+  /** The events, ordered by sequence number. */
   readonly events: readonly GroupEvent[]
   /** Pass it as `after` to get the next page. Absent on the last page. */
   readonly next?: string
 }
 
-/** An event that a ledger knows. */
+/** An event that has a row in a ledger. */
 type EventInLedger = { readonly id: string; readonly event?: EventNames | undefined }
 
-/** What the tables have at one sequence. It can be used again after its row has expired, so there may be several events. */
+/**
+ * The outbox row and ledger entries for one sequence number. They can belong to several events, because a number can be
+ * reused after its row expires.
+ */
 type Place = {
   readonly sequence: number
   item?: Parameters<typeof foundRow>[0]
@@ -91,13 +97,13 @@ type GroupQuery = {
 }
 
 /**
- * Shows one page of the events of a group, in their order, with the state of each handler. It lists the rows that the
- * outbox table still keeps, and the events that are retried, parked or dead, also if their rows have expired.
+ * Returns one page of a group's events in order, with the state of each handler. It lists the events that are still in
+ * the outbox table, plus retrying, parked and dead events whose outbox rows have expired.
  *
- * A page costs one query for each event and ledger, and a few more. That does not grow with the group. It reads no
- * queue. What a permission does not allow to read in a ledger is named in `unchecked`.
+ * A page costs one query per event and ledger, plus a few more, regardless of the group's size. No queue is read.
+ * Ledger reads that IAM denies are reported in `unchecked`.
  *
- * Throws `INVALID_SETTING`, and errors of the AWS SDK unchanged.
+ * Throws `INVALID_SETTING`, and AWS SDK errors unchanged.
  */
 export async function showGroup(
   system: OutboxSystem,
@@ -165,7 +171,7 @@ async function scanForGroup(
   return found
 }
 
-/** The first `limit` sequences that the outbox table or a ledger has. */
+/** Reads the first `limit` sequence numbers, starting at `from`, that exist in the outbox table or a ledger. */
 async function readPlaces(
   { system, group, unchecked }: GroupQuery,
   { from, limit }: { readonly from: number; readonly limit: number },
@@ -221,7 +227,7 @@ async function describePlace(
   })
 }
 
-/** Reads an event in each ledger that may be read. */
+/** Reads an event from every ledger. Tables that deny access are returned in `unread`. */
 async function lookUp(
   { system, unchecked }: GroupQuery,
   id: string,

@@ -9,23 +9,23 @@ import { ifAny } from '../unchecked.ts'
 import type { FindProgress, HandlerProgress } from '../wiring/owed.ts'
 import type { Recipients } from '../wiring/recipients.ts'
 
-/** How far the effects of an event are, and their effects in turn. States have the names that `show` prints. */
+/** The progress of an event's direct and indirect follow-up events. States have the names that `show` prints. */
 export type EffectTotals = {
-  /** How many effects were counted. */
+  /** The number of follow-up events counted. */
   readonly effects: number
-  /** Those that a handler has neither handled nor closed, also if they are not sent yet, or dead. */
+  /** How many follow-up events are still unfinished in some handler, including unsent and dead ones. */
   readonly unfinished: number
-  /** Those of them that are dead, in the outbox table or in a handler. */
+  /** How many of the unfinished events are dead, in the outbox table or in a handler. */
   readonly dead: number
-  /** By handler, and then by state: `{ 'mail/send': { handled: 120, 'not started': 80 } }`. */
+  /** Event counts by handler and state: `{ 'mail/send': { handled: 120, 'not started': 80 } }`. */
   readonly handlers: Readonly<Record<string, Readonly<Record<string, number>>>>
-  /** By their state in the outbox table: `{ relayed: 150, scheduled: 50 }`. Rows that have expired are left out. */
+  /** Event counts by outbox state: `{ relayed: 150, scheduled: 50 }`. Expired rows are omitted. */
   readonly outbox: Readonly<Record<string, number>>
-  /** By type. */
+  /** Event counts by type. */
   readonly types: Readonly<Record<string, number>>
-  /** Handlers that have written some of the effects, and have not finished. So the numbers can grow. */
+  /** The handlers that have written follow-up events and are not finished, so that the counts may still grow. */
   readonly writing?: readonly string[]
-  /** There are more effects. It stops counting at 50,000, or when the signal aborts. */
+  /** Set if the counts are incomplete. Counting stops at 50,000 events, or when the signal aborts. */
   readonly more?: true
 }
 
@@ -36,7 +36,7 @@ const UNSENT: ReadonlySet<string | undefined> = new Set(['scheduled', 'pending',
 
 type Counting = ProgressOptions & { readonly recipients: Recipients; readonly findProgress: FindProgress }
 
-/** Undefined if the event has no effects. */
+/** Counts an event's follow-up events by state. Returns undefined if it has none. */
 export async function readTotals(
   system: CheckedSystem,
   event: StoredEvent,
@@ -62,7 +62,8 @@ export async function readTotals(
       if (where !== undefined) addOne(outbox, where)
       addOne(types, effect.names.type)
       const isDead = where === 'dead' || progress.some(({ state }) => state === 'dead')
-      // An event whose handlers are all closed may still wait in the outbox table, but nothing will run.
+      // Prefer the handlers' states to the outbox state. An event that was discarded for all handlers will never run,
+      // even if it is still unsent.
       const isOpen = progress.length === 0 ? UNSENT.has(where) : progress.some(({ state }) => !FINAL.has(state))
       if (isDead) counts.dead += 1
       if (isDead || isOpen) counts.unfinished += 1

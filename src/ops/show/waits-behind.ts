@@ -17,15 +17,15 @@ import { NEEDS_ROWS, retryOf } from './list-retries.ts'
 export type Blocker = Names &
   Headway & {
     readonly id: string
-    /** `consumer/handler`. If the earlier event is still in the outbox: `relay` or `worker`. */
+    /** Where the blocking event is: `consumer/handler`, or `relay` or `worker` if it is still in the outbox. */
     readonly handler: string
     readonly state: string
-    /** It is a dead letter that was sent again, and has not run yet. */
+    /** Set if the blocking event is a dead letter that was redriven, and has not run yet. */
     readonly redriven?: true
     readonly reason?: string
   }
 
-/** Finds what an event waits for: in a hold, in a queue, or in the outbox. */
+/** Finds the earlier events that block this one: in a held group, in a FIFO queue, or in the outbox. */
 export async function findBlockers(
   system: CheckedSystem,
   event: FoundEvent,
@@ -89,7 +89,10 @@ async function inQueues(
   return found
 }
 
-/** Of a longer backlog, the answer is a row in its middle. */
+/**
+ * The maximum number of rows to search backward. For a longer backlog, the reported blocker is not the oldest pending
+ * row.
+ */
 const MAX_ROWS = 1000
 
 async function inOutbox(system: CheckedSystem, own: RowSummary | undefined): Promise<readonly Blocker[]> {

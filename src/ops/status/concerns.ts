@@ -25,20 +25,23 @@ import { messagesIn } from './status-facts.ts'
 import { aboutVerified } from './verified.ts'
 
 export type Verdict = {
-  /** Empty if nothing that was checked needs attention. */
+  /** The problems that need an operator's attention. Empty if the checks found none. */
   readonly concerns: readonly Concern[]
-  /** Explanations of waits that may be harmless. */
+  /** Informational notes, such as explanations of delays that may be harmless. */
   readonly notes: readonly string[]
 }
 
 export type NotedVerdict = { readonly concerns: readonly NotedConcern[]; readonly notes: readonly Notice[] }
 
-/** A queue that is not empty. */
+/** The state of a consumer's queue that contains messages. */
 type Backlog = QueueDepth &
   Partial<QueueTimes> & {
     readonly name: string
     readonly ageMs: number | undefined
-    /** Whether a retry, a pause, a turn or a page is a reason for messages to be in flight. */
+    /**
+     * Whether the in-flight messages have a known cause: a retry, a paused handler, a rate limit, or work that is split
+     * into pages.
+     */
     readonly isExplained: boolean
     readonly planned?: readonly PlannedWaits[]
   }
@@ -77,8 +80,8 @@ const OLD_MESSAGE_MS = 300_000
 const NAMED_HOLDS = 5
 
 /**
- * Decides what needs attention. `leftover`: messages in the dead-letter queues that are copies of resolved dead letters.
- * `unrouted`: one pending event of each source and type that no route takes.
+ * Turns the collected status data into concerns and notes. `leftover` is the number of DLQ messages whose dead letters
+ * are already resolved. `unrouted` contains one example pending event for each source and type that matches no route.
  */
 export function judgeStatus(
   facts: StatusFacts,
@@ -107,7 +110,8 @@ export function judgeStatus(
       ...aboutLeftovers(leftover),
       ...unexplained.map(({ name, inFlight, visibilityMs, ageMs = 0 }) => ({
         kind: 'in-flight',
-        // A busy consumer always has messages in flight.
+        // Unless the messages are old, this note is only a guess, because a healthy but busy consumer also has messages
+        // in flight.
         isGuess: ageMs <= OLD_MESSAGE_MS,
         text:
           `${name} has ${count(inFlight, 'message')} in flight, and no handler has reported a failure. If its function could ` +
@@ -228,7 +232,10 @@ function* aboutHandlers({ at, handlers, holds, pauses, consumers }: StatusFacts,
     yield { kind: 'held', text: count(holds.length - NAMED_HOLDS, 'more held group'), command: 'dead-letters' }
 }
 
-/** Old messages are expected behind turns and pages, until their retention is nearly over. */
+/**
+ * Whether a queue's old messages are an expected backlog: they wait for a rate limit or for paged work, none is late,
+ * and their age is below 90% of the queue's retention.
+ */
 function drainsInTime({ planned = [], ageMs = 0, retentionMs = LONGEST_RETENTION_MS }: Backlog): boolean {
   return planned.length > 0 && planned.every(({ late }) => late === 0) && ageMs < 0.9 * retentionMs
 }

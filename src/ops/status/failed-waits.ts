@@ -18,14 +18,17 @@ import { hasFailed, type OpenEvent, OVERDUE_ATTEMPTS, OVERDUE_MS, wasPostponed }
  * Rules 2 and 3 do not apply to a handler that may only be polling.
  */
 
-/** Events whose last call failed, and whose retry waits for its turn. */
+/** Summarizes the events whose last handler call failed, and whose retry is now waiting in a rate limit's backlog. */
 export type FailedWaits = {
   readonly count: number
-  /** Those of `count` that have used up no attempt, and are also counted in `putOff`. Absent if there are none. */
+  /**
+   * How many of these events were postponed without using an attempt. The handler's own `putOff` count includes them
+   * too. Absent if there are none.
+   */
   readonly putOff?: number
-  /** When the first of them failed, in epoch milliseconds. */
+  /** The time of the earliest failure among these events, in epoch milliseconds. */
   readonly since: number
-  /** The most frequent error, and an event that has it. */
+  /** The most frequent error. `example` is the id of an event that failed with it. */
   readonly failure: string
   readonly example: string
   /** More than half of the recent calls have failed, and polling with `retryLater` does not explain that. */
@@ -35,10 +38,10 @@ export type FailedWaits = {
 /** One handler under one rate limit. */
 export type LimitedHandler = {
   readonly limit: Rate
-  /** Its events that wait for a turn, and its other open events. */
+  /** The handler's events in the rate limit's backlog. `retries` contains its other unfinished events. */
   readonly waits: readonly OpenEvent[]
   readonly retries: readonly OpenEvent[]
-  /** The waiting events of all handlers that share the limit. `isSample`: not all of them were listed. */
+  /** The combined backlog of all handlers that share the rate limit. `isSample` is true if this list is incomplete. */
   readonly line: readonly OpenEvent[]
   readonly isSample: boolean
 }
@@ -47,10 +50,13 @@ const MIN_FAILED_ATTEMPTS = 5
 const MIN_CALLS = 10
 /** How far back the rules look where one minute has too few calls. */
 const OUTAGE_MS = 600_000
-/** So many turns show how fast a slow line moves. */
+/** Minimum number of upcoming scheduled calls used to estimate the call rate of a slow backlog. */
 const MIN_TURNS = 50
 
-/** Undefined if none of the handler's waiting events has failed. */
+/**
+ * Summarizes the failures in a rate-limited handler's backlog. Returns undefined if none of its waiting events has
+ * failed.
+ */
 export function judgeFailedWaits(handler: LimitedHandler, now: number): FailedWaits | undefined {
   const failed = handler.waits.filter(({ error }) => error !== undefined)
   const kinds = [...Map.groupBy(failed, ({ error = '' }) => failureKind(error)).values()]
@@ -68,7 +74,10 @@ export function judgeFailedWaits(handler: LimitedHandler, now: number): FailedWa
   }
 }
 
-/** Tries each failure as the start of the outage, so that hours of success before it do not hide it. */
+/**
+ * Whether more than half of the recent calls were failed attempts. Each failure is tested as the start of the time
+ * window, so that earlier hours of success cannot hide an outage.
+ */
 function mostAttemptsFail(handler: LimitedHandler, now: number): boolean {
   const isFailed = ({ error, row }: OpenEvent): boolean => error !== undefined && hasFailed(row, now)
   if (!handler.waits.some(isFailed)) return false
@@ -96,7 +105,8 @@ function hasFailureStreak(handler: LimitedHandler, now: number): boolean {
   const nextCallAt = handler.waits.reduce((first, { row }) => Math.min(first, lastDue(row)), Number.POSITIVE_INFINITY)
   return eventsOf(handler).some(({ row: { streak } }) => {
     if (streak === undefined || streak.count < MIN_CALLS) return false
-    // A success ends a streak without a trace. So it counts while it grows, or while other handlers have all the turns.
+    // A successful call does not clear the stored failure streak. So trust a streak only if it grew recently, or if
+    // this handler cannot run because other handlers are using the whole rate limit.
     const quietMs = Math.max(OVERDUE_MS, 3 * meanGap(streak))
     const isCurrent = now - streak.at <= quietMs || (nextCallAt - now > quietMs && now - streak.at <= OUTAGE_MS)
     return isCurrent && streak.at - streak.since > OVERDUE_MS
@@ -107,7 +117,8 @@ function mostCallsCrash({ waits }: LimitedHandler, now: number): boolean {
   const crashed = waits.filter(({ row, error }) => error !== undefined && isClaimed(row) && lastDue(row) > now)
   const recent = crashed.map(({ row }) => row.changed).filter((at) => at > now - OUTAGE_MS)
   const turns = waits.filter(({ row }) => lastDue(row) < now + OUTAGE_MS).length
-  // One crash interrupts a whole batch, so the times must be spread out.
+  // Count the distinct minutes with crashes, because a single crash interrupts a whole batch and would look like many
+  // failures.
   const minutes = new Set(recent.map((at) => Math.floor(at / OVERDUE_MS)))
   return minutes.size >= MIN_FAILED_ATTEMPTS && recent.length > turns / 2
 }
@@ -128,13 +139,19 @@ function mayBePolling(handler: LimitedHandler, now: number): boolean {
 
 const eventsOf = ({ waits, retries }: LimitedHandler): readonly OpenEvent[] => [...waits, ...retries]
 
-/** The index has no errors. There, the time at which the retry took its turn stands for the failure. */
+/**
+ * When the event last failed. Items from the GSI contain no errors, so fall back to the row's last update, which is
+ * when the retry was scheduled.
+ */
 const failedAt = ({ row }: OpenEvent): number => (row.attempts > 0 ? row.errors?.at(-1)?.at : undefined) ?? row.changed
 
 const callsOf = (event: OpenEvent): Series =>
   deferralOf(event.row) ?? { count: 1, since: failedAt(event), at: failedAt(event) }
 
-/** Estimates the call rate from the next turns. With a `key` it is higher than the limit, and in a sample it is lower. */
+/**
+ * Estimates the call rate from the due times of the next waiting events. The result can be above the configured rate if
+ * the limit applies per `key`, or below it if the backlog was only sampled.
+ */
 function callsPerMs({ limit, line, isSample }: LimitedHandler, now: number): number {
   const ahead = line.flatMap(({ row }) => (lastDue(row) > now ? lastDue(row) - now : [])).sort((a, b) => a - b)
   const next = ahead.filter((ms, n) => n < MIN_TURNS || ms < OVERDUE_MS)

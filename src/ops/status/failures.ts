@@ -8,43 +8,59 @@ import { ifAny, type Unchecked } from '../unchecked.ts'
 import type { OpenEvent } from './open-events.ts'
 import { type Explains, type JudgedRetry, LATE_MS, type PlannedWaits, readRetriesAndWaits } from './planned.ts'
 
-/** The events that a handler has not finished because something failed. Times are in ms since 1970. */
+/** Summarizes the events that a handler has not finished because something failed. Times are in epoch milliseconds. */
 export type HandlerStatus = {
   readonly name: string
   readonly retrying: number
-  /** Events that wait without using up attempts, as after `retryLater`. Turns and pages are in `planned`. */
+  /**
+   * The number of events that are postponed without using an attempt, as after `retryLater`. Events waiting for a rate
+   * limit or their next page of work are counted in `planned` instead.
+   */
   readonly waiting: number
   readonly dead: number
-  /** Those of `dead` that were sent again, and that no consumer has claimed since. Absent if there are none. */
+  /** How many of the dead letters have been redriven but not yet picked up by a consumer. Absent if there are none. */
   readonly redriven?: number
   readonly parked: number
-  /** Retrying and waiting events that have been open for more than a minute, or have failed three times. */
+  /**
+   * The number of retrying or waiting events that have been unfinished for over a minute, or have failed three times.
+   */
   readonly overdue: number
-  /** Retrying and waiting events that were not tried at their time. */
+  /** The number of retrying or waiting events whose next attempt did not start when it was due. */
   readonly late: number
-  /** Of the oldest retrying or waiting event. If there is none: of the oldest dead letter. */
+  /**
+   * When the oldest retrying or waiting event began to fail or wait. If there is no such event, the time of the oldest
+   * dead letter.
+   */
   readonly since: number
-  /** The most frequent reason, and an event that has it. */
+  /** The most frequent failure reason. `example` is the id of an event that failed for this reason. */
   readonly failure: string
   readonly example: string
-  /** The same for its dead letters. Only if it also has retrying or waiting events, which those three describe. */
+  /**
+   * `since`, `failure` and `example` for the handler's dead letters. Present only if the handler also has retrying or
+   * waiting events, which the top-level properties then describe.
+   */
   readonly ofDead?: { readonly since: number; readonly failure: string; readonly example: string }
-  /** The earliest next try. */
+  /** When the next retry is due, in epoch milliseconds. */
   readonly nextAt?: number
 }
 
 export type Failures = {
-  /** Only handlers with open failures, by name. */
+  /** The handlers that have unresolved failures, sorted by name. */
   readonly handlers: readonly HandlerStatus[]
   readonly holds: readonly HeldGroup[]
-  /** Events that wait for a rate limit or write pages, by handler. Absent if there are none. */
+  /**
+   * For each handler, the events that are waiting for a rate limit or for their next page of work. Absent if there are
+   * none.
+   */
   readonly planned?: readonly PlannedWaits[]
 }
 
-/** The events behind an item of `planned`. */
+/** Returns the individual events that a `PlannedWaits` entry summarizes. */
 export type WaitingOf = (waits: PlannedWaits) => readonly OpenEvent[]
 
-/** Reads both lists of the index `open` in all ledgers. */
+/**
+ * Reads the retrying events and the dead letters from the GSI `open` of every ledger, and summarizes them per handler.
+ */
 export async function readFailures(
   system: CheckedSystem,
   unchecked: Unchecked,
@@ -59,7 +75,8 @@ export async function readFailures(
   const isPlanned = ({ handler, state }: DeadItem): boolean =>
     (state === 'waiting' || state === 'running') && planned.some(({ name }) => name === handler)
   const retries = Map.groupBy(lists.flat(), ({ handler }) => handler)
-  // A dead letter that was redriven and is being retried is in both lists.
+  // A redriven dead letter that is being retried appears both as a retry and as a dead letter. Count it only as a
+  // retry.
   const retried = new Set(lists.flat().map(({ handler, id }) => `${handler} ${id}`))
   const resting = letters.filter(({ name, id }) => !retried.has(`${name} ${id}`)).map(({ item }) => item)
   const dead = Map.groupBy(

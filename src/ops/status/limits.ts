@@ -23,13 +23,25 @@ import type { PlannedWaits } from './planned.ts'
 export type LimitStatus = Backlog & {
   readonly name: string
   readonly limit: Rate
-  /** How long after it was sent an event that still waits is given up, in ms. Absent for workers and empty queues. */
+  /**
+   * How long an event can wait in the queue before it becomes a dead letter, in milliseconds. Absent for workers and
+   * empty queues.
+   */
   readonly givenUpAfterMs?: number
-  /** At least so many events will not have had their turn by then. Absent if none is known. */
+  /**
+   * A lower bound on the number of events that will become dead letters before the rate limit lets them run. Absent if
+   * none is known.
+   */
   readonly tooLate?: number
-  /** A handler in the same ledger that has a higher limit of the same name, and can take all slots. Absent if there is none. */
+  /**
+   * Another handler that shares this rate limit (same name and ledger) but configures a higher rate, so it can starve
+   * this handler. Absent if there is none.
+   */
   readonly faster?: { readonly name: string; readonly limit: Rate }
-  /** Since when its events have lost their turns to `faster`, in epoch milliseconds. Absent for the first ten minutes. */
+  /**
+   * When the `faster` handler began to starve this handler, in epoch milliseconds. Absent until the starvation has
+   * lasted ten minutes.
+   */
   readonly starvedSince?: number
 }
 
@@ -49,7 +61,7 @@ type Known = {
   readonly pendingKinds: readonly PendingKind[]
 }
 
-/** What is known of one handler and limit: from its waiting events, from its manifest, or from both. */
+/** One handler's rate limit and backlog, collected from its waiting events, its consumer's manifest, or both. */
 type Line = Pick<LimitStatus, 'name' | 'limit'> & {
   readonly waits?: PlannedWaits
   readonly declared?: DeclaredLimit
@@ -59,13 +71,19 @@ type Line = Pick<LimitStatus, 'name' | 'limit'> & {
   readonly queue: Queue | undefined
 }
 
-/** Says for each rate limit how long its backlog is, when it ends, and whether that is in time. */
+/**
+ * For each rate limit, reports the size of its backlog, when it will be drained, and how many events will wait too long
+ * and become dead letters.
+ */
 export function readLimits(system: CheckedSystem, known: Known): Promise<readonly LimitStatus[]> {
   const lines = findLines(known)
   return Promise.all(lines.map((line) => readLine(system, line, findFaster(line, lines), known)))
 }
 
-/** Compares only the limits in current manifests. After a deployment, events wait under the former limit for some minutes. */
+/**
+ * Finds a handler that shares this rate limit but configures a higher rate. Only currently deployed limits are
+ * compared, because waiting events still carry the old rate for a few minutes after a deployment.
+ */
 function findFaster({ ledger, limit }: Line, lines: readonly Line[]): LimitStatus['faster'] {
   if (ledger === undefined) return undefined
   const sharing = lines.filter(
@@ -91,7 +109,7 @@ function findLines({ facts: { planned = [] }, wiring, queues }: Known): readonly
     for (const declared of manifest?.limits ?? []) {
       const { handler: name, limit } = declared
       const queue = queues.find((one) => one.queueUrl === queueUrl)
-      // Several handlers may have one name, each for its own types.
+      // Merge the event types, because several handlers can share one name and subscribe to different types.
       const types = [...(lines.get(keyOf(name, limit))?.types ?? []), ...declared.types]
       lines.set(keyOf(name, limit), { name, limit, declared, types, queue, ...omitUndefined({ manifest, ledger }) })
     }
@@ -121,7 +139,8 @@ async function readLine(
   const isPaused = facts.pauses.some((pause) => covers(pause.name, name))
   const stopped: Backlog['stopped'] = isPaused ? 'paused' : waits?.late || starvedSince ? 'late' : undefined
   const lastAt = Math.max(facts.at, waits?.lastAt ?? 0)
-  // Events that a sample has left out have their turns already.
+  // If only a sample of the waiting events was read, the others are counted in `queued` although they are already
+  // scheduled. So estimate the end from now, instead of adding them after `lastAt`.
   const endAt = Math.max(
     lastAt,
     waits?.capped ? facts.at + (waiting.length + queued) * intervalOf(limit) : lastAt + queued * intervalOf(limit),
@@ -152,18 +171,26 @@ async function readLine(
 
 function boundOf(line: Line, queued: number, pending: number, facts: Known['facts']): Backlog['bound'] {
   if ((pending > 0 && facts.pending.capped) || (queued === 0 && line.waits?.capped)) return 'at least'
-  // A pending event may be in the queue already, or be routed elsewhere.
+  // Pending outbox events make the count an upper bound, because they may already be in the queue or be routed
+  // elsewhere.
   return pending > 0 || (queued > 0 && !needAllTurns(line)) ? 'at most' : undefined
 }
 
-/** The events that the relay may still send to this handler. Workers get none from the relay. */
+/**
+ * Counts the pending outbox events that the relay may still send to this handler. Returns 0 for workers, which do not
+ * use the relay.
+ */
 function countPending({ manifest, types, queue }: Line, kinds: readonly PendingKind[]): number {
   if (manifest?.queueUrl === undefined && queue === undefined) return 0
   const mayTake = (type: string): boolean => manifest?.decodeFirst ?? types?.includes(type) ?? true
   return kinds.reduce((sum, { type, count }) => sum + (mayTake(type) ? count : 0), 0)
 }
 
-/** The events that have no turn yet: behind the first of their group, or not received. Only the queue or the outbox counts them. */
+/**
+ * Counts the events that the rate limiter has not scheduled yet, because they are behind another event of their group
+ * or have not been received. They have no ledger rows, so the count comes from the queue depth or, for workers, from
+ * the outbox.
+ */
 function countQueued({ queue, waits }: Line, waiting: readonly OpenEvent[], { workers }: Known['facts']): number {
   const sources = new Set(waiting.map(({ entry }) => entry.event?.source))
   const rows = workers.reduce((sum, { source, count }) => sum + (sources.has(source) ? count : 0), 0)
@@ -171,7 +198,7 @@ function countQueued({ queue, waits }: Line, waiting: readonly OpenEvent[], { wo
   return Math.max(0, all - (waits?.count ?? 0))
 }
 
-/** Whether each message of the queue needs a turn in this one line. */
+/** Whether every message in the consumer's queue has to wait for this same rate limit. */
 function needAllTurns({ declared, manifest, queue }: Line): boolean {
   if (!declared?.isForAll || manifest === undefined || queue === undefined) return false
   const { handlers, ignore, decodeFirst } = manifest
@@ -183,30 +210,40 @@ function needAllTurns({ declared, manifest, queue }: Line): boolean {
 type Plan = {
   readonly waiting: readonly OpenEvent[]
   readonly queued: number
-  /** The last turn that was given, and the last one if all `queued` need one. */
+  /**
+   * When the last scheduled event is due. `endAt` is when the backlog ends if all `queued` events are also subject to
+   * the rate limit.
+   */
   readonly lastAt: number
   readonly endAt: number
   readonly givenUpAfterMs: number
 }
 
-/** A doubt counts as "in time", because this number changes the exit code. */
+/**
+ * Counts the events that will become dead letters before the rate limit lets them run. Uncertain cases are not counted,
+ * because a nonzero result changes the CLI's exit code.
+ */
 async function countTooLate(system: CheckedSystem, line: Line, plan: Plan): Promise<number> {
   const { waiting, queued, lastAt, endAt, givenUpAfterMs } = plan
   const withTurn = waiting.filter((one) => lastDue(one.row) > sentAt(one) + givenUpAfterMs).length
   const now = system.clock.now()
-  // A backlog of hours only matters if its events are old, and that has a concern of its own.
+  // Skip the costly estimate if the backlog ends within hours. Only events that are already old could expire by then,
+  // and `status` reports those separately.
   if (queued === 0 || !line.declared?.isForAll || endAt - now < givenUpAfterMs / 20) return withTurn
   const heads = isFifo(line.queue?.queueUrl ?? '') ? waiting : []
   const found = (await ifAllowed(readFollowers(system, line.declared, heads), '', new Set())) ?? []
   const others = needAllTurns(line) && !line.waits?.capped ? Math.max(0, queued - found.length) : 0
-  // The oldest first is the best order that they can have.
+  // Assume the best case, in which the oldest events run first.
   const sent = [...found.sort((a, b) => a - b).slice(-queued), ...Array<number>(others).fill(now)]
   let inTime = 0
   for (const at of sent) if (lastAt + (inTime + 1) * intervalOf(line.limit) <= at + givenUpAfterMs) inTime += 1
   return withTurn + sent.length - inTime
 }
 
-/** When its message was sent at the latest. After a redrive or replay, the row still has the times of an earlier message. */
+/**
+ * The latest time at which the event's SQS message can have been sent. After a redrive or replay, the stored times
+ * belong to an earlier message, so the row's last update is used.
+ */
 function sentAt({ entry, row }: OpenEvent): number {
   return row.round === 0 ? Math.min(entry.since, entry.sentAt ?? entry.since) : row.changed
 }
@@ -215,7 +252,10 @@ const MAX_GROUPS = 100
 const MAX_FOLLOWERS = 5000
 const CONCURRENT_GROUPS = 8
 
-/** When the events were written that wait behind these in their groups, and that the handler takes. */
+/**
+ * Reads the creation times of the events that are queued behind the `waiting` events in their FIFO groups. Only event
+ * types that the handler subscribes to are included.
+ */
 async function readFollowers(
   system: CheckedSystem,
   { types }: DeclaredLimit,

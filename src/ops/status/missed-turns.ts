@@ -13,12 +13,15 @@ import type { OpenEvent } from './open-events.ts'
  */
 
 const STARVED_MS = 600_000
-/** The share of the recent turns that must have been missed. */
+/** A handler counts as starved if it missed more than this fraction of its recently scheduled calls. */
 const MOST = 0.75
 const MISSES_IN_A_ROW = 10
 const SAMPLE_ROWS = 500
 
-/** Since when these events have been missing their turns, in epoch milliseconds. Undefined unless that is ten minutes ago. */
+/**
+ * Returns when these events began to miss their scheduled calls under a shared rate limit, in epoch milliseconds.
+ * Undefined unless this starvation has lasted at least ten minutes.
+ */
 export async function readStarvedSince(
   ledger: LedgerTable,
   limit: Rate,
@@ -27,7 +30,8 @@ export async function readStarvedSince(
   const now = ledger.clock.now()
   const windowMs = Math.max(STARVED_MS, 2 * intervalOf(limit))
   const from = now - windowMs
-  // A failure or a changed limit also gives an event a new turn. Only the full row says that it missed one.
+  // Sample the rescheduled events and read their full rows. The GSI does not show whether an event was rescheduled
+  // because it was starved, because it failed, or because the limit changed.
   const requeued = waiting
     .filter(({ entry, row }) => row.changed > entry.since)
     .sort((a, b) => a.row.changed - b.row.changed)
@@ -40,10 +44,12 @@ export async function readStarvedSince(
   if (now - since < STARVED_MS) return undefined
 
   const recentMisses = every * misses.reduce((sum, one) => sum + countSince(one, from), 0)
-  // In a long backlog, the turns of the next window show how many there were in the last one.
+  // Estimate how many calls were scheduled in the past time window. For a long backlog, assume as many as are scheduled
+  // in the next window.
   const upcoming = waiting.filter(({ row }) => lastDue(row) <= now + windowMs).length
   const turns = upcoming < waiting.length ? upcoming : Math.max(upcoming, windowMs / intervalOf(limit))
-  // A short backlog takes fewer turns than its limit allows.
+  // A short backlog schedules fewer calls than the limit allows, so it may never reach the ratio below. Also check for
+  // a single event that misses many calls in a row.
   const keepsMissing = misses.some(({ count, at }) => count >= MISSES_IN_A_ROW && at >= from)
   return keepsMissing || recentMisses > MOST * turns ? since : undefined
 }

@@ -15,16 +15,16 @@ import { ifAllowed, type Unchecked } from '../unchecked.ts'
  * the other events of the same handler are assumed to be like them.
  */
 
-/** What an event waits for: a turn under `limit`, or otherwise its next page. */
+/** Why an event is waiting by design: for the rate limit in `limit`, or otherwise for its next page of work. */
 type Plan = { readonly limit?: Rate; readonly pages?: number }
 
 export type OpenEvent = {
   readonly entry: OpenEntry
-  /** The full row if it was read. Otherwise its item in the index. */
+  /** The full ledger row if it was read, otherwise only the attributes projected into the GSI. */
   readonly row: LedgerRow
-  /** Undefined if the event waits for neither a turn nor a page. */
+  /** The rate limit or page of work that the event is waiting for. Undefined if it waits for neither. */
   readonly plan: Plan | undefined
-  /** Why its last call failed, if it now waits for a turn. */
+  /** The error of the event's last call, if its retry is now waiting for a rate limit. */
   readonly error: string | undefined
 }
 
@@ -32,37 +32,58 @@ export type OpenEvent = {
 export const OVERDUE_MS = 60_000
 export const OVERDUE_ATTEMPTS = 3
 
-/** For each handler. A shard is sorted by a hash, so its first entries are an even sample. */
+/**
+ * Maximum number of backlog events to list per handler and GSI shard. Each shard is sorted by a hash, so its first
+ * entries are an unbiased sample.
+ */
 const MAX_PLANNED_IN_SHARD = 1000
-/** For each handler and purpose. */
+/**
+ * Maximum number of full ledger rows to read per handler. It applies separately to finding out why events wait and to
+ * reading their errors.
+ */
 const MAX_ROWS = 500
 const CONCURRENT_ROWS = 100
 
 /** Whether `status` reports the event as part of a backlog, and not as a retry. */
 export const isPlanned = ({ plan, row }: OpenEvent): boolean => plan !== undefined && row.attempts < OVERDUE_ATTEMPTS
 
-/** Whether an event that waits for its turn has thrown or crashed. After a crash, its row stays claimed until it is due. */
+/**
+ * Whether the handler has thrown or crashed on an event that is waiting for a rate limit. A crash shows as a row that
+ * is still claimed although it is not due yet.
+ */
 export const hasFailed = (row: LedgerRow, now: number): boolean =>
   row.attempts > 0 || (isClaimed(row) && lastDue(row) > now)
 
-/** Whether it has run without using up an attempt. Earlier rounds and pages count as runs too, so such rows are left out. */
+/**
+ * Whether the event has run and was postponed without using an attempt, as with `retryLater`. Redriven, replayed and
+ * paged events are excluded, because their earlier runs also count in `runs`.
+ */
 export const wasPostponed = (row: LedgerRow, now: number): boolean =>
   row.runs > 0 && row.round === 0 && !isKeptForever(row) && !isClaimed(row) && !hasFailed(row, now)
 
-/** Reads at most 1,000 full rows and about 8,000 planned waits for each handler. `capped`: the handlers that have more waits. */
+/**
+ * Reads a ledger's retrying and waiting events. Per handler, it reads at most 1,000 full rows and lists about 8,000
+ * backlog events. `capped` contains the handlers whose backlog is longer.
+ */
 export async function readOpenEvents(
   ledger: LedgerTable,
   unchecked: Unchecked,
 ): Promise<{ readonly events: readonly OpenEvent[]; readonly capped: ReadonlySet<string> }> {
   const events: OpenEvent[] = []
   const capped = new Set<string>()
-  /** The index is sorted by shard, then by handler. This counts the planned waits of the current handler in the current shard. */
+  /**
+   * Counts the backlog events of the current handler in the current shard. One counter is enough, because entries
+   * arrive sorted by shard and then by handler.
+   */
   let range = { end: '', planned: 0 }
   const sampler = createSampler(ledger, unchecked, (event) => {
     events.push(event)
     if (isPlanned(event)) range.planned += 1
   })
-  /** Stops at a range with too many waits, and returns the cursor that skips the rest of it. */
+  /**
+   * Reads the GSI from `after`. If a handler has too many backlog events in one shard, stops and returns a cursor that
+   * skips the rest of them.
+   */
   const readFrom = async (after: string | undefined): Promise<string | undefined> => {
     for await (const entry of openEntries(ledger, { list: 'retrying', after }, unchecked)) {
       const end = behindHandler(entry)
@@ -84,7 +105,10 @@ export async function readOpenEvents(
   return { events, capped }
 }
 
-/** Why the full row of an event is needed. Undefined if the index and the `known` plan of similar events say enough. */
+/**
+ * Decides why an event's full row must be read: to learn what it waits for (`plan`), or why it failed (`error`).
+ * Returns undefined if the GSI item is enough, together with what is `known` from similar events.
+ */
 function purposeOfRead(
   row: LedgerRow,
   known: Plan | undefined,
@@ -98,7 +122,7 @@ function purposeOfRead(
 }
 
 type Sampler = {
-  /** Reports the event at once, or queues it for a batch read of its full row. */
+  /** Passes the event to `report` immediately, or queues it if its full row has to be read first. */
   readonly add: (entry: OpenEntry) => Promise<void>
   /** Reads and reports the queued events. */
   readonly flush: () => Promise<void>
@@ -107,10 +131,16 @@ type Sampler = {
 function createSampler(ledger: LedgerTable, unchecked: Unchecked, report: (event: OpenEvent) => void): Sampler {
   const queued: OpenEntry[] = []
   const reads = new Map<string, number>()
-  /** Waits of one handler with the same stored reason have the same plan. */
+  /**
+   * Caches what events are waiting for. Events with the same handler and stored reason wait for the same thing, so one
+   * full row is enough.
+   */
   const plans = new Map<string, Plan>()
   const planKey = ({ name, failure }: LedgerRow): string => `${name} ${failure}`
-  /** The last error that was read for each handler: one of a failed attempt, and one of a call that used up none. */
+  /**
+   * The most recently read error per handler, reused for events whose full row is not read. Failed attempts and
+   * postponed calls have separate entries.
+   */
   const errors = new Map<string, string>()
   const errorKey = (row: LedgerRow): string => `${row.name} ${hasFailed(row, ledger.clock.now())}`
 

@@ -14,7 +14,9 @@ export type PendingKind = {
   count: number
 }
 
-/** Counts a row of the index. The index has its type and source, so this costs no request. */
+/**
+ * Adds a pending row to the count for its source and type. The GSI item contains both, so no extra request is needed.
+ */
 export function addPending(kinds: Map<string, PendingKind>, row: IndexedRow): void {
   const names = { source: rowNames(row)?.source ?? '', type: row.type ?? '' }
   const key = JSON.stringify(names)
@@ -26,7 +28,10 @@ export function addPending(kinds: Map<string, PendingKind>, row: IndexedRow): vo
 const MAX_READ = 100
 const MAX_NAMED = 5
 
-/** Reads one event of each kind that no route takes, up to five. Empty if the routes are not known. */
+/**
+ * Reads one example event for each source and type that matches no route, up to five. Returns an empty list if the
+ * routes are unknown.
+ */
 export async function readUnrouted(
   system: CheckedSystem,
   kinds: readonly PendingKind[],
@@ -34,7 +39,7 @@ export async function readUnrouted(
 ): Promise<readonly RowSummary[]> {
   const unrouted = kinds.filter((kind) => routes !== undefined && routesOf(kind, routes).length === 0)
   if (unrouted.length === 0) return []
-  // Only the row itself says whether it is still pending, and not forgotten.
+  // Read the full rows, because the GSI may be stale and does not show whether `forget` has erased an event.
   const keys = unrouted.slice(0, MAX_READ).map(({ example }) => example)
   const rows = (await ifAllowed(readSummaries(system, keys), '', new Set())) ?? []
   return rows.filter((row) => lacksRoute(row, routes)).slice(0, MAX_NAMED)

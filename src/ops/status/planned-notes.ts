@@ -10,7 +10,10 @@ import type { StatusFacts } from './status-facts.ts'
 
 /* A backlog that drains as planned is a note. One that has stopped, fails, or will not end in time, is a concern. */
 
-/** By default, `verify` leaves out the events of the last hours. */
+/**
+ * The repair command that messages suggest. It needs `--after-seconds 0`, because `verify` skips the last few hours by
+ * default.
+ */
 export const REPAIR = '`verify` with --after-seconds 0 --repair'
 
 export function judgePlanned({ at, pauses, planned = [], limits = [] }: StatusFacts): {

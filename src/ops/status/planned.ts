@@ -9,34 +9,46 @@ import type { Unchecked } from '../unchecked.ts'
 import { type FailedWaits, judgeFailedWaits } from './failed-waits.ts'
 import { isPlanned, type OpenEvent, OVERDUE_ATTEMPTS, OVERDUE_MS, readOpenEvents, wasPostponed } from './open-events.ts'
 
-/** The events of one handler that wait for a turn or a page, or run after such a wait. Times are in ms since 1970. */
+/**
+ * A handler's expected backlog: events that are waiting for a rate limit or their next page of work, or are running
+ * after such a wait. Times are in epoch milliseconds.
+ */
 export type PlannedWaits = {
   readonly name: string
-  /** The rate limit under which they wait for their turns. Absent if they wait for their next page. */
+  /** The rate limit that the events are waiting for. Absent if they are waiting for their next page of work. */
   readonly limit?: Rate
   readonly count: number
-  /** There are more than `count`. The other figures then come from an even sample. */
+  /** Set if more than `count` events are waiting. The other figures are then based on an unbiased sample. */
   readonly capped?: true
-  /** Those that were not tried at their time. */
+  /** How many of the events did not run when they were due. */
   readonly late: number
-  /** When the oldest began to wait. */
+  /** When the oldest event began to wait. */
   readonly since: number
-  /** When the first and the last of them are due. Events behind them in their FIFO groups come later. */
+  /**
+   * When the first waiting event is due. `lastAt` is when the last one is due, not counting events queued behind these
+   * in their FIFO groups.
+   */
   readonly nextAt: number
   readonly lastAt: number
-  /** One of them, and the pages that it has written. */
+  /** The id of one waiting event. `pages` is the number of pages of work committed for that event so far. */
   readonly example: string
   readonly pages?: number
-  /** Those of `count` that have failed, so that it is their retry which waits. After three attempts, they are in `handlers`. */
+  /**
+   * The waiting events that have already failed and are waiting for a retry. After three failed attempts, an event is
+   * reported in the status's `handlers` instead.
+   */
   readonly failed?: FailedWaits
-  /** Those of `count` that were tried before without using up an attempt, as after `retryLater`. */
+  /** How many of the events have already run and were postponed without using an attempt, as after `retryLater`. */
   readonly putOff?: number
 }
 
-/** `isOverdue`: its trouble has lasted long enough to need attention. */
+/** A retrying event. `isOverdue` is true once it has been failing long enough to need attention. */
 export type JudgedRetry = Retry & { readonly isOverdue: boolean }
 
-/** Whether the outbox row of a worker is that of a planned wait, or stands behind one in its group. */
+/**
+ * Tells whether a worker's outbox row is delayed by design: its event, or another in its group, is waiting for a rate
+ * limit or its next page of work.
+ */
 export type Explains = (source: string, row: IndexedRow) => boolean
 
 type RetriesAndWaits = {
@@ -46,7 +58,7 @@ type RetriesAndWaits = {
   readonly explains: Explains
 }
 
-/** The open events of one ledger. `capped`: the handlers of whose waits only a sample was listed. */
+/** The unfinished events of one ledger. `capped` contains the handlers whose waiting events were only sampled. */
 type Listed = {
   readonly waits: readonly OpenEvent[]
   readonly retries: readonly OpenEvent[]
@@ -56,7 +68,7 @@ type Listed = {
 /** An event is late if it has not run this long after it was due. */
 export const LATE_MS = 120_000
 
-/** Splits the open events of a ledger into retries, and planned waits for a turn or a page. */
+/** Splits a ledger's unfinished events into retries and expected waits (for a rate limit or the next page of work). */
 export async function readRetriesAndWaits(ledger: LedgerTable, unchecked: Unchecked): Promise<RetriesAndWaits> {
   const { events, capped } = await readOpenEvents(ledger, unchecked)
   for (const name of capped)
@@ -82,20 +94,27 @@ function judgeRetry(event: OpenEvent, now: number): JudgedRetry {
 function isOverdue({ entry, row }: OpenEvent, now: number): boolean {
   if (row.attempts >= OVERDUE_ATTEMPTS) return true
   if (row.turn === undefined && row.paged === undefined) return now - entry.since > OVERDUE_MS
-  // Time spent on turns and pages is not a failure, so the age of such an event says nothing.
+  // A rate-limited or paged event can be old without having failed, so use its recent runs and first failure instead of
+  // its age.
   const runsSinceLastPage = row.runs - (row.paged?.runs ?? 0)
   const failedAt = row.errors?.[0]?.at ?? row.changed
   return runsSinceLastPage >= OVERDUE_ATTEMPTS || now - failedAt > OVERDUE_MS
 }
 
-/** A running event has until its lease ends. The lease of a suspect ends before its turn. */
+/**
+ * Whether an event should have run by now. For a claimed event, the later of its lease expiry and due time counts,
+ * because a crashed event's lease expires before its retry is due.
+ */
 function isLate({ row }: OpenEvent, now: number): boolean {
   return now - Math.max(lastDue(row), isClaimed(row) ? row.lease : 0) > LATE_MS
 }
 
 const pagesOf = ({ plan }: OpenEvent): number => plan?.pages ?? 0
 
-/** `waits`: the events of one handler and rate limit. The one with the most pages is the example. */
+/**
+ * Summarizes the waiting events of one handler and rate limit. The event with the most committed pages of work is used
+ * as the example.
+ */
 function summarize(waits: readonly OpenEvent[], listed: Listed, now: number): PlannedWaits {
   const { entry, plan } = waits.reduce((most, one) => (pagesOf(one) > pagesOf(most) ? one : most))
   const dueTimes = waits.map(({ row }) => lastDue(row)).sort((a, b) => a - b)
@@ -128,7 +147,10 @@ function failuresUnder(
   })
 }
 
-/** If only a sample of a handler's waits was listed, all rows of their sources count as explained. The sample shows if they are late. */
+/**
+ * Returns a check for whether an outbox row belongs to a waiting event or its group. If a handler's backlog was only
+ * sampled, every row from the same sources passes, because the sample is enough to detect a late backlog.
+ */
 function explainsRows({ waits, capped }: Listed): Explains {
   const events = waits.flatMap(({ entry: { id, name, event } }) => (event === undefined ? [] : { id, ...event, name }))
   const partitions = new Set(

@@ -2,13 +2,13 @@ import { eachCopy } from '../letters/each-copy.ts'
 import type { CheckedSystem } from '../system.ts'
 import type { StatusFacts } from './status-facts.ts'
 
-/** Each copy costs a query, and the console asks often. */
+/** Maximum number of DLQ messages to check. Each one costs a query, and the console polls the status often. */
 const MAX_READ = 200
 
 /**
- * A consumer cannot delete a copy. So after a replay has handled a dead letter, its copy stays in the dead-letter queue.
- * If the ledgers have no dead letter, this counts such copies. It returns 0 as soon as it finds any other message, or if it
- * cannot read the queues.
+ * Counts stale DLQ messages, whose dead letters are already resolved. They remain after a replay has handled a dead
+ * letter, because consumers cannot delete from the DLQ. Returns 0 if the ledgers still contain a dead letter, if any
+ * DLQ message is not stale, or if the queues cannot be read.
  */
 export async function countResolvedCopies(
   system: CheckedSystem,

@@ -11,13 +11,15 @@ export type RowCount = {
   readonly capped: boolean
   /** The age of the oldest row, in ms. Absent if there are no rows. */
   readonly oldestMs?: number
-  /** How long the most overdue row is past its time, in ms. Absent if none is, and for dead rows. */
+  /**
+   * How far the most overdue row is past its due time, in milliseconds. Absent if no row is overdue, and for dead rows.
+   */
   readonly overdueMs?: number
 }
 
 /** The part of the status that is cheap enough to read every few seconds. */
 export type Pulse = {
-  /** When it was read, in ms since 1970. */
+  /** When the status was read, in epoch milliseconds. */
   readonly at: number
   /** The last run of the sweeper in each Region, `agoMs` ago. Empty if no sweeper has ever run. */
   readonly sweepers: readonly (Heartbeat & { readonly region: string; readonly agoMs: number })[]
@@ -31,21 +33,33 @@ export type Pulse = {
 export type StatusFacts = Pulse &
   Failures & {
     readonly pending: RowCount
-    /** Scheduled rows: their `deliverAt` has not come. `nextAt`: the earliest one, in ms since 1970. */
+    /**
+     * Scheduled events, whose `deliverAt` is still in the future. `nextAt` is the earliest delivery time, in epoch
+     * milliseconds.
+     */
     readonly waiting: Omit<RowCount, 'oldestMs'> & { readonly nextAt?: number }
     /** @deprecated Use `workers`. */
     readonly pull?: readonly (RowCount & { readonly source: string })[]
-    /** Rows that wait for workers, for each of `workerSources`, and for other sources that were found. */
+    /**
+     * The outbox rows waiting for workers, per source. The sources are those in `workerSources` or, if that is not set,
+     * those found in the table.
+     */
     readonly workers: readonly (RowCount & { readonly source: string })[]
     readonly dead: RowCount
     /** The handlers that are known to have a rate limit, each with its backlog. Absent if there are none. */
     readonly limits?: readonly LimitStatus[]
     readonly pauses: readonly PauseState[]
-    /** Only if the outbox has `verify: true`, and its verifier has run. */
+    /**
+     * The result of the daily check for lost events. Present only if the outbox has `verify: true` and the check has
+     * run.
+     */
     readonly verified?: Verified
   }
 
-/** Consumers can share a queue, so each one counts once. This also runs in the browser. */
+/**
+ * Sums the messages in the queues, counting a queue that consumers share only once. This function also runs in the
+ * browser.
+ */
 export function messagesIn(queues: readonly QueueDepth[]): number {
   const distinct = new Map(queues.map(({ queueUrl, visible, inFlight }) => [queueUrl, visible + inFlight]))
   return [...distinct.values()].reduce((sum, messages) => sum + messages, 0)

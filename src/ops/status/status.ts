@@ -25,23 +25,28 @@ export type { Pulse, RowCount } from './status-facts.ts'
 
 export type OutboxStatus = StatusFacts & Verdict & MaybeUnchecked
 
-/** A status whose concerns and notes are still data. */
+/** The status with its concerns and notes as structured objects, before they are formatted for output. */
 export type NotedStatus = Omit<OutboxStatus, keyof Verdict> & NotedVerdict
 
-/** At most this many pages of a shard are counted: about 5 MB, or 25,000 rows. */
+/** Maximum number of query pages to count per GSI shard: about 5 MB, or 25,000 rows. */
 const PAGES_PER_SHARD = 5
-/** The sweeper runs every minute, so it should have sent a row this long after its `due`. */
+/**
+ * A row counts as overdue this long after its `due` time. The sweeper runs every minute, so it should have sent the row
+ * by then.
+ */
 const OVERDUE_MS = 90_000
 const CONCURRENT_SHARDS = 16
 
 /**
- * Counts pending, scheduled and dead rows, the open failures of each handler, and the messages in each queue
- * (approximately, as SQS does). `concerns` says what needs attention. It waits a second for a dead-letter queue that SQS
- * counts as empty, because that count can be a minute old.
+ * Counts pending, scheduled and dead rows, each handler's unresolved failures, and the approximate number of messages
+ * in each queue. `concerns` lists what needs attention. If SQS reports a dead-letter queue as empty, the call polls
+ * that queue for a second, because the count can be a minute old.
  *
- * It costs one query for each of 80 shards, 8 more for each source of workers, 18 for each ledger, and about three requests
- * per consumer. For a handler whose events wait, it reads up to 1,500 of their rows. If a backlog may last too long, it reads up to 100 of its groups. While a standard queue has messages in flight, it also looks up one page of the outbox table. Throws
- * `INVALID_SETTING`, and errors of DynamoDB unchanged. If a queue cannot be read, only its own entry says so.
+ * It costs one query for each of 80 shards, 8 more per worker source, 18 per ledger, and about three requests per
+ * consumer. For a handler with waiting events, it reads up to 1,500 ledger rows. If a backlog may take too long to
+ * drain, it reads up to 100 of its groups. While a standard queue has messages in flight, it also checks one scan page
+ * of the outbox table. Throws `INVALID_SETTING`, and passes DynamoDB errors through. A queue that cannot be read is
+ * reported in the result, and does not fail the call.
  */
 export async function readStatus(system: OutboxSystem): Promise<OutboxStatus & Required<Pick<OutboxStatus, 'pull'>>> {
   return asResult(await readNotedStatus(system))
@@ -83,7 +88,7 @@ export async function readNotedStatus(system: OutboxSystem): Promise<NotedStatus
     readingFailures,
     readPauses(checked, unchecked),
     readVerified(checked, unchecked),
-    // A ledger that may not be read is named by its pauses.
+    // Discard this call's warnings, because `readPauses` already reports any ledger that IAM denies access to.
     readWiring(checked, new Set()),
   ])
   const counted = { ...pulse, pending, waiting, workers, dead, ...failures, pauses, ...omitUndefined({ verified }) }
@@ -106,7 +111,10 @@ export async function readNotedStatus(system: OutboxSystem): Promise<NotedStatus
   }
 }
 
-/** Looks into each dead-letter queue that SQS counts as empty. A consumer's own queue cannot be read without harm. */
+/**
+ * Polls each DLQ that SQS reports as empty, because that count can be stale. The consumers' main queues are not polled,
+ * because that would disturb delivery.
+ */
 async function confirmEmpty({ sqs, clock }: CheckedSystem, pulse: Pulse, unchecked: Unchecked): Promise<Pulse> {
   const depths = pulse.consumers.map(({ deadLetters }) => deadLetters)
   const empty = depths.filter(({ visible, inFlight, unread }) => visible + inFlight === 0 && unread === undefined)
@@ -163,7 +171,10 @@ export async function readPulse(system: OutboxSystem): Promise<Pulse> {
   return { at, sweepers: beats.map((beat) => ({ ...beat, agoMs: at - beat.at })), consumers: depths }
 }
 
-/** A row that `mayWait` is not overdue. `onRow` gets each row that is counted. */
+/**
+ * Callbacks for counting rows. `mayWait` returns true for a row that must not be reported as overdue. `onRow` is called
+ * for each counted row.
+ */
 type RowHooks = { readonly mayWait?: (row: IndexedRow) => boolean; readonly onRow?: (row: IndexedRow) => void }
 
 async function countPending(system: CheckedSystem): Promise<RowCount & { readonly kinds: readonly PendingKind[] }> {
@@ -182,7 +193,7 @@ async function countWaiting(system: CheckedSystem): Promise<OutboxStatus['waitin
   return { ...counted, ...omitUndefined({ nextAt: first }) }
 }
 
-/** `first`: the earliest time that `timeOf` returns. */
+/** Counts the rows in these GSI shards. `first` in the result is the earliest `timeOf` of any row. */
 async function readShards(
   system: CheckedSystem,
   shards: readonly string[],

@@ -11,13 +11,14 @@ import { createRowCheck, newLane } from '../verify/check-rows.ts'
 import { emptyTally } from '../verify/findings.ts'
 import { count, shellWord } from '../words.ts'
 
-/** All retries of an event take about half as long. */
+/** An event that is unfinished after this long counts as stuck. This is about twice as long as all its retries take. */
 const STUCK_SECONDS = 1200
 const SAMPLE_ROWS = 500
 
 /**
- * A consumer that cannot use its ledger stores no failure, and the age of a standard queue leaves out its messages. So for
- * these consumers, this looks up a sample of the outbox table: one page, as `verify` does it.
+ * Detects consumers on standard queues that cannot reach their ledger. Such a consumer records no failures, and SQS
+ * omits its repeatedly received messages from the oldest-message age. So this runs the `verify` check on one scan page
+ * of the outbox table, looking for unfinished events.
  */
 export async function findStuck(
   system: CheckedSystem,
@@ -44,10 +45,16 @@ export async function findStuck(
   return (await ifAllowed(look(), what, unchecked)) ?? []
 }
 
-/** If a handler has finished the event, the ledger was in use. Another one may only have been added since. */
+/**
+ * Whether an event is overdue and no handler has finished it. One finished handler proves that the ledger works, and
+ * the other handlers may simply have been added later.
+ */
 const isUnfinished = ({ isExcused, traces }: Loss): boolean => !isExcused && !traces.some(({ row }) => isDone(row))
 
-/** A released consumer stores no manifest, and no row for a type that it ignores. Any row in its ledger speaks for it. */
+/**
+ * Whether the consumer may simply ignore the event's type. Older releases record neither their event types nor the
+ * events they ignore, so any row in the ledger is taken as proof that the consumer works.
+ */
 async function mayIgnore({ recipient: { current, ledger } }: Loss): Promise<boolean> {
   return current === undefined && (await sampleRetention(ledger.client, ledger.tableName)) !== undefined
 }

@@ -8,27 +8,39 @@ import { eventOf, totalOf } from '../verify/kept-losses.ts'
 import { isLate } from '../verify/verifier.ts'
 import { count, shellWord, time } from '../words.ts'
 
-/** What the verifier has stored. Times are in ms since 1970. */
+/**
+ * The stored result of the verifier, the Lambda function that checks daily for lost events. Times are in epoch
+ * milliseconds.
+ */
 export type Verified = {
-  /** When its last whole pass ended. Absent before the first one. */
+  /** When the verifier's last complete run ended. Absent until a run has completed. */
   readonly at?: number
-  /** The deliveries that this pass has counted. */
+  /** The number of deliveries (one event sent to one destination) that the last run counted. */
   readonly checked: number
-  /** Those of them that it has looked up in a ledger. Absent if the verifier has an older version. */
+  /** How many of the counted deliveries were looked up in a ledger. Absent if the verifier is from an older release. */
   readonly lookedUp?: number
-  /** Those that it could not follow, including deliveries to other destinations. `verify` says why. */
+  /**
+   * How many deliveries could not be traced to a ledger, including those to destinations other than consumers. Run
+   * `verify` to see the reasons.
+   */
   readonly unknown: number
-  /** Losses of this and earlier passes that are not handled or accepted, also if their rows have expired. */
+  /**
+   * The number of possibly lost events, from any run, that have been neither handled since nor accepted as lost by an
+   * operator. Includes events whose outbox rows have expired.
+   */
   readonly unaccounted: number
-  /** The first 1,000 of these. */
+  /** The first 1,000 of the possibly lost events. */
   readonly events: readonly UnaccountedEvent[]
-  /** What this pass could not look at. */
+  /** Descriptions of what the last run could not check. */
   readonly unchecked: readonly string[]
-  /** No pass was whole for two days. */
+  /** True if the verifier has not completed a run for two days. */
   readonly isLate: boolean
 }
 
-/** One query. Undefined if the outbox has no verifier, or if its result cannot be read: `unchecked` then says so. */
+/**
+ * Reads the verifier's last result with one query. Returns undefined if the outbox has no verifier, or if the read
+ * fails. A failure is added to `unchecked`.
+ */
 export async function readVerified(system: CheckedSystem, unchecked: Unchecked): Promise<Verified | undefined> {
   const stored = await readVerifierState(system).catch((error: unknown) => {
     const why = isDenied(error) ? 'that needs dynamodb:Query' : errorName(error)
@@ -38,7 +50,8 @@ export async function readVerified(system: CheckedSystem, unchecked: Unchecked):
   if (stored === undefined) return undefined
   const { since, last, losses } = stored.state
   const late = isLate(stored.state, system.clock.now())
-  // This is no concern, because the verifier may have been turned off. If it has not, its alarm is on.
+  // Report a late verifier as unchecked rather than as a problem, because it may have been disabled. If it is enabled,
+  // its own alarm is already firing.
   if (late)
     unchecked.add(
       `whether all events were handled: the verifier has not finished a check since ${time(last?.ended ?? since)}`,

@@ -9,7 +9,7 @@ import { count } from '../words.ts'
 
 const NAMED_REPLAYS = 5
 
-/** Notes of `status` on forgotten routes and unfinished replays. */
+/** Builds the `status` command's notes about missing routes and unfinished replays. */
 export async function readWiringNotes(
   system: CheckedSystem,
   wiring: Wiring,
@@ -32,7 +32,10 @@ export async function readWiringNotes(
   ]
 }
 
-/** For `doctor`, which must go on if a table is missing. `skipped`: what was not compared with the routes, and why. */
+/**
+ * Compares the routes with the handlers' event types for the `doctor` command. It never throws, because `doctor` must
+ * continue even if a table is missing. `skipped` explains what could not be compared.
+ */
 export async function checkRoutes(
   system: CheckedSystem,
 ): Promise<{ readonly notes: readonly string[]; readonly skipped?: string }> {

@@ -20,7 +20,10 @@ import type { CheckedSystem } from '../system.ts'
 
 /** An entry in the index `pending`, which contains all rows that are not relayed yet. */
 export type IndexedRow = RowKey & {
-  /** Missing if the row or the index has no `id`. Then only the row itself tells. */
+  /**
+   * The event id. Absent if the row has no `id` attribute or the GSI does not project it. In that case, read the full
+   * row to get the id.
+   */
   readonly id?: string
   readonly due: number
   readonly created?: number
@@ -31,7 +34,10 @@ export type FoundRow = {
   readonly summary: RowSummary
   readonly body: string | undefined
   readonly sent?: Sent | undefined
-  /** Its attribute `id`. That of the summary may be derived. */
+  /**
+   * The `id` attribute as it is stored. It can differ from `summary.id`, which may be derived for a row written by
+   * another program.
+   */
   readonly storedId?: ExpectedRow['storedId']
 }
 
@@ -43,9 +49,9 @@ const PROJECTION = {
 }
 
 /**
- * Reads a shard of the index page by page, ordered by `due`. About 30 rows (4 KB) cost half a read unit. The index is a
- * moment behind the table, so a row that has just changed may appear in its old state. Throws errors of the AWS SDK
- * unchanged.
+ * Queries one shard of the GSI `pending` page by page, ordered by `due`. About 30 rows (4 KB) cost half a read unit.
+ * The GSI is eventually consistent, so a row that has just changed may appear in its old state. AWS SDK errors are
+ * passed through.
  */
 export async function* indexedRows(
   { dynamo, outboxTable }: CheckedSystem,
@@ -80,8 +86,8 @@ function indexedRow(item: Item): IndexedRow[] {
 }
 
 /**
- * Reads rows without their data, with consistent reads. Leaves out rows that do not exist any more. One request per 100
- * rows.
+ * Reads rows without their payloads, using one strongly consistent request per 100 rows. Rows that no longer exist are
+ * omitted.
  */
 export async function readSummaries(system: CheckedSystem, keys: readonly RowKey[]): Promise<readonly RowSummary[]> {
   const { dynamo: client, outboxTable: tableName = '', clock } = system
@@ -92,7 +98,7 @@ export async function readSummaries(system: CheckedSystem, keys: readonly RowKey
   return items.flatMap(summaryOf)
 }
 
-/** Like {@link readSummaries}, and also says where each row was sent. A key may be given twice. */
+/** Like {@link readSummaries}, but also returns where each row was sent. Duplicate keys are allowed. */
 export async function readRowsWithoutData(
   system: CheckedSystem,
   keys: readonly RowKey[],
@@ -109,8 +115,8 @@ export async function readRowsWithoutData(
 }
 
 /**
- * Reads one row with its body, with a consistent read. If the row only keeps the key of an ordered event, reads the
- * event's row.
+ * Reads one row with its body, using a strongly consistent read. A grouped event's idempotency key is stored in a
+ * separate pointer row. If `key` addresses such a row, this follows the pointer and returns the event's row.
  */
 export async function readRow(system: CheckedSystem, key: RowKey): Promise<FoundRow | undefined> {
   if (system.outboxTable === undefined) return undefined
@@ -118,12 +124,12 @@ export async function readRow(system: CheckedSystem, key: RowKey): Promise<Found
   const { Item } = await system.dynamo.send(command)
   const names = Item === undefined ? undefined : orderedNames(Item)
   if (names === undefined) return foundRow(Item ?? {})[0]
-  // The event's row may have expired, and another event may have taken its sequence.
+  // Compare the ids, because the event's row may have expired and another event may now have its sequence number.
   const found = await readRow(system, rowKey(names))
   return found?.summary.id === Item?.['id']?.S ? found : undefined
 }
 
-/** The event in an item, if it is one. */
+/** Parses a table item into a one-element list, or an empty list if the item is not an event. */
 export function foundRow(item: Item): FoundRow[] {
   return summaryOf(item).map((summary) => ({
     summary,
@@ -133,7 +139,7 @@ export function foundRow(item: Item): FoundRow[] {
   }))
 }
 
-/** Reads the rows of a group without their data, in order, and only as far as the caller goes. */
+/** Lazily reads a group's rows in order, without their payloads. */
 export async function* groupRows(
   { dynamo, outboxTable }: CheckedSystem,
   group: { readonly source: string; readonly group: string },
@@ -149,7 +155,10 @@ export async function* groupRows(
   } while (from !== undefined)
 }
 
-/** Reads up to `limit` whole rows of a group, in order, from a sort key on. Their bodies stay packed: see {@link foundRow}. */
+/**
+ * Reads up to `limit` raw items of a group in order, starting at the sort key `from`. Use {@link foundRow} to decode
+ * their bodies.
+ */
 export async function readGroupItems(
   { dynamo, outboxTable }: CheckedSystem,
   group: { readonly source: string; readonly group: string },
@@ -167,7 +176,10 @@ export async function readGroupItems(
   return items
 }
 
-/** Finds the sources whose rows wait for workers, in the first 1 MB of the index. `whole`: that was all of it. */
+/**
+ * Scans the first 1 MB of the GSI for sources that have rows waiting for workers. `whole` is true if the scan covered
+ * the entire GSI.
+ */
 export async function findWorkerSources({
   dynamo,
   outboxTable,
@@ -183,7 +195,10 @@ export async function findWorkerSources({
   }
 }
 
-/** The id in the row that keeps the key of an ordered event. That row lives longer than the event's own row. */
+/**
+ * Reads the event id from the pointer row that reserves a grouped event's idempotency key. The pointer row outlives the
+ * event's own row.
+ */
 export async function readKeptId({ dynamo, outboxTable }: CheckedSystem, key: RowKey): Promise<string | undefined> {
   if (outboxTable === undefined) return undefined
   const { Item } = await dynamo.send(new GetItemCommand({ TableName: outboxTable, Key: itemKey(key) }))
@@ -198,9 +213,9 @@ export async function* scanRows(system: CheckedSystem, segment: Segment): AsyncG
 }
 
 /**
- * Reads one segment of the table. Groups come in any order, but the rows of a group come in sequence and in one
- * segment. `after`: continues after this row, even if the row does not exist any more. AWS bills the whole table with
- * its data: half a read unit for each 4 KB.
+ * Scans one segment of the table. Groups arrive in any order, but a group's rows are in sequence and all in one
+ * segment. The scan resumes after the key `after`, even if that row no longer exists. DynamoDB bills full items
+ * regardless of the projection: half a read unit per 4 KB.
  */
 export async function* scanItems(
   { dynamo, outboxTable }: CheckedSystem,
@@ -223,7 +238,7 @@ export async function* scanItems(
   } while (from !== undefined)
 }
 
-/** DynamoDB's own figures, which can be six hours old. */
+/** Returns the item count and size from `DescribeTable`. They can be up to six hours old. */
 export async function readTableSize({ dynamo, outboxTable }: CheckedSystem): Promise<{ rows: number; bytes: number }> {
   const { Table } = await dynamo.send(new DescribeTableCommand({ TableName: outboxTable }))
   return { rows: Table?.ItemCount ?? 0, bytes: Table?.TableSizeBytes ?? 0 }

@@ -4,12 +4,15 @@ import type { CheckedSystem } from '../system.ts'
 import { ifAllowed } from '../unchecked.ts'
 import { readHeartbeats } from './dynamo-outbox-rows.ts'
 
-/** A sweeper that is so far behind the newest one has stopped, as in a Region that was given up. ms */
+/**
+ * A sweeper counts as stopped, as in a retired Region, if its heartbeat is this many milliseconds older than the newest
+ * heartbeat.
+ */
 const STOPPED_MS = 3_600_000
 
 /**
- * The routes with which the sweepers last ran, in all Regions. Undefined if one of them has not stored its routes, or
- * if the outbox table may not be queried.
+ * Reads the routes that the sweepers of all Regions stored on their last run. Returns undefined if any running sweeper
+ * has not stored its routes, or if IAM denies the query.
  */
 export async function readRoutes(system: CheckedSystem): Promise<readonly RouteOutline[] | undefined> {
   const read = async (): Promise<readonly RouteOutline[] | undefined> => {

@@ -11,7 +11,10 @@ import type { CheckedSystem } from '../system.ts'
 import type { FoundRow } from './dynamo-outbox-rows.ts'
 import { historyValue, sendUpdate } from './dynamo-update.ts'
 
-/** `changed`: the row has changed since it was read, so nothing was written. */
+/**
+ * The result of a conditional update. `changed` means that nothing was written, because the row had changed since it
+ * was read.
+ */
 export type RowChange = 'written' | 'changed'
 
 /*
@@ -32,7 +35,7 @@ export function discardDeadRow(system: CheckedSystem, row: RowSummary, entry: Hi
   return changeRow(system, row, toDiscard(actOn(system, row, entry)))
 }
 
-/** The same change, for a transaction. */
+/** Builds the update that discards a dead row, for use in a transaction. */
 export function discardUpdate(
   system: CheckedSystem,
   { summary: row, storedId }: FoundRow,
@@ -62,7 +65,8 @@ function actOn({ clock }: CheckedSystem, row: RowSummary, entry: HistoryEntry): 
 async function changeRow(system: CheckedSystem, row: RowSummary, change: Change): Promise<RowChange> {
   const { dynamo, outboxTable = '' } = system
   let found = await sendUpdate(dynamo, guardedUpdate(outboxTable, { ...row, storedId: row.id }, change))
-  // The id of a foreign row may be derived. Then the refusal shows what the row stores instead.
+  // A row written by another program may have a derived id that differs from its `id` attribute, which fails the
+  // condition. Retry with the stored value that the failed write returned.
   if (found !== undefined && storedIdOf(found) !== row.id && identify(found, row).id === row.id)
     found = await sendUpdate(dynamo, guardedUpdate(outboxTable, { ...row, storedId: storedIdOf(found) }, change))
   return found === undefined ? 'written' : 'changed'

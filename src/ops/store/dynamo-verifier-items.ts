@@ -9,12 +9,16 @@ import type { CheckedSystem } from '../system.ts'
 /* Reads the items of the verifier in the outbox table. `ops/verify` writes them, and has their types. */
 
 export const VERIFIER_FORMAT = '1'
-/** The keys of the pages with further losses begin with this. It sorts behind the name of each Region. */
+/**
+ * Sort key prefix of the overflow items, which list the lost events that do not fit in the verifier's state item. State
+ * items are keyed by Region name, and `~` sorts after all of them.
+ */
 export const PAGE_PREFIX = '~'
 
 /**
- * One query. Undefined if no verifier has run in the client's Region. Throws `INVALID_USE` for a state in another
- * format, so that no one overwrites its losses, and errors of the AWS SDK unchanged.
+ * Reads the verifier's state for the client's Region with one query. Returns undefined if no verifier has run there.
+ * Throws `INVALID_USE` if the state has an unknown format, so that the caller cannot overwrite its record of lost
+ * events. AWS SDK errors are passed through.
  */
 export async function readVerifierItem<State>({
   dynamo,
@@ -41,7 +45,7 @@ export async function readVerifierItem<State>({
   return undefined
 }
 
-/** The losses in these pages. Undefined if one is missing. */
+/** Reads the lost events from the overflow items with these sort keys. Returns undefined if any item is missing. */
 export async function readLossPages<Loss>(system: CheckedSystem, keys: readonly string[]): Promise<Loss[] | undefined> {
   const { dynamo: client, outboxTable: tableName = '', clock } = system
   const losses: Loss[] = []
@@ -55,18 +59,18 @@ export async function readLossPages<Loss>(system: CheckedSystem, keys: readonly 
   return losses
 }
 
-/** What is left of a lost event once its outbox row has expired. */
+/** The verifier's record of a lost event. It remains after the event's outbox row has expired. */
 export type StoredLoss = {
   readonly id: string
   readonly ledgerTable: string
   readonly handlers: readonly string[]
   readonly source?: string
   readonly type?: string
-  /** In ms since 1970. */
+  /** When the relay sent the event, in epoch milliseconds. */
   readonly sentAt?: number
 }
 
-/** The losses of one event that the verifier has stored, one for each consumer. */
+/** Finds the verifier's records of a lost event: one for each consumer that lost it. */
 export async function findStoredLosses(system: CheckedSystem, id: string): Promise<readonly StoredLoss[]> {
   type State = { readonly losses: { readonly listed: readonly StoredLoss[]; readonly pages?: readonly string[] } }
   const { listed = [], pages = [] } = (await readVerifierItem<State>(system))?.state.losses ?? {}

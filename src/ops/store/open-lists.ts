@@ -5,8 +5,8 @@ import { isIndexMissing, listOpen, type OpenEntry } from '../../ledger/list-open
 import { isDenied, type Unchecked } from '../unchecked.ts'
 
 /**
- * Lists open failures. If the ledger has no index or the role may not read it, the list ends, and `unchecked` says so.
- * It also ends if the signal aborts.
+ * Lists unfinished events from the ledger's GSI. If the GSI is missing or IAM denies access, it stops and adds a
+ * warning to `unchecked`. It also stops when the signal aborts.
  */
 export async function* openEntries(
   ledger: LedgerTable,
@@ -21,7 +21,10 @@ export async function* openEntries(
   }
 }
 
-/** Awaits a read of the index. If it is missing or may not be read, the result is undefined, and `unchecked` says so. */
+/**
+ * Awaits a read of the ledger's GSI. If the GSI is missing or IAM denies access, returns undefined and adds a warning
+ * to `unchecked`.
+ */
 export function ifListed<Result>(
   read: Promise<Result>,
   ledger: LedgerTable,
@@ -30,7 +33,7 @@ export function ifListed<Result>(
   return read.catch((error: unknown) => noteUnlisted(error, ledger, unchecked))
 }
 
-/** Throws any other error again. */
+/** Adds a warning to `unchecked` for a missing GSI or denied access. Rethrows any other error. */
 function noteUnlisted(error: unknown, ledger: LedgerTable, unchecked: Unchecked): undefined {
   if (!isIndexMissing(error) && !isDenied(error)) throw error
   const why = isDenied(error)
@@ -40,8 +43,8 @@ function noteUnlisted(error: unknown, ledger: LedgerTable, unchecked: Unchecked)
 }
 
 /**
- * Reads the rows of a ledger: all of them with `all`, otherwise its first 1 MB. Returns whether that was the whole
- * table. A role that may not scan it sees no rows.
+ * Scans the first 1 MB of a ledger, or the whole table with `all`. Returns true if every row was read. If IAM denies
+ * the scan, returns false instead of throwing.
  */
 export async function scanLedger(
   ledger: LedgerTable,

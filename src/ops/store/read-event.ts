@@ -4,9 +4,9 @@ import type { EventNames } from '../../ledger/ledger-row.ts'
 import { type CheckedSystem, ledgers } from '../system.ts'
 import type { FoundRow } from './dynamo-outbox-rows.ts'
 
-/** All that the tables have about one event. */
+/** Everything that the outbox table and the ledgers store about one event. */
 export type StoredEvent = LedgerEvent & {
-  /** Its id in the ledgers. */
+  /** The id under which the ledgers store the event. */
   readonly id: string
   readonly names: EventNames | undefined
   readonly row: FoundRow | undefined
@@ -18,7 +18,7 @@ export async function readEverywhere(system: CheckedSystem, id: string): Promise
   return joinLedgers(all)
 }
 
-/** What several ledgers have about one event. */
+/** Merges one event's records from several ledgers. */
 export function joinLedgers(all: readonly LedgerEvent[]): LedgerEvent {
   return {
     ledgerEntries: all.flatMap(({ ledgerEntries }) => ledgerEntries),
@@ -27,7 +27,10 @@ export function joinLedgers(all: readonly LedgerEvent[]): LedgerEvent {
   }
 }
 
-/** Reads the event with these names. If an event of another source has taken its id, it is stored under a longer one. */
+/**
+ * Reads an event's ledger records, ignoring those of an event with the same id from another source. After such an id
+ * collision, the ledger stores the event under an id that includes its source, so that id is read too.
+ */
 export async function readNamed(
   system: CheckedSystem,
   id: string,

@@ -6,15 +6,18 @@ import { keyOf, type PendingRow, type RowImage, readRow, textOf } from '../../ta
 import { GRACE_MS, pendingShard, rowState } from '../../table/row.ts'
 
 /**
- * Why a selected event was not sent. `pending`: it is not delivered yet, or comes after such an event in its group.
- * `waiting`: it is scheduled. `expired`: later events of its group may be deleted already. `refused`: its row
- * cannot be read, or the queue refused it.
+ * Why a selected event was not sent again.
+ *
+ * - `pending`: the event, or an earlier one in its group, has not been delivered yet.
+ * - `waiting`: the event is scheduled for later.
+ * - `expired`: TTL may already have deleted later events of its group.
+ * - `refused`: its row cannot be parsed, or the queue rejected the event.
  */
 export type LeftReason = 'pending' | 'waiting' | 'canceled' | 'dead' | 'discarded' | 'forgotten' | 'expired' | 'refused'
 
 /**
- * Returns a delivered row in the form that it had when it was pending, or why it is left out. A row that one
- * destination has accepted counts as delivered, even if another one is down or has refused it.
+ * Converts a delivered row back into a `PendingRow` so that it can be resent, or returns the reason for skipping it. A
+ * row counts as delivered once any destination has accepted it, even if another is down or has rejected it.
  */
 export function deliveredRow(
   image: RowImage,
@@ -37,21 +40,22 @@ export function isDiscarded({ history }: RowImage): boolean {
   return readHistory(plainItem({ history: history as AttributeItem[string] })['history']).at(-1)?.action === 'discard'
 }
 
-/** The event that a consumer reads from this body. */
+/** Parses a message body as a consumer would. Returns undefined if it is not a valid event. */
 export function eventIn(body = ''): Event | undefined {
   const content = readContent(body)
   return content.ok ? content.event : undefined
 }
 
-/** The id and the type by which a consumer knows the event of a row. */
+/** Returns the id and type of a row's event as a consumer sees them. */
 export function identityOf(row: PendingRow): { readonly id: string; readonly type: string } {
   const event = eventIn(row.body)
   return event === undefined ? { id: row.id, type: row.type ?? '' } : { id: uniqueId(event), type: event.type }
 }
 
 /**
- * The earliest time at which a handler can have got the event, in ms. Firing and a redrive set `due` again. But a
- * destination in `accepted` may have had the event long before.
+ * The earliest time at which a handler can have received the event, in epoch milliseconds. It is derived from `due`,
+ * which is reset when a timer fires or a row is redriven. If a destination is already listed in `accepted`, it may have
+ * received the event long before `due`, so the creation time is used.
  */
 export function firstDelivery({
   created = 0,

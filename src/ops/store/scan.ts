@@ -8,13 +8,13 @@ export type ScanEstimate = { readonly rows: number; readonly bytes: number; read
 
 export type ScanConsent = {
   /**
-   * Called before the whole table is read, with the price of that. Return true to agree. Default: the table is never
+   * Called with the estimated cost before a full table scan. Return true to allow the scan. Default: the table is never
    * scanned.
    */
   readonly onEstimate?: (estimate: ScanEstimate) => boolean | Promise<boolean>
 }
 
-/** Whether `onEstimate` agrees to read the whole table. Without it, nobody does. */
+/** Asks `onEstimate` to approve a full table scan. Returns false if that callback is not set. */
 export async function mayScan(system: CheckedSystem, { onEstimate }: ScanConsent): Promise<boolean> {
   return onEstimate?.(estimateScan(await readTableSize(system))) ?? false
 }
@@ -28,7 +28,7 @@ type Scan<Row, Wanted> = ProgressOptions & {
 
 const SEGMENTS = 8
 
-/** Reads the whole table, 8 segments at a time. `more`: it stopped before the end of the table. */
+/** Runs a parallel scan of the table with 8 segments. `more` is true if the result is incomplete. */
 export async function scanTable<Row, Wanted>(
   system: CheckedSystem,
   { read, pick, limit = Number.POSITIVE_INFINITY, signal, onProgress }: Scan<Row, Wanted>,

@@ -20,18 +20,19 @@ export type DeadLetterQueue = {
   readonly deadLetterQueueUrl: string
 }
 
-/** How long others cannot receive a message if this process crashes, in seconds. */
+/** Visibility timeout for received DLQ messages. If this process crashes, they reappear after this time. */
 const HOLD_SECONDS = 120
 const MAX_ENTRIES = 10
 
-/** Receives up to ten messages of the dead-letter queue. Nobody else can receive them for 120 s. */
+/** Receives up to ten messages from the dead-letter queue, with a visibility timeout of 120 s. */
 export async function receive({ client, deadLetterQueueUrl }: DeadLetterQueue): Promise<readonly Message[]> {
   const { Messages = [] } = await client.send(
     new ReceiveMessageCommand({
       QueueUrl: deadLetterQueueUrl,
       MaxNumberOfMessages: MAX_ENTRIES,
       VisibilityTimeout: HOLD_SECONDS,
-      // A long poll asks all servers of SQS. A short poll can return nothing although there are messages.
+      // Use long polling, which queries all SQS servers. A short poll can return nothing although the queue has
+      // messages.
       WaitTimeSeconds: 1,
       MessageSystemAttributeNames: [
         'MessageGroupId',
@@ -51,7 +52,7 @@ export async function countMessages({ client, deadLetterQueueUrl }: DeadLetterQu
   return unread === undefined ? visible + inFlight : undefined
 }
 
-/** Sends one request. Returns the messages that the queue has accepted. */
+/** Sends the messages to the main queue in one batch request, and returns those that SQS accepted. */
 export async function send(
   { client, queueUrl }: DeadLetterQueue,
   messages: readonly Message[],
@@ -70,7 +71,7 @@ export async function send(
   return listed(messages, Successful)
 }
 
-/** Sends one request. Returns the messages that were deleted. */
+/** Deletes the messages from the DLQ in one batch request, and returns those that were deleted. */
 export async function remove(
   { client, deadLetterQueueUrl }: DeadLetterQueue,
   messages: readonly Message[],
@@ -89,7 +90,8 @@ function listed(messages: readonly Message[], entries: readonly { readonly Id?: 
 }
 
 /**
- * Lets others receive these messages at once. Never throws: after a failure, they become visible later by themselves.
+ * Makes these DLQ messages visible again immediately. Errors are ignored, because the messages reappear anyway when
+ * their visibility timeout expires.
  */
 export async function release(
   { client, deadLetterQueueUrl }: DeadLetterQueue,
@@ -113,7 +115,10 @@ export type QueueDepth = {
   readonly unread?: string
 }
 
-/** Never throws, so that you still see the other queues if one is missing or forbidden. */
+/**
+ * Reads a queue's approximate message counts. It never throws, so that one missing or inaccessible queue does not hide
+ * the others.
+ */
 export async function readQueueDepth(client: SQSClient, queueUrl: string): Promise<QueueDepth> {
   try {
     const { Attributes = {} } = await client.send(
@@ -130,11 +135,12 @@ export async function readQueueDepth(client: SQSClient, queueUrl: string): Promi
 }
 
 /**
- * Checks a dead-letter queue whose count is 0, because the counts of SQS can be a minute old. Returns how many messages
- * it saw, at most ten. They stay visible to others. Throws errors of the AWS SDK unchanged.
+ * Polls a dead-letter queue that SQS reports as empty, because SQS's counts can be a minute old. Returns the number of
+ * messages seen, at most ten, and leaves them visible. AWS SDK errors are passed through.
  */
 export async function peek(client: SQSClient, QueueUrl: string, clock: Clock): Promise<number> {
-  // Only a long poll asks all servers of SQS. A local queue has one, and the clock of a test may never end the wait.
+  // Use long polling only on real SQS, where a short poll can miss messages. A local queue does not need it, and under
+  // a fake clock the wait might never end.
   const WaitTimeSeconds = QueueUrl.startsWith('https:') && clock === systemClock ? 1 : 0
   const { Messages = [] } = await client.send(
     new ReceiveMessageCommand({ QueueUrl, MaxNumberOfMessages: MAX_ENTRIES, VisibilityTimeout: 0, WaitTimeSeconds }),
@@ -142,12 +148,12 @@ export async function peek(client: SQSClient, QueueUrl: string, clock: Clock): P
   return new Set(Messages.map(({ MessageId }) => MessageId)).size
 }
 
-/** How long a queue keeps a message, and hides one that was received, in ms. */
+/** A queue's message retention period and visibility timeout, in milliseconds. */
 export type QueueTimes = { readonly retentionMs: number; readonly visibilityMs: number }
 
 export const LONGEST_RETENTION_MS = 14 * 86_400_000
 
-/** Undefined if the queue cannot be read. */
+/** Reads a queue's retention period and visibility timeout. Returns undefined if the request fails. */
 export async function readQueueTimes(client: SQSClient, QueueUrl: string): Promise<QueueTimes | undefined> {
   const command = new GetQueueAttributesCommand({
     QueueUrl,

@@ -8,7 +8,10 @@ import type { KeptEvent } from './deliveries.ts'
 import type { UnaccountedEvent } from './findings.ts'
 import { createReader, isAccepted } from './look-up.ts'
 
-/** Notes that an operator has accepted a loss. It closes no row, so the event still runs if it was only late. */
+/**
+ * Records that an operator has decided not to recover a lost event. The event is not discarded in the ledger, so it
+ * still runs if it was merely delayed.
+ */
 export function acceptLoss(
   { found, recipient, event }: Pick<Loss, 'found' | 'recipient' | 'event'>,
   act: Omit<HistoryEntry, 'action'>,
@@ -22,16 +25,23 @@ export function acceptLoss(
   )
 }
 
-/** What is needed to look up a loss without its outbox row. `source` and `life` tell apart events with one id. */
+/**
+ * The data needed to recheck a lost event without its outbox row. `source` and `life` (the creation time) distinguish
+ * events that share an id.
+ */
 export type EarlierLoss = Omit<UnaccountedEvent, 'expired'> &
   Partial<Pick<KeptEvent, 'source' | 'life'>> & {
-    /** Only if no handler owed it. A version that ignores its type finishes it, and writes no row. */
+    /**
+     * Set only if no known handler subscribes to the event. A consumer that ignores the type writes no ledger row, so
+     * these fields are needed to detect that case and clear the loss.
+     */
     readonly unowed?: Pick<KeptEvent, 'type' | 'first'>
   }
 
 /**
- * Looks up a loss of an earlier pass, without its outbox row. Returns it with the handlers that still owe it, or
- * undefined if it was handled, closed, forgotten or accepted since. It stays if its consumer cannot be followed.
+ * Rechecks an event that an earlier run reported as lost, using only the ledger. Returns it with the handlers that have
+ * yet to finish it, or undefined if it has since been handled, closed, erased or accepted as lost. If its consumer
+ * cannot be checked, it is returned unchanged.
  */
 export async function stillLost({ recipients, times }: Check, lost: EarlierLoss): Promise<EarlierLoss | undefined> {
   const recipient = recipients.all.find(({ name }) => name === lost.consumer)
@@ -41,7 +51,8 @@ export async function stillLost({ recipients, times }: Check, lost: EarlierLoss)
   const { traces } = account
   const unowed = traces.length === 0 && lost.unowed && { ...lost.unowed, expires: Number.POSITIVE_INFINITY }
   if (unowed && classifyDelivery(unowed, traces, recipient, times()).status === 'finished') return undefined
-  // A version with other handlers may have taken it since.
+  // Recompute the expected handlers, because a consumer version with different handlers may have received the event in
+  // the meantime.
   const stored = traces.flatMap(({ row }) => row?.version ?? [])
   const took = recipient.manifests.filter(({ version }) => stored.includes(version))
   const type = traces.find(({ row }) => row?.event !== undefined)?.row?.event?.type

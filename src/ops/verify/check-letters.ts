@@ -14,14 +14,18 @@ import { type Delivery, deliveriesOf, keptEvent } from './deliveries.ts'
 import { addUnaccounted, type Tally } from './findings.ts'
 import { batchReadRecords, createReader, isAccepted, type Reader } from './look-up.ts'
 
-/** Counts one entry of the index, and returns its loss. It never waits or throws. */
+/**
+ * Adds one entry of the ledger's GSI to the tally, and returns the event if it may be lost. It is synchronous and never
+ * throws.
+ */
 type Count = (tally: Tally) => readonly Loss[]
 
 const NOTHING: Count = () => []
 
 /**
- * Checks the letters of a ledger for a message that should have come. A letter outlives its outbox row, and that of a
- * foreign event never had one. So this finds what the scan of the outbox table cannot, and leaves the rest to it.
+ * Returns a check for redriven or parked events in a ledger whose SQS message never arrived. The outbox scan can miss
+ * these events, because their outbox row may have expired or, for external events, never existed. Events that the scan
+ * will check are skipped here.
  */
 export function createLetterCheck(check: Check, ledger: LedgerTable): (entry: OpenEntry) => Promise<Count> {
   const sharing = check.recipients.all.filter(({ ledgerTable }) => ledgerTable === ledger.tableName)
@@ -38,7 +42,7 @@ export function createLetterCheck(check: Check, ledger: LedgerTable): (entry: Op
     const { traces } = account
     const open = openHandlers([], traces).filter(({ hasLetter }) => hasLetter)
     const { status, handlers } = classifyUnfinished(open, recipient, check.times())
-    // The index has an entry for each handler. The first one stands for the delivery.
+    // The GSI has one entry per handler. Count the event only once, at its first unfinished handler.
     if (handlers[0] !== name) return NOTHING
     const scanned = await findScanned(check, recipient, id, event)
     if (scanned?.status === 'young') return NOTHING
@@ -70,7 +74,10 @@ export function createLetterCheck(check: Check, ledger: LedgerTable): (entry: Op
   }
 }
 
-/** Its delivery, if the scan of the outbox table is going to count it as young, or look it up. */
+/**
+ * Checks whether the outbox scan also covers this event and consumer, so that it is not counted twice. If so, returns
+ * that delivery.
+ */
 async function findScanned(
   check: Check,
   recipient: Recipient,

@@ -30,16 +30,22 @@ import {
   type Reader,
 } from './look-up.ts'
 
-/** What the earlier events of the group in progress mean for the later ones. Consumers are named by their queue. */
+/**
+ * State that the scan carries from a FIFO group's earlier events to its later ones, to tell waiting events from lost
+ * ones. Consumers are identified by queue URL.
+ */
 export type Lane = {
   pk: string
-  /** Queues in which one of them waits. */
+  /** The queues in which an earlier event of this group is still waiting, and so blocks the later events. */
   blocked: string[]
-  /** When one of them last ran, in ms since 1970. Absent in a pass that an older version has begun. */
+  /**
+   * For each queue, when an earlier event of this group last ran, in epoch milliseconds. Absent in checkpoints from
+   * older releases.
+   */
   moved?: Record<string, number>
-  /** When one of them was last handled in its first round. */
+  /** For each queue, when an earlier event of this group was last handled, excluding redrives and replays. */
   handled?: Record<string, number>
-  /** Always empty. After a rollback, the verifier of an older version needs it to go on. */
+  /** Always empty. It is kept so that an older release can resume from this checkpoint after a rollback. */
   owing: never[]
 }
 
@@ -49,10 +55,15 @@ type Due = Extract<Delivery, { readonly status: 'due' }>
 type Seen = EventRecords & Pick<QueuePosition, 'isBehind' | 'isPassed'>
 type LookupResult = Seen | 'forgotten' | 'denied'
 
-/** Counts a page, and returns its losses in order. It never waits or throws, so a page is counted whole or not at all. */
+/**
+ * Adds one scan page to the tally, and returns its possibly lost events in order. It is synchronous and never throws,
+ * so a page is never partially counted.
+ */
 type Count = (tally: Tally, lane: Lane) => readonly Loss[]
 
-/** Looks up the pages of the outbox table. Pass them in the order of the scan. */
+/**
+ * Returns a function that checks one scan page of the outbox table against the ledgers. Pass the pages in scan order.
+ */
 export function createRowCheck(check: Check): (images: readonly RowImage[]) => Promise<Count> {
   const lookAhead = createLookAhead(check)
   return async (images) => {
@@ -72,7 +83,8 @@ export function createRowCheck(check: Check): (images: readonly RowImage[]) => P
       )
       const open = own.filter(({ event }) => !isSettled(recipient, event, prefetched.get(event), times))
       for (const delivery of own) looked.set(delivery, { traces: prefetched.get(delivery.event) ?? [] })
-      // Later events are read first. Otherwise an event and the next one could both run between the two reads.
+      // Read a group's later events first. Otherwise we could read event 1 just before events 1 and 2 both run, then
+      // see only event 2 as handled, and wrongly report event 1 as lost.
       const handled = await lookAhead(recipient, new Set(open.map(({ event }) => event.key.pk)), rows, prefetched)
       await forEachConcurrently(open, CONCURRENT_READS, async (delivery) => {
         looked.set(
@@ -89,7 +101,10 @@ export function createRowCheck(check: Check): (images: readonly RowImage[]) => P
   }
 }
 
-/** Whether an event needs no closer look after a {@link batchReadRecords}, which sees only handlers that a manifest names. */
+/**
+ * Whether the result of {@link batchReadRecords} proves that an event is finished, so that no strongly consistent query
+ * is needed. That batch read covers only the handlers listed in the consumer's manifests.
+ */
 export function isSettled(
   recipient: Recipient,
   event: KeptEvent,
@@ -97,7 +112,8 @@ export function isSettled(
   times: Times,
 ): boolean {
   if (!traces?.every(({ row }) => row !== undefined && isDone(row) && isSameEvent(event, row))) return false
-  // A version without manifests may have had further handlers.
+  // Rows without a `version` may come from an older release that did not record its handlers, so the batch read may
+  // have missed a handler.
   if (traces.length > 0 && traces.every(({ row }) => row?.version === undefined)) return false
   return ['finished', 'ignored'].includes(classifyDelivery(event, traces, recipient, times).status)
 }
@@ -167,12 +183,13 @@ function countSeen(counting: Counting, recipient: Recipient, event: KeptEvent, s
   return { found, isExcused, recipient, event, names: event, traces: seen.traces, lane }
 }
 
-/** Judges an event, and notes what it means for the later ones of its group. */
+/** Classifies an event, and records in `lane` whether it delays the later events of its FIFO group. */
 function classifyInGroup({ times, lane, key }: Counting, recipient: Recipient, event: KeptEvent, seen: Seen): Verdict {
   const { queueUrl } = recipient
   const moved = lane.moved?.[queueUrl] ?? 0
   const handled = lane.handled?.[queueUrl] ?? 0
-  // Under a rate limit, a long group can move on for days, and none of its events has a row that waits.
+  // If an earlier event of the group was handled recently, treat this event as still queued. Under a rate limit, a
+  // group can take days to drain without any ledger row showing a wait.
   const isMoving = times.now < handled + times.afterMs
   const verdict = classifyDelivery(event, seen.traces, recipient, {
     ...times,

@@ -10,36 +10,48 @@ import { type ConsistentRecord, createQueueCheck, type IsBehind } from './look-u
 export const AFTER_SECONDS = { min: 0, max: 14 * 86_400, default: OVERDUE_MS / 1000, unit: 'seconds' }
 
 export type CheckOptions = {
-  /** How long an event may take before it is looked up, 0 to 14 days. Default: 21600, which is six hours. */
+  /**
+   * The grace period in seconds: events sent more recently are not checked. From 0 to 14 days. Default: 21600, which is
+   * six hours.
+   */
   readonly afterSeconds?: number
-  /** Consumers whose events count as `unknown`, by their `name` in the system. Default: none. */
+  /** Consumers to skip, by their `name` in the system. Their events count as `unknown`. Default: none. */
   readonly except?: readonly string[]
 }
 
-/** What all steps of one run share. */
+/** The context shared by all steps of one `verify` run. */
 export type Check = Scope & {
   readonly times: () => Times
   readonly isBehind: IsBehind
   readonly unchecked: Unchecked
 }
 
-/** A delivery that a handler still owes, with all that is needed to repair or accept it. */
+/**
+ * A possibly lost event: one that was sent to a consumer, but that a handler has not finished. Contains everything that
+ * `--repair` and `--accept` need.
+ */
 export type Loss = {
   readonly found: UnaccountedEvent
-  /** It may wait for a known reason, so it is not reported. That is a guess, and a repair sends it too. */
+  /**
+   * True if the event seems to be waiting for a known reason, so it is not reported as lost. `--repair` still resends
+   * it, because its message could be gone anyway.
+   */
   readonly isExcused: boolean
   readonly recipient: Recipient
-  /** Absent if only a letter has the event. */
+  /** The event from the outbox table. Absent if it was found only as a message stored in the ledger. */
   readonly event?: KeptEvent
-  /** Absent if its message is no event. */
+  /** The event's identifying fields. Undefined if the message is not a valid event. */
   readonly names: Pick<EventNames, 'source' | 'type' | 'group' | 'sequence'> | undefined
-  /** All rows and letters of the consumer. */
+  /** The consumer's ledger records for this event, one per handler. */
   readonly traces: readonly ConsistentRecord[]
-  /** The same for events that have to stay in order. */
+  /** Ordering key: events with the same value must be resent in order. */
   readonly lane: string
 }
 
-/** Reads the manifests and pauses. `isRequired` selects the consumers for which a denied read is reported. */
+/**
+ * Prepares a `verify` run by reading each consumer's manifests and pauses. If IAM denies a read, that is reported only
+ * for consumers that `isRequired` selects.
+ */
 export async function openCheck(
   system: CheckedSystem,
   options: CheckOptions,
@@ -52,7 +64,7 @@ export async function openCheck(
   return { system, recipients, times, isBehind: createQueueCheck(times, unchecked), unchecked }
 }
 
-/** Those of `traces` that belong to one of these handlers. */
+/** Filters the ledger records to those of the given handlers. */
 export function handlerRecordsOf(
   handlers: readonly string[],
   traces: readonly ConsistentRecord[],

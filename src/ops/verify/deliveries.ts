@@ -12,34 +12,45 @@ import { type UnknownReason, whyUnknown } from '../wiring/recipients.ts'
 /** An event of the outbox table, without its data. */
 export type KeptEvent = SentEvent &
   Pick<Event, 'source' | 'group' | 'sequence' | 'life'> & {
-    /** Its id in the ledger. */
+    /** The id under which the ledger stores the event. */
     readonly id: string
-    /** The id that it has itself. Only that of a foreign event differs. */
+    /** The id in the event's body. It differs from the ledger id only for events written by another program. */
     readonly ownId: string
     readonly key: RowKey
-    /** When the relay marked its row, in ms since 1970. */
+    /** When the relay marked the event's row as relayed, in epoch milliseconds. */
     readonly sentAt: number
-    /** Its row was dead, so the relay has sent it after later ones of its group. */
+    /**
+     * True if the outbox row was dead and then redriven, so the relay may have sent it after later events of its group.
+     */
     readonly wasRedriven: boolean
   }
 
-/** One event to one destination. */
+/**
+ * One event sent to one destination. It is untraceable (`unknown`), still within the grace period (`young`), or ready
+ * to be checked (`due`).
+ */
 export type Delivery =
   | { readonly status: 'unknown'; readonly why: UnknownReason; readonly recipient?: Recipient }
   | { readonly status: 'young'; readonly recipient: Recipient }
   | { readonly status: 'due'; readonly recipient: Recipient; readonly event: KeptEvent }
 
-/** The outbox and the consumers that one run looks at. */
+/** The outbox and the consumers that one `verify` run checks. */
 export type Scope = {
   readonly system: CheckedSystem
   readonly recipients: Recipients
-  /** Whether the verifier has stored this loss. Then nothing excuses it, and it is looked up at any age. */
+  /**
+   * Whether an earlier run recorded this event as lost. Such an event is checked even within the grace period, and
+   * never counts as merely waiting.
+   */
   readonly wasLost?: (recipient: Recipient, event: Identity) => boolean
 }
 
 const NOT_RECORDED: Delivery = { status: 'unknown', why: 'not-recorded' }
 
-/** The deliveries of an item of the outbox table. It has none if it is no event, was not sent, or is forgotten. */
+/**
+ * Returns one delivery for each destination that an outbox item was sent to. Returns none if the item is not an event,
+ * was not sent, or was erased with `forget`.
+ */
 export function deliveriesOf(
   image: RowImage,
   { system: { workerSources = [] }, recipients, wasLost }: Scope,
@@ -70,7 +81,10 @@ export function deliveriesOf(
   ]
 }
 
-/** Undefined for a row that was not sent, is forgotten, or has no event in a format of this package. */
+/**
+ * Extracts the event's metadata from an outbox row. Returns undefined if the row was not sent, was erased with
+ * `forget`, or has an unknown format.
+ */
 export function keptEvent(image: RowImage): KeptEvent | undefined {
   const key = keyOf(image)
   const row = deliveredRow(image, { withDiscarded: true })

@@ -5,22 +5,24 @@ import { subscribedHandlers } from '../wiring/version-history.ts'
 import type { Check, Loss } from './check.ts'
 
 export type Deployed = {
-  /** Those of the handlers that owe the event, to which a repair may send it. */
+  /** The handlers that a repair can resend the event to: they have not finished it, and are still deployed. */
   readonly handlers: readonly string[]
-  /** A repair sends something. */
+  /** Whether a repair resends the event at all. */
   readonly isSent: boolean
-  /** It sends the event to all that owe it. */
+  /** Whether the repair reaches every handler that has yet to finish the event. */
   readonly isWhole: boolean
 }
 
 /**
- * Decides where a repair sends a loss. An event that no handler takes would block its group for 10 minutes, and become a
- * dead letter. Only a declaration proves that: any other consumer may have been deployed since it last ran.
+ * Decides which handlers a repair resends a lost event to. Removed handlers are skipped, because a message without a
+ * handler would block its group for 10 minutes and then become a dead letter. Only the deployment's handler list can
+ * prove a removal, since a consumer may have been redeployed after it last wrote to the ledger.
  */
 export function deployedFor({ recipients }: Check, { found, recipient, names, traces }: Loss): Deployed {
   const taking =
     names === undefined ? recipient.handlers : declaredSubscribers(recipient, recipients.routes, names.type)
-  // The version that gets an event without rows decides who owes it, also under a new name.
+  // An event without ledger rows is resent without handler names. The receiving consumer runs its current handlers,
+  // even if they were renamed.
   if (traces.length === 0) {
     const isSent = taking?.length !== 0 || (recipient.current?.ignore.includes(names?.type ?? '') ?? false)
     return { handlers: found.handlers, isSent, isWhole: isSent }
@@ -30,8 +32,8 @@ export function deployedFor({ recipients }: Check, { found, recipient, names, tr
 }
 
 /**
- * The declared handlers that may take a type. Undefined if none are declared. A declaration has only names. Its types are
- * in its routes, and in its manifest once it has run.
+ * Returns the deployed handlers that may subscribe to an event type, or undefined if the deployment lists no handlers.
+ * That list contains only names, so the types come from the routes or, once the consumer has run, from its manifest.
  */
 function declaredSubscribers(
   { handlers: declared, current, queueUrl }: Recipient,

@@ -13,18 +13,24 @@ import { addCount, type CountedLosses, isSameKind, type KeptLoss, type KeptLosse
  * them. So `status` and older versions have the right number without the pages. A lost page loses ids, but no alarm.
  */
 
-/** `paged`: so many of a count are listed in `pages`. */
+/**
+ * The lost events as the verifier's state item stores them. `pages` contains the keys of the overflow items, and
+ * `paged` is how many of the counted events those items list.
+ */
 type StoredLosses = KeptLosses & {
   readonly counted: readonly (CountedLosses & { readonly paged?: number })[]
   readonly pages?: readonly string[]
 }
 
-/** The verifier may not delete items. So each page expires, also one that a crash has left behind. */
+/**
+ * TTL of an overflow item. The verifier has no permission to delete items, so TTL cleans them up, including any
+ * orphaned by a crash.
+ */
 const KEEP_SECONDS = 400 * 86_400
-/** Another process may still be reading a page that was replaced. */
+/** A replaced overflow item is kept this long, because another process may still be reading it. */
 const KEEP_REPLACED_SECONDS = 3600
 
-/** Lists the losses of the pages again, and adds their keys to `keys`. */
+/** Reads the overflow items and merges their lost events back into `listed`. Appends the items' sort keys to `keys`. */
 export async function readPages(system: CheckedSystem, losses: KeptLosses, keys: string[]): Promise<KeptLosses> {
   const { listed, counted, pages = [] } = losses as StoredLosses
   const further = pages.length === 0 ? undefined : await readLossPages<KeptLoss>(system, pages)
@@ -37,14 +43,17 @@ export async function readPages(system: CheckedSystem, losses: KeptLosses, keys:
 }
 
 type Writing = {
-  /** That of the state which is being replaced, and the keys of its pages. */
+  /** The revision of the state that is being replaced. `before` contains the keys of that state's overflow items. */
   readonly revision: number
   readonly before: readonly string[]
-  /** Gets the keys of the new state. */
+  /** Output parameter that collects the keys of the new state's overflow items. */
   readonly pages: string[]
 }
 
-/** Writes the pages that are new, and returns the losses as the verifier's item has them. */
+/**
+ * Returns a function that moves all lost events after the first 1,000 into overflow items, and returns what remains for
+ * the state item. Unchanged overflow items are not rewritten.
+ */
 export function createPageWriter(
   { dynamo, outboxTable: tableName, clock }: CheckedSystem,
   { revision, before, pages }: Writing,
@@ -54,7 +63,8 @@ export function createPageWriter(
     const name = `${PAGE_PREFIX}${await dynamo.config.region()} ${sha256(text).slice(0, 32)} `
     const known = before.find((key) => key.startsWith(name))
     if (known !== undefined) return known
-    // With the revision in its key, it is never a page that an earlier write is about to release.
+    // Include the revision in the key, so that the new item cannot collide with an identical one that an earlier write
+    // is about to expire.
     const key = { pk: VERIFIER_PK, sk: `${name}${revision}` }
     const set = { losses: { B: gzipSync(text) }, expires: numberValue(Math.floor(clock.now() / 1000) + KEEP_SECONDS) }
     await updateItem(dynamo, { tableName, key, set })
@@ -75,7 +85,7 @@ export function createPageWriter(
   }
 }
 
-/** Lets pages expire that the stored state no longer names. */
+/** Shortens the TTL of overflow items that the verifier's state no longer refers to. */
 export async function releasePages(system: CheckedSystem, keys: readonly string[]): Promise<void> {
   const { dynamo, outboxTable: tableName, clock } = system
   const set = { expires: numberValue(Math.floor(clock.now() / 1000) + KEEP_REPLACED_SECONDS) }

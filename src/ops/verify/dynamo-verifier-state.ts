@@ -9,42 +9,53 @@ import type { Findings } from './findings.ts'
 import type { KeptLosses } from './kept-losses.ts'
 import type { Pass } from './pass.ts'
 
-/** What the verifier of one Region knows. Times are in ms since 1970. */
+/** The persistent state of one Region's verifier. Times are in epoch milliseconds. */
 export type VerifierState = {
-  /** When it first ran. */
+  /** When the verifier first ran. */
   readonly since: number
-  /** They stay until they are handled or accepted. */
+  /** The lost events found so far. Each stays here until it is handled or an operator accepts the loss. */
   readonly losses: KeptLosses
-  /** Its last whole pass. */
+  /** The result of the last complete run. */
   readonly last?: Pick<Findings, 'checked' | 'waiting' | 'unknown'> & {
-    /** Absent if an older version has made it. */
+    /** How many deliveries the run looked up in a ledger. Absent in results from older releases. */
     readonly lookedUp?: number
     readonly began: number
     readonly ended: number
     readonly unchecked: readonly string[]
-    /** The names of the consumers that it knew. */
+    /** The names of the consumers that were known during that run. */
     readonly consumers: readonly string[]
-    /** What it could see of them. Absent after an operator has accepted losses. */
+    /**
+     * A fingerprint of the consumers and of the run's access to their ledgers, used to detect changes. It is cleared
+     * when an operator accepts losses.
+     */
     readonly sight?: string | undefined
   }
-  /** The pass in progress, and the new losses that it has found. */
+  /** The checkpoint of the run in progress, and the new lost events that it has found. */
   readonly running?: { readonly pass: Pass; readonly found: KeptLosses } | undefined
-  /** Who has last accepted losses. For one without an id or a ledger, this is the only note. */
+  /**
+   * Who last ran `verify --accept`. For a lost event without a stored id or a ledger, this is the only audit record.
+   */
   readonly accepted?: Omit<HistoryEntry, 'action'>
 }
 
 export type StoredState = {
   readonly state: VerifierState
-  /** 0: there is none yet. */
+  /** The version number for optimistic locking. 0 if no state is stored yet. */
   readonly revision: number
-  /** The keys of the items that have its further losses. */
+  /** The keys of the overflow items, which list the lost events that do not fit in the state item. */
   readonly pages?: readonly string[]
 }
 
-/** It lists the first 1,000 losses, and counts the others. Throws as {@link readVerifierItem} does. */
+/**
+ * Reads only the verifier's state item, which lists the first 1,000 lost events and counts the rest. Throws like
+ * {@link readVerifierItem}.
+ */
 export const readVerifierState = readVerifierItem<VerifierState>
 
-/** As {@link readVerifierState}, but it lists all losses. Only such a state may be written back. */
+/**
+ * Like {@link readVerifierState}, but also reads the overflow items, so that all lost events are listed. Use this if
+ * you are going to write the state back.
+ */
 export async function readWholeState(system: CheckedSystem): Promise<StoredState | undefined> {
   const stored = await readVerifierState(system)
   if (stored === undefined) return undefined
@@ -65,7 +76,10 @@ async function mapLosses(
   }
 }
 
-/** Replaces the state that was read. Undefined if another process has written since. */
+/**
+ * Saves the verifier's state with optimistic locking. Returns undefined if another process has written it since it was
+ * read.
+ */
 export async function writeVerifierState(
   system: CheckedSystem,
   { revision, pages: before = [] }: StoredState,

@@ -19,23 +19,32 @@ import {
 } from './kept-losses.ts'
 import { CONCURRENT_READS } from './look-up.ts'
 
-/** The losses that the verifier has stored, for one call of `verify`. */
+/** Gives one `verify` call access to the lost events that the daily verifier has recorded. */
 export type EarlierLosses = {
-  /** Absent if none is listed. */
+  /** Tells whether the verifier has recorded an event as lost. Absent if it lists no lost events. */
   readonly wasLost?: NonNullable<Check['wasLost']>
-  /** Gets the losses that the call finds itself. */
+  /** Registers the lost events that this `verify` call finds, so that they are not counted twice. */
   readonly note: (losses: readonly Loss[]) => void
-  /** After a whole pass: those that it has not found, usually because their rows have expired. */
+  /**
+   * Call this after a complete scan. Returns the recorded losses that the scan did not find again, usually because
+   * their outbox rows have expired.
+   */
   readonly rest: () => Promise<KeptLosses>
-  /** A note for each consumer that has stored losses, and that the call leaves out. */
+  /** A note for each consumer that is excluded from this call although it has recorded losses. */
   readonly notes: readonly string[]
-  /** After a whole pass that has accepted its own losses: accepts the others, and removes all from the stored result. */
+  /**
+   * Marks the recorded losses as accepted, and removes them from the verifier's state. Call this after a complete scan
+   * has accepted the losses that it found itself.
+   */
   readonly accept: (act: Omit<HistoryEntry, 'action'>) => Promise<void>
 }
 
 const MAX_TRIES = 5
 
-/** Undefined if there is no verifier. */
+/**
+ * Loads the lost events that the daily verifier has recorded. Returns undefined if there is no verifier, or if IAM
+ * denies reading its state.
+ */
 export async function openEarlierLosses(check: Check): Promise<EarlierLosses | undefined> {
   const { system } = check
   const what = `the losses of earlier days: that needs dynamodb:Query on table ${system.outboxTable}`
@@ -68,15 +77,19 @@ export async function openEarlierLosses(check: Check): Promise<EarlierLosses | u
 }
 
 /**
- * A call may leave out a consumer, and must then leave its losses alone. But if the verifier no longer knows the consumer
- * either, it was removed, and any call has to be able to accept them.
+ * Whether this `verify` call may report and accept a recorded loss. Losses of consumers that the call excludes are out
+ * of scope. If the daily verifier does not know the consumer either, it has been removed, so any call may accept its
+ * losses.
  */
 function isInScope(check: Check, { last }: VerifierState, loss: KeptLoss | CountedLosses): boolean {
   const recipient = recipientOf(check, loss)
   return recipient === undefined ? !last?.consumers.includes(loss.consumer) : recipient.unknown === undefined
 }
 
-/** The notes come first. So after a crash, the verifier drops these losses by itself, or the next call does. */
+/**
+ * Accepts recorded losses. It writes each acceptance to the ledger before it updates the verifier's state, so that
+ * after a crash the next run can still clear these losses.
+ */
 async function acceptStored(check: Check, shown: KeptLosses, act: Omit<HistoryEntry, 'action'>): Promise<void> {
   const { system } = check
   const nameOf = ({ id, consumer, ledgerTable }: KeptLoss): string => `${consumer} ${ledgerTable} ${id}`
@@ -86,7 +99,7 @@ async function acceptStored(check: Check, shown: KeptLosses, act: Omit<HistoryEn
     if (stored === undefined) return
     const { state } = stored
     const open = await stillOpen(check, state.losses.listed)
-    // The verifier may have stored a loss since, which the operator has not seen.
+    // Accept only the losses that the operator was shown. The verifier may have recorded new ones in the meantime.
     const { own = [], others = [] } = Object.groupBy(open, (loss) =>
       isInScope(check, state, loss) && names.has(nameOf(loss)) ? 'own' : 'others',
     )
@@ -95,7 +108,7 @@ async function acceptStored(check: Check, shown: KeptLosses, act: Omit<HistoryEn
       if (recipient !== undefined) await acceptLoss({ found: loss, recipient }, act)
     })
     const losses = { listed: others, counted: state.losses.counted.filter((some) => !isInScope(check, state, some)) }
-    // A pass in progress has counted what is accepted now, so it begins again.
+    // Restart any verifier run in progress, because its counts include the losses that were just accepted.
     const next = { ...state, losses, accepted: act, running: undefined }
     const last = state.last && { last: { ...state.last, sight: undefined } }
     if (await writeVerifierState(system, stored, { ...next, ...last })) return

@@ -2,32 +2,41 @@ import { omitUndefined } from '../../base/options.ts'
 import { ifAny, type MaybeUnchecked } from '../unchecked.ts'
 import type { UnknownReason } from '../wiring/recipients.ts'
 
-/** An event that handlers of a consumer still owe. */
+/** A possibly lost event: a consumer's handlers should have finished it, but have not. */
 export type UnaccountedEvent = {
   readonly id: string
-  /** Its `name` in the system's `consumers`. */
+  /** The consumer's `name` in the system's `consumers`. */
   readonly consumer: string
-  /** As `consumer/handler`. Empty if no known version of the consumer has a handler for its type. */
+  /**
+   * The handlers that have not finished the event, as `consumer/handler`. Empty if no known version of the consumer has
+   * a handler for the event's type.
+   */
   readonly handlers: readonly string[]
   /**
-   * Only if its outbox row has expired: what the verifier has kept of it. `sentAt` is in ms since 1970. Key, group and data
-   * are not kept, because `forget` could not reach them.
+   * The metadata that the verifier saved, present only if the event's outbox row has expired. `sentAt` is in epoch
+   * milliseconds. Key, group and payload are not saved, because `forget` could not erase them there.
    */
   readonly expired?: { readonly source?: string; readonly type?: string; readonly sentAt?: number }
 }
 
-/** A FIFO group in which a repaired event can run after a later one. */
+/** A FIFO group whose order a repair can break, because the resent event may run after a later event. */
 export type OvertakenGroup = {
   readonly consumer: string
   readonly source: string
   readonly group: string
-  /** Those in `late`, and the handlers that take only the types of later events. They often write the same item. */
+  /**
+   * All affected handlers: those in `late`, plus those that subscribe only to the group's later events, since both
+   * often write the same item.
+   */
   readonly handlers: readonly string[]
   /** The handlers that get the repaired event. */
   readonly late?: readonly string[]
-  /** When the repaired event was written, in ms since 1970. Absent if its outbox row has expired. */
+  /** When the repaired event was written, in epoch milliseconds. Absent if its outbox row has expired. */
   readonly from?: number
-  /** The event behind which the repaired one has to wait: a later one in the queue, or the dead letter of a hold. */
+  /**
+   * The event that blocks the resent one: either a later event that is still in the queue, or a dead letter that holds
+   * the group.
+   */
   readonly blockedBy?: {
     readonly id: string
     readonly handler: string
@@ -35,34 +44,61 @@ export type OvertakenGroup = {
   }
 }
 
-/** All numbers count deliveries: one event to one destination. */
+/**
+ * The result of a check for lost events. All numbers count deliveries, where a delivery is one event sent to one
+ * destination.
+ */
 export type Findings = MaybeUnchecked & {
-  /** Nothing is unaccounted or unchecked. */
+  /** True if no event appears to be lost and `unchecked` is empty. */
   readonly ok: boolean
-  /** Deliveries to a consumer of the system, including those that are unaccounted, on the way or unknown. */
+  /**
+   * The total number of deliveries to the system's consumers, including those counted as unaccounted, waiting or
+   * unknown.
+   */
   readonly checked: number
   /**
-   * A handler that owes the event has not handled it, and it is not discarded, forgotten, moved, dead or parked there. A
-   * long backlog looks the same as a loss.
+   * The number of possibly lost deliveries: a handler should have handled the event but has not, and the event is not
+   * discarded, erased, moved, dead or parked. Events in a long backlog look the same as lost ones.
    */
   readonly unaccounted: number
-  /** The first 1,000 of these. */
+  /** The first 1,000 of the possibly lost events. */
   readonly events: readonly UnaccountedEvent[]
-  /** Those in `young`, and those that are paused, retrying or waiting on time, or behind such an event in a FIFO group. */
+  /**
+   * The number of deliveries that are not overdue: the event is within the grace period, its handler is paused, its
+   * next attempt is on schedule, or it is behind such an event in a FIFO group.
+   */
   readonly waiting: number
-  /** Sent within `afterSeconds`, and not looked up. Absent if there are none. */
+  /**
+   * The number of deliveries that were not checked because they are within the grace period `afterSeconds`. Absent if
+   * there are none.
+   */
   readonly young?: number
-  /** Cannot be followed. It also counts deliveries to other destinations. */
+  /**
+   * The number of deliveries that cannot be traced to a ledger, including those to destinations other than the system's
+   * consumers.
+   */
   readonly unknown: number
-  /** For each current handler, the events that a version without it took, although it had run before. */
+  /**
+   * For each current handler, the number of events that it missed while it was temporarily not deployed, for example
+   * during a rollback.
+   */
   readonly skipped: Readonly<Record<string, number>>
-  /** The number for each reason. Absent if `unknown` is 0. */
+  /** The `unknown` count, broken down by reason. Absent if `unknown` is 0. */
   readonly unknownBecause?: Readonly<Partial<Record<UnknownReason, number>>>
-  /** Would be unaccounted, but an operator has accepted that. Absent if there are none. */
+  /**
+   * The number of lost deliveries that an operator has decided not to recover. They are not counted in `unaccounted`.
+   * Absent if there are none.
+   */
   readonly accepted?: number
-  /** Each group that has a later event than one that a repair sends. Absent if there are none. */
+  /**
+   * The groups whose order a repair can break, because they contain events newer than the resent one. Absent if there
+   * are none.
+   */
   readonly overtaken?: readonly OvertakenGroup[]
-  /** Things to know that do not change `ok`, such as a handled type that no route sends. Absent if there are none. */
+  /**
+   * Informational notes that do not affect `ok`, such as an event type that has a handler but no route. Absent if there
+   * are none.
+   */
   readonly notes?: readonly string[]
 }
 
@@ -71,13 +107,13 @@ export type Tally = {
   checked: number
   unaccounted: number
   waiting: number
-  /** Absent in a pass that an older version has begun. */
+  /** The number of deliveries within the grace period. Absent in checkpoints from older releases. */
   young?: number
   accepted: number
   readonly events: UnaccountedEvent[]
   readonly unknown: Partial<Record<UnknownReason, number>>
   readonly skipped: Record<string, number>
-  /** Always empty. After a rollback, the verifier of an older version needs it to go on. */
+  /** Always empty. It is kept so that an older release can resume from this checkpoint after a rollback. */
   readonly overtaken: never[]
   readonly unchecked: string[]
   readonly notes: string[]

@@ -9,25 +9,37 @@ import type { KeptEvent } from './deliveries.ts'
 import { MAX_EVENTS, type UnaccountedEvent } from './findings.ts'
 import { CONCURRENT_READS } from './look-up.ts'
 
-/** A loss as the verifier remembers it. It has no key, group or data, so `forget` need not look here. */
+/**
+ * The verifier's record of a lost event. It omits the event's key, group and payload, so it contains no personal data
+ * for `forget` to erase.
+ */
 export type KeptLoss = EarlierLoss &
   Partial<Pick<KeptEvent, 'type' | 'sentAt'>> & {
-    /** Tells apart consumers with the same name. */
+    /** The consumer's ledger table, which distinguishes consumers with the same name. */
     readonly ledgerTable: string
-    /** The start of the hour in which its outbox row expires, in ms since 1970. Absent if no row expires with it. */
+    /**
+     * When the event's outbox row expires, rounded down to the hour, in epoch milliseconds. Absent if there is no
+     * outbox row or it has no TTL.
+     */
     readonly expires?: number
   }
 
-/** Losses without an id: those of one consumer whose rows expire in the same hour. */
+/**
+ * A count of lost events whose ids are not stored. There is one count per consumer and hour in which the outbox rows
+ * expire.
+ */
 export type CountedLosses = Pick<KeptLoss, 'consumer' | 'ledgerTable' | 'expires'> & { count: number }
 
-/** Plain JSON. */
+/** The recorded lost events as plain JSON: some listed individually, the rest only counted. */
 export type KeptLosses = { readonly listed: KeptLoss[]; readonly counted: CountedLosses[] }
 
 type Owner = Pick<KeptLoss, 'consumer' | 'ledgerTable'>
 
 const HOUR_MS = 3_600_000
-/** Further losses are only counted. Looking up so many takes a minute or two. */
+/**
+ * Maximum number of lost events to list individually. Any more are only counted. Rechecking this many takes a minute or
+ * two.
+ */
 export const MAX_KEPT = 100_000
 
 export const noLosses = (): KeptLosses => ({ listed: [], counted: [] })
@@ -41,15 +53,18 @@ export function eventOf(loss: KeptLoss, now: number): UnaccountedEvent {
   return { id, consumer, handlers, ...(hasExpired(loss, now) && { expired: omitUndefined({ source, type, sentAt }) }) }
 }
 
-/** The consumer that has a loss, if the system still has it. Its ledger may have been restored under another name. */
+/**
+ * Finds the consumer that a recorded loss belongs to, if it still exists. A unique consumer name is enough, because the
+ * ledger may have been restored under a different table name.
+ */
 export function recipientOf({ recipients }: Check, { consumer, ledgerTable }: Owner): Recipient | undefined {
   const named = recipients.all.filter(({ name }) => name === consumer)
   return named.find((one) => one.ledgerTable === ledgerTable) ?? (named.length === 1 ? named[0] : undefined)
 }
 
 /**
- * Collects the losses of a pass in `found`. Those that `before` lists go into `again` instead, so that none is counted
- * twice.
+ * Returns a function that adds a run's lost events to `found`. Events that are already listed in `before` go into
+ * `again` instead, so that none is counted twice.
  */
 export function collectLosses(check: Check, before: KeptLosses, found: KeptLosses, again = new Set<KeptLoss>()) {
   const find = createFinder(check, before)
@@ -59,13 +74,17 @@ export function collectLosses(check: Check, before: KeptLosses, found: KeptLosse
       const same = find(recipient, event ?? lost)
       if (same !== undefined) again.add(same)
       else addLoss(found, { ...lost, ledgerTable: recipient.ledgerTable, ...(event && keptOf(event, lost)) })
-      // An older version has stored it without these, and nothing else names it once its row has expired.
+      // Backfill `type` and `sentAt`, which older releases did not record. They are needed to describe the event after
+      // its outbox row has expired.
       if (same !== undefined && event !== undefined) Object.assign(same, { type: event.type, sentAt: event.sentAt })
     }
   }
 }
 
-/** Finds the listed loss of a delivery. One that only a letter has shown is known by its id alone. */
+/**
+ * Returns a function that finds the recorded loss for a consumer and event. A loss that was found only in the ledger
+ * has no `source`, so it is matched by id alone.
+ */
 export function createFinder(check: Check, { listed }: KeptLosses) {
   const known = Map.groupBy(listed, ({ id }) => id)
   return (recipient: Recipient, event: Identity): KeptLoss | undefined => {
@@ -108,8 +127,9 @@ export function hasExpired({ expires }: Pick<KeptLoss, 'expires'>, now: number):
 }
 
 /**
- * The counted losses that a whole pass has not found again, and of which that proves nothing: their rows may be gone, or
- * it could not look at their consumer. `wasDenied`: it has lost the access to some ledger on its way.
+ * Returns the earlier loss counts that must be kept although a complete run did not find those events again. Their
+ * outbox rows may have expired, or the run could not check their consumer. `wasDenied` is true if IAM denied access to
+ * a ledger during the run.
  */
 export function unproven(check: Check, before: KeptLosses, found: KeptLosses, wasDenied: boolean): CountedLosses[] {
   const { now } = check.times()
@@ -122,7 +142,10 @@ export function unproven(check: Check, before: KeptLosses, found: KeptLosses, wa
   })
 }
 
-/** What is lost after a whole pass. A listed loss leaves only through {@link stillOpen}. */
+/**
+ * Merges the lost events from a complete run with those recorded earlier. This never drops an individually listed loss:
+ * only {@link stillOpen} does.
+ */
 export function mergeLosses(check: Check, before: KeptLosses, found: KeptLosses, wasDenied: boolean): KeptLosses {
   const merged = { listed: [...before.listed], counted: unproven(check, before, found, wasDenied) }
   for (const loss of found.listed) addLoss(merged, loss)
@@ -131,8 +154,8 @@ export function mergeLosses(check: Check, before: KeptLosses, found: KeptLosses,
 }
 
 /**
- * Leaves out what was handled, closed, forgotten or accepted since. It asks only the ledgers. Once it has found `enough`
- * that are open, it keeps the rest without asking.
+ * Rechecks lost events in the ledgers, and drops those that have since been handled, closed, erased or accepted. Once
+ * `enough` are confirmed as still lost, the rest are kept without checking.
  */
 export async function stillOpen(check: Check, listed: readonly KeptLoss[], enough = MAX_KEPT): Promise<KeptLoss[]> {
   const open: KeptLoss[] = []

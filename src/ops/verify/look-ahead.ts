@@ -13,8 +13,8 @@ import { batchReadRecords, type Handled, lastHandled } from './look-up.ts'
 type Row = { readonly image: RowImage; readonly key: RowKey; readonly deliveries: readonly Delivery[] }
 
 /**
- * Finds the last event that a consumer has handled in each of these partitions of the outbox table. `rows`: a page of the
- * scan. `prefetched`: those of its events that were read already.
+ * Finds the last event that a consumer has handled in each of these groups (outbox partitions). `rows` is the current
+ * scan page, and `prefetched` contains the ledger records already read for it.
  */
 type LookAhead = (
   recipient: Recipient,
@@ -25,7 +25,10 @@ type LookAhead = (
 
 const ROWS_IN_READ = 500
 
-/** A group can go on behind the page. That rest is read once, however many pages it has. */
+/**
+ * Creates the lookup for a group's last handled event. If a group extends beyond the current scan page, its remaining
+ * rows are queried once, and the result is cached for the following pages.
+ */
 export function createLookAhead({ system }: Check): LookAhead {
   const rests = new Map<Recipient, { readonly pk: string; readonly last: Handled | undefined }>()
 

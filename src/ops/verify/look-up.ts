@@ -29,10 +29,13 @@ import type { KeptEvent } from './deliveries.ts'
 
 export const CONCURRENT_READS = 8
 
-/** A trace that was read consistently. */
+/** A handler's ledger record from a strongly consistent read. */
 export type ConsistentRecord = HandlerRecord & { readonly ledgerEntry?: LedgerEntry }
 
-/** Reads the rows of many events, cheaply and perhaps a moment old. It is empty if the role may not read in batches. */
+/**
+ * Reads the ledger rows of many events with a cheap, eventually consistent batch read. Returns an empty map if IAM
+ * denies `BatchGetItem`, or if the consumer's handlers are unknown.
+ */
 export async function batchReadRecords(
   recipient: Recipient,
   events: readonly KeptEvent[],
@@ -46,19 +49,19 @@ export async function batchReadRecords(
   return new Map(events.map((event) => [event, (byId.get(event.id) ?? []).map((row) => ({ name: row.name, row }))]))
 }
 
-/** What a consumer's ledger has about an event. Times are in ms since 1970. */
+/** Everything that a consumer's ledger stores about one event. Times are in epoch milliseconds. */
 export type EventRecords = {
-  /** All its rows and letters. */
+  /** One record for each handler that has a ledger row or a stored message for the event. */
   readonly traces: readonly ConsistentRecord[]
-  /** When an operator has last accepted its loss. */
+  /** When an operator last accepted the event's loss with `verify --accept`. */
   readonly accepted?: number | undefined
-  /** When a repair has last sent it. Only noted in FIFO groups. */
+  /** When `verify --repair` last resent the event. Recorded only for events in FIFO groups. */
   readonly repaired?: number | undefined
 }
 
-/** Reads for one consumer. What it remembers gets old, so create a new one for each page. */
+/** Reads from one consumer's ledger. Its cache is never refreshed, so create a new reader for each scan page. */
 export type Reader = {
-  /** Undefined if the event is forgotten. */
+  /** Reads all ledger records of an event. Returns undefined if the event was erased with `forget`. */
   readonly account: (event: Identity) => Promise<EventRecords | undefined>
   readonly head: (hold: string) => Promise<HoldHead | undefined>
 }
@@ -75,7 +78,7 @@ export function createReader({ ledger, owns, queueUrls }: Recipient): Reader {
     const hold = isActive(row) ? placeInHold(row)?.hold : undefined
     const first = hold === undefined ? undefined : await head(hold)
     const redrives = (row?.history ?? []).filter(({ action }) => action === 'redrive').map(({ at }) => at)
-    // The history of a dead row also has the redrives that SQS has refused.
+    // Prefer `redrivenAt`, because a dead row's history also lists redrives that SQS rejected.
     const sentAgainAt = redrivenAt || Math.max(0, ...redrives)
     return {
       name,
@@ -101,7 +104,10 @@ export function createReader({ ledger, owns, queueUrls }: Recipient): Reader {
   return { account, head }
 }
 
-/** Whether an operator has accepted the loss. That ends for a letter that is sent again, or whose turn comes later. */
+/**
+ * Whether an operator's `verify --accept` still covers this lost event. It does not if the event was later redriven or
+ * became the first of its held group, because a new message is then expected.
+ */
 export function isAccepted(
   { accepted }: EventRecords,
   { life = 0 }: Identity,
@@ -114,10 +120,13 @@ export function isAccepted(
   )
 }
 
-/** The last event of a FIFO group that a consumer has handled, and when, in ms since 1970. */
+/** The last event of a FIFO group that a consumer has handled. `at` is when it was handled, in epoch milliseconds. */
 export type Handled = Pick<KeptEvent, 'first'> & { readonly sequence: number; readonly at: number }
 
-/** The later one of `before`, and of the events that {@link batchReadRecords} has seen handled. */
+/**
+ * Returns the handled event with the highest sequence number, among `before` and the results of
+ * {@link batchReadRecords}.
+ */
 export function lastHandled(
   seen: Iterable<readonly [KeptEvent, readonly HandlerRecord[]]>,
   before?: Handled,
@@ -134,9 +143,11 @@ export function lastHandled(
 }
 
 /**
- * Whether its group has gone on without an unfinished event. SQS would not allow that if the message were still there.
- * It proves nothing for an event that was sent again, because that goes to the end of its group. Nor does it for one that
- * was written after the handled one: a group whose numbers are the versions of an item can begin again.
+ * Whether a later event of the FIFO group was handled while this one is unfinished. That proves that this event's
+ * message is lost, because SQS would otherwise have blocked the group.
+ *
+ * The proof does not hold for a resent event, which joins the end of its group. Nor does it hold for an event that was
+ * written after the handled one, because sequence numbers taken from an item's version can restart.
  */
 export function isOvertaken(
   { sequence = Number.POSITIVE_INFINITY, first = 0, life = 0, wasRedriven }: Partial<KeptEvent>,
@@ -150,7 +161,7 @@ export function isOvertaken(
   return lastChange(traces) <= last.at && !traces.some(wasSentAgain)
 }
 
-/** Whether an earlier event of its group waits in the consumer's queue. */
+/** Tells whether an event is blocked by an earlier event of its FIFO group that is still in the consumer's queue. */
 export type IsBehind = (
   recipient: Recipient,
   event: Partial<Pick<KeptEvent, 'source' | 'group' | 'sequence'>> | undefined,
@@ -160,8 +171,9 @@ export type IsBehind = (
 type Waiting = { readonly groupHash: string; readonly sequence: number; readonly traces: readonly HandlerRecord[] }
 
 /**
- * Asks the index `open`, because the outbox row of the waiting event may have expired. It reads a consumer's retries
- * once, and only when an event of it seems to be lost.
+ * Creates the check for whether an event is blocked by an earlier one in its FIFO group. It queries the ledger's GSI
+ * `open`, because the blocking event's outbox row may have expired. Each consumer's retrying events are read once, and
+ * only if one of its events appears to be lost.
  */
 export function createQueueCheck(timesNow: () => Times, unchecked: Unchecked): IsBehind {
   const known = new Map<Recipient, Promise<ReadonlyMap<string, readonly Waiting[]>>>()
@@ -170,7 +182,8 @@ export function createQueueCheck(timesNow: () => Times, unchecked: Unchecked): I
     for await (const entry of openEntries(recipient.ledger, { list: 'retrying' }, unchecked)) {
       const { name, row, event: { sequence } = {} } = entry
       if (sequence === undefined || !recipient.owns(name) || !isActive(row)) continue
-      // The index does not say whether a claimed row is that of a suspect which waits for its turn.
+      // A claimed row that looks overdue may belong to a crashed event whose retry is waiting for a rate limit. The GSI
+      // does not show this, so read the full row.
       const mayWait = isClaimed(row) && !classifyUnfinished([{ name, row }], recipient, timesNow()).blocks
       const [whole = row] = (mayWait && (await ifAllowed(readRows(recipient.ledger, [entry]), '', new Set()))) || []
       const traces = [{ name, row: whole }]

@@ -18,24 +18,36 @@ import type { OvertakenGroup } from './findings.ts'
  */
 
 export type OrderWatch = {
-  /** Gets each loss that a repair sends to these handlers, before the rows of its group. */
+  /**
+   * Registers a lost event that a repair resends to these handlers. Call this before passing its group's rows to
+   * `noteRows`.
+   */
   readonly noteLate: (loss: Loss, handlers: readonly string[]) => void
   readonly noteRows: (images: readonly RowImage[]) => void
-  /** After the pass. If there are any, it reads the index `open` for what blocks them. */
+  /**
+   * Returns the groups that a repair can reorder. Call this after the scan. If there are such groups, it queries the
+   * ledger's GSI `open` for events that block them.
+   */
   readonly groups: () => Promise<readonly OvertakenGroup[]>
 }
 
 type Watched = Pick<OvertakenGroup, 'source' | 'group'> & {
   readonly recipient: Recipient
-  /** The lowest sequence that is sent. */
+  /** The lowest sequence number that the repair resends in this group. */
   first: number
   readonly late: Set<string>
   readonly lateTypes: Set<string>
-  /** Undefined until the scan has seen a later event. */
+  /** The types of the events that follow the first resent event. Undefined until the scan has seen such an event. */
   laterTypes?: Set<string>
-  /** The earliest time at which one of its rows from `first` on was written. The clocks of writers differ. */
+  /**
+   * The earliest creation time among the rows from `first` onward. Because of clock skew between producers, it is not
+   * always that of the first row.
+   */
   from?: number
-  /** The scan has seen the row of `first`. Otherwise the rows of later events may be gone too. */
+  /**
+   * True if the first resent event still has its outbox row. If not, later events may exist whose rows have expired
+   * too.
+   */
   isKept?: boolean
 }
 
@@ -58,7 +70,10 @@ export function createOrderWatch({ recipients }: Check): OrderWatch {
     for (const name of own) one.late.add(name)
   }
 
-  /** Without `sent`, the row is still pending, or an older relay has sent it. */
+  /**
+   * Whether the row's event goes to this consumer. Pending rows and rows sent by an older relay have no `sent`
+   * attribute, so for those the consumer's event types decide.
+   */
   const goesTo = (recipient: Recipient, image: RowImage): boolean =>
     readSent(image)?.to.some((hash) => recipients.of(hash, textOf(image['region'])).includes(recipient)) ??
     (recipient.current === undefined || subscribedHandlers([recipient.current], textOf(image['type'])).length > 0)

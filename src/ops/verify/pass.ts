@@ -12,17 +12,23 @@ import { createLetterCheck } from './check-letters.ts'
 import { createRowCheck, type Lane, newLane } from './check-rows.ts'
 import { addNote, addUnchecked, emptyTally, type Tally } from './findings.ts'
 
-/** How far one pass over the letters and the outbox table has come. It is plain JSON, so another process can go on. */
+/**
+ * The checkpoint of one `verify` run over the ledgers' stored messages and the outbox table. It is plain JSON, so
+ * another process can resume from it.
+ */
 export type Pass = {
-  /** In ms since 1970. */
+  /** When the run began, in epoch milliseconds. */
   readonly began: number
   readonly tally: Tally
-  /** For each ledger table: the cursor of its index `open`, or `true` when it was read to its end. */
+  /**
+   * For each ledger table, the pagination cursor in its GSI `open`, or `true` once all its stored messages have been
+   * checked.
+   */
   readonly letters: Record<string, string | true>
   /** The last row of the outbox table that was counted. */
   after?: RowKey | undefined
   readonly lane: Lane
-  /** How many rows and letters were read. */
+  /** How many outbox rows and stored messages have been read. */
   seen: number
   whole: boolean
 }
@@ -39,18 +45,21 @@ export function beginPass(now: number): Pass {
 }
 
 export type Visit = ProgressOptions & {
-  /** Gets the losses of each step after they were counted, those of a group in order, and the excused ones too. */
+  /**
+   * Called after each step with its unfinished events, in order within each group. Includes events that seem to be
+   * merely waiting (`isExcused`).
+   */
   readonly onLosses?: (losses: readonly Loss[]) => unknown
-  /** Gets the items of the outbox table, after their losses. */
+  /** Called with each step's outbox items, after `onLosses`. */
   readonly onRows?: (images: readonly RowImage[]) => void
 }
 
-/** So many rows are looked up and counted in one step. */
+/** Maximum number of outbox rows to check and count in one step. */
 const ROWS_IN_STEP = 500
 
 /**
- * Goes on with a pass until it is whole, or the signal aborts. It changes `pass` one step at a time, so that can be
- * stored and continued at any moment, also after this has rejected with an error of the AWS SDK.
+ * Continues a `verify` run until it is complete or the signal aborts. `pass` is updated one whole step at a time, so it
+ * can be saved and resumed at any moment, even after an AWS SDK error.
  */
 export async function continuePass(check: Check, pass: Pass, visit: Visit = {}): Promise<void> {
   const { system, unchecked } = check
@@ -67,7 +76,8 @@ export async function continuePass(check: Check, pass: Pass, visit: Visit = {}):
   }
 
   for (const note of check.recipients.unrouted) addNote(pass.tally, note)
-  // The letters come first. Those without an outbox row are the oldest of their groups, and a repair keeps that order.
+  // Check the messages stored in the ledgers before scanning the outbox. Those whose outbox rows have expired are the
+  // oldest of their groups, so a repair must resend them first.
   const followed = check.recipients.all.filter(({ unknown }) => unknown === undefined)
   for (const [name, ledger] of new Map(followed.map(({ ledger }) => [ledger.tableName, ledger]))) {
     const after = pass.letters[name]
@@ -97,7 +107,10 @@ export async function continuePass(check: Check, pass: Pass, visit: Visit = {}):
   pass.whole = true
 }
 
-/** A version that has not run yet may have such a handler again, unless the deployment declares its handlers. */
+/**
+ * Returns notes for a lost event whose handlers seem to have been removed. Unless the deployment lists its handlers,
+ * this is not certain: a version that has not run yet may have restored them.
+ */
 function removedHandlers({ found, isExcused, recipient, event }: Loss): readonly string[] {
   const { name, current, handlers: deployed = current && handlerNames(current) } = recipient
   if (isExcused) return []

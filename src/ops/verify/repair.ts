@@ -22,23 +22,32 @@ import { deployedFor } from './deployed.ts'
 import { CONCURRENT_READS } from './look-up.ts'
 
 /**
- * Why a repair has not sent an event to all handlers that owe it. `removed`: the deployment no longer declares one of
- * them for its type. `gone`: its outbox row has expired, or was forgotten. `refused`: the queue did not accept it, or an
- * earlier event of its group. `unknown`: it is a stored loss that can no longer be followed. `stopped`: the signal aborted.
+ * Why a repair did not resend an event to every handler that has yet to finish it.
+ *
+ * - `removed`: one of the handlers is no longer deployed for the event's type.
+ * - `gone`: the event's outbox row has expired, or was erased with `forget`.
+ * - `refused`: the queue rejected the event, or an earlier event of its group.
+ * - `unknown`: an earlier run recorded the loss, but the event can no longer be traced.
+ * - `stopped`: the signal was aborted.
  */
 export type UnrepairedReason = 'removed' | 'gone' | 'refused' | 'unknown' | 'stopped'
 
 type Reasons = Readonly<Partial<Record<UnrepairedReason, number>>>
 
-/** What a repair has done. All numbers count deliveries. */
+/** The result of a repair. All numbers count deliveries, where a delivery is one event sent to one destination. */
 export type RepairCounts = {
-  /** Unaccounted ones that were sent again. They stay unaccounted until their handlers have run. */
+  /**
+   * The number of lost deliveries that were resent. They still count as `unaccounted` until their handlers have run.
+   */
   readonly repaired: number
-  /** Why other unaccounted ones were not, with the number for each reason. Absent if there are none. */
+  /** The number of lost deliveries that were not resent, by reason. Absent if there are none. */
   readonly unrepaired?: Reasons
-  /** Those in `waiting` that were looked up and sent again, because they may be lost too. Absent if there are none. */
+  /**
+   * The number of apparently waiting deliveries that were resent as a precaution, because they may be lost too. Absent
+   * if there are none.
+   */
   readonly resent?: number
-  /** Why others of these were not. Absent if there are none. */
+  /** The number of apparently waiting deliveries that could not be resent, by reason. Absent if there are none. */
   readonly notResent?: Reasons
 }
 
@@ -69,8 +78,8 @@ type Repairing = {
 }
 
 /**
- * Sends losses again, those of a group in order. The ledger drops an event that was only late, so it is safe to stop
- * this, to repeat it, and to run it twice at once. Throws `UNAVAILABLE` if a queue does not answer.
+ * Returns a function that resends lost events, in order within each group. The consumer drops duplicates, so a repair
+ * is safe to stop, to repeat, and to run twice concurrently. Throws `UNAVAILABLE` if a queue does not respond.
  */
 export function createRepair(
   check: Check,
@@ -87,7 +96,7 @@ export function createRepair(
     for (const { ledgerEntry } of handlerRecordsOf(handlers, traces)) {
       if (ledgerEntry === undefined) continue
       const stored = storedLetter(system, ledgerEntry)
-      // As a repeated redrive, it gets a deduplication id of its own.
+      // Mark the message as already redriven, so that it is sent with a new SQS deduplication id.
       const letter = { ...stored, consumer: recipient, item: { ...stored.item, redriven: true as const } }
       if ((await redrive([{ letter }]))[0]?.outcome === 'kept') return 'refused'
     }
@@ -96,7 +105,7 @@ export function createRepair(
 
   const sendRow = async (loss: Loss, handlers: readonly string[]): Promise<Outcome> => {
     const { event, recipient } = loss
-    // It is read again, because it may have been forgotten since.
+    // Read the outbox row again, because `forget` may have erased its data since the scan.
     const [image] = event ? await batchRead({ client, tableName, clock }, [itemKey(event.key)], CONSISTENT) : []
     const row = image && deliveredRow(image, { withDiscarded: true })
     if (typeof row !== 'object' || identityOf(row).id !== event?.id) return 'gone'
@@ -105,7 +114,8 @@ export function createRepair(
       const message = { ...outgoingMessage(row), deduplicationId, ...(rerun !== undefined && { rerun }) }
       if (!(await send(system, recipient.queueUrl, message))) return 'refused'
     }
-    // Its message now stands behind later ones of its group, so those no longer prove that it is lost.
+    // Record the repair. The resent message is queued behind later events of its group, and `verify` would otherwise
+    // take their completion as proof that it was lost.
     if (event.group !== undefined && isFifo(recipient.queueUrl)) {
       const noted = { id: event.id, queue: queueName(recipient.queueUrl) }
       await ifAllowed(writeLossResolution(recipient.ledger, 'repaired', noted, act), '', new Set())
@@ -140,7 +150,7 @@ export function createRepair(
 
 const CONSISTENT = { ConsistentRead: true }
 
-/** False if the queue refuses the content. */
+/** Sends one message. Returns false if SQS rejects its content, and throws `UNAVAILABLE` for other failures. */
 async function send({ sqs }: CheckedSystem, queueUrl: string, message: OutgoingMessage): Promise<boolean> {
   const [outcome] = await createSqsPublisher({ client: sqs, queueUrl, name: 'repair' }).publish([message])
   if (outcome !== undefined && outcome.status !== 'failed') return outcome.status === 'accepted'
@@ -149,14 +159,18 @@ async function send({ sqs }: CheckedSystem, queueUrl: string, message: OutgoingM
 }
 
 /**
- * The messages to send, each as its attribute. An event that no handler has seen goes as it went first, so the version
- * that takes it decides who owes it. Round 0 runs no handler that has finished in the meantime.
+ * Returns the `rerun` attribute of each message to send, which lists the handlers to run. If no handler has seen the
+ * event, the attribute is omitted as in the original message, so the consumer runs its current handlers. Reusing round
+ * 0, that of the original delivery, keeps a handler that has finished in the meantime from running again.
  */
 function rerunsOf({ traces }: Loss, handlers: readonly string[]): readonly (string | undefined)[] {
   if (handlers.length === 0 || handlers.some((name) => name.endsWith('/-') && roundOf(name) === 0)) return [undefined]
   return [...Map.groupBy(handlers, roundOf)].map(([round, names]) => encodeRerun({ round, handlers: names }))
 
-  /** An older version stored no letter, so the redrive of its dead letter had the only copy. */
+  /**
+   * Returns the round number to resend with: 0 for a lost original message, or the redrive's round for a lost redrive.
+   * A redrive is rebuilt from the outbox row only if an older release did not store the dead letter in the ledger.
+   */
   function roundOf(name: string): number {
     const row = handlerRecordsOf([name], traces)[0]?.row
     return row !== undefined && stateOf(row) === 'redriven' ? nextRound(row) : 0

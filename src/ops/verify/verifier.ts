@@ -14,36 +14,40 @@ import { beginPass, continuePass } from './pass.ts'
 import { lookedUp } from './words.ts'
 
 export type VerifierRun = {
-  /** No step begins after this time, in ms since 1970. */
+  /** The deadline in epoch milliseconds. No new step starts after it. */
   readonly until: number
-  /** The queues that the outbox sends to. The consumer of another queue is left out if its ledger may not be read. */
+  /**
+   * The queues that the outbox sends to. A consumer of any other queue is silently skipped if IAM denies access to its
+   * ledger.
+   */
   readonly queueUrls: readonly string[]
 }
 
 export type VerifierReport = {
   readonly unaccounted: number
   readonly unchecked: readonly string[]
-  /** How many rows and letters the pass in progress has read. Absent if none is in progress. */
+  /** How many outbox rows and stored messages the current run has read. Absent if no run is in progress. */
   readonly seen?: number | undefined
-  /** No pass was whole for two days. */
+  /** True if the verifier has not completed a run for two days. */
   readonly isLate: boolean
 }
 
 const DAY_MS = 86_400_000
-/** A crash loses at most so much work, in ms. */
+/** Interval between checkpoints, and so the most work that a crash can lose. */
 const STORE_EVERY_MS = 60_000
 
 /**
- * One invocation of the verifier. It looks up the stored losses again, and goes on with the day's pass. Each write needs
- * the revision that was read. So of two invocations at once, one stops, and no row counts twice.
+ * Runs one invocation of the verifier. It rechecks the recorded lost events, and then starts or resumes the daily scan.
+ * The state is saved with optimistic locking, so one of two concurrent invocations stops, and no row is counted twice.
  *
- * Rejects with the errors of the AWS SDK, after it has stored how far it came.
+ * On an AWS SDK error, it saves its checkpoint and rethrows.
  */
 export async function runVerifier(outbox: OutboxSystem, { until, queueUrls }: VerifierRun): Promise<VerifierReport> {
   const system = checkSystem('runVerifier', outbox)
   const { clock } = system
   const read = (await readWholeState(system)) ?? { state: { since: clock.now(), losses: noLosses() }, revision: 0 }
-  // SSM lists the consumers of the whole account. Those behind a bus may belong to a team that has granted no access.
+  // Report denied access only for this outbox's own queues. SSM lists every consumer in the account, and one behind an
+  // event bus may belong to a team that has granted no access.
   const check = await openCheck(system, {}, ({ queueUrl }) => queueUrls.includes(queueUrl))
   const state = await review(check, read.state)
   const isSame = JSON.stringify(state) === JSON.stringify(read.state)
@@ -63,14 +67,16 @@ function reportOf(state: VerifierState, now: number): VerifierReport {
   return { unaccounted: totalOf(losses), unchecked, seen: running?.pass.seen, isLate: isLate(state, now) }
 }
 
-/** Drops the losses that are over, and begins a pass if one is due. */
+/** Removes resolved losses from the verifier's state, and starts a new scan if one is due. */
 async function review(check: Check, state: VerifierState): Promise<VerifierState> {
   const { losses, last } = state
   const { now } = check.times()
   const isNewDay = last === undefined || now - last.began >= DAY_MS
-  // A long list is looked up whole once a day. In between, its first open losses keep the alarm on anyway.
+  // Recheck all lost events only once a day. Otherwise stop once 1,000 are confirmed, because those keep the alarm on
+  // anyway.
   const listed = await stillOpen(check, losses.listed, isNewDay && !state.running ? undefined : MAX_EVENTS)
-  // Only a pass can tell that the losses without an id were repaired too, or that a missing permission was granted.
+  // Start an extra scan after a repair or a permission change. Only a scan can clear losses that are stored as bare
+  // counts, or check a ledger that was denied before.
   const wasRepaired = listed.length < losses.listed.length && losses.counted.some((some) => !hasExpired(some, now))
   const seesMore = last !== undefined && last.unchecked.length > 0 && last.sight !== accessFingerprint(check)
   const isDue = isNewDay || wasRepaired || seesMore
@@ -85,7 +91,10 @@ function accessFingerprint({ recipients }: Check): string {
     .join()
 }
 
-/** Goes on until `end`, and stores the result. Undefined if another process has written in the meantime. */
+/**
+ * Continues the scan until the time `end`, and saves the state. Returns undefined if another process has written the
+ * state in the meantime.
+ */
 async function advance(
   check: Check,
   stored: StoredState,
@@ -104,7 +113,7 @@ async function advance(
     await continuePass(check, pass, { signal: stop.signal, onProgress, onLosses })
     if (pass.whole) next = await conclude(check, state, { pass, found })
   } catch (error) {
-    // The first error says more than one of this write.
+    // Try to save the checkpoint, but ignore a failure so that the original error is thrown.
     await writeVerifierState(system, stored, state).catch(() => {})
     throw error
   }

@@ -25,9 +25,9 @@ import { beginPass, continuePass, type Pass, type Visit } from './pass.ts'
 import { createOutcomes, createRepair, type RepairCounts } from './repair.ts'
 
 type Signed = {
-  /** Who does this. 1–64 printable ASCII characters. */
+  /** The operator's name, for the audit trail. 1–64 printable ASCII characters. */
   readonly by: string
-  /** Why. 1–128 bytes. */
+  /** The reason for the action, for the audit trail. 1–128 bytes. */
   readonly reason?: string
 }
 
@@ -35,18 +35,18 @@ export type VerifyOptions = ProgressOptions &
   ScanConsent &
   CheckOptions & {
     /**
-     * Sends each event that was looked up and is still owed again, to the handlers that owe it: `{ by, reason }`. That
-     * includes those in `waiting`. Default: nothing is sent.
+     * Pass `{ by, reason }` to resend every checked event to the handlers that have yet to finish it. This includes
+     * events that seem to be merely waiting. Default: nothing is sent.
      */
     readonly repair?: Signed
-    /** With `repair`: sends nothing, and returns its numbers as `planned`. Default: false. */
+    /** Makes `repair` a dry run: nothing is sent, and the expected counts are returned in `planned`. Default: false. */
     readonly dryRun?: boolean
     /**
-     * Notes that each unaccounted event is accepted as it is: `{ by, reason }`, both required. It closes no row, so a
-     * queued event still runs. Default: nothing is written.
+     * Pass `{ by, reason }`, both required, to accept all unaccounted events as lost, so that they are no longer
+     * reported. They are not discarded, so an event that is still queued will run. Default: nothing is written.
      */
     readonly accept?: Signed
-    /** Most events per second that `repair` sends, 1–1000. Default: 100. */
+    /** Maximum events per second that `repair` sends, 1–1000. Default: 100. */
     readonly perSecond?: number
   }
 
@@ -63,29 +63,33 @@ const OPTIONS = {
 } satisfies Record<keyof VerifyOptions, true>
 const SIGNED = { by: true, reason: true } satisfies Record<keyof Signed, true>
 
-/** It has the numbers of a repair only with `repair`. */
+/** The result of `verify`. The repair counts are present only if you pass `repair`. */
 export type VerifyResult = Findings &
   MaybeWarned &
   Partial<RepairCounts> & {
     /** Only with `dryRun`: what the repair would do. */
     readonly planned?: RepairCounts
-    /** Only with `accept`: what this call has accepted, and the first 1,000 events. They count as `accepted`. */
+    /**
+     * Only with `accept`: how many losses this call accepted, and the first 1,000 of those events. They are included in
+     * `accepted`.
+     */
     readonly noted?: { readonly count: number; readonly events: readonly UnaccountedEvent[] }
   }
 
 const NEEDS_SCAN = '`verify` reads the whole table. Set `onEstimate`: it gets the price and can agree.'
 
 /**
- * Checks whether each event has reached each handler that owes it, and names those that have not. It reads all rows that
- * the outbox table still keeps, if `onEstimate` agrees, and looks each up where the relay has sent it. It also finds
- * redriven and parked events whose message never came. It cannot see into a queue, so a long backlog looks the same as a loss.
- * With `verify: true` on the outbox, it includes the losses that the verifier has stored, also if their rows have expired.
+ * Checks that every event has reached all handlers that should have run it, and lists the events that have not. If
+ * `onEstimate` approves the cost, it scans the outbox table and looks up each event in the ledgers of the consumers it
+ * was sent to. It also finds redriven and parked events whose message never arrived. It cannot inspect queued messages,
+ * so a long backlog looks the same as a loss. With `verify: true` on the outbox, the result includes the losses that
+ * the daily verifier has recorded, even if their rows have expired.
  *
- * Without `repair` or `accept`, it writes nothing. You can stop it at any time, and run it twice at the same time. A
- * repair can run an event after later ones of its group: call it with `dryRun` first, and look at `overtaken`.
+ * Without `repair` or `accept`, it writes nothing. It is safe to stop at any time, and to run twice concurrently. A
+ * repair can run an event after later events of its group, so use `dryRun` first and check `overtaken`.
  *
- * Throws `INVALID_SETTING`, `INVALID_USE` without `onEstimate`, `UNAVAILABLE` if a queue does not answer, and errors of
- * the AWS SDK unchanged.
+ * Throws `INVALID_SETTING`, `INVALID_USE` without `onEstimate`, and `UNAVAILABLE` if a queue does not respond. AWS SDK
+ * errors are passed through.
  */
 export async function verify(outbox: OutboxSystem, options: VerifyOptions): Promise<VerifyResult> {
   const system = checkSystem('verify', outbox)
@@ -114,7 +118,10 @@ type Run = {
   readonly options: VerifyOptions
 }
 
-/** Makes one pass, and adds the stored losses that it has not found. Returns those. */
+/**
+ * Runs one full scan. Losses that the daily verifier recorded but this scan did not find are added to the tally and
+ * returned.
+ */
 async function findLosses({ check, pass, earlier, options }: Run, visit: Visit): Promise<KeptLosses> {
   const { signal, onProgress } = options
   const { tally } = pass
@@ -139,7 +146,10 @@ function countGone({ listed, counted }: KeptLosses, now: number): number {
   return totalOf({ listed: listed.filter(isGone), counted: counted.filter(isGone) })
 }
 
-/** Without `repair`, it only names the groups whose order one would change. */
+/**
+ * Finds lost events, and resends them if `repair` is set. Either way, it reports the groups whose order a repair would
+ * break.
+ */
 async function findAndRepair(run: Run): Promise<VerifyResult> {
   const { check, pass, options } = run
   const { repair, dryRun, perSecond = PER_SECOND.default, signal } = options
@@ -217,7 +227,10 @@ export function checkVerify({ consumers }: CheckedSystem, options: VerifyOptions
     throw invalidSetting('accept.reason', 'must be set: say why you accept these events as they are')
 }
 
-/** Beside the scan, half a unit for each ledger row, as if each row went to each handler that is declared, or to one. */
+/**
+ * Estimates the read units: the table scan, plus half a unit per ledger row. It assumes that every event goes to every
+ * handler, and counts one handler for a consumer that declares none.
+ */
 async function estimateVerify(system: CheckedSystem): Promise<ScanEstimate> {
   const scan = estimateScan(await readTableSize(system))
   const handlers = system.consumers.reduce((sum, { handlers }) => sum + (handlers?.length ?? 1), 0)

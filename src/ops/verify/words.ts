@@ -39,7 +39,7 @@ export function lookedUp({ checked, young = 0, unknownBecause = {} }: Findings):
   return checked - young - except - denied - decoded - tooOld
 }
 
-/** The deliveries that were looked up, and wait for a known reason. */
+/** Counts the deliveries that are past the grace period but waiting for a known reason, such as a retry or a pause. */
 export function excused({ waiting, young = 0 }: Findings): number {
   return waiting - young
 }
@@ -48,7 +48,7 @@ export function headline(findings: Findings): string {
   return `Looked up ${number(lookedUp(findings))} of ${deliveries(findings.checked)}: ${number(findings.unaccounted)} unaccounted.`
 }
 
-/** One sentence for each other count that is not 0. */
+/** Formats one sentence for each nonzero count that the headline does not include. */
 export function countTexts(findings: Findings, afterSeconds: number): readonly string[] {
   const { young = 0, accepted = 0, unknownBecause = {}, skipped } = findings
   return [
@@ -69,13 +69,13 @@ export function countTexts(findings: Findings, afterSeconds: number): readonly s
 export const LOST_TEXT =
   'The verifier has found that this event was lost, and its outbox row has expired since. Its key, group and data are gone: look for it in your own data, by its type and the time at which it was sent.'
 
-/** What is left of an event whose outbox row has expired, such as `order.placed of shop, sent 2026-11-30 20:15:00Z`. */
+/** Describes an event whose outbox row has expired, for example `order.placed of shop, sent 2026-11-30 20:15:00Z`. */
 export function expiredText({ source, type, sentAt }: NonNullable<UnaccountedEvent['expired']>): string {
   const what = `${type ?? 'an event'}${source === undefined ? '' : ` of ${source}`}`
   return sentAt === undefined ? what : `${what}, sent ${time(sentAt)}`
 }
 
-/** What a repair has done, or would do. */
+/** Formats the sentences that report a repair or its dry run. */
 export function repairTexts(
   { repaired, resent, unrepaired, notResent }: RepairCounts,
   isDone: boolean,
@@ -102,7 +102,7 @@ export function orderWarning(groups: number): string {
 export const REPLAY_WARNING =
   'A replay runs finished events again. It suits only handlers that keep the latest state: one that adds, charges or sends would do so twice. Each command below is a dry run.'
 
-/** What to know about one group, with the dry run of its replay. */
+/** Builds the warning for a group that a repair can reorder, with a dry-run `replay` command to restore the order. */
 export function groupNotice(overtaken: OvertakenGroup): Notice<'overtaken'> {
   const { consumer, source, group, handlers, late = handlers, from, blockedBy } = overtaken
   const others = handlers.filter((name) => !late.includes(name))
@@ -123,7 +123,7 @@ function blockerText({ id, handler, state }: NonNullable<OvertakenGroup['blocked
     : `It queues behind ${shellWord(id)}, which is ${state} in ${handler}. If that event waits for the repaired one, neither runs: see "A redrive waits behind a later event" in the runbook.`
 }
 
-/** The groups that are blocked come first, because they do not go on by themselves. */
+/** Sorts blocked groups first, because they may need an operator to continue. */
 export function worstFirst(groups: readonly OvertakenGroup[]): readonly OvertakenGroup[] {
   return groups.toSorted((a, b) => Number(b.blockedBy !== undefined) - Number(a.blockedBy !== undefined))
 }

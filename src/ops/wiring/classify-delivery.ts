@@ -8,66 +8,81 @@ import { historyOf, subscribedHandlers } from './version-history.ts'
 
 /* Decides whether one event has reached the handlers of one consumer. It reads nothing. docs/internals/verify.md has the reasons. */
 
-/** What a ledger has about one event and handler. Times are in ms since 1970. */
+/** What a ledger stores for one event and handler. Times are in epoch milliseconds. */
 export type HandlerRecord = {
   readonly name: string
   readonly row: LedgerRow | undefined
   readonly hasLetter?: boolean
-  /** When an operator has last sent its letter again. */
+  /** When an operator last redrove the event. */
   readonly sentAgainAt?: number | undefined
-  /** Other events stand before it in its hold. Then it needs no message, even if its row is still that of a retry. */
+  /**
+   * True if the event is parked behind other events of a held group. No SQS message is then expected, even if its row
+   * still shows a pending retry.
+   */
   readonly isHeld?: boolean
-  /** Only for an event at the head of its hold: since when it is there. */
+  /** When the event became the first in line of its held group. Undefined if it is not first. */
   readonly headSince?: number | undefined
 }
 
-/** What is known about a consumer. */
+/** A consumer's deployment history: the handlers of each version (manifests), its names and its pauses. */
 export type Versions = {
   readonly manifests: readonly Manifest[]
   readonly current: Manifest | undefined
-  /** The names under which it writes ledger rows. */
+  /** The consumer names that appear in this consumer's ledger rows. */
   readonly names: readonly string[]
   readonly pauseEnds: readonly PauseEnd[]
 }
 
 export type Times = { readonly now: number; readonly afterMs: number }
 
-/** What is known about the message of an event, beside its rows. */
+/** What the rest of an event's FIFO group reveals about its SQS message. */
 export type QueuePosition = {
-  /** When it was sent, or when the event before it in its FIFO group last ran, in ms since 1970. */
+  /**
+   * When the event began to wait, in epoch milliseconds: when it was sent or, if later, when the previous event of its
+   * FIFO group last ran.
+   */
   readonly since?: number
-  /** An earlier event of its FIFO group waits in the queue, or has only just left it. */
+  /** True if an earlier event of the FIFO group is still in the queue, or was handled only recently. */
   readonly isBehind?: boolean
-  /** A later event of its FIFO group was handled, so the message is gone. */
+  /**
+   * True if a later event of the FIFO group was handled, which proves that this event's message is no longer in the
+   * queue.
+   */
   readonly isPassed?: boolean
 }
 
-/** How long an event may take by default, in ms. */
+/** The default grace period before an unfinished event is reported as lost: six hours. */
 export const OVERDUE_MS = 21_600_000
 
-/** An event as it was sent. Times are in ms since 1970. */
+/** The facts about a sent event that are needed to decide whether it is lost. Times are in epoch milliseconds. */
 export type SentEvent = {
   readonly type: string
-  /** The earliest time at which a handler can have got it. */
+  /** The earliest time at which a handler can have received the event. */
   readonly first: number
-  /** When its outbox row is deleted. */
+  /** When the TTL of the event's outbox row expires. */
   readonly expires: number
 }
 
 export type Verdict = {
-  /** `ignored`: it has no row, and a version that ignores its type may have taken it, while another one handles it. */
+  /**
+   * `ignored` means that the outcome is unknown: the event has no ledger row, and could have reached either a consumer
+   * version that ignores its type or one that handles it.
+   */
   readonly status: 'finished' | 'waiting' | 'unaccounted' | 'ignored'
-  /** The handlers that still owe it. Empty if no known version has a handler for it. */
+  /** The handlers that have yet to finish the event. Also empty if no known consumer version has a handler for it. */
   readonly handlers: readonly string[]
-  /** Its message is at the head of its FIFO group, so later events cannot run. */
+  /** True if the event's message is waiting at the head of its FIFO group, which blocks the later events. */
   readonly blocks?: boolean
-  /** Current handlers that did not get it, because a version without them took it. */
+  /** Current handlers that missed the event, because the consumer version that received it did not include them. */
   readonly skipped?: readonly string[]
-  /** The handlers of a version that took it are not known. */
+  /** True if the event reached a consumer version that has not recorded its handlers. */
   readonly lacksManifest?: boolean
 }
 
-/** An operator needs time to repair an event, and after that its row is gone. */
+/**
+ * An event that is still waiting this close to the expiry of its outbox row is reported as lost. This leaves an
+ * operator time to resend it while the row exists.
+ */
 const REPAIR_WINDOW_MS = 2 * 86_400_000
 
 export function classifyDelivery(
@@ -89,7 +104,8 @@ export function classifyDelivery(
   const open = openHandlers(owed, traces)
   const more = { lacksManifest, skipped: findSkipped(event, traces, took, versions) }
   const standing = { ...times, since: Math.max(times.since ?? 0, lastChange(traces)) }
-  // A paused handler writes no row. So it may keep the message in the queue even if it does not owe the event.
+  // Check every subscribed handler without a ledger row for a pause, even one that is not expected to run this event. A
+  // paused handler writes no row, but keeps the message in the queue.
   const rowless = everTook.map(({ name }) => name).filter((name) => !traces.some((one) => one.name === name))
   const blocks = !times.isPassed && waitsForPause(rowless, open, versions, standing)
   if (open.length === 0 && traces.length > 0) return { status: 'finished', handlers: [], blocks, ...more }
@@ -99,7 +115,8 @@ export function classifyDelivery(
     ...(blocks && { status: 'waiting' as const, blocks }),
     ...more,
   }
-  // A letter does not expire, so it can wait as long as it takes.
+  // Report a waiting event before its outbox row expires, unless its message is stored in the ledger, where it never
+  // expires.
   const needsRow = open.length === 0 || open.some(({ hasLetter }) => !hasLetter)
   return needsRow && times.now >= event.expires - REPAIR_WINDOW_MS ? { ...verdict, status: 'unaccounted' } : verdict
 }
@@ -123,7 +140,10 @@ function owedWithoutVersion(
   return current.filter((name) => firstRun(name) <= knownUntil)
 }
 
-/** For handlers that have not finished an event. They share one message, so if one of them waits, all do. */
+/**
+ * Classifies an unfinished event as waiting or possibly lost. Its handlers share one SQS message, so if one has a
+ * reason to wait, all count as waiting.
+ */
 export function classifyUnfinished(
   open: readonly HandlerRecord[],
   versions: Versions,
@@ -133,14 +153,18 @@ export function classifyUnfinished(
   if (times.isPassed) return { status: 'unaccounted', handlers, blocks: false }
   const onTime = open.filter((trace) => times.now < (expectedAt(trace) ?? 0) + times.afterMs)
   const isPaused = waitsForPause(handlers.length === 0 ? versions.names : handlers, open, versions, times)
-  // A redrive goes to the end of the queue, so it keeps nothing waiting before it has run.
+  // A redriven event that has not run yet does not block its group, because its message is at the end of the queue.
   const blocks = isPaused || onTime.some(({ row }) => isActive(row))
   return { status: blocks || onTime.length > 0 || times.isBehind ? 'waiting' : 'unaccounted', handlers, blocks }
 }
 
-/** Those of `owed` that have no row, and each handler whose row is not finished. */
+/**
+ * Returns the handlers that still have to run an event: those with an unfinished ledger row, and expected handlers
+ * (`owed`) with no row.
+ */
 export function openHandlers(owed: readonly string[], traces: readonly HandlerRecord[]): readonly HandlerRecord[] {
-  // "No handler" stands for the whole message. Its redrive runs all handlers, and its discard gives up all.
+  // A `<consumer>/-` row is a dead letter that reached no handler. It represents all handlers, because redriving or
+  // discarding it applies to all of them.
   const whole = traces.find(({ name, row }) => name.endsWith('/-') && stateOf(row) !== 'moved')
   const rowless = owed.filter((name) => !traces.some((trace) => trace.name === name))
   const own = whole === undefined ? traces : traces.filter((trace) => trace === whole || trace.hasLetter)
@@ -150,10 +174,16 @@ export function openHandlers(owed: readonly string[], traces: readonly HandlerRe
   ]
 }
 
-/** A turn or the next page is not overdue while Lambda is still fetching its message, even if `afterMs` is 0. */
+/**
+ * Extra time for Lambda to poll a message that is due after a rate-limit wait or between pages of work. It applies even
+ * if the grace period `afterMs` is 0.
+ */
 const POLLING_MS = 60_000
 
-/** When its message should reach the handler. Undefined if none is expected: it is done, closed, dead or parked. */
+/**
+ * When the event's next message should reach the handler. Undefined if none is expected, because the event is handled,
+ * closed, dead, or parked behind another event.
+ */
 export function expectedAt({
   row,
   hasLetter,
@@ -166,13 +196,14 @@ export function expectedAt({
   switch (stateOf(row)) {
     case 'dead':
       return undefined
-    // Without a letter, only its message still has the event.
+    // The attempts are used up. Until the dead letter is stored in the ledger, the SQS message is its only copy, so a
+    // redelivery is still expected.
     case 'exhausted':
       return hasLetter ? undefined : row.changed
     case 'parked':
       return Math.max(headSince, row.changed, sentAgainAt)
     default: {
-      // The lease of a suspect can end long before its turn.
+      // Use the later time. After a crash, an event's lease can expire long before the rate limit allows its retry.
       const turn = turnOf(row)
       const due = Math.max(nextTry(row) ?? 0, turn?.at ?? 0)
       return Math.max(turn || isBetweenPages(row) ? due + POLLING_MS : due, headSince, sentAgainAt)
@@ -180,14 +211,15 @@ export function expectedAt({
   }
 }
 
-/** When one of these rows last changed, in ms since 1970. 0 if there is none. */
+/** The time of the most recent update to any of these rows, in epoch milliseconds. 0 if there are no rows. */
 export function lastChange(traces: readonly HandlerRecord[]): number {
   return Math.max(0, ...traces.map(({ row }) => row?.changed ?? 0))
 }
 
 /**
- * Whether a pause of one of these handlers explains why `open` have not run. After it, the consumer gets time for its
- * backlog. But a pause only stops an event's clock. If it set the clock back, short pauses would hide a loss for days.
+ * Whether a pause of one of these handlers explains why the event is unfinished. After a pause, the consumer gets a
+ * grace period to work off its backlog. The event's total wait outside of pauses is limited too, because repeated short
+ * pauses would otherwise hide a lost event for days.
  */
 function waitsForPause(
   names: readonly string[],
@@ -196,7 +228,7 @@ function waitsForPause(
   { now, afterMs, since = 0 }: Times & QueuePosition,
 ): boolean {
   if (versions.pauseEnds.length === 0) return false
-  // The pause of a handler that was removed keeps no message in the queue.
+  // Ignore pauses of handlers that are no longer deployed, because such a pause delays no message.
   const running = takersSince(versions, now - afterMs)
   const live = names.filter((name) => running.length === 0 || !/\/[^-]/.test(name) || running.includes(name))
   const pauses = versions.pauseEnds.filter((pause) => live.some((name) => covers(pause.name, name)))
@@ -206,7 +238,10 @@ function waitsForPause(
   return timeOutside(spans, due, now) < Math.max(OVERDUE_MS, afterMs)
 }
 
-/** The current handlers that a version without them has passed by, although they had run before. */
+/**
+ * Finds current handlers that missed the event because they were temporarily not deployed, as during a rollback.
+ * Handlers that were first added after the event do not count.
+ */
 function findSkipped(
   { type, first }: SentEvent,
   traces: readonly HandlerRecord[],
@@ -214,7 +249,8 @@ function findSkipped(
   versions: Versions,
 ): readonly string[] {
   const rows = traces.flatMap(({ row }) => (row?.version === undefined ? [] : [row]))
-  // A later round has overwritten the times of the first one.
+  // A redrive or replay (round > 0) overwrites the row's timestamps, so use the earliest possible delivery time
+  // instead.
   const takenAt = Math.min(...rows.map((row) => (row.round > 0 ? first : (row.since ?? row.changed))))
   const { handlers } = historyOf(versions).ofType(type)
   const wasKnown = (name: string): boolean => handlers.some((one) => one.name === name && one.from <= takenAt)
@@ -227,7 +263,10 @@ function findSkipped(
       )
 }
 
-/** The handlers that take a type in the current version, or in one that may have run since `time`. Without a type: all. */
+/**
+ * Returns the handlers that subscribe to `type` in the current consumer version, or in any version that may have run
+ * since `time`. Without `type`, returns all handlers of those versions.
+ */
 export function takersSince(versions: Versions, time: number, type?: string): readonly string[] {
   const { handlers } = historyOf(versions).ofType(type)
   const recent = handlers.filter(({ until }) => until >= time).map(({ name }) => name)
@@ -245,7 +284,10 @@ export type Identity = {
   readonly life?: number
 }
 
-/** An event of another source may have the same id, and an earlier event may have had the same hashed id. */
+/**
+ * Whether a ledger row belongs to this event. The id alone is not enough: another source may use the same id, and
+ * legacy ids hashed from a key repeat when the key is reused.
+ */
 export function isSameEvent({ source, life }: Identity, row: Partial<Pick<LedgerRow, 'event' | 'round'>>): boolean {
   const isSameSource = source === undefined || (row.event?.source ?? source) === source
   return isSameSource && (life === undefined || (row.round ?? life) >= life)

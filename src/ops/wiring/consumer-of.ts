@@ -4,23 +4,26 @@ import { type ConsumerResources, covers, type OutboxSystem } from '../system.ts'
 import { consumerPart } from './handler-names.ts'
 import type { WiredConsumer } from './wiring.ts'
 
-/** What is known of a handler. `name` can also be only its consumer's part. */
+/** The information used to find a handler's consumer. `name` is `consumer/handler`, or just `consumer`. */
 export type HandlerClue = {
   readonly name: string
   readonly ledger?: LedgerTable
-  /** The name of the queue that its message came from. */
+  /** The name of the queue that delivered the handler's message. */
   readonly queue?: string
 }
 
-/** `consumers`: those that fit. If it is `found`, they all have one queue. */
+/**
+ * The result of looking up a handler's consumer. `consumers` lists the matches. With the status `found`, they all share
+ * one queue.
+ */
 export type ConsumerMatch<Consumer> = {
   readonly status: 'found' | 'ambiguous' | 'unknown'
   readonly consumers: readonly Consumer[]
 }
 
 /**
- * The one look-up of a handler's consumer, among those of its ledger. The first rule that any consumer fits decides. The
- * last one applies only if their manifests were read.
+ * Finds the consumer that a handler belongs to, among those that use the handler's ledger. The rules are tried in
+ * order, and the first with a match wins. The last rule applies only if the consumers' manifests have been loaded.
  */
 export function matchConsumer<Consumer extends ConsumerResources | WiredConsumer>(
   all: readonly Consumer[],
@@ -38,17 +41,23 @@ export function matchConsumer<Consumer extends ConsumerResources | WiredConsumer
   return { status: queues === 0 ? 'unknown' : queues === 1 ? 'found' : 'ambiguous', consumers }
 }
 
-/** The first consumer of the system that fits. */
+/** Returns the consumer that a handler belongs to, or the first one if several match. */
 export function consumerOf({ consumers }: OutboxSystem, clue: HandlerClue): ConsumerResources | undefined {
   return matchConsumer(consumers, clue).consumers[0]
 }
 
-/** Each consumer that has this name in the system or in its code. For what must reach all of them, such as a pause. */
+/**
+ * Returns every consumer with this name, whether in `system.consumers` or in its `createConsumer` call. Use it for
+ * operations that must reach all matches, such as a pause.
+ */
 export function consumersNamed(consumers: readonly WiredConsumer[], name: string): readonly WiredConsumer[] {
   return consumers.filter((one) => covers(one.name, name) || hasOrHadName(one, name))
 }
 
-/** Whether the consumer has, or had, the name in `createConsumer` with which `name` begins. */
+/**
+ * Whether the consumer part of `name` matches the `createConsumer` name of any current or past version of this
+ * consumer.
+ */
 function hasOrHadName({ handlers = [], manifests = [] }: WiredConsumer, name: string): boolean {
   const wanted = consumerPart(name)
   return handlers.some((handler) => covers(wanted, handler)) || manifests.some((one) => one.name === wanted)

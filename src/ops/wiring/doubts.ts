@@ -1,6 +1,9 @@
 import type { Unchecked } from '../unchecked.ts'
 
-/** Why it is not certain which handlers still have to run an event. Code decides by `kind`, and never by the text. */
+/**
+ * A reason why it is uncertain which handlers still have to run an event. Branch on `kind`, never on the formatted
+ * message.
+ */
 export type Doubt =
   | { readonly kind: keyof typeof ABOUT_CONSUMER; readonly consumer: string }
   | { readonly kind: 'ledger-denied'; readonly consumer: string; readonly ledgerTable: string }
@@ -9,7 +12,10 @@ export type Doubt =
 
 export type OnDoubt = (doubt: Doubt) => void
 
-/** `false`: all handlers that could get the event are known, and it is only open which of them do. */
+/**
+ * For each kind of uncertainty, whether an unknown handler could receive the event. `false` means that all candidate
+ * handlers are known, just not which of them will run.
+ */
 const HIDES_HANDLERS = {
   'no-manifest': true,
   'ledger-denied': true,
@@ -27,7 +33,10 @@ const HIDES_HANDLERS = {
   'several-workers': false,
 } satisfies Record<Doubt['kind'], boolean>
 
-/** Whether a handler could run the event that an operation cannot find, and so cannot stop. */
+/**
+ * Whether an unknown handler could still run the event. If so, an operation such as `discard --related` cannot be sure
+ * that it has stopped the event.
+ */
 export function hidesHandlers({ kind }: Doubt): boolean {
   return HIDES_HANDLERS[kind]
 }
@@ -64,7 +73,7 @@ export function doubtText(doubt: Doubt): string {
   return `which handlers of ${doubt.consumer} have not started: ${why}`
 }
 
-/** For operations that only report their doubts. */
+/** Returns a callback that adds each doubt to `unchecked` as a warning message. */
 export function reportIn(unchecked: Unchecked): OnDoubt {
   return (doubt) => void unchecked.add(doubtText(doubt))
 }

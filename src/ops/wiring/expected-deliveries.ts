@@ -30,15 +30,23 @@ export type EventFacts = {
   readonly ledgerEntries: readonly LedgerEntry[]
 }
 
-/** A taker, and the earliest time at which it can have received the event, in epoch milliseconds. */
+/**
+ * A consumer or worker that gets the event. `first` is the earliest time at which it can have received the event, in
+ * epoch milliseconds.
+ */
 export type ExpectedDelivery<Who = Subscriber> = { readonly subscriber: Who; readonly first: number }
 
-/** `first` of an event that is still in the outbox table. */
+/** The delivery time (`first`) of an event that has not been sent yet. */
 export const NOT_SENT = Number.POSITIVE_INFINITY
-/** The longest retention period of SQS. So one handler starts an event at most this long after another one. */
+/**
+ * The maximum SQS retention period. It bounds how much later one handler can start an event than another handler of the
+ * same message.
+ */
 const LONGEST_IN_QUEUE_MS = 14 * 86_400_000
 
-/** The consumers or workers that get the event, and whose ledger can say what happened to it. */
+/**
+ * Returns the consumers or workers that receive the event, omitting those whose ledger cannot show what happened to it.
+ */
 export function expectedDeliveries(facts: EventFacts): readonly ExpectedDelivery[] {
   const { row } = facts
   if (row === undefined) return deliveriesWithoutRow(facts).filter((way) => canFollow(way, facts))
@@ -91,7 +99,10 @@ function routedConsumers(row: RowSummary, facts: EventFacts): readonly Recipient
   return destinations.flatMap((one) => consumersAt(destinationHash(one, row.region), facts))
 }
 
-/** The consumers behind one destination. The router of `dev` and the test kit forwards an event to those that take its type. */
+/**
+ * Finds the consumers behind a destination hash. In `dev` and the test kit, the destination can be a local router,
+ * which forwards an event to the consumers that subscribe to its type.
+ */
 function consumersAt(hash: string, facts: EventFacts): readonly Recipient[] {
   const { recipients, row, onDoubt } = facts
   const direct = recipients.of(hash, row?.region)
@@ -104,7 +115,10 @@ function consumersAt(hash: string, facts: EventFacts): readonly Recipient[] {
     .filter((one) => mayTake(one, facts))
 }
 
-/** Without the outbox row, only a ledger row of the first round shows that a consumer has received the event, and when. */
+/**
+ * Finds the consumers of an event whose outbox row is gone. Only a ledger row from the original delivery (round 0) then
+ * proves that a consumer received the event, and when.
+ */
 function deliveriesWithoutRow(facts: EventFacts): readonly ExpectedDelivery<Recipient>[] {
   return facts.recipients.all.flatMap((subscriber) => {
     const firstRound = versionedRows(subscriber, facts).filter(({ round }) => round === 0)
@@ -115,7 +129,10 @@ function deliveriesWithoutRow(facts: EventFacts): readonly ExpectedDelivery<Reci
   })
 }
 
-/** The rows that the consumer has created itself. A row that an operator has created has no version. */
+/**
+ * Returns the event's ledger rows that the consumer itself created. Rows created by an operator action have no
+ * `version`, and are excluded.
+ */
 function versionedRows(subscriber: Subscriber, facts: EventFacts): readonly LedgerRow[] {
   return ownLedgerEntries(subscriber, facts).flatMap(({ row }) => (row?.version === undefined ? [] : [row]))
 }
@@ -126,14 +143,20 @@ function mayTake({ declared, current, hasUnknownTypes }: Subscriber, { type }: E
   return subscribedHandlers([version], type).length > 0
 }
 
-/** Workers mark a row as relayed when all their handlers have finished it, and store no destination. */
+/**
+ * Whether workers have finished the event. They then mark its row as relayed but, unlike the relay, store no
+ * destinations.
+ */
 function isFinishedByWorkers(facts: EventFacts): boolean {
   const { system, row, sentTo, source } = facts
   if (row?.state !== 'relayed' || sentTo !== undefined) return false
   return system.workerSources?.includes(source) || startedWorkers(facts).length > 0
 }
 
-/** A manifest does not name the source of its worker. So until a worker has started an event, only the type can select one. */
+/**
+ * Finds the workers for an event. Workers do not record which source they read, so until one has started the event,
+ * every worker that subscribes to its type is a candidate.
+ */
 function deliveriesToWorkers(facts: EventFacts): readonly ExpectedDelivery[] {
   const started = startedWorkers(facts)
   const fitting = started.length > 0 ? started : workersOf(facts).filter((one) => mayTake(one, facts))

@@ -6,14 +6,17 @@ import type { Unchecked } from '../unchecked.ts'
 import type { WiredConsumer } from './wiring.ts'
 
 export type MaybeWarned = {
-  /** What may be wrong, such as a handler's name. The call went on. Absent if there is nothing to say. */
+  /** Possible mistakes that did not stop the call, such as a misspelled handler name. Absent if there are none. */
   readonly warnings?: readonly string[]
 }
 
-/** `shop` for `shop/pay`. */
+/** Returns the consumer part of a handler name: `shop` for `shop/pay`. */
 export const consumerPart = (name: string): string => name.replace(/\/.*/, '')
 
-/** The handlers of a consumer: those that its deployment declares, or else those with which it last ran. */
+/**
+ * Returns a consumer's handler names as its deployment declares them, or else as the consumer recorded them when it
+ * last ran.
+ */
 export function handlersOf({ handlers, current }: WiredConsumer): readonly string[] {
   return handlers ?? (current === undefined ? [] : handlerNames(current))
 }
@@ -22,27 +25,33 @@ export function hasHandler(manifest: Manifest, name: string): boolean {
   return handlerNames(manifest).some((handler) => covers(name, handler))
 }
 
-/** The types that a version's handler takes. Undefined if the version lacks it, or its `decode` may change types. */
+/**
+ * Returns the event types that a handler subscribes to in one consumer version. Undefined if that version lacks the
+ * handler, or if its `decode` may change an event's type.
+ */
 export function typesIn(manifest: Manifest | undefined, name: string): readonly string[] | undefined {
   if (manifest === undefined || manifest.decodeFirst || !hasHandler(manifest, name)) return undefined
   return manifest.handlers.flatMap((one) => (covers(name, `${manifest.name}/${one.name}`) ? one.types : []))
 }
 
-/** The types that a handler takes: the declared ones, or else those with which it last ran. Undefined if they are not known. */
+/**
+ * Returns a handler's event types as the deployment declares them, or else as recorded when it last ran. Undefined if
+ * they are unknown.
+ */
 export function typesOfHandler(consumer: WiredConsumer, name: string): readonly string[] | undefined {
   if (consumer.decodeFirst) return undefined
   return typesIn(consumer.declared, name) ?? typesIn(lastWith(consumer, name), name)
 }
 
-/** The version in which a handler last ran. */
+/** Returns the manifest of the most recent consumer version that includes this handler. */
 export function lastWith({ current, manifests = [] }: WiredConsumer, name: string): Manifest | undefined {
   return [current, ...manifests].find((one) => one !== undefined && hasHandler(one, name))
 }
 
 /**
- * Checks a handler to which messages are about to be sent, in one of these consumers. Throws `INVALID_SETTING` if their
- * deployment declares its handlers, and this is none of them. Otherwise it can only return a warning, because a new
- * handler is in no manifest before its consumer has run.
+ * Checks that a handler exists in one of these consumers before messages are sent to it. Throws `INVALID_SETTING` if
+ * the deployment lists its handlers and this one is missing. Without such a list it only returns a warning, because a
+ * new handler is not recorded until its consumer has run.
  */
 export function checkReceiver(consumers: readonly WiredConsumer[], name: string, unchecked: Unchecked): string[] {
   const known = consumers.flatMap(handlersOf)
@@ -69,17 +78,24 @@ export function undeclaredError(name: string, known: readonly string[], outcome:
 
 const MAX_LISTED = 20
 
-/** Names the closest handler, or else all of them. It begins with a space, and is empty if none is known. */
+/**
+ * Builds an error message suffix that suggests the most similar handler name, or else lists the known handlers. It
+ * begins with a space, and is empty if no handler is known.
+ */
 export function suggest(name: string, known: readonly string[]): string {
   const names = [...new Set(known)].sort()
   const listed = names.slice(0, MAX_LISTED).join(', ') + (names.length > MAX_LISTED ? ', …' : '')
   return didYouMean(name, names) || (names.length === 0 ? '' : ` Known handlers: ${listed}.`)
 }
 
-/** Empty if no name is close. `name` is a handler or a consumer, and is compared with names of its kind. */
+/**
+ * Returns a "Did you mean …?" hint, or an empty string if no name is similar. Handler names are compared with handlers,
+ * and consumer names with consumers.
+ */
 export function didYouMean(name: string, known: readonly string[]): string {
   const isHandler = name.includes('/')
-  // The consumer's name is the same for all its handlers, so its length must not make them all look close.
+  // Base the allowed edit distance only on the part after the `/`. Otherwise a long consumer name would make all its
+  // handlers look similar.
   const most = Math.max(2, Math.floor(name.slice(name.indexOf('/') + 1).length / 3))
   const [closest] = known
     .map((one) => (isHandler ? one : consumerPart(one)))

@@ -4,13 +4,16 @@ import type { Recipient, Recipients } from './recipients.ts'
 import { routesInto } from './unrouted.ts'
 import { subscribedHandlers } from './version-history.ts'
 
-/** A handler that takes a type, or may take it. */
+/** A handler that subscribes, or may subscribe, to an event type. */
 export type KnownHandler = {
   readonly name: string
   readonly ledger: LedgerTable
   /**
-   * `current`: it takes the type in the declared version, or in the one that last ran. `possible`: it is declared without
-   * its types. `former`: it took the type in an earlier version, which a rollback can bring back.
+   * How the handler relates to the event type.
+   *
+   * - `current`: it subscribes in the deployed version, or in the version that last ran.
+   * - `possible`: it is deployed, but its event types are not declared.
+   * - `former`: it subscribed in an earlier version, which a rollback could restore.
    */
   readonly kind: 'current' | 'possible' | 'former'
   /** The queue of its consumer. Absent for workers, and for consumers that are not part of the system. */
@@ -22,7 +25,10 @@ export const handlerKey = ({ name, ledger }: Pick<KnownHandler, 'name' | 'ledger
 
 const known = new WeakMap<Recipients, Map<string, readonly KnownHandler[]>>()
 
-/** Each handler that can take this type, by the deployment's declaration or by any version that has run. */
+/**
+ * Returns every handler that could receive this event type, according to the deployment or to any consumer version that
+ * has run.
+ */
 export function handlersOfType(recipients: Recipients, type: string): readonly KnownHandler[] {
   const types = known.get(recipients) ?? new Map<string, readonly KnownHandler[]>()
   const handlers = types.get(type) ?? findHandlers(recipients, type)
@@ -44,7 +50,8 @@ function findHandlers({ all, others, routes }: Recipients, type: string): readon
     ),
     ...ofOthers('current', firstOfEach(others)),
   ]
-  // The stored routes can be a minute old. So if no handler takes the type, any consumer may have gained it.
+  // The stored routes can be a minute out of date. So if no known handler subscribes to the type, assume that any
+  // consumer may have just subscribed.
   const mayReceive = (consumer: Recipient): boolean =>
     routes === undefined ||
     current.length === 0 ||
@@ -64,7 +71,7 @@ function firstOfEach<Item extends Pick<KnownHandler, 'name' | 'ledger'>>(items: 
   return [...Map.groupBy(items, handlerKey).values()].flatMap((same) => same.slice(0, 1))
 }
 
-/** The longest time for which a consumer or worker has kept its rows in this ledger, in seconds. */
+/** The longest retention that any consumer or worker has configured for this ledger, in seconds. */
 export function longestKeep({ all, others }: Recipients, { tableName }: LedgerTable): number {
   const manifests = [
     ...all.filter(({ ledgerTable }) => ledgerTable === tableName).flatMap((one) => one.manifests),

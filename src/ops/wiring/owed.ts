@@ -25,45 +25,61 @@ import { type Recipients, readRecipients } from './recipients.ts'
  * each of them, as in `verify`. Unlike `verify`, this also covers events that are young, not sent yet, or for workers.
  */
 
-/** How far one handler is with one event. */
+/** One handler's progress on one event. */
 export type HandlerProgress = Headway & {
-  /** `consumer/handler`. */
+  /** The handler's full name, as `consumer/handler`. */
   readonly name: string
   readonly ledgerTable: string
   /**
-   * `not started`: it has no ledger row. `skipped`: a version of the consumer without this handler took the event, as
-   * after a rollback, so only a replay runs it. `unknown`: only its stored message is left.
+   * The event's state for this handler. `not started` means that there is no ledger row. `skipped` means that the event
+   * arrived while the handler was not deployed, as after a rollback, so only a replay runs it. `unknown` means that the
+   * ledger row is gone, and only the stored SQS message remains.
    */
   readonly state: NameInHandler | 'skipped' | 'unknown'
-  /** Why it last failed, had to wait, or was skipped, or `paused`. Absent once the event is handled or closed. */
+  /**
+   * Why the handler last failed, waited or was skipped. It is `paused` if a pause keeps the handler from starting.
+   * Absent once the event is handled or closed.
+   */
   readonly reason?: string
 }
 
 export type Owed = {
-  /** The handlers that still have to run it, also those that have not started. One that has given up is not among them. */
+  /**
+   * The handlers that still have to run the event, including those that have not started. Excludes handlers for which
+   * it is a dead letter.
+   */
   readonly owedBy: readonly HandlerProgress[]
-  /** Current handlers that did not get it, because a version without them took it. Absent if there are none. */
+  /**
+   * Current handlers that missed the event, because the consumer version that received it did not include them. Absent
+   * if there are none.
+   */
   readonly skippedBy?: readonly HandlerProgress[]
 }
 
 export type EventProgress = Owed & {
-  /** Each handler that has the event, owes it, or was skipped, by name. */
+  /** Every handler that has received the event, has yet to run it, or missed it, sorted by name. */
   readonly handlers: readonly HandlerProgress[]
 }
 
-/** Reads nothing. `unread`: ledgers in which the event could not be looked up. */
+/**
+ * Computes each handler's progress on an event, without any I/O. `unread` lists the ledger tables in which the event
+ * could not be looked up.
+ */
 export type FindProgress = (event: StoredEvent, unread?: ReadonlySet<string>) => EventProgress
 
 /** The `reason` of a handler that has not started because it is paused. Programs compare it, so it must not change. */
 export const PAUSED = 'paused'
 const SKIPPED = 'a version without this handler took the event'
 
-/** Reads manifests, pauses and routes once, for any number of events. `onDoubt` gets what is not certain about one. */
+/**
+ * Reads manifests, pauses and routes once, and returns a function that computes the handlers' progress on any event.
+ * `onDoubt` is called whenever a result is uncertain.
+ */
 export async function readProgress(system: CheckedSystem, onDoubt: OnDoubt = () => {}): Promise<FindProgress> {
   return progressAmong(system, await readRecipients(system), onDoubt)
 }
 
-/** The same for recipients that were read before. */
+/** Like {@link readProgress}, but uses consumer data that has already been read. */
 export function progressAmong(
   system: CheckedSystem,
   recipients: Recipients,
@@ -101,9 +117,12 @@ export function progressAmong(
   }
 }
 
-/** `life` is set for an event with a hashed id. A tombstone may then belong to an earlier event with the same id. */
+/**
+ * Whether `forget` keeps handlers from running this event. For a legacy id hashed from the key (`life` is set), a
+ * tombstone in the ledger proves nothing, because it may belong to an earlier event with the same id.
+ */
 function isStoppedByForget({ row, forgotten, isEnded }: StoredEvent, life: number | undefined): boolean {
-  // Only a `forget` with `undelivered` stops a message that was sent.
+  // A message that was already sent still runs, unless `forget` was called with the `undelivered` option.
   if (forgotten && !isEnded && row?.sent !== undefined) return false
   return row?.summary.forgotten !== undefined || (forgotten && life === undefined)
 }
@@ -122,12 +141,12 @@ export function withoutRow({ owedBy, skippedBy = [] }: Owed): readonly HandlerPr
   return [...owedBy.filter(({ state }) => state === 'not started'), ...skippedBy]
 }
 
-/** For example `retrying: Error: down`. */
+/** Formats a handler's progress, for example as `retrying: Error: down`. */
 export function progressText({ state, reason, ...headway }: HandlerProgress): string {
   return headwayText(state, headway) + (reason === undefined ? '' : `: ${reason}`)
 }
 
-/** Consumers that share a queue and a ledger name the same handlers. */
+/** Sorts handlers by name and removes duplicates, which occur when consumers share a queue and a ledger. */
 function byName(handlers: readonly HandlerProgress[]): readonly HandlerProgress[] {
   const distinct = new Map(handlers.map((one) => [`${one.name} ${one.ledgerTable}`, one]))
   return [...distinct].sort(([one], [other]) => (one < other ? -1 : 1)).map(([, handler]) => handler)
@@ -149,7 +168,8 @@ function missingHandlers({ subscriber, first }: ExpectedDelivery, facts: EventFa
   const { system, type, row, onDoubt } = facts
   const now = system.clock.now()
   const traces = ownLedgerEntries(subscriber, facts).map(handlerRecordOf)
-  // The next message meets the declared version, even if that has not run yet.
+  // Prefer the version that the deployment declares, because it will receive the next message even if it has not run
+  // yet.
   const versions = { ...subscriber, current: subscriber.declared ?? subscriber.current }
   const verdict = classifyDelivery({ type, first, expires: Number.POSITIVE_INFINITY }, traces, versions, {
     now,
@@ -157,11 +177,13 @@ function missingHandlers({ subscriber, first }: ExpectedDelivery, facts: EventFa
   })
   const doubt = doubtAbout(subscriber, verdict, traces)
   if (doubt !== undefined) onDoubt(doubt)
-  // The row of a worker's event names the finished handlers, because it can outlive their ledger rows.
+  // Also check `accepted`, where a worker's outbox row lists the finished handlers. Their ledger rows may already have
+  // expired.
   const isMissing = (name: string): boolean => !traces.some((one) => one.name === name) && !row?.accepted.includes(name)
   const { ledgerTable, pauseEnds } = subscriber
   const isPaused = (name: string): boolean => pauseEnds.some((pause) => covers(pause.name, name) && now < pause.end)
-  // While the event is still on its way, a version with that handler may get it.
+  // Report skipped handlers only once the event is finished. Until then, a consumer version that includes them may
+  // still receive it.
   const skipped = verdict.handlers.length === 0 && first !== NOT_SENT ? (verdict.skipped ?? []) : []
   return [
     ...verdict.handlers.filter(isMissing).map(
@@ -181,7 +203,8 @@ function doubtAbout(subscriber: Subscriber, verdict: Verdict, traces: readonly H
   if (verdict.status === 'ignored') return { kind: 'sometimes-ignored', consumer }
   if (hasUnknownTypes && (traces.length === 0 || current === undefined)) return { kind: 'types-unknown', consumer }
   if (verdict.lacksManifest) return { kind: (declared ?? current) ? 'version-unknown' : 'no-manifest', consumer }
-  // It gets a type that none of its declared handlers takes. Only a manifest can say whether it ignores or decodes it.
+  // The consumer receives a type that none of its declared handlers subscribes to. It may ignore or decode that type,
+  // but without a manifest there is no way to tell.
   if (current === undefined && traces.length + verdict.handlers.length === 0) return { kind: 'no-manifest', consumer }
   return undefined
 }

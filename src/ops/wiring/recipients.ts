@@ -7,20 +7,25 @@ import { unroutedNotes } from './unrouted.ts'
 import { historyOf } from './version-history.ts'
 import { readWiring, type WiredConsumer, type Wiring } from './wiring.ts'
 
-/** A consumer as `verify` follows it. */
+/** A consumer, with the version history and pauses that `verify` needs to check its events. */
 export type Recipient = Omit<WiredConsumer, 'manifests'> &
   Versions & {
-    /** Why its events cannot be followed. */
+    /** Why the consumer's events cannot be checked: it is listed in `except`, or IAM denies access to its ledger. */
     readonly unknown: 'except' | 'denied' | undefined
-    /** Whether a row of its ledger is its own. Several consumers and workers can share the table. */
+    /**
+     * Whether ledger rows with this handler name belong to this consumer. Several consumers and workers can share one
+     * ledger table.
+     */
     readonly owns: (handler: string) => boolean
   }
 
 export type Recipients = Pick<Wiring, 'others' | 'routes'> & {
   readonly all: readonly Recipient[]
-  /** A note for each that handles a type which no route sends to it. */
+  /** A note for each consumer that handles an event type that no route sends to it. */
   readonly unrouted: readonly string[]
-  /** Those that have, or had, the queue with this hash. `region`: that of the outbox row. */
+  /**
+   * Finds the consumers whose current or former queue has this hash. `region` is the Region stored in the outbox row.
+   */
   readonly of: (hash: string, region: string | undefined) => readonly Recipient[]
 }
 
@@ -38,7 +43,8 @@ export async function readRecipients(system: CheckedSystem, except: readonly str
       ...consumers.filter((one) => one !== consumer && one.ledgerTable === ledger.tableName).flatMap(namesOf),
       ...others.filter((one) => one.ledger.tableName === ledger.tableName).map((one) => one.name),
     ]
-    // Before its first manifest, only the system's name of a consumer is known, and its rows may have another one.
+    // Until a consumer has stored a manifest, the name it uses in the ledger is unknown. So assume that it owns every
+    // row that belongs to no other consumer or worker.
     const owns = (handler: string): boolean =>
       names.includes(consumerIn(handler)) || (manifests?.length === 0 && !foreign.includes(consumerIn(handler)))
     const unknown = isExcepted ? 'except' : pauseEnds === undefined ? 'denied' : undefined
@@ -58,7 +64,7 @@ export async function readRecipients(system: CheckedSystem, except: readonly str
   }
 }
 
-/** The consumers whose ledger the role may not read. */
+/** Returns the consumers whose ledger could not be read because IAM denied access. */
 export function deniedAmong({ all }: Recipients): readonly Recipient[] {
   return all.filter(({ unknown }) => unknown === 'denied')
 }
@@ -74,7 +80,10 @@ function namesOf({ name, manifests = [], handlers = [] }: WiredConsumer): readon
   return known.length === 0 ? [name] : [...new Set(known)]
 }
 
-/** Consumers that share a queue and a ledger have the same manifests and rows. So only the first of them counts. */
+/**
+ * Indexes the consumers by queue hash. If several share both a queue and a ledger, only the first is kept, because they
+ * have the same ledger rows.
+ */
 function byQueue(all: readonly Recipient[], region: string | undefined): ReadonlyMap<string, readonly Recipient[]> {
   const queues = new Map<string, readonly Recipient[]>()
   for (const recipient of all)
@@ -87,9 +96,15 @@ function byQueue(all: readonly Recipient[], region: string | undefined): Readonl
 }
 
 /**
- * Why a delivery cannot be followed. `other-destination`: a bus, or a queue of no consumer of the system. `not-recorded`:
- * its row does not say where it was sent. `too-old`: the ledger may have forgotten it. `decoded`: only the consumer's
- * `decode` knows its id and type. `ignored`: one version ignores its type, and another one handles it.
+ * Why `verify` cannot tell whether an event was handled.
+ *
+ * - `other-destination`: it went to an event bus, or to a queue of no known consumer.
+ * - `not-recorded`: its outbox row does not record where it was sent.
+ * - `except`: its consumer is listed in the option `except`.
+ * - `denied`: IAM denies access to its consumer's ledger.
+ * - `too-old`: its ledger rows may have expired.
+ * - `decoded`: its id and type are determined by the consumer's `decode`.
+ * - `ignored`: one consumer version ignores its type, and another handles it.
  */
 export type UnknownReason =
   | 'other-destination'
@@ -100,7 +115,7 @@ export type UnknownReason =
   | 'decoded'
   | 'ignored'
 
-/** Why the ledger of a consumer cannot say what became of an event. Undefined if it can. */
+/** Returns the reason why a consumer's ledger cannot show whether an event was handled, or undefined if it can. */
 export function whyUnknown(
   { first }: Pick<SentEvent, 'first'>,
   recipient: Recipient,

@@ -5,10 +5,13 @@ import type { RowSummary } from '../row-summary.ts'
 import { shellWord } from '../words.ts'
 import type { WiredConsumer, Wiring } from './wiring.ts'
 
-/** The types that a consumer's handlers took when it last ran, and that no route sends to it. */
+/** The event types that a consumer subscribed to when it last ran, but that no route sends to it. */
 export type Unrouted = { readonly consumer: string; readonly types: readonly string[] }
 
-/** Finds forgotten routes. It finds none where the routes or a consumer's types are not known. */
+/**
+ * Finds event types that have a handler but no route. It reports nothing if the routes or the consumer's event types
+ * are unknown.
+ */
 export function findUnrouted({ consumers, routes }: Wiring): readonly Unrouted[] {
   if (routes === undefined) return []
   return consumers.flatMap((consumer) => {
@@ -18,7 +21,10 @@ export function findUnrouted({ consumers, routes }: Wiring): readonly Unrouted[]
   })
 }
 
-/** The routes to its queue. If there are none, its events may come through a bus or a destination of your own. */
+/**
+ * Returns the routes to the consumer's queue. If there are none, returns the routes to event buses and custom
+ * destinations, which may forward events to it.
+ */
 export function routesInto(consumer: WiredConsumer, routes: readonly RouteOutline[]): readonly RouteOutline[] {
   const direct = routes.filter(({ to }) =>
     to.some(({ queueUrl }) => queueUrl !== undefined && isSameQueue(queueUrl, consumer.queueUrl)),
@@ -26,14 +32,17 @@ export function routesInto(consumer: WiredConsumer, routes: readonly RouteOutlin
   return direct.length > 0 ? direct : routes.filter(({ to }) => to.some(({ queueUrl }) => queueUrl === undefined))
 }
 
-/** A handler that the deployment no longer declares needs no route, even if the new version has not run yet. */
+/**
+ * Returns the event types that the consumer needs routes for. Handlers that the deployment has removed are excluded,
+ * even if the new version has not run yet.
+ */
 function typesOf({ current, handlers: declared }: WiredConsumer): readonly string[] {
   if (current === undefined) return []
   const handlers = current.handlers.filter(({ name }) => declared?.includes(`${current.name}/${name}`) ?? true)
   return handledTypes({ ...current, handlers }) ?? []
 }
 
-/** One sentence for each consumer with a forgotten route, as a note of a command. */
+/** Formats a CLI note for each consumer that is missing a route. */
 export function unroutedNotes(wiring: Wiring): readonly string[] {
   return findUnrouted(wiring).map(({ consumer, types }) => {
     const them = types.length === 1 ? 'it' : 'them'
@@ -41,7 +50,7 @@ export function unroutedNotes(wiring: Wiring): readonly string[] {
   })
 }
 
-/** The routes that take the event of this row. */
+/** Returns the routes that match this row's source and type. */
 export function routesOf(
   { source = '', type = '' }: Pick<RowSummary, 'source' | 'type'>,
   routes: readonly RouteOutline[],
@@ -49,16 +58,16 @@ export function routesOf(
   return routes.filter((route) => (route.source?.includes(source) ?? true) && (route.type?.includes(type) ?? true))
 }
 
-/** Whether the row is pending, and no route takes it. False if the routes, its source or its type are not known. */
+/** Whether the row is pending and matches no route. False if the routes, or the row's source or type, are unknown. */
 export function lacksRoute(row: RowSummary, routes: readonly RouteOutline[] | undefined): boolean {
   const { state, source, type, forgotten } = row
-  // The relay skips a forgotten row, so that needs no route.
+  // A row that was erased with `forget` needs no route, because the relay skips it.
   if (forgotten !== undefined) return false
   if (state !== 'pending' || source === undefined || type === undefined) return false
   return routes !== undefined && routesOf(row, routes).length === 0
 }
 
-/** What to say of a row that {@link lacksRoute}. */
+/** Formats the warning for a pending row that matches no route. See {@link lacksRoute}. */
 export function noRouteText({ source = '', type = '' }: Pick<RowSummary, 'source' | 'type'>): string {
   return `No route takes ${shellWord(type)} of ${shellWord(source)}. Such an event stops its group, and becomes a dead letter after an hour. Deploy a handler for the type, or list it in \`ignore\`.`
 }

@@ -5,28 +5,28 @@ import { MANIFEST_EVERY_MS, type Manifest } from '../../ledger/dynamo-manifests.
  * once, so that the work for one event does not grow with their number. Times are in epoch milliseconds.
  */
 
-/** The period in which versions with this handler may have run. */
+/** The period during which consumer versions that include this handler may have run. */
 type HandlerLifetime = { readonly name: string; readonly from: number; readonly until: number }
 
 type TypeHistory = {
-  /** Each handler that takes the type in any version. */
+  /** Every handler that subscribes to the event type in any consumer version. */
   readonly handlers: readonly HandlerLifetime[]
-  /** Until when a version that ignores the type may have run. */
+  /** The latest time at which a consumer version that ignores the event type may have run. */
   readonly ignoredUntil: number
 }
 
 export type VersionHistory = {
   readonly byVersion: ReadonlyMap<string, readonly Manifest[]>
-  /** Until when a version with `decodeFirst` may have run. */
+  /** The latest time at which a consumer version with the `decodeFirst` option may have run. */
   readonly decodedUntil: number
   readonly shortestKeepSeconds: number
-  /** Without a type, it has all handlers. */
+  /** Returns the handler history for one event type, or for all types if none is given. */
   readonly ofType: (type?: string) => TypeHistory
 }
 
 const histories = new WeakMap<readonly Manifest[], VersionHistory>()
 
-/** The result is cached for each array of manifests. */
+/** Summarizes a consumer's versions from its manifests. The result is cached per `manifests` array. */
 export function historyOf({ manifests }: { readonly manifests: readonly Manifest[] }): VersionHistory {
   const history = histories.get(manifests) ?? summarize(manifests)
   histories.set(manifests, history)
@@ -56,7 +56,7 @@ function summarizeType(manifests: readonly Manifest[], type: string | undefined)
   return { handlers, ignoredUntil: ranUntil(manifests.filter((one) => type !== undefined && ignores(one, type))) }
 }
 
-/** Negative infinity if there is no version. */
+/** The latest time at which any of these consumer versions may have run. Negative infinity for an empty list. */
 function ranUntil(manifests: readonly Manifest[]): number {
   return Math.max(...manifests.map(({ lastSeen }) => lastSeen)) + MANIFEST_EVERY_MS
 }
@@ -66,7 +66,10 @@ export function ignores(manifest: Manifest | undefined, type: string): boolean {
   return manifest?.ignore.includes(type) === true && subscribedHandlers([manifest], type).length === 0
 }
 
-/** The handlers of these versions that take a type, as `consumer/handler`. Without a type: all. */
+/**
+ * Returns the handlers in these consumer versions that subscribe to `type`, as `consumer/handler`. Without `type`,
+ * returns all handlers.
+ */
 export function subscribedHandlers(manifests: readonly Manifest[], type?: string): readonly string[] {
   const names = manifests.flatMap(({ name, handlers }) =>
     handlers.filter(({ types }) => type === undefined || types.includes(type)).map((one) => `${name}/${one.name}`),

@@ -8,26 +8,39 @@ import { readRoutes } from '../store/dynamo-routes.ts'
 import { type CheckedSystem, type ConsumerResources, covers, ledgerNamed, ledgers } from '../system.ts'
 import { ifAllowed, type Unchecked } from '../unchecked.ts'
 
-/** What a consumer of the system has recorded about itself. */
+/**
+ * A consumer's resources, together with the manifests in which it has recorded the handlers of each of its versions.
+ */
 export type WiredConsumer = ConsumerResources & {
   readonly ledger: LedgerTable
-  /** Each version that has run, the most recently seen first. Undefined if the ledger may not be read. */
+  /**
+   * One manifest for each consumer version that has run, most recently seen first. Undefined if IAM denies reading the
+   * ledger.
+   */
   readonly manifests: readonly Manifest[] | undefined
-  /** The newest manifest. If the deployment declares the handlers, the newest that has these, if one has run. */
+  /**
+   * The newest manifest whose handlers match those that the deployment declares, or else simply the newest manifest.
+   */
   readonly current: Manifest | undefined
   /** The version that the deployment declares with `takes`, even if it has not run yet, or else the one with its `takesHash`. */
   readonly declared: Manifest | undefined
   /** The deployment declares its handlers without their types, and no version that matches the declaration has run. */
   readonly hasUnknownTypes: boolean
-  /** Its queue, and those that it had before: a deployment may have replaced one, and left its messages behind. */
+  /** The consumer's current and former queues. A deployment may have replaced a queue that still contained messages. */
   readonly queueUrls: readonly string[]
 }
 
 export type Wiring = {
   readonly consumers: readonly WiredConsumer[]
-  /** The manifests that belong to none of them, such as those of workers. The most recently seen of a ledger first. */
+  /**
+   * The manifests that belong to none of the `consumers`, such as those of workers. Within each ledger, the most
+   * recently seen comes first.
+   */
   readonly others: readonly (Manifest & { readonly ledger: LedgerTable })[]
-  /** The routes of the sweepers' last runs. Undefined if they are not known. That does not go into `unchecked`. */
+  /**
+   * The routes that the sweepers stored on their last run. Undefined if they are unknown, which is not reported in
+   * `unchecked`.
+   */
   readonly routes: readonly RouteOutline[] | undefined
 }
 
@@ -39,7 +52,9 @@ export async function readWiring(system: CheckedSystem, unchecked: Unchecked): P
 
 export type Deployed = Omit<Wiring, 'routes'>
 
-/** Reads which handlers have run, with one query for each ledger. A ledger that may not be read goes into `unchecked`. */
+/**
+ * Reads which handlers have run, with one query per ledger. If IAM denies a query, a warning is added to `unchecked`.
+ */
 export async function readDeployed(system: CheckedSystem, unchecked: Unchecked): Promise<Deployed> {
   const read = async (ledger: LedgerTable) => {
     const what = `the handlers in table ${ledger.tableName}: that needs dynamodb:Query`
@@ -66,7 +81,10 @@ export async function readDeployed(system: CheckedSystem, unchecked: Unchecked):
   return { consumers, others }
 }
 
-/** Those of its queue, and those with one of its names on a queue that no other consumer of the system has. */
+/**
+ * Selects a consumer's manifests: those for its current queue, and those for its former queues. A former queue is
+ * recognized by a manifest that has the consumer's name and a queue that no consumer uses now.
+ */
 function ownManifests(
   { consumers }: CheckedSystem,
   consumer: ConsumerResources,
@@ -91,7 +109,10 @@ function isDeclared({ handlers, takesHash }: ConsumerResources, manifest: Manife
 
 const NEVER_RUN = { version: '', ignore: [], keepSeconds: 0, firstSeen: 0, lastSeen: 0 }
 
-/** The declaration as a manifest. What it does not declare comes from `current`. Undefined if a handler lacks its types. */
+/**
+ * Builds a manifest from the handlers that the deployment declares, taking the other fields from `current`. Returns
+ * undefined unless every handler's event types are declared.
+ */
 function declaredVersion(
   { handlers = [], takes = {}, decodeFirst }: ConsumerResources,
   current: Manifest | undefined,

@@ -11,30 +11,36 @@ import { classifyRow, type Seen } from './classify-row.ts'
 import { type Decision, decideCancellation } from './decide-cancellation.ts'
 import { explainInvalid } from './explain-refusal.ts'
 
-/** A try that ended with an error, or without an answer. */
+/** An attempt to send a transaction that ended with an error or got no response. */
 export type Failed = {
   readonly call: Call
   readonly attempt: WriteAttempt
-  /** Whether a request of this attempt may have been applied: it was sent, and no answer says that it failed. */
+  /**
+   * Whether the transaction may have been committed, because a request was sent and no response confirmed that it
+   * failed.
+   */
   readonly maybeApplied: boolean
   readonly error: unknown
 }
 
-/** How to try again. */
+/** Describes how to retry a failed transaction. */
 export type Resend = {
   readonly pace: 'busy' | 'unanswered' | 'refused'
-  /** Name or code of the AWS error that made this necessary. */
+  /** The name or code of the AWS error that caused the retry. */
   readonly reason: string
   readonly maybeApplied: boolean
-  /** What the failed try has found. A new attempt is planned with it. Undefined: the same attempt is sent again. */
+  /**
+   * What the failed attempt learned about existing rows. If set, the transaction is rebuilt with this information.
+   * Otherwise the same actions are sent again.
+   */
   readonly findings?: Findings
 }
 
 const FAILED = 'ConditionalCheckFailed'
 
 /**
- * Returns the outcome, or how to try again. Throws `INVALID_TRANSACTION` if DynamoDB calls the request invalid, because
- * no retry can fix that.
+ * Interprets a failed transaction, and returns either its final outcome or how to retry it. Throws
+ * `INVALID_TRANSACTION` if DynamoDB rejected the request as invalid, because no retry can fix that.
  */
 export async function afterFailure(session: Session, given: Failed): Promise<CommitOutcome | Resend> {
   const { call, attempt, error: cause } = given
@@ -50,8 +56,8 @@ export async function afterFailure(session: Session, given: Failed): Promise<Com
       throw invalid(failed, reason)
     case 'unavailable':
       return maybeApplied ? resolveUnknownOutcome(session, failed) : explainUnavailable(session, failed, reason)
-    // DynamoDB knows this token with other content. So the caller's `send` has changed the request, and only the rows
-    // show whether it was applied.
+    // DynamoDB has seen this `ClientRequestToken` with different content, so the caller's custom `send` must have
+    // changed the request. Only reading the rows can show whether the transaction was committed.
     case 'mismatch':
       return resolveUnknownOutcome(session, failed)
     case 'busy':
@@ -63,7 +69,7 @@ export async function afterFailure(session: Session, given: Failed): Promise<Com
   }
 }
 
-/** The outcome when there are no tries left. */
+/** Returns the final outcome once all retries are used up. */
 export async function giveUp(session: Session, failed: Failed, { pace, reason }: Resend): Promise<CommitOutcome> {
   if (failed.maybeApplied) return resolveUnknownOutcome(session, failed)
   return pace === 'refused'
@@ -78,11 +84,11 @@ async function explainUnavailable(session: Session, failed: Failed, reason: stri
 }
 
 /**
- * Reads the rows of the call if no answer says whether it was applied:
+ * When no response says whether a transaction was committed, finds out by reading the rows that it would have written:
  *
- * - A row of this call: it was applied.
- * - A row of another call at one of the keys: it was not applied.
- * - No row, or no answer to the read: the outcome stays unknown.
+ * - If a row was written by this call, the transaction was committed.
+ * - If another call's row occupies one of the keys, it was not committed.
+ * - If there is no row, or the read fails, the outcome stays unknown.
  */
 async function resolveUnknownOutcome(session: Session, failed: Failed): Promise<CommitOutcome> {
   const { call, error: cause } = failed
@@ -92,7 +98,8 @@ async function resolveUnknownOutcome(session: Session, failed: Failed): Promise<
     const decision = decideCancellation({ ...cancellation, rows })
     const outcome = outcomeOf(decision, failed, rows)
     if (outcome !== undefined) return outcome
-    // A later call may have changed a pointer or a canceled row again, so these prove nothing.
+    // Ignore timer pointers and canceled rows. A later call may have overwritten them, so they cannot prove that this
+    // transaction failed.
     const lasting = rows.filter(({ event, holds }) => event !== undefined || holds === 'number')
     if (decideCancellation({ ...cancellation, rows: lasting }).kind === 'change')
       return { status: 'busy', reason: classifyError(cause, 0).name, cause }
@@ -127,7 +134,8 @@ async function afterCancellation(
       rows = await readStoredRows(session, call, rows)
     } catch (error) {
       const { kind, name: reason } = classifyError(error, attempt.actions.length)
-      // Another transaction is writing one of the rows. It may write the same events.
+      // The read was throttled, or conflicted with another transaction on the same rows. That transaction may be
+      // writing the same events, so retry.
       if (kind === 'cancelled' || kind === 'busy') return { pace: 'busy', reason, maybeApplied }
       if (maybeApplied) return unknown(session, failed)
       return explainUnavailable(session, { ...failed, error }, reason)
@@ -154,7 +162,8 @@ async function afterCancellation(
     case 'change':
       return { pace: 'busy', reason: FAILED, maybeApplied: false, findings: addFindings(attempt.findings, rows) }
     case 'again':
-      // The other transaction has probably taken the number. A request that may be applied must not change, though.
+      // The conflicting transaction has probably taken our sequence number, so return `findings` to have the
+      // transaction rebuilt. But if an earlier request may have been committed, the retry must be identical to it.
       return {
         pace: 'busy',
         reason: decision.code,
@@ -166,12 +175,13 @@ async function afterCancellation(
   }
 }
 
-/** An action on the outbox table, the code of its failure, and what is stored at its key if that is known. */
+/** An action on the outbox table, with its cancellation reason code and, if known, what is stored at its key. */
 type SeenRow = RowAction & { readonly code: string } & Partial<Seen>
 
 /**
- * The cancellation as plain data. Without `failure`, nothing is known yet. If the reasons of a failure cannot be read,
- * each row may be the cause, so all of them will be read.
+ * Builds the input for `decideCancellation` from DynamoDB's cancellation reasons. Without `failure`, no action counts
+ * as failed. If `failure` has no readable reasons, every outbox action counts as failed, so that all their rows get
+ * read.
  */
 function describe({ call, attempt, maybeApplied }: Failed, failure?: SendFailure) {
   const { writes, guards = [], onExisting } = call.request
@@ -190,7 +200,7 @@ function describe({ call, attempt, maybeApplied }: Failed, failure?: SendFailure
   }
 }
 
-/** Reads what is stored at the keys of the rows, in one snapshot. Rejects if the read fails. */
+/** Reads the items that the outbox actions target, in one snapshot, and classifies each. Rejects if the read fails. */
 async function readStoredRows(session: Session, call: Call, rows: readonly SeenRow[]): Promise<SeenRow[]> {
   const keys = rows.map(({ key }) => key)
   const items = keys.length === 0 ? [] : await session.readRows(call.tableName, keys)
@@ -205,7 +215,10 @@ function outcomeOf(decision: Decision, { call, attempt }: Failed, rows: readonly
   return undefined
 }
 
-/** Adds the events that other calls have stored under keys of this call, and what was found about cancels. */
+/**
+ * Adds what the existing rows reveal to the earlier findings: which events are already stored, which were canceled in
+ * advance, and the state of each event to cancel.
+ */
 function addFindings(before: Findings, rows: readonly SeenRow[]): Findings {
   const stored = new Map(before.stored)
   const canceled = new Set(before.canceled)
@@ -218,7 +231,10 @@ function addFindings(before: Findings, rows: readonly SeenRow[]): Findings {
   return { stored, canceled, cancels }
 }
 
-/** DynamoDB's own text may contain data. Then the message only says where to find it. */
+/**
+ * Builds the `INVALID_TRANSACTION` error. DynamoDB's message may contain customer data, so unless it is known to be
+ * safe, the error only says where to find it in `cause`.
+ */
 function invalid({ call, attempt, error: cause }: Failed, reason: string, index?: number): OutboxError {
   const reasons = propertyOf(cause, 'CancellationReasons')
   const hasReasons = index !== undefined && Array.isArray(reasons)
@@ -232,7 +248,7 @@ function invalid({ call, attempt, error: cause }: Failed, reason: string, index?
   )
 }
 
-/** Where the caller finds an action of the transaction, such as `writes[2]`. */
+/** Maps an index in `TransactItems` to the corresponding part of the caller's input, such as `writes[2]`. */
 function actionPath({ request: { writes, guards = [] } }: Call, { actions }: WriteAttempt, index?: number): string {
   if (index === undefined) return 'the transaction'
   if (index < writes.length) return `writes[${index}]`

@@ -3,20 +3,20 @@ import { errorName, propertyOf } from '../../base/errors.ts'
 import { isObject } from '../../base/members.ts'
 import { omitUndefined } from '../../base/options.ts'
 
-/** What a canceled transaction says about one of its actions. */
+/** One entry in the `CancellationReasons` of a canceled transaction. */
 type CancellationReason = { readonly code: string; readonly item?: Readonly<Record<string, unknown>> }
 
-/** What an error of `TransactWriteItems` says about the transaction. */
+/** The classification of an error from `TransactWriteItems`. */
 export type SendFailure = {
   /**
-   * - `cancelled`: not applied. `reasons` says why, unless it cannot be read.
-   * - `in-progress`: a request with the same token is still running.
-   * - `mismatch`: the token was used with other content.
-   * - `busy`: a conflict or throttling, not applied.
-   * - `invalid`: the request is wrong.
-   * - `unavailable`: refused, but it may succeed later.
-   * - `refused`: the endpoint accepts no connection.
-   * - `unanswered`: not known whether it was applied.
+   * - `cancelled`: not committed. `reasons` says why, if the cancellation reasons are available.
+   * - `in-progress`: a request with the same `ClientRequestToken` is still running.
+   * - `mismatch`: the token was already used with different content.
+   * - `busy`: not committed, because of a conflict or throttling.
+   * - `invalid`: the request is malformed.
+   * - `unavailable`: rejected, for example by IAM, but it may succeed later.
+   * - `refused`: could not connect to the endpoint.
+   * - `unanswered`: it is unknown whether the transaction was committed.
    */
   readonly kind:
     | 'cancelled'
@@ -81,8 +81,8 @@ function statusOf(error: unknown): number | undefined {
 }
 
 /**
- * The first error in the chain of causes that says something. A framework that sends the request may wrap the SDK's
- * error.
+ * Returns the first error in the chain of causes that has a known name, an HTTP status or a code. This is needed
+ * because a framework that sends the request may wrap the SDK's error.
  */
 function findKnown(error: unknown): unknown {
   let current = error
@@ -95,7 +95,8 @@ function findKnown(error: unknown): unknown {
 }
 
 /**
- * The reasons as the SDK gives them. Otherwise the codes from the message: `… reasons [None, ConditionalCheckFailed]`.
+ * Returns the error's `CancellationReasons`. If they are missing, parses the codes from its message: `… reasons [None,
+ * ConditionalCheckFailed]`.
  */
 function readReasons(error: unknown, count: number): CancellationReason[] | undefined {
   const given = propertyOf(error, 'CancellationReasons')

@@ -7,12 +7,18 @@ import type { StoredEvent } from '../plan-attempt.ts'
 import type { RowAction } from '../row-action.ts'
 import type { RowAtKey } from './decide-cancellation.ts'
 
-/** What is stored at the key of a row. `stored`: the event of an earlier call. `cancel`: what a key's cancel finds. */
+/**
+ * Describes the existing item at a key that the transaction writes to. `stored` is set if an earlier call wrote the
+ * same event. `cancel` is the state of an event that this call tries to cancel.
+ */
 export type Seen = { readonly found: RowAtKey; readonly stored?: StoredEvent; readonly cancel?: CancelState }
 
 type Item = Readonly<Record<string, unknown>>
 
-/** Says what the stored item at the key of a row means for this call. It may be in either client's form. */
+/**
+ * Classifies the existing item at an action's key, for example as this call's own write, a duplicate or a conflict. The
+ * item may have plain values or AttributeValues.
+ */
 export function classifyRow(call: Call, action: RowAction, item: Item | undefined): Seen {
   const { holds, expected } = action
   const row = item && plainItem(item)

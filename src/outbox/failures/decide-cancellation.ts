@@ -2,24 +2,30 @@ import type { OnExisting } from '../commit.ts'
 import type { RowAction } from '../row-action.ts'
 
 /**
- * What is stored at the key of one of this call's rows:
+ * What already exists at a key that this call writes to:
  *
  * - `absent`: nothing.
- * - `own`: a row that this call has written. So its transaction was applied.
- * - `equal`: a row of another call, with the same key and content.
- * - `canceled`: nothing but the cancel of an event that was not written yet.
+ * - `own`: a row that this call wrote, which proves that its transaction was committed.
+ * - `equal`: another call's row, with the same key and content.
+ * - `canceled`: only a placeholder, left by canceling the event before it was written.
  * - `other`: anything else.
  *
- * For a pointer and for an event to cancel, `absent` means that nothing is in the way: the row is as the call expects.
+ * When the call updates a timer's pointer row or cancels an event, `absent` instead means that the row is in the
+ * expected state.
  */
 export type RowAtKey = 'absent' | 'own' | 'equal' | 'canceled' | 'other'
 
 /** What is known about a canceled transaction. */
 export type Cancellation = {
-  /** Codes of the caller's writes and of the guards, in order. `None`: nothing is wrong with this action. */
+  /**
+   * DynamoDB's cancellation reason codes for the caller's writes and for the guards, in order. `None` means that the
+   * action did not fail.
+   */
   readonly writes: readonly string[]
   readonly guards: readonly string[]
-  /** The actions on the outbox table: the code of each, and what is stored at its key if that is known. */
+  /**
+   * The actions on the outbox table, each with its cancellation reason code and, if known, what is stored at its key.
+   */
   readonly rows: readonly (Pick<RowAction, 'holds' | 'event' | 'path'> & {
     readonly code: string
     readonly found?: RowAtKey
@@ -32,55 +38,61 @@ export type Cancellation = {
 export type Decision =
   | { readonly kind: 'committed' }
   | { readonly kind: 'duplicate' }
-  /** `reason`: what to change. */
+  /** The call conflicts with stored events. `reason` tells the caller how to fix it. */
   | { readonly kind: 'conflict'; readonly reason: string }
   | { readonly kind: 'guard-failed' | 'condition-failed'; readonly index: number }
-  /** DynamoDB calls an action wrong. It is one of the caller's if the index is below the number of writes. */
+  /**
+   * DynamoDB rejected the action at `index` as invalid. An index below `writes.length` refers to one of the caller's
+   * own writes.
+   */
   | { readonly kind: 'invalid'; readonly index: number; readonly code: string }
   /**
-   * Send other actions with a new token: without events that are stored already, without cancels that are too late, and
-   * with new numbers.
+   * Rebuild the transaction, and send it with a new `ClientRequestToken`. It gets new sequence numbers, and omits
+   * events that are already stored and cancellations that are too late.
    */
   | { readonly kind: 'change' }
   /** Send the same actions again. */
   | { readonly kind: 'again'; readonly code: string }
-  /** Read the rows first, then decide. */
+  /** There is not enough information yet. Read the outbox rows, and then decide again. */
   | { readonly kind: 'look' }
 
 const FAILED = 'ConditionalCheckFailed'
 const INVALID: ReadonlySet<string> = new Set(['ValidationError', 'ItemCollectionSizeLimitExceeded'])
 
 /**
- * Decides what a canceled transaction means. The first line that fits wins:
+ * Decides what to do after DynamoDB has canceled a transaction. The first matching rule applies:
  *
- *     a row has this call's own id ───────── committed: an earlier try was applied
- *     a guard failed ─────────────────────── guard-failed: the handler has lost its claim
- *     all keys are stored, same content ──── duplicate. The caller's own condition may have failed too, because the first
- *                                            run has changed the data. So this comes first
- *     a key is stored, other content ─────── conflict
- *     DynamoDB calls an action wrong ─────── invalid
- *     another transaction is running ─────── again: it may write the same events
- *     some keys are stored, same content ─── conflict. With `onExisting: 'commit'`, these events are left out
- *     the caller's own condition failed ──── condition-failed
- *     a number is taken ──────────────────── change: the next number. If the caller gave the number, conflict
- *     a key to cancel is sent or unknown ─── change: without this cancel, or with one that expects no event
- *     a key was canceled before ──────────── change: the event replaces the row of the cancel
- *     a timer was moved or has fired ─────── change: the timer is read again
+ *     a row has this call's own id ─────────── committed: an earlier attempt succeeded
+ *     a guard on the ledger failed ─────────── guard-failed: the handler has lost its claim on the event
+ *     all event keys exist, same content ───── duplicate. This precedes condition-failed, because the original call's
+ *                                              writes may be the reason why the caller's condition now fails
+ *     an event key exists, other content ───── conflict
+ *     DynamoDB says an action is invalid ───── invalid
+ *     another transaction is in progress ───── again: it may be writing the same events
+ *     some event keys exist, same content ──── conflict. With `onExisting: 'commit'`, those events are omitted
+ *     the caller's own condition failed ────── condition-failed
+ *     a sequence number is already used ────── change: use the next number. If the caller chose the number, conflict
+ *     an event to cancel is sent or missing ── change: omit the cancellation, or write a placeholder for the event
+ *     an event was canceled in advance ─────── change: overwrite the placeholder row with the event
+ *     a timer was rescheduled or has fired ─── change: read the timer again
  *
- * DynamoDB may not report every reason. So if unreported rows could change the decision, they are read first.
+ * DynamoDB may not report every reason. If an unreported row could change the decision, this returns `look`, so that
+ * the rows are read first.
  */
 export function decideCancellation({ writes, guards, rows, onExisting, maybeApplied }: Cancellation): Decision {
   if (rows.some(({ found }) => found === 'own')) return { kind: 'committed' }
   const look = rows.some(({ found }) => found === undefined) ? ({ kind: 'look' } as const) : undefined
   const guard = guards.indexOf(FAILED)
   if (guard >= 0) return look ?? { kind: 'guard-failed', index: guard }
-  // A call that repeats an event with a hashed id uses its sequences as keys.
+  // A legacy event with a hashed id is identified by its sequence number. If the call repeats such an event, treat its
+  // sequence numbers as idempotency keys.
   const bySequence = rows.some(({ holds, found }) => holds === 'own' && found === 'equal')
   const keys = rows.filter(({ holds }) => holds === 'key' || (bySequence && holds === 'own'))
   const equal = keys.filter(({ found }) => found === 'equal')
   const mayCancel = equal.length > 0 && onExisting === 'cancel'
   if (mayCancel && equal.length === keys.length) {
-    // The result also says which cancels were too late, so their rows must be known.
+    // A `duplicate` result also reports which cancellations were too late, so read those rows first if they are not
+    // known yet.
     const isSeen = rows.every(({ holds, found }) => holds !== 'cancel' || found !== undefined)
     return isSeen ? { kind: 'duplicate' } : { kind: 'look' }
   }
@@ -99,11 +111,13 @@ export function decideCancellation({ writes, guards, rows, onExisting, maybeAppl
     )
   const write = writes.indexOf(FAILED)
   if (write >= 0) return look ?? { kind: 'condition-failed', index: write }
-  // A stored event also has its number already. That is no conflict.
+  // Exclude duplicates from the check for sequence number conflicts, because the stored original naturally has the same
+  // number.
   const isStored = ({ event }: Cancellation['rows'][number]) => equal.some((key) => key.event === event)
   const taken = rows.find((row) => row.holds === 'own' && row.found === 'other' && !isStored(row))
   if (taken !== undefined) return look ?? conflict(`The sequence of ${taken.path} is taken. Use the next one`)
-  // Another call may have moved the pointer after this call had written it.
+  // A changed timer pointer does not prove that our earlier request failed: another call may have overwritten the
+  // pointer since. Read the remaining rows to find out.
   if (look && maybeApplied && rows.some(({ holds }) => holds === 'pointer')) return look
   const isTaken = equal.length > 0 || rows.some(({ found }) => found === 'other' || found === 'canceled')
   return isTaken ? { kind: 'change' } : { kind: 'again', code: 'TransactionCanceledException' }

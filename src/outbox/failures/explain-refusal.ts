@@ -6,13 +6,16 @@ import type { Session } from '../commit.ts'
 type Around = {
   readonly session: Pick<Session, 'region' | 'readRows'>
   readonly tables: readonly string[]
-  /** The transaction checks that the `auto` number of another day is free. */
+  /**
+   * Whether the transaction has the extra ConditionCheck that `auto` sequence numbers need around midnight UTC. That
+   * check requires its own IAM permission.
+   */
   readonly checksNumber?: boolean
 }
 
 /**
- * Says what to do if AWS refused a call, or if the call never reached AWS. Names tables, Region and endpoint, but no
- * data.
+ * Returns troubleshooting advice for a call that AWS rejected, or that never reached AWS. The text may mention tables,
+ * the Region and the endpoint, but never contains data.
  */
 export async function explainRefusal(error: unknown, { session, tables, checksNumber }: Around): Promise<string> {
   const name = errorName(error)
@@ -55,7 +58,10 @@ async function explainMissing(tables: readonly string[], session: Around['sessio
   return `DynamoDB cannot find ${describe(tables)} in ${region}. ${advice}`
 }
 
-/** DynamoDB does not say which table is missing. So this leaves out tables that answer, even if they refuse the key. */
+/**
+ * Finds out which tables may be missing, because DynamoDB's error does not say. It probes each table with a dummy key.
+ * A table exists if the read succeeds, conflicts, or fails only because of the key schema.
+ */
 async function findMissing(tables: readonly string[], { readRows }: Around['session']): Promise<readonly string[]> {
   if (tables.length === 1) return tables
   const answers = await Promise.all(
@@ -68,8 +74,8 @@ async function findMissing(tables: readonly string[], { readRows }: Around['sess
 const ANSWERS: ReadonlySet<string> = new Set(['ok', 'TransactionCanceledException', 'ValidationException'])
 
 /**
- * Quotes what DynamoDB says about an invalid action, if it is one of the sentences that name an attribute but never
- * contain a value.
+ * Returns DynamoDB's validation message with advice, but only for known messages that never contain an attribute value.
+ * Returns undefined for other messages, which could leak data.
  */
 export function explainInvalid(text: unknown): string | undefined {
   if (typeof text !== 'string') return undefined
@@ -98,7 +104,9 @@ const CREDENTIALS: ReadonlySet<string> = new Set([
   'InvalidSignatureException',
 ])
 
-/** Says why there was no answer, if that is known. */
+/**
+ * Returns the message for a request that got no response. If the connection failed, the message includes the address.
+ */
 export function explainNoResponse(error: unknown): string {
   const address = addressOf(error)
   return address === undefined ? 'DynamoDB did not answer.' : noConnection(address)
@@ -127,7 +135,10 @@ function tablesOf({ request, tableName }: Pick<Call, 'request' | 'tableName'>): 
   return [...new Set([...names, ...(request.events.length + (request.cancels ?? []).length > 0 ? [tableName] : [])])]
 }
 
-/** A handler's commit has messages of its own. So the default ledger leaves this out, and a small consumer's bundle too. */
+/**
+ * Adds troubleshooting advice to a session's failed outcomes. This is optional because `ctx.commit` has its own error
+ * messages: the default ledger does without it, which keeps this code out of a small consumer's bundle.
+ */
 export function withAdvice(session: Session): Session {
   return {
     ...session,

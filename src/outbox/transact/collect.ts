@@ -7,15 +7,18 @@ import { snapshot, snapshotEvent } from '../snapshot.ts'
 
 /** Collects the actions and events of one transaction. Nothing is written before the outermost `collect` ends. */
 export type Collector<Write> = {
-  /** Adds actions as they are now, in the form of the outbox's client. */
+  /**
+   * Adds actions to the transaction, in the format that the outbox's client expects. They are copied, so later changes
+   * to your objects have no effect.
+   */
   write<Given>(...writes: readonly (Write | Untyped<Given>)[]): void
-  /** Adds events as they are now. They are checked when the transaction is sent. */
+  /** Adds events to the transaction. They are copied now, and validated when the transaction is sent. */
   enqueue(...events: readonly NewEvent[]): void
-  /** Cancels events that wait for their `deliverAt`, by key or by timer. */
+  /** Cancels scheduled events, by key or by timer name. */
   cancel(...events: readonly Cancel[]): void
   /**
-   * Runs another function in the same transaction. If it throws, only what it has added is dropped. Await it before the
-   * outer function ends.
+   * Runs a nested function that adds to the same transaction. If that function throws, only its own additions are
+   * discarded. Await this call before the outer function returns.
    */
   collect<Result>(work: (tx: Collector<Write>) => Promise<Result> | Result): Promise<Result>
 }
@@ -30,9 +33,9 @@ type Collected<Write, Result> = {
 type Work<Write, Result> = (tx: Collector<Write>) => Promise<Result> | Result
 
 /**
- * Runs `work` and returns what it has added. Rejects with its error if it throws, and with `INVALID_USE` if it ends
- * while an inner `collect` still runs. When it has ended, `tx` throws `INVALID_USE`: otherwise, what is added too late
- * would be lost without an error.
+ * Runs `work`, and returns the actions and events that it added to `tx`. Rejects if `work` throws, or with
+ * `INVALID_USE` if `work` returns while a nested `collect` is still running. After `work` has finished, using `tx`
+ * throws `INVALID_USE`, because late additions would otherwise be silently lost.
  */
 export async function gather<Write, Result>(work: Work<Write, Result>): Promise<Collected<Write, Result>> {
   if (typeof work !== 'function') throw invalidSetting('collect', 'needs a function')

@@ -16,16 +16,18 @@ import { committed, duplicate } from '../result.ts'
 import { isOwnTimer, readTimers } from '../timers.ts'
 
 /**
- * Commits one transaction. After a conflict, throttling or a lost response, it sends the same actions again.
+ * Commits one transaction, and retries it after a conflict, throttling or a lost response.
  *
- * AWS does not document whether DynamoDB remembers a cancellation under its `ClientRequestToken`. If it does, every
- * retry with that token fails too. So a retry after a cancellation gets a new token, unless a request with the old one
- * may have been applied, or the caller has passed `token` or `send` and may rely on the token staying the same.
+ * AWS does not document whether DynamoDB caches a cancellation under its `ClientRequestToken`. If it did, every retry
+ * with that token would fail too. So a retry after a cancellation gets a new token. The old token is kept only if a
+ * request with it may have been committed, or if the caller passed `token` or `send` and may rely on a stable token.
  *
- * If the actions change, they need a new token. Examples: a duplicate is left out, or an event gets a new number. The
- * old request may still be on its way then, and must not be applied as well. So the actions change only after DynamoDB
- * has canceled the old request, and it was sent only once or another call's row is at one of its keys. Because of this
- * row, the old request fails even if it arrives later.
+ * Some retries need different actions, for example to omit a duplicate or to use a new sequence number, and that
+ * requires a new token too. A delayed copy of the old request must not be committed as well. So the actions change only
+ * after DynamoDB has canceled the old request, and one of these is true:
+ *
+ * - The old request was sent only once, so no copy can be in flight.
+ * - Another call's row occupies one of its keys, so any copy would fail.
  */
 export async function commitTransaction(deps: CommitDeps, request: CommitRequest): Promise<CommitOutcome> {
   const call = await openCall(deps, request)
@@ -37,13 +39,17 @@ export async function commitTransaction(deps: CommitDeps, request: CommitRequest
   return deps.outbox.inOrder(names, request.deadline, (rejoin) => sendCall(deps, call, rejoin))
 }
 
-/** Planning sends one query for each group. So a call that is certain to have too many actions is rejected first. */
+/**
+ * Rejects a call that is certain to have too many actions. This runs before planning, which would waste one query per
+ * group.
+ */
 function checkBeforeReads(call: Call): void {
   const { request, drafts, cancels, timers } = call
   const { writes, guards = [] } = request
   const keyRows = drafts.filter(({ event }) => event.key !== undefined && event.group !== undefined)
   const canceled = new Set(cancels.flatMap((cancel) => ('timer' in cancel ? [] : rowKey(cancel).pk)))
-  // If a handler's own timer turns out to be superseded, neither its event nor its pointer is written.
+  // Do not count the two actions with which a handler reschedules the timer that triggered it. They are dropped if
+  // another caller has changed that timer in the meantime.
   const optional = timers.some((timer) => isOwnTimer(call, timer)) ? 2 : 0
   checkActionCount({
     writes: writes.length,
@@ -54,14 +60,17 @@ function checkBeforeReads(call: Call): void {
   })
 }
 
-/** The groups and timers whose earlier calls it waits for. Timers have no Region, because a cancel does not know it. */
+/**
+ * Returns the names of the in-process locks that a call must wait for: one per named timer, and one per group with
+ * `auto` sequence numbers. A timer's lock name omits the Region, because a call that only cancels does not resolve it.
+ */
 function contendedBy(call: Call): readonly string[] {
   const names = call.timers.map((timer) => `${call.tableName} ${timerRowKey(timer).pk}`)
   for (const pk of numberedGroups(call, NOTHING_FOUND)) names.push(`${call.region} ${call.tableName} ${pk}`)
   return names
 }
 
-/** The reasons which show that another call was faster. */
+/** The failure reasons that mean that this call lost a race with a concurrent call. */
 const CONFLICTS: ReadonlySet<string> = new Set(['ConditionalCheckFailed', 'TransactionConflict'])
 
 async function sendCall(deps: CommitDeps, call: Call, rejoin?: () => Promise<void>): Promise<CommitOutcome> {
@@ -76,7 +85,7 @@ async function sendCall(deps: CommitDeps, call: Call, rejoin?: () => Promise<voi
   checkAttempt(call, first, writes, own)
   let maybeApplied = false
   const ownsToken = request.token === undefined && request.send === undefined
-  /** A token that was sent in a request whose outcome is unknown. */
+  /** The `ClientRequestToken` of a request whose outcome is unknown. Retries of the same actions must keep using it. */
   let tokenInDoubt: string | undefined
   for (;;) {
     if (writes.length + own.length === 0)
@@ -105,12 +114,15 @@ async function sendCall(deps: CommitDeps, call: Call, rejoin?: () => Promise<voi
   }
 }
 
-/** The actions that follow those of the caller. */
+/** Returns the actions that this package appends to the caller's writes: the guards, and then the outbox actions. */
 function ownWrites({ guards, actions }: WriteAttempt): readonly InternalWrite[] {
   return [...guards, ...actions.map(({ write }) => write)]
 }
 
-/** The caller's own `send` gets the actions in the form of the client, instead of `marshalled`. */
+/**
+ * Sends the transaction. The SDK client gets the `marshalled` actions. A custom `send` function instead gets them in
+ * the format that the user's client expects.
+ */
 function sendAttempt(
   session: Session,
   { send, writes }: CommitRequest,
@@ -123,9 +135,11 @@ function sendAttempt(
 }
 
 /**
- * Plans the rows of the call. Their numbers follow the highest stored ones. That is a guess: if another call was
- * faster, the conditions of the rows refuse it. This runs before anything was sent, or after DynamoDB has canceled the
- * transaction. So if a read fails, nothing was written.
+ * Reads the current sequence numbers and timers, and plans the call's outbox actions. The new numbers are optimistic:
+ * if another producer takes them first, the conditional writes fail.
+ *
+ * This runs only before the first request, or after DynamoDB has canceled the transaction. So if a read fails, nothing
+ * has been written.
  */
 async function plan(
   deps: CommitDeps,
@@ -143,10 +157,10 @@ async function plan(
   } catch (error) {
     if (isOutboxError(error)) throw error
     const { kind, name: reason } = classifyError(error, 0)
-    // Another transaction is writing a timer.
+    // The transactional read of a timer conflicted with another transaction's write, so back off and retry.
     if (kind === 'cancelled' && (await wait('busy'))) return plan(deps, call, findings, wait)
     if (kind === 'busy' || kind === 'cancelled') return { status: 'busy', reason, cause: error }
-    // The SDK gives a dropped connection this name too.
+    // Retry after a `TimeoutError`, which the SDK also throws for a dropped connection.
     if (reason === 'TimeoutError' && (await wait('refused'))) return plan(deps, call, findings, wait)
     const advice = (await session.explainRefusal?.(error, call)) ?? ''
     return { status: 'unavailable', reason, advice, cause: error }
@@ -167,7 +181,7 @@ async function readNumberings(
   return new Map(await Promise.all([...groups].map(read)))
 }
 
-/** The keys of the groups in which the call needs `auto` numbers. */
+/** Returns the partition keys of the groups for which the call must assign `auto` sequence numbers. */
 function numberedGroups({ drafts }: Call, { stored }: Findings): ReadonlySet<string> {
   const groups = new Set<string>()
   for (const [n, draft] of drafts.entries()) {
@@ -177,7 +191,9 @@ function numberedGroups({ drafts }: Call, { stored }: Findings): ReadonlySet<str
   return groups
 }
 
-/** Throws `INVALID_TRANSACTION` if an attempt breaks a limit of DynamoDB. Nothing was sent then. */
+/**
+ * Throws `INVALID_TRANSACTION` if the planned transaction exceeds a DynamoDB limit. This runs before anything is sent.
+ */
 function checkAttempt(
   call: Call,
   { guards, actions, findings }: WriteAttempt,
@@ -209,27 +225,28 @@ function marshalWrite(session: Session, write: ClientWrite, n: number): Attribut
 }
 
 /**
- * The most tries in one call, for each kind of failure:
+ * The maximum number of attempts per call, for each kind of failure:
  *
- * - `busy`: a conflict, throttling, or a number that was taken. About 5 s in all.
- * - `unanswered`: all with one token. At least 6.5 s in all, because a transaction that hangs is completed by a request
- *   at least 5 s after the first one. That is far less than the 10 minutes for which DynamoDB knows a token.
- * - `refused`: the endpoint accepts no connection, or a read has lost its connection. The waits take about 1 s in all.
+ * - `busy`: a conflict, throttling, or a sequence number collision. The retries take about 5 s in total.
+ * - `unanswered`: no response. The retries span at least 6.5 s, because DynamoDB completes a stalled transaction when a
+ * retry arrives at least 5 s after the first request. They all use the same `ClientRequestToken`, which is valid for 10
+ * minutes.
+ * - `refused`: the connection failed, or was dropped during a read. The retries take about 1 s in total.
  */
 export const MAX_TRIES: Readonly<Record<Resend['pace'], number>> = { busy: 25, unanswered: 8, refused: 4 }
 
 /**
- * No call is retried for longer than this. At midnight, `auto` numbers jump to those of the new day. Writers allow for
- * 5 minutes around midnight (see number-events.ts), which must cover both the length of a call and the difference
- * between clocks. Milliseconds.
+ * The maximum time for which a call is retried, in milliseconds. At midnight UTC, `auto` sequence numbers jump to a new
+ * range, and producers guard against races for 5 minutes on either side (see number-events.ts). A call's duration plus
+ * the clock skew must stay within those 5 minutes.
  */
 const LONGEST_CALL_MS = 120_000
 
 type Wait = (pace: Resend['pace']) => Promise<boolean>
 
 /**
- * Returns a function that waits before the next try. It returns false, without waiting, if there are no tries left.
- * With a deadline (ms of the clock), only time limits the `busy` tries.
+ * Returns a function that sleeps before the next retry, or returns false immediately if attempts or time have run out.
+ * If a `deadline` (epoch milliseconds) is given, `busy` retries are limited only by time, not by their count.
  */
 function createWait(clock: Clock, deadline: number | undefined): Wait {
   const tries = { busy: 0, unanswered: 0, refused: 0 }
@@ -246,7 +263,8 @@ function createWait(clock: Clock, deadline: number | undefined): Wait {
 }
 
 /**
- * 200 ms, doubling up to 2 s, minus up to a quarter. Not full jitter, because all waits together must reach a minimum.
+ * Returns an exponential backoff delay: 200 ms, doubling up to 2 s, minus up to 25 % of jitter. Full jitter is not
+ * used, because the retries must span a minimum total time (see `MAX_TRIES`).
  */
 function steadyWait(count: number, random: () => number): number {
   return Math.min(2000, 200 * 2 ** (count - 1)) * (0.75 + random() / 4)

@@ -25,7 +25,10 @@ import { type Collector, gather } from './collect.ts'
 import { commitTransaction } from './commit-transaction.ts'
 
 export type OutboxOptions = ClientChoice & {
-  /** The outbox table. Default: the environment variable `OUTBOX_TABLE`, which `addProducer` of the constructs sets. */
+  /**
+   * The name of the outbox table. Default: the environment variable `OUTBOX_TABLE`, which the CDK construct's
+   * `addProducer` sets.
+   */
   readonly tableName?: string
   /**
    * The Region that is stored with each event. Only the relay of this Region sends it. Default: the client's
@@ -33,8 +36,8 @@ export type OutboxOptions = ClientChoice & {
    */
   readonly region?: string
   /**
-   * Who takes the events. `'relay'`: the relay sends them to queues and event buses. `'worker'`: your own processes
-   * take them from the table, with `runWorker`. Use only one of the two for each group. Default: `'relay'`.
+   * How the events are delivered. `'relay'`: the relay sends them to queues and event buses. `'worker'`: your own
+   * processes read them from the table, with `runWorker`. Do not mix the two within a group. Default: `'relay'`.
    */
   readonly delivery?: DeliveryKind
   /** The clock to use. Set it in tests. Default: the system clock. */
@@ -44,11 +47,14 @@ export type OutboxOptions = ClientChoice & {
    * none.
    */
   readonly traceparent?: () => string | undefined
-  /** Gets the warnings about data that is not stored as you may expect. Default: JSON lines on the console. */
+  /**
+   * Receives warnings about event data, for example when fields are lost in the conversion to JSON. Default: JSON lines
+   * on the console.
+   */
   readonly logger?: Logger
 }
 
-/** How `transact` and `collect` write. Both take these options. */
+/** The options that `transact` and `collect` share. */
 export type TransactOptions = {
   /**
    * What to do if an event with the same key and content is stored already. `'cancel'`: write nothing, so the key
@@ -65,7 +71,7 @@ export type TransactOptions = {
 }
 
 export type TransactResult = CommitResult & {
-  /** True: an earlier call did this work, and nothing was written now. */
+  /** True if an earlier call already wrote these events, so this call wrote nothing. */
   readonly duplicate: boolean
 }
 
@@ -79,15 +85,15 @@ export type Transaction<Write> = {
   /** The events to write. Default: none. */
   readonly events?: readonly NewEvent[]
   /**
-   * Events with `deliverAt` to take back, by `source` and `timer` or `key`. `cancels` in the result says whether that
-   * was in time. Default: none.
+   * Scheduled events to cancel, each identified by `source` and either `timer` or `key`. The result's `cancels` tells
+   * you whether each was canceled in time. Default: none.
    */
   readonly cancels?: readonly Cancel[]
 }
 
 /**
- * Writes data and events in one transaction. `createOutbox` returns it. `Write` is one action in the form of its
- * client.
+ * Writes your data and events in one transaction. Create it with `createOutbox`. The type parameter `Write` is the type
+ * of a transaction action, which depends on the DynamoDB client that you use.
  */
 export type Outbox<Write = ClientWrite> = Committer & {
   /**
@@ -138,8 +144,9 @@ const TRANSACTION = {
 const TABLE = { option: 'tableName', example: 'outbox-table', synchronous: ['pull'] }
 
 /**
- * Creates an outbox, which writes your data and events in one transaction. On Lambda, it needs no options. If `OUTBOX_TABLE`
- * is not set yet, the first call reads it, and fails without it.
+ * Creates an outbox, which writes your data and events in one transaction. On Lambda, it needs no options. If the
+ * environment variable `OUTBOX_TABLE` is not set yet, the outbox reads it on first use, and fails if it is still
+ * missing.
  */
 export function createOutbox(options: OutboxOptions & { readonly client: object }): Outbox<AttributeWrite> & Pulling
 export function createOutbox(options?: OutboxOptions & { readonly client?: never }): Outbox<DocumentWrite> & Pulling
@@ -153,7 +160,7 @@ export function createOutbox(options: OutboxOptions = {}): Outbox {
   const { delivery: kind = 'relay' } = options
   const delivery = kind === 'pull' ? 'worker' : kind
   if (!isText(tableName)) throw invalidSetting('tableName', 'must be the name of the outbox table')
-  // No relay would send events without the name of a Region, and there would be no error.
+  // A relay sends only the events of its own Region, so events with an empty Region would silently never be sent.
   if (region !== undefined && !isText(region))
     throw invalidSetting('region', "must be the name of a Region. Leave it out to use the client's Region")
   if (delivery !== 'relay' && delivery !== 'worker') throw invalidSetting('delivery', 'must be "relay" or "worker"')
@@ -199,7 +206,7 @@ const COMMITTER_OPTIONS = {
 } satisfies Record<keyof CommitterOptions, true>
 
 /**
- * Creates the part of an outbox that writes transactions without events. You need it only for a ledger of your own.
+ * Creates a committer, which writes transactions without events. You need it only to implement a custom ledger.
  * @hidden
  */
 export function createCommitter(options: CommitterOptions): Committer {
@@ -212,8 +219,8 @@ export function committerOf(session: Session, clock: Clock): Committer {
 }
 
 /**
- * Commits items and events like `createOutbox({ tableName, clock })`. A consumer needs no more of an outbox, and so its
- * bundle does not contain the rest.
+ * Creates a minimal outbox that only has `commit`, and otherwise behaves like `createOutbox({ tableName, clock })`.
+ * Consumers use it to keep the rest of the outbox code out of their bundles.
  */
 export function createEventCommitter(tableName: string, clock: Clock, logger?: Logger): Committer {
   let session: Session | undefined
@@ -226,7 +233,7 @@ export function createEventCommitter(tableName: string, clock: Clock, logger?: L
     inOrder: callOrderOf(clock),
   } as const
   const commit: Committer['commit'] = async (request) => {
-    // A client delays the cold start, and many invocations commit nothing.
+    // Create the client lazily, because that slows down a cold start, and many invocations commit nothing.
     session ??= createSession(defaultClient())
     return commitTransaction({ session, clock, outbox }, request)
   }

@@ -2,35 +2,51 @@ import { checkOptions, invalidSetting, isText } from '../../base/options.ts'
 import { keyText, type RowKey } from '../../table/row.ts'
 
 /**
- * The relay's own queues, from `createSqsHints`. Their messages only say which rows to read: if one is lost, the
- * sweeper finds the rows. Each function rejects if its message may not have been accepted.
+ * The queues through which the relay passes work to its other invocations. Create them with `createSqsHints`. Their
+ * messages contain only row keys, so if a message is lost, the sweeper still finds the rows. Each function rejects
+ * unless its message was definitely accepted.
  * @opaque
  */
 export type HintQueues = {
-  /** Sends to a FIFO queue, which gives the relay one message of a `groupId` at a time. */
+  /**
+   * Passes a busy group to another relay invocation, through a FIFO queue. The queue ensures that only one invocation
+   * works on each `groupId` at a time.
+   */
   readonly handOver?: (
     message: { readonly body: string; readonly groupId: string; readonly deduplicationId: string },
     signal: AbortSignal,
   ) => Promise<unknown>
-  /** Sends a message that reaches the relay after 0–900 seconds. */
+  /** Sends a message with a delay of 0–900 seconds, so that the relay is invoked when a timer is due. */
   readonly wakeUp?: (
     message: { readonly body: string; readonly delaySeconds: number },
     signal: AbortSignal,
   ) => Promise<unknown>
 }
 
-/** The queues, and until when (ms) each is paused. This is kept between invocations. */
+/**
+ * The relay's internal queues, with state that persists across invocations. After a send fails, that queue is not used
+ * until `pausedUntil` (epoch milliseconds).
+ */
 export type Hints = HintQueues & {
   readonly pausedUntil: Record<Hint['kind'], number>
-  /** When the table last throttled a mark of this process, in ms. Receivers are slow then. */
+  /**
+   * When this process was last throttled while marking rows as relayed, in epoch milliseconds. Recent throttling
+   * suggests that the hand-over queue is backed up.
+   */
   throttledAt?: number
-  /** By partition key: until when (ms) a receiver does not look far back in a group, because its last look was in vain. */
+  /**
+   * For each group's partition key, until when the long backward search for missed events is suspended, in epoch
+   * milliseconds. It is suspended after a search that did not clear the group's backlog.
+   */
   readonly nearUntil: Map<string, number>
 }
 
 const QUEUES = { handOver: true, wakeUp: true } satisfies Record<keyof HintQueues, true>
 
-/** Throws `INVALID_SETTING` if these are not queues. */
+/**
+ * Validates the option `hints`, and adds the initial state for its queues. Throws `INVALID_SETTING` if the option is
+ * malformed.
+ */
 export function openHints(queues: HintQueues = {}): Hints {
   checkOptions('hints', queues, QUEUES)
   if (Object.values(queues).some((send) => typeof send !== 'function'))
@@ -38,12 +54,12 @@ export function openHints(queues: HintQueues = {}): Hints {
   return { ...queues, pausedUntil: { 'hand-over': 0, 'wake-up': 0 }, nearUntil: new Map() }
 }
 
-/** The body of a message, as JSON. It names rows, and never contains their data. */
+/** The JSON body of a message that the relay sends to itself. It contains only row keys, never event data. */
 export type Hint =
   | { readonly kind: 'hand-over'; readonly pk: string; readonly sequences: readonly number[] }
   | { readonly kind: 'wake-up'; readonly keys: readonly RowKey[] }
 
-/** Undefined if the text is not a hint. Never throws. */
+/** Parses a message from one of the relay's internal queues. Returns undefined if it is malformed. Never throws. */
 export function readHint(body: string): Hint | undefined {
   try {
     const { kind, pk, sequences, keys } = JSON.parse(body)
@@ -54,7 +70,10 @@ export function readHint(body: string): Hint | undefined {
   }
 }
 
-/** What a batch of hints asks for, each row once: the sequences of each group in order, and the timers. */
+/**
+ * Merges a batch of hand-over and wake-up messages. Returns the sorted sequence numbers of each group, and the keys of
+ * the timers without duplicates.
+ */
 export function mergeHints(hints: readonly Hint[]): {
   readonly groups: readonly { readonly pk: string; readonly sequences: readonly number[] }[]
   readonly timers: readonly RowKey[]

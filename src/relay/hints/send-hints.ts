@@ -7,18 +7,32 @@ import { sha256 } from '../../event/event.ts'
 import type { IndexEntry } from '../../table/queries.ts'
 import type { Hint, Hints } from './hint.ts'
 
-/** `timeIsUp`: unlike `over`, it does not become true because no destination answers. */
+/**
+ * A `Run` that can send to the relay's internal queues. `timeIsUp` checks only the deadline, whereas `over` is also
+ * true when all destinations are down.
+ */
 export type HintingRun = Run & Pick<TimeBudget, 'call'> & { readonly hints: Hints; readonly timeIsUp: () => boolean }
 
-/** A timer gets its wake-up at most this long before its time, in ms: until the next sweep, even if that starts late. */
+/**
+ * A wake-up message is sent for timers that are due within this many milliseconds. That covers the minute until the
+ * next sweep, even if the sweep starts late.
+ */
 export const NEAR_MS = 70_000
-/** A queue that has failed gets no hint for this long, so that not every batch waits for its timeout. ms */
+/**
+ * After a send to one of the relay's internal queues fails, that queue is skipped for this many milliseconds. Otherwise
+ * every batch could have to wait for the send to time out.
+ */
 const PAUSE_MS = 30_000
-/** How many rows a wake-up names. With the longest keys of this package, it has about 200 KB. */
+/**
+ * The maximum number of row keys in one wake-up message. With the longest possible keys, the message is about 200 KB.
+ */
 const WAKE_UP_KEYS = 100
 const CONCURRENT_REQUESTS = 10
 
-/** Asks another invocation to send these rows of a group. If it returns false, the caller has to send them. */
+/**
+ * Asks another relay invocation to send these rows of a group, through the hand-over queue. Returns false if that was
+ * not possible, and the caller must then send the rows itself.
+ */
 export async function handOver(run: HintingRun, pk: string, sequences: readonly number[]): Promise<boolean> {
   const send = run.hints.handOver
   if (send === undefined) return false
@@ -27,7 +41,10 @@ export async function handOver(run: HintingRun, pk: string, sequences: readonly 
   )
 }
 
-/** Sends a delayed message for each second in which timers are due. Returns the timers that got none. */
+/**
+ * Sends delayed SQS messages that invoke the relay when the timers are due. Timers that are due in the same second
+ * share a message. Returns the timers for which no message could be sent.
+ */
 export async function sendWakeUps(run: HintingRun, timers: readonly IndexEntry[]): Promise<readonly IndexEntry[]> {
   const send = run.hints.wakeUp
   if (send === undefined) return timers

@@ -6,11 +6,15 @@ export type SqsHintsOptions = {
   /** An SQS client. */
   readonly client: SQSClient
   /**
-   * A FIFO queue that invokes the relay, with a batch size of 1, or of 10 if the mapping has a maximum concurrency.
-   * Default: a busy group delays other events.
+   * The URL of a FIFO queue through which the relay passes busy groups to its other invocations. The queue must invoke
+   * the relay with a batch size of 1, or of 10 if the event source mapping has a maximum concurrency. Default: none, so
+   * a busy group delays other events.
    */
   readonly handOverQueueUrl?: string | undefined
-  /** A standard queue that invokes the relay. Default: the sweeper waits for timers, and near ones are up to a minute late. */
+  /**
+   * The URL of a standard queue that invokes the relay when a timer is due. Default: none, so the sweeper fires all
+   * timers, and a timer with a short delay can be up to a minute late.
+   */
   readonly wakeUpQueueUrl?: string | undefined
 }
 
@@ -19,7 +23,10 @@ const OPTIONS = { client: true, handOverQueueUrl: true, wakeUpQueueUrl: true } s
   true
 >
 
-/** Creates the option `hints` of relay and sweeper. Throws `INVALID_SETTING` if a queue is of the wrong kind. */
+/**
+ * Creates the `hints` option for the relay and the sweeper. Throws `INVALID_SETTING` if the hand-over queue is not a
+ * FIFO queue, or the wake-up queue is not a standard queue.
+ */
 export function createSqsHints(options: SqsHintsOptions): HintQueues {
   checkOptions('createSqsHints', options, OPTIONS)
   const { client, handOverQueueUrl, wakeUpQueueUrl } = options

@@ -21,11 +21,11 @@ import {
 
 type Entry = Pick<PutEventsRequestEntry, 'Source' | 'DetailType' | 'Detail' | 'Resources'>
 
-/** The most bytes that all entries of one request may have together: just under 1 MiB. */
+/** The maximum total size of the entries in one `PutEvents` request: just under 1 MiB. */
 const MAX_REQUEST_BYTES = 1_048_575
 const MAX_REQUEST_ENTRIES = 10
 
-/** The longest text that `Resources` may contain, in characters. */
+/** The maximum length of one string in `Resources`, in characters. */
 const MAX_RESOURCE_LENGTH = 2048
 
 export type EventBridgePublisherOptions = {
@@ -61,11 +61,11 @@ const OPTIONS = {
 } satisfies Record<keyof EventBridgePublisherOptions, true>
 
 /**
- * Sends events to a classic event bus. `Source` is the source of the event, and `DetailType` its type. It keeps no
- * order.
+ * Sends events to a classic EventBridge bus, which does not preserve their order. `Source` is the event's source, and
+ * `DetailType` is its type.
  *
- * A bus also delivers duplicates, so its consumers need the ledger. EventBridge accepts events for a bus that does
- * not exist, and drops them. So the publisher checks every minute that the bus exists.
+ * A bus can also deliver duplicates, so its consumers need the ledger to drop them. EventBridge accepts and silently
+ * drops events for a bus that does not exist, so the publisher checks every minute that the bus exists.
  */
 export function createEventBridgePublisher(options: EventBridgePublisherOptions): Publisher {
   checkOptions('createEventBridgePublisher', options, OPTIONS)
@@ -109,10 +109,11 @@ export function createEventBridgePublisher(options: EventBridgePublisherOptions)
 const NO_OUTCOME: PublishOutcome = { status: 'failed', reason: 'the entry is missing in the answer' }
 
 /**
- * Returns the entry for a message. If another program wrote the row, its source and type may only be in the body.
+ * Builds the `PutEvents` entry for a message. If another program wrote the row, the source and type may have to be read
+ * from the body.
  *
- * `Time` is not set, so that EventBridge cannot refuse the event because of it. EventBridge then uses the time of the
- * request. The event's own time is in the body.
+ * `Time` is omitted, so that EventBridge cannot reject the event because of its timestamp. EventBridge then uses the
+ * time of the request. The event's own time is still in the body.
  */
 function createEntry({ source, type, body: stored }: OutgoingMessage, detail: 'event' | 'data'): Entry {
   const body = withoutByteOrderMark(stored)
@@ -123,7 +124,10 @@ function createEntry({ source, type, body: stored }: OutgoingMessage, detail: 'e
   return { ...labels, ...splitBody(body) }
 }
 
-/** Separates the data of a CloudEvent from its attributes. Both keep their text, so no number is rounded. */
+/**
+ * Splits a CloudEvent into its data (`Detail`) and its attributes (`Resources`). The original JSON text is copied
+ * rather than reserialized, so that large numbers are not rounded.
+ */
 function splitBody(body: string): Pick<Entry, 'Detail' | 'Resources'> {
   const {
     specversion: _,
@@ -141,8 +145,8 @@ function splitBody(body: string): Pick<Entry, 'Detail' | 'Resources'> {
 }
 
 /**
- * Returns why EventBridge will never accept an entry, or undefined. It is checked here, because EventBridge would
- * refuse the whole request without naming the entry.
+ * Returns the reason why EventBridge would never accept an entry, or undefined. This is checked before sending, because
+ * EventBridge would reject the whole request without identifying the bad entry.
  */
 function faultOf({ Source, DetailType, Resources = [] }: Entry): string | undefined {
   if (!Source || !DetailType)
@@ -157,8 +161,8 @@ function entrySize({ Source = '', DetailType = '', Detail = '', Resources = [] }
 }
 
 /**
- * Reads the outcome of one entry from a successful answer. The results are in the order of the entries. An unclear
- * result counts as failed.
+ * Returns one entry's outcome from a successful `PutEvents` response, which lists the results in request order. A
+ * missing or unclear result counts as failed.
  */
 function entryOutcome({ Entries }: PutEventsCommandOutput, index: number): PublishOutcome {
   const entry = Entries?.[index]
@@ -173,14 +177,14 @@ function requestOutcome(error: unknown): PublishOutcome {
   return classifyFailure(errorName(error), messageOf(error))
 }
 
-/** Whether to send the entries one by one, so that only the bad one is refused. */
+/** Whether a single bad entry could have caused this error. If so, the entries are resent one by one to isolate it. */
 function isAboutOneEntry(error: unknown): boolean {
   return isTooLarge(error) || errorName(error) === 'ValidationException'
 }
 
 /**
- * EventBridge says `ValidationException: Total size of the entries in the request is over the limit.` A server in front
- * of it can also answer with HTTP 413.
+ * Whether a request was rejected as too large. EventBridge reports `ValidationException: Total size of the entries in
+ * the request is over the limit.`, and a proxy in front of it may respond with HTTP 413.
  */
 function isTooLarge(error: unknown): boolean {
   if (httpStatus(error) === 413) return true
@@ -188,7 +192,8 @@ function isTooLarge(error: unknown): boolean {
 }
 
 /**
- * What EventBridge says if the event itself is wrong. The same codes can also be about the bus, so the text decides.
+ * The error codes and message patterns with which EventBridge rejects an event's content. The message must be checked
+ * too, because the same codes can also indicate a problem with the bus.
  */
 const ABOUT_CONTENT: ReadonlyMap<string, RegExp> = new Map([
   ['MalformedDetail', /^/],
@@ -197,16 +202,19 @@ const ABOUT_CONTENT: ReadonlyMap<string, RegExp> = new Map([
 ])
 
 /**
- * EventBridge never accepts a body that it cannot read as a JSON object (integers over 64 bits, more than 1,000
- * levels), a source or type that it refuses, or an event that is too large.
+ * Classifies an EventBridge error as permanent (`refused`) or retryable (`failed`).
  *
- * Every other error counts as an outage: throttling, internal failures, a missing permission (for the bus, the source
- * or the type), a failing redaction, and unknown codes.
+ * An error is permanent if the source or type is invalid, or if EventBridge cannot parse the detail as a JSON object
+ * (integers over 64 bits, more than 1,000 levels). Oversized events are permanent failures too, which `requestOutcome`
+ * detects.
+ *
+ * Every other error is treated as an outage: throttling, internal failures, a missing permission (for the bus, the
+ * source or the type), a redaction failure, and unknown codes.
  */
 function classifyFailure(code: string, message: string): PublishOutcome {
   const fault = ABOUT_CONTENT.get(code)?.exec(message)
   if (!fault) return { status: 'failed', reason: code }
-  // Keep only the name of the field. The message also repeats its value, and reasons are logged.
+  // Keep only the field's name. EventBridge's message also quotes the field's value, which must not end up in logs.
   const [field] = fault
   return {
     status: 'refused',
@@ -226,18 +234,17 @@ function httpStatus(error: unknown): unknown {
 /** How long a successful check of the bus is valid, in ms. */
 const BUS_CHECK_TTL_MS = 60_000
 
-/** Returns undefined if the bus exists, otherwise why nothing can be sent. Never rejects. */
+/** Checks that the event bus exists. Returns undefined if it does, and otherwise a failure reason. Never rejects. */
 type BusCheck = () => Promise<string | undefined>
 
 /**
- * Checks that the bus exists before anything is sent, at most once a minute. EventBridge also accepts events for a
- * missing bus, and drops them. So if somebody deletes the bus, events can be lost for up to a minute after the last
- * check began.
+ * Creates a check that the bus exists, which runs before each send and is cached for a minute. It is needed because
+ * EventBridge accepts and silently drops events for a missing bus. If the bus is deleted, events can still be lost for
+ * up to a minute after the last check began.
  *
- * Requests that start together share one check. Only a successful check is remembered, so a bus that is created late is
- * found at once.
+ * Concurrent requests share one check. Failures are not cached, so a newly created bus is found immediately.
  *
- * A bus of another account may allow us to send, but not to check. Then we assume that it exists.
+ * A bus in another account may allow `PutEvents` but deny `DescribeEventBus`. In that case, it is assumed to exist.
  */
 function createBusCheck(client: EventBridgeClient, busName: string, clock: Clock): BusCheck {
   const mayBeForeign = busName.startsWith('arn:')

@@ -36,8 +36,8 @@ export type EventBridgeV2PublisherOptions = {
 const OPTIONS = { busArn: true, client: true, name: true } satisfies Record<keyof EventBridgeV2PublisherOptions, true>
 
 /**
- * Sends events as CloudEvents JSON to a custom event bus of EventBridge V2. Its FIFO subscribers keep the order of
- * groups, and it drops duplicates for 5 minutes.
+ * Sends events as CloudEvents JSON to an EventBridge V2 custom event bus. The bus deduplicates events for 5 minutes,
+ * and its FIFO subscribers receive each group in order.
  */
 export function createEventBridgeV2Publisher(options: EventBridgeV2PublisherOptions): Publisher {
   checkOptions('createEventBridgeV2Publisher', options, OPTIONS)
@@ -58,7 +58,8 @@ export function createEventBridgeV2Publisher(options: EventBridgeV2PublisherOpti
         return entries.map((_, index) => outcomeOf(results?.[index]))
       },
       isAboutOneEntry: (error) => errorName(error) === 'InvalidInputException',
-      // AWS does not document which errors are about the content. So no error makes an event a dead letter.
+      // AWS does not document which errors are caused by an event's content. So every error is treated as retryable,
+      // and none creates a dead letter.
       judge: (error) => ({ status: 'failed', reason: errorName(error) }),
     })
   }
@@ -83,7 +84,10 @@ function createEntry({ body, groupId, deduplicationId }: OutgoingMessage): PutRa
   }
 }
 
-/** AWS does not say whether system metadata counts, so it counts here. */
+/**
+ * Returns a message's size in bytes. AWS does not document whether system metadata counts towards the limit, so it is
+ * included to be safe.
+ */
 function sizeOf({ body, groupId, deduplicationId }: OutgoingMessage): number {
   return Buffer.byteLength(body) + Buffer.byteLength(CONTENT_TYPE + groupId + deduplicationId)
 }
@@ -95,7 +99,10 @@ function refusalOf(message: OutgoingMessage): PublishOutcome | undefined {
   return json.ok ? undefined : { status: 'refused', reason: json.reason }
 }
 
-/** A dropped duplicate has a `SuccessCode` too: the bus has the event. */
+/**
+ * Returns one entry's outcome. A deduplicated entry also has a `SuccessCode`, and counts as accepted because the bus
+ * already has the event.
+ */
 function outcomeOf(result: PutRawEventsResultEntry | undefined): PublishOutcome {
   if (result?.ErrorCode) return { status: 'failed', reason: result.ErrorCode }
   if (result?.SuccessCode || result?.EventId) return { status: 'accepted' }

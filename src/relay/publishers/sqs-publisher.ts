@@ -17,7 +17,7 @@ import {
   sendTogether,
 } from '../destinations.ts'
 
-/** The most bytes that all messages of one request may have together: 1 MiB for bodies and attributes. */
+/** The maximum total size of the messages in one `SendMessageBatch` request: 1 MiB, including attributes. */
 const MAX_REQUEST_BYTES = 1_048_576
 const MAX_REQUEST_ENTRIES = 10
 
@@ -36,8 +36,8 @@ export type SqsPublisherOptions = {
 const OPTIONS = { client: true, queueUrl: true, name: true } satisfies Record<keyof SqsPublisherOptions, true>
 
 /**
- * Sends events to an SQS queue. A FIFO queue keeps the order of groups. In a standard queue, a busy group does not
- * delay the others.
+ * Sends events to an SQS queue. A FIFO queue keeps each group in order. A standard queue does not, but uses SQS fair
+ * queuing so that a busy group does not delay other groups.
  */
 export function createSqsPublisher(options: SqsPublisherOptions): Publisher {
   checkOptions('createSqsPublisher', options, OPTIONS)
@@ -54,7 +54,7 @@ export function createSqsPublisher(options: SqsPublisherOptions): Publisher {
     sizeOf: messageBytes,
     publish: (messages, abortSignal) => {
       const send = async (some: readonly OutgoingMessage[]): Promise<PublishOutcome[]> => {
-        // Use the index as the entry id. SQS would refuse some event ids here.
+        // Use the index as the batch entry id, because some event ids are not valid entry ids in SQS.
         const Entries = some.map((message, index) => ({ Id: String(index), ...createEntry(message, isFifo(queueUrl)) }))
         const command = new SendMessageBatchCommand({ QueueUrl: queueUrl, Entries })
         const answer = await client.send(command, omitUndefined({ abortSignal }))
@@ -72,8 +72,9 @@ function messageBytes({ body, rerun }: OutgoingMessage): number {
 }
 
 /**
- * In a standard queue, the group only says whose event it is, so that SQS can treat all senders fairly. An event without
- * a group would be alone in its own group, so its source is used instead.
+ * Builds the `SendMessageBatch` entry for a message. On a standard queue, `MessageGroupId` does not affect order, and
+ * only identifies the tenant for SQS fair queuing. An event without a group uses its source there, because otherwise
+ * each such event would be a tenant of its own.
  */
 function createEntry(message: OutgoingMessage, isOrdered: boolean): Omit<SendMessageBatchRequestEntry, 'Id'> {
   const { body: MessageBody, rerun, groupId, deduplicationId, source = '' } = message
@@ -82,11 +83,15 @@ function createEntry(message: OutgoingMessage, isOrdered: boolean): Omit<SendMes
   if (isOrdered) return { ...entry, MessageGroupId: groupId, MessageDeduplicationId: deduplicationId }
   const group = deduplicationId.startsWith(groupId) ? source : groupId
   if (/^[!-~]{1,128}$/.test(group)) return { ...entry, MessageGroupId: group }
-  // SQS refuses spaces and long names here. A row of another program may have no source.
+  // SQS rejects a `MessageGroupId` that has spaces or is too long, so hash it. Omit it if there is no valid source,
+  // which can happen if another program wrote the row.
   return isName(group, 'source') ? { ...entry, MessageGroupId: `h-${sha256(group)}` } : entry
 }
 
-/** What a 200 answer says about one entry. An entry in neither list counts as not sent. */
+/**
+ * Returns one entry's outcome from a successful `SendMessageBatch` response. An entry that is in neither `Failed` nor
+ * `Successful` counts as failed.
+ */
 function entryOutcome(answer: SendMessageBatchCommandOutput, index: number): PublishOutcome {
   const id = String(index)
   const failed = answer.Failed?.find((entry) => entry.Id === id)
@@ -95,7 +100,7 @@ function entryOutcome(answer: SendMessageBatchCommandOutput, index: number): Pub
   return sent ? { status: 'accepted' } : { status: 'failed', reason: 'the entry is missing in the answer' }
 }
 
-/** Judges an entry by the error of its request. */
+/** Returns the outcome of an entry whose whole request failed with this error. */
 function requestOutcome(error: unknown): PublishOutcome {
   const message = propertyOf(error, 'message')
   return classifyFailure(errorName(error), typeof message === 'string' ? message : '')
@@ -111,18 +116,22 @@ const ENTRY_ERRORS: ReadonlySet<string> = new Set([
   'ValidationError',
 ])
 
-/** Whether to send the entries one by one, so that only the bad one is refused. */
+/** Whether a single bad entry could have caused this error. If so, the entries are resent one by one to isolate it. */
 function isAboutOneEntry(error: unknown): boolean {
   return ENTRY_ERRORS.has(plainCode(errorName(error)))
 }
 
-/** What SQS says if a message is too long for SQS or for this queue. There is no error code for it. */
+/**
+ * Matches SQS's error message when a message exceeds the size limit of SQS or of the queue. There is no specific error
+ * code for that.
+ */
 const TOO_LONG = /must be shorter than|cannot be longer than|too long/i
 
 /**
- * SQS never accepts forbidden characters, or a message that is too long. Every other error counts as an outage: a
- * missing queue, a missing permission, wrong keys, throttling, and unknown codes. `SenderFault` does not help, because
- * it is also true for a revoked permission or a disabled key.
+ * Classifies an SQS error as permanent (`refused`) or retryable (`failed`). Only forbidden characters and oversized
+ * messages are permanent. Every other error is treated as an outage: a missing queue, a missing permission, invalid
+ * keys, throttling, and unknown codes. `SenderFault` cannot make this distinction, because it is also true for a
+ * revoked permission or a disabled key.
  */
 function classifyFailure(name: string, message: string): PublishOutcome {
   const code = plainCode(name)

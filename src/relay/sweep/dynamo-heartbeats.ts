@@ -4,13 +4,17 @@ import { countQuery } from '../../table/queries.ts'
 import { itemKey } from '../../table/row.ts'
 import { type RouteOutline, routesUpdate } from '../../table/stored-routes.ts'
 
-/** The requests for the heartbeat, which only the sweeper makes. Each throws if it fails. */
+/**
+ * The DynamoDB requests with which the sweeper maintains its heartbeat item. Each method rejects if its request fails.
+ */
 export type HeartbeatStore = {
   /** Counts the rows in a shard of the index, up to about 1 MB of them. */
   readonly countShard: (shard: string, signal: AbortSignal) => Promise<number>
   readonly readHeartbeat: (region: string, signal: AbortSignal) => Promise<Heartbeat | undefined>
   readonly writeHeartbeat: (region: string, beat: Heartbeat, signal: AbortSignal) => Promise<void>
-  /** Stores routes under their hash, which a heartbeat can then name. */
+  /**
+   * Stores the routes in a separate item that is keyed by their hash. The heartbeat item refers to them by that hash.
+   */
   readonly writeRoutes: (routes: readonly RouteOutline[], signal: AbortSignal) => Promise<void>
 }
 

@@ -7,20 +7,32 @@ import { fireTimers, untilDue } from '../fire-timers.ts'
 import { NEAR_MS, sendWakeUps } from '../hints/send-hints.ts'
 import type { RelayRun } from '../run.ts'
 
-/** More than one, so that a slow request does not delay the next timers. */
+/**
+ * How many batches of timers can fire concurrently. It is more than one, so that a slow request does not delay the
+ * timers that are due next.
+ */
 const CONCURRENT_MOMENTS = 3
-/** A timer that is due for less than this is probably being fired. It only gets another wake-up. ms */
+/**
+ * If a timer is overdue by less than this many milliseconds, the relay is probably firing it right now. The sweeper
+ * then only sends another wake-up message, instead of firing the timer itself.
+ */
 const WAKING_MS = 2_000
 const PAGE_ENTRIES = 500
-/** For how many timers a run waits at most. Their keys take about 50 MB. The next run finds the others. */
+/**
+ * The maximum number of upcoming timers that one sweep keeps in memory while it waits to fire them. Their keys take
+ * about 50 MB. The next sweep handles the rest.
+ */
 const MAX_AWAITED = 200_000
 
-/** `unread`: shards that could not be read. `overdueMs`: how late the most overdue timer was. */
+/**
+ * The result of sweeping timers. `unread` is the number of index shards that could not be read, and `overdueMs` is how
+ * late the most overdue timer was.
+ */
 type SweptTimers = { readonly unread: number; readonly overdueMs: number }
 
 /**
- * Fires the timers that are due, and sends wake-ups for those that are due before the next run. Only if there is no queue
- * for them, or it fails, does it wait for them itself.
+ * Fires overdue timers, and sends delayed wake-up messages to the relay for timers that are due before the next sweep.
+ * If the wake-up queue is missing or fails, the sweeper waits for those timers and fires them itself.
  */
 export async function sweepTimers(run: RelayRun): Promise<SweptTimers> {
   const until = run.hints.wakeUp === undefined ? run.end : run.clock.now() + NEAR_MS
@@ -44,7 +56,10 @@ export async function sweepTimers(run: RelayRun): Promise<SweptTimers> {
   return { unread: reasons.length, overdueMs }
 }
 
-/** Reads one page of each shard at a time. A shard that fails adds to `reasons`. */
+/**
+ * Yields the index entries of the timers that are due by `until`, reading one page from every shard per iteration. If a
+ * shard cannot be read, the error name is appended to `reasons`.
+ */
 async function* waitingEntries(run: RelayRun, until: number, reasons: string[]): AsyncGenerator<readonly IndexEntry[]> {
   const cursors: ShardCursor[] = ALL_WAITING_SHARDS.map((shard) => ({ shard }))
   const read = async (cursor: ShardCursor): Promise<readonly IndexEntry[]> => {
@@ -70,7 +85,8 @@ async function fireWhenDue(run: RelayRun, timers: readonly IndexEntry[]): Promis
     const now = run.clock.now()
     const end = left.findIndex(({ due }) => due > now)
     const due = left.splice(0, end === -1 ? left.length : end)
-    // Throttled marks must not delay the next timers. The sweep waits for them at its end.
+    // Do not await the writes that mark the rows as relayed, because throttling would delay the next timers.
+    // `sweepTimers` awaits them at the end.
     await pool.start(() => fireTimers(run, due).then(() => void run.marker.flush()))
   }
   await pool.idle()

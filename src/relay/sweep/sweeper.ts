@@ -25,8 +25,8 @@ import { sweepTimers } from './sweep-timers.ts'
 import { writeHeartbeat } from './write-heartbeat.ts'
 
 /**
- * How long a run outside Lambda lasts, in ms. It is a little more than a minute, so that the next run has started when
- * this one ends.
+ * The time budget of a sweep outside Lambda, in milliseconds. It is a little more than a minute, so that there is no
+ * gap before the next sweep starts.
  */
 const DEFAULT_RUN_MS = 75_000
 
@@ -34,11 +34,12 @@ const DEFAULT_RUN_MS = 75_000
 export type Sweeper = (event?: unknown, context?: InvocationContext) => Promise<SweepReport>
 
 /**
- * Creates a Lambda handler that you run every minute. It sends events that the relay missed, and events with
- * `deliverAt` at their time.
+ * Creates the sweeper, a Lambda handler that you run every minute. It sends events that the relay missed, and scheduled
+ * events when their `deliverAt` is reached.
  *
- * It works for as long as the function has time, except the last 5 s. Two can run at the same time. Throws
- * `UNAVAILABLE` if it could not read the whole index. Wrong options throw at once.
+ * It starts no new work in the last 5 s before the function's timeout. Concurrent invocations are safe. The handler
+ * throws `UNAVAILABLE` if it could not read the whole index of pending rows. Invalid options throw immediately, when
+ * you create the handler.
  */
 export function createSweeper(options: RelayOptions): Sweeper {
   const wire = wireRelay('createSweeper', options)
@@ -50,17 +51,24 @@ export function createSweeper(options: RelayOptions): Sweeper {
   }
 }
 
-/** How many groups are sent at once: enough for ten full requests of ten messages. */
+/**
+ * How many groups are sent concurrently. Each group sends one event at a time, so this is enough to fill ten batch
+ * requests of ten messages.
+ */
 const CONCURRENT_GROUPS = 100
 /**
- * With hand-overs, a sweep starts no rows after this time, in ms. The next sweep leaves a group alone while another process
- * sends it, so it would give way to one that is about to end. It would also send the same rows without a group again.
+ * If there is a hand-over queue, a sweep stops picking up rows after this many milliseconds, so that it does not
+ * overlap with the next sweep. Otherwise the next sweep would skip groups that still look active although this sweep is
+ * about to exit, and both sweeps would send the same ungrouped rows.
  */
 const SENDING_MS = 58_000 - ACTIVE_MS
-/** A timer that is less late than this may be about to get its wake-up. ms */
+/**
+ * A timer is reported as overdue only if it is more than this many milliseconds late. Before that, its wake-up message
+ * may be about to arrive.
+ */
 const OVERDUE_MS = 10_000
 
-/** What one run found and did. At most 500 pending rows are counted in each partition of the index. */
+/** The report of one sweep. At most 500 pending rows are counted in each partition of the index. */
 export type SweepReport = {
   /** Rows that were pending when the run started. */
   readonly pending: number
@@ -68,23 +76,25 @@ export type SweepReport = {
   readonly oldestPendingMs: number
   /** Rows that this run relayed. */
   readonly relayed: number
-  /** Rows that became dead in this run. */
+  /** The number of rows that became dead letters in this run. */
   readonly dead: number
-  /** All dead rows, if this run counted them. */
+  /**
+   * The total number of dead letters in the outbox. Only set if this run counted them, which happens every 15 minutes.
+   */
   readonly deadTotal?: number
   /** How late the most overdue event with `deliverAt` was, in ms. Only if that is more than 10 seconds. */
   readonly overdueTimerMs?: number
-  /** True if the time was up before everything was sent. The next run continues. */
+  /** True if the deadline passed before everything was sent. The next run sends the rest. */
   readonly timeIsUp: boolean
-  /** Destinations that did not answer. */
+  /** The names of the destinations whose circuit breaker is open, because they stopped responding. */
   readonly paused: readonly string[]
 }
 
 /**
- * Sends what the relay has left.
+ * Runs one sweep: sends the pending rows that the relay has missed, and fires due timers.
  *
- * If a part of the index could not be read, it does the rest, and then throws `UNAVAILABLE`. It then reports no numbers
- * and ages, because they might be too low.
+ * If part of the index cannot be read, the sweep processes the rest, and then throws `UNAVAILABLE`. The count and age
+ * of pending rows are not reported from an incomplete read, because they could be too low.
  */
 export async function sweep(run: RelayRun, region: string, heartbeats: HeartbeatStore): Promise<SweepReport> {
   const sendingEnd = run.hints.handOver === undefined ? run.end : run.clock.now() + SENDING_MS
@@ -98,7 +108,7 @@ export async function sweep(run: RelayRun, region: string, heartbeats: Heartbeat
   const timers = await sweptTimers
   const overdueTimerMs = timers.overdueMs > OVERDUE_MS ? timers.overdueMs : undefined
   if (overdueTimerMs !== undefined) run.telemetry.count('overdueTimerMs', overdueTimerMs)
-  // So one alarm watches all events that should have been sent.
+  // Include overdue timers in this metric, so that a single alarm covers all events that should have been sent by now.
   if (first.unread === 0) run.telemetry.count('oldestPendingMs', Math.max(gauges.oldestPendingMs, overdueTimerMs ?? 0))
   const unread = first.unread + drained.failed + timers.unread
   const dead = unread === 0 ? await writeHeartbeat(run, heartbeats, region, gauges) : undefined
@@ -119,15 +129,19 @@ export async function sweep(run: RelayRun, region: string, heartbeats: Heartbeat
   }
 }
 
-/** Starts with another shard each minute. Otherwise events that keep failing could delay all others in every run. */
+/**
+ * Returns the index shards in an order that rotates every minute. Otherwise, repeatedly failing events in the first
+ * shards could delay all other events in every sweep.
+ */
 function rotated(now: number): readonly ShardCursor[] {
   const first = Math.floor(now / 60_000) % ALL_CURSORS.length
   return [...ALL_CURSORS.slice(first), ...ALL_CURSORS.slice(0, first)]
 }
 
 /**
- * Sends the entries, and looks for more at the same time. So a long group or a slow destination delays neither the
- * other events nor the search. Returns how many reads failed, and whether work was left at `sendingEnd` (ms).
+ * Pages through the index of pending rows, and sends the rows concurrently with further reads. A long group or a slow
+ * destination therefore delays neither other events nor the paging. Returns the number of failed reads, and whether
+ * work remained at the deadline `sendingEnd` (epoch milliseconds).
  */
 async function drain(
   run: RelayRun,
@@ -146,7 +160,8 @@ async function drain(
     result.stopped ||= run.clock.now() >= sendingEnd
     return result.stopped || run.over()
   }
-  // A group counts as seen only once it has begun. If its first rows are held up, a later look may show one that is not.
+  // The groups that this sweep has started to send. A group that was skipped because its destinations are down is not
+  // added, since a later index page may contain a row of that group for a healthy destination.
   const begun = new Set<string>()
   const startGroups = async (groups: SweepWork['groups']): Promise<void> => {
     for (const [pk, entries] of groups) {
@@ -170,7 +185,10 @@ async function drain(
   return result
 }
 
-/** Leaves out the entries that are held up. It decides as late as possible, because a pause may begin at any time. */
+/**
+ * Yields the entries that can be sent, skipping those whose destinations all have an open circuit breaker. It is a lazy
+ * generator because a breaker can open at any time.
+ */
 function* sendable(run: RelayRun, entries: readonly IndexEntry[]): Generator<IndexEntry> {
   for (const entry of entries) {
     if (run.over()) return
@@ -178,7 +196,10 @@ function* sendable(run: RelayRun, entries: readonly IndexEntry[]): Generator<Ind
   }
 }
 
-/** Returns the rows. Undefined if the table did not answer. */
+/**
+ * Reads a batch of ungrouped rows, and sends those that are still pending. Returns the rows, or undefined if the read
+ * failed.
+ */
 async function sweepPage(run: RelayRun, keys: readonly RowKey[]): Promise<readonly RowImage[] | undefined> {
   const readAt = run.clock.now()
   try {
@@ -192,7 +213,10 @@ async function sweepPage(run: RelayRun, keys: readonly RowKey[]): Promise<readon
   }
 }
 
-/** `entries` are the rows that the index showed. Returns true if the table answered. */
+/**
+ * Sends a group's pending rows, starting from the `entries` that were found in the index. Returns false if the table
+ * could not be read.
+ */
 async function sweepGroup(run: RelayRun, pk: string, entries: readonly IndexEntry[]): Promise<boolean> {
   const sequences = entries.map(({ sk }) => Number(sk)).toSorted((a, b) => a - b)
   try {

@@ -7,14 +7,14 @@ import type { RelayRun } from '../run.ts'
 import type { HeartbeatStore } from './dynamo-heartbeats.ts'
 
 /**
- * Dead rows are counted every 15 minutes, because they change rarely. In ms, and half a minute less, because runs do
- * not start exactly on time.
+ * Dead rows are counted only every 15 minutes, because their number rarely changes. The interval is 30 seconds shorter
+ * than that, since sweeps do not start exactly on time.
  */
 const COUNT_DEAD_EVERY_MS = 14.5 * 60_000
 
 /**
- * Writes the heartbeat, and counts dead rows if it is time. Returns their number if they were counted. If the heartbeat
- * cannot be written, this is only logged, because its age will show the problem.
+ * Writes the sweeper's heartbeat item. Every 15 minutes, it also counts the dead rows and returns their number. A
+ * failure is only logged, because an outdated heartbeat already reveals the problem.
  */
 export async function writeHeartbeat(
   run: RelayRun,
@@ -37,7 +37,10 @@ export async function writeHeartbeat(
   }
 }
 
-/** Writes the routes unless the last heartbeat names them. Returns their hash, or undefined if they are not stored. */
+/**
+ * Writes the routes to the table, unless the previous heartbeat already has the same routes hash (`stored`). Returns
+ * the hash, or undefined if the write failed.
+ */
 async function storeRoutes(
   { routes, ask, logger }: RelayRun,
   store: HeartbeatStore,

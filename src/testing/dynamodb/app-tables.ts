@@ -6,12 +6,15 @@ import type {
 } from '@aws-sdk/client-dynamodb'
 import { checkOptions, invalidSetting, isText } from '../../base/options.ts'
 
-/** The names of the partition key and, if there is one, the sort key. `at:N` is a number, `hash:B` is bytes, others are text. */
+/**
+ * The names of the partition key and the optional sort key. Keys are strings by default. Append `:N` for a number
+ * (`at:N`), or `:B` for binary (`hash:B`).
+ */
 type Keys = readonly string[]
 
 /**
- * `indexes` and `localIndexes`: global and local secondary indexes by their names. They have all attributes. A local one
- * has the table's partition key, so its sort key is enough.
+ * The key schema of one of your app's tables. `indexes` lists its GSIs and `localIndexes` its LSIs, by index name. All
+ * indexes project all attributes. For an LSI, you only need to specify the sort key.
  */
 export type AppTable = {
   readonly keys: Keys
@@ -82,7 +85,7 @@ function readKey(key: string): { readonly name: string; readonly type?: ScalarAt
   return type === undefined ? { name: key } : { name, type }
 }
 
-/** `SHOP_TABLE` for the table `shop`. */
+/** Returns an environment variable for each table, such as `SHOP_TABLE=shop` for the table `shop`. */
 export function tableVariables(tables: AppTables): Record<string, string> {
   return Object.fromEntries(
     Object.keys(tables).map((name) => [`${name.toUpperCase().replace(/\W/g, '_')}_TABLE`, name]),

@@ -4,8 +4,8 @@ import { errorName } from '../../base/errors.ts'
 const KEY = { pk: { S: 'probe' }, sk: { S: 'probe' } }
 
 /**
- * Says why handlers cannot run on this DynamoDB, or returns undefined if they can. A claim is a PartiQL `INSERT` with
- * parameters, which must fail if the item exists. Never throws.
+ * Checks that the DynamoDB emulator supports the PartiQL that consumers need to claim an event: a parameterized
+ * `INSERT` that fails if the item exists. Returns an error message if not, and otherwise undefined. Never throws.
  */
 export async function checkPartiQl(client: DynamoDBClient, ledgerTable: string): Promise<string | undefined> {
   const Statement = `INSERT INTO "${ledgerTable}" VALUE {'pk': ?, 'sk': ?}`

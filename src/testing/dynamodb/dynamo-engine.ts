@@ -7,7 +7,10 @@ import { httpRequest } from '../http-request.ts'
 
 export type Engine = {
   readonly endpoint: string
-  /** Whether somebody else runs it. Then the tables must be deleted at the end. */
+  /**
+   * True if the emulator was already running and was not started by us. It outlives the test, so our tables must be
+   * deleted at the end.
+   */
   readonly external: boolean
   readonly stop: () => Promise<void>
 }
@@ -17,8 +20,8 @@ const START_TRIES = 3
 const ANSWER_MS = 5000
 
 /**
- * A small process that starts the engine, and kills it when its own standard input closes. That happens on `stop`, and
- * also if this process crashes.
+ * The script of a supervisor process, which starts the DynamoDB emulator and kills it when the supervisor's stdin
+ * closes. Stdin closes on `stop`, and also if the test process crashes, so the emulator is never orphaned.
  */
 const SUPERVISOR = `
 const [file, ...args] = process.argv.slice(1)
@@ -30,14 +33,15 @@ process.stdin.on('close', () => process.exit()).resume()
 `
 
 /**
- * Starts a DynamoDB engine in memory, on a free port of 127.0.0.1. If there is an endpoint, it uses that and starts
- * nothing. Throws `ENGINE_MISSING` if no engine is installed, or if the endpoint does not answer.
+ * Starts the in-memory DynamoDB emulator dynoxide on a free port of 127.0.0.1. If `endpoint` is set, uses the server
+ * there instead. Throws `ENGINE_MISSING` if the emulator is not installed, or if the endpoint does not respond.
  */
 export async function startDynamoEngine(endpoint = process.env.DYNAMODB_ENDPOINT): Promise<Engine> {
   if (endpoint) return externalEngine(endpoint)
   const binary = findEngine()
   for (let tries = 1; ; tries += 1) {
-    // Another process may take the port before the engine uses it. Then the engine ends at once.
+    // Another process may take the free port before the emulator binds it. The emulator then exits immediately, and we
+    // retry with a new port.
     const started = await start(binary, await freePort())
     if (typeof started !== 'string') return started
     if (tries === START_TRIES)
@@ -47,7 +51,7 @@ export async function startDynamoEngine(endpoint = process.env.DYNAMODB_ENDPOINT
 
 async function externalEngine(endpoint: string): Promise<Engine> {
   try {
-    // Any answer is fine, also an error.
+    // Any HTTP response, even an error status, shows that the server is reachable.
     await httpRequest(endpoint, { signal: AbortSignal.timeout(ANSWER_MS) })
   } catch (cause) {
     throw new OutboxError(
@@ -60,16 +64,19 @@ async function externalEngine(endpoint: string): Promise<Engine> {
   return { endpoint, external: true, stop: async () => {} }
 }
 
-/** Returns the engine when it listens. If it ends before that, returns its output. */
+/**
+ * Starts the emulator, and resolves once it is listening. If it exits before that, returns its stderr output instead.
+ */
 async function start(binary: string, port: number): Promise<Engine | string> {
   const command = [binary, 'serve', '--host', HOST, '--port', String(port)]
   const child = spawn(process.execPath, ['--input-type=commonjs', '-e', SUPERVISOR, ...command], {
-    // NODE_OPTIONS, such as a debugger, are meant for the tests.
+    // Clear NODE_OPTIONS, so that the child process does not inherit the test runner's flags, such as `--inspect`.
     env: { ...process.env, NODE_OPTIONS: '' },
     stdio: ['pipe', 'ignore', 'pipe'],
     windowsHide: true,
   })
-  // The engine writes to this pipe too, so it closes when both processes have ended.
+  // The emulator shares the stderr pipe of its supervisor (`child`), so `close` fires only after both processes have
+  // exited.
   const ended = new Promise<void>((resolve) => child.once('close', () => resolve()))
   let said = ''
   const listening = new Promise<true>((resolve) => {
@@ -79,7 +86,7 @@ async function start(binary: string, port: number): Promise<Engine | string> {
     })
   })
   if ((await Promise.race([listening, ended])) !== true) return said.trim()
-  // Keeps reading, because the engine would block on a full pipe.
+  // Keep draining stderr, because the emulator would block once the pipe is full.
   child.stderr.removeAllListeners('data').resume()
   const stop = async (): Promise<void> => {
     child.stdin.end()
@@ -88,14 +95,15 @@ async function start(binary: string, port: number): Promise<Engine | string> {
   return { endpoint: `http://${HOST}:${port}`, external: false, stop }
 }
 
-/** The package and file of the engine, by Node's names for platform and architecture. */
+/** Returns the npm package and file name of the dynoxide binary for a `process.platform` and `process.arch`. */
 export function engineFor(platform: string, arch: string): { readonly package: string; readonly file: string } {
   return { package: `@dynoxide/${platform}-${arch}`, file: platform === 'win32' ? 'dynoxide.exe' : 'dynoxide' }
 }
 
 /**
- * Finds the engine's binary, starting from this package and from the current project. It belongs to a dependency of
- * `dynoxide`, which some package managers show only to `dynoxide`.
+ * Finds the DynamoDB emulator's binary, searching from this package and from the current project. The binary is in a
+ * platform-specific dependency of `dynoxide`. Some package managers do not hoist that dependency, so it is resolved
+ * relative to `dynoxide`.
  */
 export function findEngine(folders = [import.meta.dirname, process.cwd()]): string {
   const engine = engineFor(process.platform, process.arch)

@@ -36,11 +36,14 @@ export type Comparison = {
 
 type Operand = { readonly name?: string; readonly value?: AttributeValue; readonly of: (item: DynamoItem) => Value }
 
-/** Parses the expressions of one request. `end` refuses names and values that no expression has used. */
+/**
+ * Creates the parsers for the expressions of one DynamoDB request. Call `end` last: like DynamoDB, it throws if an
+ * expression attribute name or value was never used.
+ */
 export function createExpressions(bindings: Bindings) {
   const { ExpressionAttributeNames: names = {}, ExpressionAttributeValues: values = {}, Parameters = [] } = bindings
   refuseInvalidSets([...Object.values(values), ...Parameters])
-  // PartiQL reserves other words.
+  // PartiQL statements skip the check against `RESERVED_WORDS`, because PartiQL has a different list of reserved words.
   const isStatement = 'Parameters' in bindings
   const left = new Set([...Object.keys(names), ...Object.keys(values)])
   let parameters = 0
@@ -95,11 +98,14 @@ export type Expressions = ReturnType<typeof createExpressions>
 
 type Scope = {
   readonly nameOf: (token: string) => string
-  /** Undefined if the token is not a value. */
+  /** Resolves a value placeholder such as `:value` or `?`. Returns undefined if the token is not a value. */
   readonly boundTo: (token: string) => Value
 }
 
-/** Parses expressions and PartiQL. Throws for everything that it does not know. */
+/**
+ * Creates a parser for a DynamoDB expression or PartiQL statement. It throws on any syntax that this fake does not
+ * support.
+ */
 function createParser(text: string, { nameOf, boundTo }: Scope) {
   const tokens = text.match(/"[^"]*"|'[^']*'|[#:]?\w+|<>|<=|>=|\S/g) ?? []
   const comparisons: Comparison[] = []
@@ -189,7 +195,10 @@ function createParser(text: string, { nameOf, boundTo }: Scope) {
     return { name, of: (item) => item[name] }
   }
 
-  /** All values are computed from the old item. */
+  /**
+   * Parses an update expression. As in DynamoDB, all operands are evaluated against the item as it was before the
+   * update.
+   */
   const update = (): Update => {
     type Change = { readonly name: string; readonly of: (item: DynamoItem) => Value }
     const changes: Change[] = []

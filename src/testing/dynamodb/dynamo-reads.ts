@@ -16,8 +16,9 @@ const MAX_PAGE_BYTES = 1_048_576
 const MAX_KEYS = 100
 
 /**
- * Creates the read actions. A consistent `GetItem` waits for a running transaction. Other reads can see some items of a
- * transaction before the rest. Eventually consistent reads can return an older item.
+ * Implements the fake DynamoDB's read operations. A strongly consistent `GetItem` waits for an in-progress transaction
+ * on its item. Other reads can see a partially applied transaction. Eventually consistent reads can return a stale
+ * item.
  */
 export function createReads({ now, luck, tableOf }: DynamoState) {
   let count = 0
@@ -73,7 +74,10 @@ export function createReads({ now, luck, tableOf }: DynamoState) {
     readonly shows?: ReadonlySet<string> | undefined
   }
 
-  /** Returns one page. It ends at the limit or at 1 MB. Only then, the filter is applied. */
+  /**
+   * Builds one page of Query or Scan results. As in DynamoDB, `Limit` and the 1 MB cap apply before the filter
+   * expression.
+   */
   const page = (input: Page & Bindings, expressions: Expressions, found: Found): object => {
     const filter = expressions.condition(input.FilterExpression)
     const project = expressions.projection(input.ProjectionExpression)
@@ -127,12 +131,16 @@ export function createReads({ now, luck, tableOf }: DynamoState) {
     }
     const keyNames = [...table.keyNames, source.partition, source.sort ?? '']
     if (source === table.base) return page(input, expressions, { items: matching(), isAfter, keyNames })
-    // An index can lag, so its order is that of the items as it shows them.
+    // Sort index results after reading them, because the index may return a stale version of an item, with an older
+    // sort key.
     const items = [...matching()].sort(ScanIndexForward ? order : (one, other) => order(other, one))
     return page(input, expressions, { items, isAfter, keyNames, shows: source.shows })
   }
 
-  /** Returns partitions ordered by a hash, and their items by sort key. */
+  /**
+   * Implements Scan. Partitions are returned in the order of their key's hash, and items within a partition by sort
+   * key.
+   */
   const scan = (input: ScanInput): object => {
     count += 1
     const { TableName, Segment = 0, TotalSegments = 1, ConsistentRead = false } = input
@@ -147,7 +155,8 @@ export function createReads({ now, luck, tableOf }: DynamoState) {
       .filter(({ place }) => Number.parseInt(place, 16) % TotalSegments === Segment)
       .sort((one, other) => (one.place < other.place ? -1 : 1))
     const isAfter: Found['isAfter'] = (item, start) => placeOf(item) > placeOf(start)
-    // DynamoDB can end a page at any item.
+    // DynamoDB may end a Scan page at any item. Simulate that with a random page size of 1–6 items, unless `luck`
+    // returns 0.
     const whim = luck('page', count)
     const Limit = whim === 0 ? input.Limit : Math.min(1 + Math.floor(whim * 6), input.Limit ?? 6)
     const found = { items: mine.map(({ item }) => item), isAfter, keyNames, shows: source.shows }
@@ -188,7 +197,10 @@ function readKeyCondition(text: string | undefined, source: Source, expressions:
   return { partition: partition.value, range, matches }
 }
 
-/** Finds a range of slots by binary search, because groups can be long. */
+/**
+ * Returns the entries whose sort key is in the `BETWEEN` range. Uses binary search, because a partition can hold many
+ * items.
+ */
 function within(slots: readonly Slot[], { value, high }: Comparison): readonly Slot[] {
   const placeOf = (isBefore: (slot: Slot) => boolean): number => {
     let [from, to] = [0, slots.length]
@@ -212,7 +224,7 @@ function only(item: DynamoItem, names: ReadonlySet<string>): DynamoItem {
   )
 }
 
-/** Eight hexadecimal digits. */
+/** Returns the 32-bit FNV-1a hash of `text` as eight hexadecimal digits. */
 function hashOf(text: string): string {
   let hash = 0x811c9dc5
   for (let n = 0; n < text.length; n += 1) hash = Math.imul(hash ^ text.charCodeAt(n), 0x01000193)

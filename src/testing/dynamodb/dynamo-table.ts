@@ -2,12 +2,15 @@ import type { AttributeValue, CreateTableInput, KeySchemaElement, Projection } f
 import { itemSize } from '../../outbox/check-transaction.ts'
 import { type DynamoItem, invalid, orderOf, refuseInvalidSets, valueText } from './dynamo-values.ts'
 
-/** An eventually consistent read returns an item that is at most this old, in ms. */
+/**
+ * The maximum simulated replication lag in milliseconds. For this long after a write, an eventually consistent read may
+ * return the previous item.
+ */
 export const MAX_LAG_MS = 1000
 const MAX_ITEM_BYTES = 409_600
 const MAX_KEY_BYTES = { HASH: 2048, RANGE: 1024 }
 
-/** The item at one key, with its last change. */
+/** The fake table's storage for one primary key: the current item, its previous version, and any write in progress. */
 export type Slot = {
   readonly key: string
   /** The value of the sort key. */
@@ -16,7 +19,10 @@ export type Slot = {
   /** The item before the last change. Eventually consistent reads can still return it. */
   before: DynamoItem | undefined
   changedAt: number
-  /** The write of a running transaction. A Query can see it from `visibleAt` on. Other writes conflict with it. */
+  /**
+   * The write of a transaction that is still in progress. A Query can see the new item from the time `visibleAt`. Other
+   * writes to this key fail with a transaction conflict.
+   */
   pending:
     | { readonly item: DynamoItem | undefined; readonly visibleAt: number; readonly done: Promise<void> }
     | undefined
@@ -28,9 +34,14 @@ export type Source = {
   readonly sort: string | undefined
   /** The projected attributes. Undefined: all. */
   readonly shows: ReadonlySet<string> | undefined
-  /** The slots of each partition. In an index, some may have left it. */
+  /**
+   * The stored items (slots) by partition key. An index is cleaned up lazily, so it may still list items that no longer
+   * belong to it.
+   */
   readonly partitions: Map<string, Set<Slot>>
-  /** The sorted slots of a partition, until a new one comes. Only for the table itself. */
+  /**
+   * Caches each partition's items in sort key order, until a new key is added to the partition. Not used for indexes.
+   */
   readonly sorted: Map<string, readonly Slot[]>
 }
 
@@ -40,7 +51,7 @@ export type ItemChange = {
   readonly at: number
 }
 
-/** The steps of an index that is added to a table. DynamoDB refuses to read it until it is `active`. */
+/** The states of a GSI that is being added to a table. DynamoDB rejects reads from the index until it is `active`. */
 export type IndexState = 'creating' | 'backfilling' | 'active'
 
 export type StoredTable = {
@@ -49,14 +60,20 @@ export type StoredTable = {
   readonly slots: ReadonlyMap<string, Slot>
   readonly base: Source
   readonly indexes: ReadonlyMap<string, Source>
-  /** An index that is not in here is active. */
+  /** The state of each index, by name. An index without an entry is active. */
   readonly indexStates: Map<string, IndexState>
   readonly keyNames: readonly string[]
-  /** Returns the slot of an item or key. Throws if the key is invalid. */
+  /**
+   * Returns the storage entry for the item's primary key, and creates an empty entry if there is none. Throws if the
+   * key is invalid.
+   */
   readonly slotOf: (item: DynamoItem) => Slot
   /** Throws if DynamoDB would not store the item. */
   readonly check: (item: DynamoItem) => void
-  /** Reports a change to the listeners. That happens before all reads can see it. */
+  /**
+   * Adds the new item to the indexes and notifies the `onChange` listeners. It is called before `store`, so a listener
+   * can learn of a change that some reads do not return yet.
+   */
   readonly announce: (slot: Slot, after: DynamoItem | undefined) => void
   readonly store: (slot: Slot, item: DynamoItem | undefined) => void
   readonly onChange: (listener: (change: ItemChange) => void) => void
@@ -150,7 +167,10 @@ function namesOf({ partition, sort }: Pick<Source, 'partition' | 'sort'>): strin
   return sort === undefined ? [partition] : [partition, sort]
 }
 
-/** Adds a slot to a partition. An index contains only items that have all of its keys. */
+/**
+ * Adds an item to its partition in a table or index. Indexes are sparse, so an item that lacks one of the index's key
+ * attributes is skipped.
+ */
 function place(source: Source, slot: Slot, item: DynamoItem): void {
   if (!isIn(source, item)) return
   const partition = valueText(item[source.partition] as AttributeValue)
@@ -160,11 +180,14 @@ function place(source: Source, slot: Slot, item: DynamoItem): void {
   source.sorted.delete(partition)
 }
 
-/** The slots of a partition. Those of the table are sorted. */
+/**
+ * Returns the stored items (slots) of a partition. They are in sort key order for the base table, and unsorted for an
+ * index.
+ */
 export function slotsOf({ base, now }: StoredTable, source: Source, partition: string): readonly Slot[] {
   const slots = source.partitions.get(partition) ?? new Set()
   if (source !== base) {
-    // Removes slots that have left the index, once no read can return them any more.
+    // Drop items that no longer belong to the index, once even a stale read can no longer return them.
     for (const slot of slots) {
       const { item, pending, changedAt } = slot
       if (!pending && now() - changedAt > MAX_LAG_MS && !(item && isIn(source, item))) slots.delete(slot)

@@ -24,7 +24,7 @@ export function refuseInvalidSets(values: readonly AttributeValue[]): void {
   }
 }
 
-/** Functions that return true or false. */
+/** The DynamoDB expression functions that return a boolean. */
 export const TESTS: Readonly<Record<string, (one: Value, other: Value) => boolean>> = {
   attribute_exists: (one) => one !== undefined,
   attribute_not_exists: (one) => one === undefined,
@@ -36,7 +36,7 @@ export const TESTS: Readonly<Record<string, (one: Value, other: Value) => boolea
       : [...(one?.SS ?? []).map((S) => ({ S })), ...(one?.L ?? [])].some((element) => isEqual(element, part)),
 }
 
-/** Functions that return a value. */
+/** The DynamoDB expression functions that return an attribute value. */
 export const FUNCTIONS: Readonly<Record<string, (one: Value, other: Value) => Value>> = {
   if_not_exists: (one, other) => one ?? other,
   list_append: (one, other) => ({ L: [...(one?.L ?? []), ...(other?.L ?? [])] }),
@@ -57,7 +57,7 @@ export function isEqual(one: Value, other: Value): boolean {
   return one !== undefined && other !== undefined && valueText(one) === valueText(other)
 }
 
-/** The same text for equal values. */
+/** Serializes an attribute value to a canonical string, so that equal values produce the same string. */
 export function valueText(value: AttributeValue): string {
   if (value.N !== undefined) return `N${Number(value.N)}`
   if (value.S !== undefined) return `S${value.S}`
@@ -65,7 +65,10 @@ export function valueText(value: AttributeValue): string {
   return set === undefined ? JSON.stringify(value) : JSON.stringify(set.toSorted())
 }
 
-/** Negative, zero or positive. NaN if DynamoDB does not order these values. Then every comparison is false. */
+/**
+ * Compares two numbers or two strings, like a sort comparator. Returns NaN for missing values and for other or mixed
+ * types, so that `<`, `>` and `BETWEEN` evaluate to false.
+ */
 export function orderOf(one: Value, other: Value): number {
   if (one?.N !== undefined && other?.N !== undefined) return Number(one.N) - Number(other.N)
   if (one?.S === undefined || other?.S === undefined) return Number.NaN

@@ -23,8 +23,9 @@ export type DynamoState = {
 }
 
 /**
- * A fault for one part of a batch. A key stays unprocessed. A statement fails with `code` and `message`, inside an answer
- * with HTTP 200. With `applied`, it is executed and its answer is an error all the same.
+ * A failure to inject for one entry of a batch request. `BatchGetItem` and `BatchWriteItem` return the entry as
+ * unprocessed. `BatchExecuteStatement` reports `code` and `message` for the statement in an HTTP 200 response. If
+ * `applied` is true, the statement takes effect despite the error.
  */
 export type PartFault = { readonly code: string; readonly message?: string; readonly applied?: boolean }
 export type FailPart = (part: number) => PartFault | undefined
@@ -113,9 +114,9 @@ export function createWrites({ now, sleep, luck, tableOf }: DynamoState) {
   }
 
   /**
-   * Executes a transaction. While it runs, a Query can see some of its items before the rest, and other writes conflict
-   * with it. A repeated token returns the result of its first transaction. With other content, it is refused, even if
-   * the first transaction was canceled.
+   * Implements `TransactWriteItems`. While the transaction is in progress, a Query can see it partially applied, and
+   * other writes to its items conflict. Repeating a successful request with the same `ClientRequestToken` writes
+   * nothing. Reusing a token for different items is rejected, even if the first transaction was canceled.
    */
   const transact = async (input: TransactWriteItemsInput): Promise<object> => {
     const { TransactItems = [], ClientRequestToken: name } = input
@@ -149,7 +150,8 @@ export function createWrites({ now, sleep, luck, tableOf }: DynamoState) {
       throw cancel(actions.map(({ slot }) => ({ Code: slot.pending === undefined ? 'None' : 'TransactionConflict' })))
     const failed = actions.filter(({ holds, slot }) => !holds(slot.item))
     count += 1
-    // DynamoDB does not always report every reason.
+    // DynamoDB does not always list every failed condition in `CancellationReasons`, so sometimes report only the
+    // first.
     const reported = luck('reported', count) > 0.5 ? failed.slice(0, 1) : failed
     if (failed.length > 0) {
       const reasons = actions.map((action) => {
@@ -166,7 +168,10 @@ export function createWrites({ now, sleep, luck, tableOf }: DynamoState) {
     return results
   }
 
-  /** Depending on `luck`, a transaction ends at once, or takes up to three seconds and shows its items one by one. */
+  /**
+   * Applies a transaction's writes. The random source `luck` decides whether they apply immediately, or become visible
+   * one by one over up to three seconds.
+   */
   const carryOut = async (results: readonly Result[]): Promise<void> => {
     const lasts = luck('transaction', count) < 0.7 ? 0 : Math.floor(luck('lasts', count) ** 3 * 3000) + 1
     if (lasts === 0) {
@@ -224,7 +229,7 @@ export function createWrites({ now, sleep, luck, tableOf }: DynamoState) {
   }
 }
 
-/** Changes an item at once. */
+/** Writes an item immediately, or deletes it if `item` is undefined, and notifies the table's change listeners. */
 export function put(table: StoredTable, slot: Slot, item: DynamoItem | undefined): void {
   table.announce(slot, item)
   table.store(slot, item)

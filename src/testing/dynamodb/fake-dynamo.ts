@@ -17,23 +17,25 @@ import { type DynamoItem, dynamoError, invalid } from './dynamo-values.ts'
 import { createWrites, type DynamoState, type FailPart, type PartFault, put } from './dynamo-writes.ts'
 
 export type FakeDynamoOptions = {
-  /** The clock to use. Default: one that stands still. */
+  /** The clock to use. Default: a clock that never advances. */
   readonly clock?: Pick<Clock, 'now' | 'sleep'>
   /**
-   * Decides what DynamoDB does where it has a choice. Returns a number from 0 to less than 1. Default: always 0, the
-   * simplest behavior. With `Math.random`, transactions take a while and show their items one by one, indexes lag,
-   * pages are short, and a canceled transaction may report only one of its reasons.
+   * A source of randomness for simulating DynamoDB's nondeterministic behavior. It must return a number from 0 to less
+   * than 1. With `Math.random`, a transaction can take time and be partially visible, indexes lag, Scan pages end
+   * early, and a canceled transaction may report only one of its reasons. Default: always 0, which disables these
+   * effects.
    */
   readonly luck?: (...about: readonly (string | number)[]) => number
   /**
-   * Returns an error for a whole request, such as an outage, a throttle or a missing permission. Called before the
-   * request runs.
+   * Called before each request. Return an error to fail the whole request, for example to simulate an outage,
+   * throttling or a missing permission.
    */
   readonly failRequest?: (action: string, input: object) => ServiceFault | undefined
   /**
-   * Returns an error for a single statement or key of a batch. `part` counts from 0. `statement` is there for PartiQL. In
-   * this way DynamoDB reports a missing permission (`AccessDenied`), bad syntax (`ValidationError`) and a missing table
-   * (`ResourceNotFound`): the SDK throws nothing.
+   * Called for each statement or key of a batch request. Return an error to fail only that entry. `part` is the entry's
+   * zero-based index, and `statement` is set for PartiQL. DynamoDB uses such per-statement errors for a missing
+   * permission (`AccessDenied`), bad syntax (`ValidationError`) and a missing table (`ResourceNotFound`), so the SDK
+   * does not throw in these cases.
    */
   readonly failPart?: (action: string, part: number, statement?: BatchStatementRequest) => PartFault | undefined
 }
@@ -43,44 +45,51 @@ const OPTIONS = { clock: true, luck: true, failRequest: true, failPart: true } s
   true
 >
 
-/** Direct access to a table, without requests. */
+/** Lets a test read and change a fake table directly, without going through the SDK client. */
 export type FakeTable = {
   /** The committed item with this key. */
   readonly get: (partition: string, sort?: string) => DynamoItem | undefined
   readonly items: () => DynamoItem[]
   /**
-   * Stores an item. With `transactionMs`, a transaction stores it that takes this long. A Query does not show it before
-   * the end.
+   * Stores an item. With `transactionMs`, it simulates a transaction that takes this many milliseconds, and a Query
+   * does not return the new item until then.
    */
   readonly put: (item: DynamoItem, transactionMs?: number) => void
-  /** Deletes an item, like its time to live does. */
+  /** Deletes an item, for example to simulate TTL expiry. */
   readonly delete: (partition: string, sort?: string) => void
   /** Calls the listener for every change, in order, like a stream. */
   readonly onChange: (listener: (change: ItemChange) => void) => void
-  /** Makes an index look as if it was just added: reads of it are refused until it is `active`. On AWS, that takes minutes. */
+  /**
+   * Sets the state of a GSI, to simulate an index that was just added. Reads from the index are rejected until its
+   * state is `active`, which takes minutes on AWS.
+   */
   readonly setIndexState: (index: string, state: IndexState) => void
 }
 
 export type FakeDynamo = {
-  /** A real client whose requests are answered in memory. It does not retry. */
+  /** A real SDK client whose requests are handled in memory. Retries are disabled. */
   readonly client: DynamoDBClient
-  /** The name of an outbox table. */
+  /** The name of the outbox table, which the fake creates automatically. */
   readonly outboxTable: string
-  /** The name of a ledger table. */
+  /** The name of the ledger table, which the fake creates automatically. */
   readonly ledgerTable: string
   readonly createTable: (input: CreateTableInput) => FakeTable
   /** Throws if the table does not exist. */
   readonly table: (name: string) => FakeTable
-  /** Executes a request, such as `GetItem`, without the client. Rejects with the same errors. @hidden */
+  /**
+   * Executes an operation such as `GetItem` directly, bypassing the SDK client. Rejects with the same errors as the
+   * client. @hidden
+   */
   readonly execute: (action: string, input: object, failPart?: FailPart) => Promise<object>
   /** All requests of the client, in order. */
   readonly requests: readonly { readonly action: string; readonly input: object }[]
 }
 
 /**
- * Creates a DynamoDB in memory, without a server. It has keys, indexes, conditions, updates, transactions and PartiQL
- * writes, and refuses what DynamoDB refuses. With `luck`, it also does what a local engine never does: transactions
- * conflict or are visible in part, and indexes lag. docs/reference/local-aws.md lists what it cannot parse.
+ * Creates an in-memory fake of DynamoDB that needs no server. It supports keys, indexes, conditions, updates,
+ * transactions and PartiQL writes, and rejects invalid requests as DynamoDB does. With the `luck` option, it also
+ * simulates behavior that local emulators lack: transaction conflicts, partially visible transactions, and index lag.
+ * docs/reference/local-aws.md lists the syntax that it does not support.
  */
 export function createFakeDynamo(options: FakeDynamoOptions = {}): FakeDynamo {
   checkOptions('createFakeDynamo', options, OPTIONS)

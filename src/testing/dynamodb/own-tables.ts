@@ -4,11 +4,11 @@ import { createTables } from '../../table/dynamo-create-tables.ts'
 import { type AppTables, tableInputs } from './app-tables.ts'
 
 type OwnTables = {
-  /** These two names have a random suffix, so no existing table has them. */
+  /** The outbox and ledger table names have a random suffix, so they cannot collide with existing tables. */
   readonly outboxTable: string
   readonly ledgerTable: string
   readonly appTables: AppTables
-  /** The option or variable that has chosen the database. */
+  /** The name of the option or environment variable that set the DynamoDB endpoint, for error messages. */
   readonly setting: string
 }
 
@@ -37,7 +37,7 @@ export async function createOwnTables(client: DynamoDBClient, tables: OwnTables)
   ])
   const failure = results.find((result) => result.status === 'rejected')
   if (failure === undefined) return created
-  // If the database is down, the cleanup fails too. The first error says more.
+  // Ignore cleanup errors, for example if the database is down, so that they do not hide the original error.
   await deleteTables(client, created).catch(() => {})
   const [inUse] = existing.values()
   if (inUse === undefined) throw failure.reason
@@ -49,7 +49,7 @@ export async function createOwnTables(client: DynamoDBClient, tables: OwnTables)
   throw Object.assign(inUse, { message, stack: inUse.stack?.replace(inUse.message, message) })
 }
 
-/** Deletes those of the tables that exist. */
+/** Deletes the tables, ignoring any that do not exist. */
 export async function deleteTables(client: DynamoDBClient, names: readonly string[]): Promise<void> {
   const ignoreMissing = (error: unknown): void => {
     if (errorName(error) !== 'ResourceNotFoundException') throw error

@@ -1,5 +1,6 @@
 /**
- * Names that an expression may only use through `ExpressionAttributeNames`, with the spelling of AWS:
+ * DynamoDB's reserved words, which an expression can only use through `ExpressionAttributeNames`. The list is copied
+ * verbatim, including its misspellings, from
  * https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/ReservedWords.html
  */
 export const RESERVED_WORDS: ReadonlySet<string> = new Set(

@@ -6,8 +6,8 @@ import { OUTBOX_TABLE } from '../../table/definition.ts'
 import type { Source } from '../wait.ts'
 
 /**
- * While a test waits in `idle`, this sends the rows that the sweeper would send within a minute. The stream does not give
- * the relay a row that was redriven, or an event that replaced a cancel.
+ * Sends overdue pending outbox rows while a test waits in `idle`, as the sweeper would within a minute. This covers
+ * rows for which the stream does not trigger the relay: redriven events, and events that overwrote a canceled row.
  */
 export function sendDueRows(
   options: RelayOptions & { readonly client: DynamoDBClient; readonly clock: Clock },

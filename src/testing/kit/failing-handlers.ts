@@ -5,7 +5,10 @@ import { listOpen } from '../../ledger/list-open.ts'
 import { isClaimed, stateOf } from '../../ledger/state.ts'
 import { isOfRunHandler } from './run-handler.ts'
 
-/** Says which handlers keep events in their queues, with the last error of one event each. */
+/**
+ * Describes each handler that has retrying or waiting events, with one example event and its last error. Used to
+ * explain why `idle` timed out.
+ */
 export async function describeFailingHandlers(table: LedgerTable): Promise<readonly string[]> {
   const examples = new Map<string, LedgerKey>()
   for await (const entry of listOpen(table, { list: 'retrying' }))
@@ -17,7 +20,8 @@ export async function describeFailingHandlers(table: LedgerTable): Promise<reado
 function describeRow(row: LedgerRow): string {
   const { id, name, failure, errors } = row
   if (stateOf(row) === 'waiting') return `The handler ${name} lets event ${id} wait: ${failure}`
-  // The reason is that of its last wait.
+  // The handler is running and has never failed. Do not print `failure`, which here only holds the reason why the event
+  // was last deferred.
   if (isClaimed(row) && !errors?.length) return `The handler ${name} is running for event ${id}`
   const frames = errors?.at(-1)?.frames ?? []
   return [`The handler ${name} has failed for event ${id}: ${failure}`, ...frames].join('\n    at ')

@@ -32,18 +32,20 @@ import { readWrittenEvents } from './written-events.ts'
 
 export type LocalAwsOptions = {
   /**
-   * Your own tables, with the names of their keys: `{ shop: ['pk'], prices: ['item', 'version:N'] }`. `:N` marks a number.
-   * With indexes: `{ orders: { keys: ['id'], indexes: { byCustomer: ['customer'] } } }`, and `localIndexes` in the same
-   * way. `env` has their names, such as `SHOP_TABLE`.
+   * Your app's tables to create, each with its partition key and optional sort key: `{ shop: ['pk'], prices: ['item',
+   * 'version:N'] }`. `:N` marks a number. To add GSIs, write `{ orders: { keys: ['id'], indexes: { byCustomer:
+   * ['customer'] } } }`, and use `localIndexes` for LSIs. The returned `env` has a variable with each table's name,
+   * such as `SHOP_TABLE`.
    */
   readonly tables?: AppTables
   /**
-   * How many times faster than real time the clock runs. Default: 1. Use at most 30. Timeouts become shorter too: the
-   * relay waits 5 s of this clock for DynamoDB and SQS, and a slow machine needs some real time to answer.
+   * How many times faster than real time the clock runs. Use at most 30, because timeouts shrink by the same factor: on
+   * a slow machine, requests to DynamoDB and SQS could exceed the relay's scaled 5-second timeout. Default: 1.
    */
   readonly speed?: number
   /**
-   * The endpoint of a running DynamoDB. Default: `DYNAMODB_ENDPOINT`, or else `dynoxide`. `''` always uses `dynoxide`.
+   * The endpoint of a DynamoDB server that is already running. Pass `''` to always start the `dynoxide` emulator
+   * instead. Default: the environment variable `DYNAMODB_ENDPOINT`, or `dynoxide` if it is not set.
    */
   readonly dynamoEndpoint?: string
   /** Called for every invocation that failed, with the function's name. Default: prints one line on standard error. */
@@ -58,11 +60,15 @@ export type LocalAws = AsyncDisposable &
     readonly sqs: SQSClient
     readonly outboxTable: string
     readonly ledgerTable: string
-    /** The local time. Pass it to everything that has the option `clock`. */
+    /**
+     * The test kit's clock, which can run faster than real time or skip ahead. Pass it to everything that has a `clock`
+     * option.
+     */
     readonly clock: Clock
     /**
-     * The environment for code that creates its own clients, or calls `createOutbox()` or `createConsumer()` without
-     * them. Add it to `process.env` before that code runs. Other processes can also connect with `connectLocalAws`.
+     * Environment variables that point to the local services and tables. Add them to `process.env` before you run code
+     * that creates its own AWS clients, or that calls `createOutbox()` or `createConsumer()` without passing clients.
+     * Other processes can also connect with `connectLocalAws`.
      */
     readonly env: Readonly<Record<string, string>>
     readonly createQueue: (name: string, options?: LocalQueueOptions) => Promise<LocalQueueInfo>
@@ -76,15 +82,17 @@ export type LocalAws = AsyncDisposable &
     /** While true, SQS answers every request with 503, and consumers get no messages. */
     readonly setSqsOutage: (down: boolean) => void
     /**
-     * Resolves when everything is done: the streams are read, connected queues are empty, no function is running and,
-     * after `startRelay`, no row is pending. Does not wait for the next run of a schedule. Throws `TIMED_OUT` after the
-     * timeout, and says what is left, and which handler fails with which error.
+     * Resolves when all events have been processed: the streams are fully read, the connected queues are empty, and no
+     * function is running. If you called `startRelay`, it also waits until no outbox row is pending. It does not wait
+     * for the next run of a schedule. On timeout, throws `TIMED_OUT` with a message that lists the remaining work and
+     * the errors of failing handlers.
      */
     readonly idle: (options?: WaitOptions) => Promise<void>
     /**
-     * For events with `deliverAt`. Waits like `idle`, moves the clock to the next such event, sends it, and waits until
-     * it is handled. Returns false if there is none. First call `deliverTo`, or `startRelay` with `queue` or `routes`. The
-     * clocks of other processes do not move.
+     * Fast-forwards to the next scheduled event (one with `deliverAt`). Waits as `idle` does, advances the clock to the
+     * event's delivery time, sends the event, and waits until it is handled. Returns false if no event is scheduled.
+     * Requires an earlier call to `deliverTo`, or to `startRelay` with `queue` or `routes`. The clocks of other
+     * processes do not advance.
      */
     readonly skipToNextEvent: (options?: WaitOptions) => Promise<boolean>
     readonly stop: () => Promise<void>
@@ -136,7 +144,7 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
   await createQueue(sqs, DEAD_LETTER_QUEUE)
   const ownTables = await createOwnTables(dynamo, { ...tables, appTables, setting })
 
-  // Only a warning, because tests of a producer work without PartiQL.
+  // If the emulator lacks PartiQL support, only warn: consumers need it, but tests that only write events do not.
   const lack = engine.external ? await checkPartiQl(dynamo, tables.ledgerTable) : undefined
   if (lack !== undefined) console.warn(lack)
 
@@ -210,7 +218,8 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
     sqs,
     ...tables,
     clock,
-    // A table of the app may be called `ledger`: LEDGER_TABLE is still the table of this package, as in AWS.
+    // The order matters: if the app has a table named `ledger`, `LEDGER_TABLE` must still refer to this package's
+    // ledger table, as it does on AWS.
     env: { ...tableVariables(appTables), ...connectionEnvironment(address), ...profile.env },
     ...connections,
     ...createStarters(connection, {
@@ -237,7 +246,10 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
   }
 }
 
-/** Real milliseconds: enough on a slow machine. */
+/**
+ * How long `skipToNextEvent` may spend sending due events, in milliseconds of real time. It is generous to allow for
+ * slow machines.
+ */
 const SENDING_MS = 60_000
 
 const NEEDS_RELAY =

@@ -9,7 +9,10 @@ import type { Source } from '../wait.ts'
 
 export type HintUrls = Readonly<Record<HintSetting, string>>
 
-/** Creates the relay's two queues. Their names begin with `prefix`. */
+/**
+ * Creates the relay's two internal queues, for busy groups (hand-overs) and for timers (wake-ups). Their names begin
+ * with `prefix`.
+ */
 export async function createHintQueues({ sqs }: Pick<LocalAwsConnection, 'sqs'>, prefix: string): Promise<HintUrls> {
   const create = async (setting: HintSetting): Promise<string> => {
     const { name, fifo } = HINT_QUEUES[setting]
@@ -19,7 +22,10 @@ export async function createHintQueues({ sqs }: Pick<LocalAwsConnection, 'sqs'>,
   return { handOverQueueUrl: await create('handOverQueueUrl'), wakeUpQueueUrl: await create('wakeUpQueueUrl') }
 }
 
-/** Lets both queues invoke a relay, as the constructs do. */
+/**
+ * Connects the relay's two internal queues to the relay function, like the event source mappings that the CDK construct
+ * creates.
+ */
 export function connectHints(
   { connectQueue }: Connections,
   urls: HintUrls,
@@ -33,8 +39,9 @@ export function connectHints(
 }
 
 /**
- * The hints of a local relay. After the clock has jumped, it sends no wake-ups. `Date.now()` has not jumped, so a timer
- * that the app sets an hour ahead could look due, and would fire in the middle of a test.
+ * Creates the client through which a local relay sends to its internal queues. It stops sending timer wake-up messages
+ * once the test kit's clock has skipped ahead of `Date.now()`. Otherwise a timer that the app sets for an hour after
+ * `Date.now()` could already look due, and fire in the middle of a test.
  */
 export function createRelayHints({ sqs }: LocalAwsConnection, urls: HintUrls, hasSkipped: () => boolean): HintQueues {
   const hints = createSqsHints({ client: sqs, ...urls })
@@ -47,8 +54,8 @@ export function createRelayHints({ sqs }: LocalAwsConnection, urls: HintUrls, ha
 }
 
 /**
- * The hints of a local sweeper: those of the relay that runs at this moment, or none. As a source, it lets `idle` wait
- * for the timers that a sweep has found.
+ * Gives a local sweeper access to the internal queues of the currently running relay, if there is one. The result is
+ * also a `Source`, which makes `idle` wait until the timer wake-up messages that the sweeper has sent are due.
  */
 export function createSweeperHints(
   { sqs, clock }: LocalAwsConnection,

@@ -26,13 +26,17 @@ import type { LocalAwsConnection } from '../lambda/connection.ts'
 import { sqsRecord } from '../lambda-events.ts'
 import { realSleep } from '../real-time.ts'
 
-/** An event for a test. Default of `source`: `test`. Default of `type`: the first type of the handler. */
+/**
+ * The event to pass to `runHandler`. `source` defaults to `test`, and `type` defaults to the handler's first event
+ * type.
+ */
 export type TestEvent = Pick<NewEvent, 'data'> & Partial<NewEvent>
 
 export type RunHandlerOptions = {
   /**
-   * Only for a handler with `timeoutSeconds`: a run that takes so many ms of real time counts as hanging, and the clock jumps
-   * to its time limit. 0–3,600,000. Default: 2,000.
+   * Lets you test a handler's `timeoutSeconds` without waiting for it. If the handler is still running after this many
+   * milliseconds of real time, the clock skips ahead to its timeout. Has no effect on a handler without
+   * `timeoutSeconds`. 0–3,600,000. Default: 2,000.
    */
   readonly hangsAfterMs?: number
   /** The handler gets it as `ctx.lambdaContext`. Default: a context with only `getRemainingTimeInMillis`. */
@@ -41,20 +45,29 @@ export type RunHandlerOptions = {
 
 const OPTIONS = { hangsAfterMs: true, lambdaContext: true } satisfies Record<keyof RunHandlerOptions, true>
 const HANGS_AFTER = { min: 0, max: 3_600_000, default: 2000, unit: 'ms' }
-/** How long a handler gets to react to its signal, in ms of real time. */
+/** How long a timed-out handler may take to react to its abort signal, in milliseconds of real time. */
 const REACTION_MS = 100
 const TIMEOUT_MS = 60_000
 
-/** The message is in no queue, so there is nothing to retry or to copy. */
+/**
+ * A no-op queue adapter. `runHandler` passes its message directly to the consumer, so there is no visibility timeout to
+ * change and no DLQ to send to.
+ */
 const NO_QUEUE: ConsumerQueue = {
   setVisibility: async (_, entries) => entries.map(() => 'changed'),
   deadLetter: async () => ({ status: 'sent' }),
 }
 
-/** Whether `runHandler` has made this `consumer/handler`. Its events are in no queue. */
+/**
+ * Returns true if a `consumer/handler` name belongs to one of the temporary consumers that `runHandler` creates, which
+ * have no queue.
+ */
 export const isOfRunHandler = (name: string): boolean => /^test-[0-9a-f-]{36}\//.test(name)
 
-/** Runs one attempt of each page of a handler in a real consumer, on the local tables. Rejects unless the event is then done. */
+/**
+ * Implements `runHandler`: runs the handler in a real consumer against the local tables, without retries. A handler
+ * that splits its work into pages runs once per page. Rejects if the handler does not finish the event.
+ */
 export async function runOneHandler(
   aws: LocalAwsConnection & { readonly report: Reporter },
   handler: Handler,
@@ -76,9 +89,11 @@ export async function runOneHandler(
   const documentClient = nativeClient(dynamo)
   const outbox = createOutbox({ documentClient, tableName: outboxTable, clock: aws.clock })
   if (timer !== undefined) {
-    // An event may wait under this name. Without its pointer, it could no longer be moved or canceled.
+    // First cancel any event that is already scheduled under this timer name. The code below overwrites the timer's
+    // pointer row, after which that event could no longer be rescheduled or canceled.
     await outbox.transact({ cancels: [{ source, timer }] })
-    // The timer points to this event, as if it had just fired. So the handler can set it again.
+    // Point the named timer at the test event, as if the timer had just fired. A handler may only reschedule its own
+    // timer if the pointer row refers to the event being handled.
     const Item = marshalItem({ ...timerRowKey({ source, timer }), call: id, eventKey: id, eventId: id })
     await dynamo.send(new PutItemCommand({ TableName: outboxTable, Item }))
   }
@@ -90,7 +105,7 @@ export async function runOneHandler(
     if (limitMs > 0) skipToLimit(clock, limitMs, hangsAfterMs, ended.signal).catch(() => {})
     const timedOut = (): void => void (limitMs > 0 && thrown.push(signal.reason))
     signal.addEventListener('abort', timedOut)
-    // A wait that the handler asks for counts even after its time limit.
+    // Put a `RetryLater` error first, so that it takes precedence over a timeout error that was already recorded.
     await next().catch((error: unknown) =>
       errorName(error) === 'RetryLater' ? thrown.unshift(error) : thrown.push(error),
     )
@@ -107,7 +122,7 @@ export async function runOneHandler(
   }
   const run: Handler['run'] = (own, context) => handler.run(own, { ...context, ...omitUndefined({ lambdaContext }) })
   const handlers = [handler.when || lambdaContext ? { ...handler, run, ...(handler.when && { when }) } : handler]
-  // A new name for each run, so that a pause or a hold of one run does not stop the next.
+  // Use a unique consumer name for each run, so that a paused handler or held group from one run cannot block the next.
   const name = `test-${id}`
   const ledger = withoutWaits(createLedger({ documentClient, tableName: ledgerTable, clock }), clock)
   const consumer = createConsumer({ name, handlers, around, clock, queue: NO_QUEUE, ledger, outbox })
@@ -139,7 +154,7 @@ export async function runOneHandler(
   )
 }
 
-/** Every turn and slot of a rate limit is now. Its `key` is still called. */
+/** Wraps the ledger so that rate limits never delay the handler. The rate limit's `key` function is still called. */
 function withoutWaits(ledger: Ledger, clock: Clock): Ledger {
   const now = async (): Promise<number> => clock.now()
   return {
@@ -148,7 +163,10 @@ function withoutWaits(ledger: Ledger, clock: Clock): Ledger {
   }
 }
 
-/** Jumps to the time limit, and then past the two seconds in which a handler may still end. Rejects when `ended` aborts. */
+/**
+ * Simulates a handler timeout. After `afterMs` of real time, skips the clock to the timeout, and then past the
+ * handler's two-second grace period. Rejects if the `ended` signal aborts first.
+ */
 async function skipToLimit(clock: SkippingClock, limitMs: number, afterMs: number, ended: AbortSignal): Promise<void> {
   const end = clock.now() + limitMs
   await realSleep(afterMs, ended)

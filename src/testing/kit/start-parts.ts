@@ -41,25 +41,28 @@ import { sendDueRows } from './due-rows.ts'
 import { connectHints, createHintQueues, createRelayHints, createSweeperHints, type HintUrls } from './local-hints.ts'
 import { type RunHandlerOptions, runOneHandler, type TestEvent } from './run-handler.ts'
 
-/** Set either `queue`, for all events, or `routes`. The other options are those of `createRelay`. */
+/**
+ * Where a local relay or sweeper sends events. Set either `queue`, which receives all events, or `routes`. The other
+ * options are the same as for `createRelay`.
+ */
 type Destinations = Omit<RelayOptions, 'client' | 'tableName' | 'routes' | 'clock'> & {
   readonly queue?: LocalQueueInfo
   readonly routes?: readonly Route[]
 }
 
 export type RelayStart = Destinations & {
-  /** Your own relay, instead of `queue` or `routes`. */
+  /** Your own Lambda handler to run as the relay. Use it instead of `queue` or `routes`. */
   readonly handler?: FunctionCode<StreamEvent>
   /** Changes settings of the event source mapping. Default: the settings of a deployed relay. */
   readonly mapping?: StreamSettings & FunctionOptions
 }
 
 export type SweeperStart = Destinations & {
-  /** Your own sweeper, instead of `queue` or `routes`. */
+  /** Your own Lambda handler to run as the sweeper. Use it instead of `queue` or `routes`. */
   readonly handler?: FunctionCode<ScheduledEvent>
-  /** How often it runs, in ms of the local clock. Default: 60,000. */
+  /** The interval between sweeper runs, in milliseconds on the test kit's clock. Default: 60,000. */
   readonly everyMs?: number
-  /** The function's timeout, in ms of the local clock. Default: 75,000. */
+  /** The function's timeout, in milliseconds on the test kit's clock. Default: 75,000. */
   readonly timeoutMs?: number
 }
 
@@ -70,30 +73,38 @@ export type ConsumerStart = {
 } & ({ readonly consumer: FunctionCode<SqsEvent> } | (HandlersStart & { readonly consumer?: never }))
 
 type HandlersStart = Omit<ConsumerOptions, 'ledger' | 'queue' | 'clock'> & {
-  /** @deprecated Leave it out: `ctx.commit` takes native values without it. */
+  /** @deprecated Omit this option. `ctx.commit` accepts plain JavaScript values by default. */
   readonly documentClient?: DocumentClient
 }
 
 export type Starters = {
   /**
-   * Starts the relay, and each of these consumers on its own queue. Each consumer gets the types that it handles. Call it
-   * once. Pass the options of `createConsumer`, or its function. A function keeps its own clock, so `speed` does not apply
-   * to it. Dead letters go to the queue `dead-letters.fifo`.
+   * Starts the relay, and starts each consumer on its own queue, which receives the event types that the consumer
+   * handles. Call it only once. For each consumer, pass either the options for `createConsumer`, or the Lambda handler
+   * that it returned. A Lambda handler keeps its own clock, so the `speed` option does not apply to it. Dead letters go
+   * to the queue `dead-letters.fifo`.
    */
   readonly deliverTo: (...consumers: readonly (FunctionCode<SqsEvent> | HandlersStart)[]) => Promise<void>
-  /** The events that no consumer of `deliverTo` takes, the oldest first. Each is also reported on standard error. */
+  /**
+   * Returns the events that none of the consumers passed to `deliverTo` subscribes to, oldest first. Each such event is
+   * also reported on standard error.
+   */
   readonly unhandled: () => readonly Event[]
   /**
-   * Runs one handler once for each of its pages, on the local tables, and returns what it has committed. Rejects with the
-   * handler's own error if it fails. It does not wait for a rate limit, and at most two seconds for a time limit. The result
-   * has `declined` only if `when` was false.
+   * Runs one handler for one event against the local tables, and returns what it committed. A handler that splits its
+   * work into pages runs once per page. Rejects with the handler's own error if it fails. Rate limits cause no delay,
+   * and by default a handler with `timeoutSeconds` times out after at most two seconds of real time. If the handler's
+   * `when` filter skips the event, the result has `declined: true`.
    */
   readonly runHandler: (
     handler: Handler,
     event: TestEvent,
     options?: RunHandlerOptions,
   ) => Promise<Committed & { readonly declined?: true }>
-  /** Starts the relay. Set `queue`, `routes` or `handler`. It gets its two queues, unless you set `handler` or `hints`. */
+  /**
+   * Starts the relay. Set one of `queue`, `routes` or `handler`. Also creates the relay's internal queues for busy
+   * groups and timers, unless you set `handler` or `hints`.
+   */
   readonly startRelay: (options?: RelayStart) => Promise<StreamSource>
   /** Starts the sweeper, which runs every minute. Set `queue`, `routes` or `handler`. */
   readonly startSweeper: (options?: SweeperStart) => Schedule
@@ -109,21 +120,29 @@ const SWEEP_MS = 60_000
 const SWEEPER_TIMEOUT_MS = SWEEPER.timeoutSeconds * 1000
 const CONSUMER_TIMEOUT_MS = 60_000
 
-/** The filter of a deployed relay: new pending rows of its Region, and with wake-ups also its timers. */
+/**
+ * Returns the same stream event filter as a deployed relay uses. It matches new pending rows from the relay's Region,
+ * and also scheduled rows if `wakeUps` is true.
+ */
 export function relayFilter(wakeUps: boolean): FilterPattern {
   return streamFilters({ regions: [LOCAL_REGION], wakeUps, globalTable: false })[0] as FilterPattern
 }
 
 type StarterDependencies = Connections & {
   readonly keep: (source: Source) => void
-  /** Why no handler can run on this DynamoDB, if that is so. */
+  /**
+   * An error message if the DynamoDB emulator lacks the PartiQL support that consumers need, and otherwise undefined.
+   */
   readonly lack: string | undefined
   readonly gaps: GapWatch
   /** Whether the clock has jumped forward. */
   readonly hasSkipped: () => boolean
-  /** Gets the options of the relay when it starts. */
+  /** Called with the relay's options when the relay starts. */
   readonly onRelay: (options: RelayOptions) => void
-  /** Called if `deliverTo` gets a function, which has a clock of its own. */
+  /**
+   * Called if `deliverTo` is given a Lambda handler instead of consumer options. Such a handler may not use the test
+   * kit's clock.
+   */
   readonly onFunction: () => void
 }
 
@@ -149,7 +168,7 @@ export function createStarters(
     const { deadLetterUrl } = queue
     if (deadLetterUrl === undefined) throw invalidSetting('queue', 'must be created with deadLetter: true')
     const own = ownPartsOf(options)
-    // A ledger and an outbox need the same kind of client.
+    // The consumer's ledger and outbox must both use a low-level client, or both use a DocumentClient.
     const client = own.ownLedger && options.outbox?.kind === 'client' ? { client: dynamo } : { documentClient }
     const consumer = createConsumer({
       logErrorMessages: true,
@@ -170,7 +189,10 @@ export function createStarters(
   }
 
   let router: TypeRouter | undefined
-  /** The queues of the relay that was started last. As in AWS, they work on if its stream is stopped. */
+  /**
+   * The URLs of the most recently started relay's internal queues. As on AWS, these queues keep triggering the relay
+   * even if its stream mapping is stopped.
+   */
   let hintUrls: HintUrls | undefined
   let relays = 0
   const connectRelay = (
@@ -200,7 +222,7 @@ export function createStarters(
     return stream
   }
   const buildSweeper = (options: RelayOptions): FunctionCode<ScheduledEvent> => {
-    // Created in any case, so that wrong options throw at once.
+    // Create the sweeper up front, even if this instance goes unused, so that invalid options throw immediately.
     const sweeper = createSweeper(options)
     if (options.hints !== undefined) return sweeper
     const hints = createSweeperHints(connection, () => hintUrls)
@@ -221,7 +243,8 @@ export function createStarters(
         if (consumer === given) onFunction()
         const setTakes = router.add(createSqsPublisher({ client: sqs, queueUrl: queue.url }))
         const runner = runnerOf(consumer, connection)
-        // A function that fails without messages gets every event, and shows its error then.
+        // Discover the consumer's event types by invoking it with an empty batch. If that fails, route every event to
+        // the consumer, so that its error surfaces on the first delivery.
         const takes = await askConsumer(runner, clock).catch(() => 'everything' as const)
         if (takes !== 'everything') outlines.push(takes)
         await setTakes(takes)
@@ -290,7 +313,10 @@ const isOptions = (consumer: FunctionCode<SqsEvent> | HandlersStart): consumer i
 const isConsumer = (consumer: FunctionCode<SqsEvent> | HandlersStart): boolean =>
   typeof consumer === 'function' || ['handlers', 'createRunner'].some((member) => member in Object(consumer))
 
-/** Beside the user's own function, released versions ignored all other options. */
+/**
+ * Chooses the option validator. If the user passes their own Lambda function, unknown options only cause a warning,
+ * because earlier releases ignored them in that case.
+ */
 function checkFor(own: unknown): typeof checkOptions {
   return own === undefined ? checkOptions : checkOptionsLeniently
 }
@@ -309,8 +335,8 @@ function watchPendingRows(client: DynamoDBClient, tableName: string): Source {
 }
 
 /**
- * Reads when rows are due, in ms since 1970. `shards`: how their shard begins. Scans the index, which is small in
- * tests.
+ * Returns the due times, in epoch milliseconds, of the outbox rows whose `shard` attribute starts with the prefix
+ * `shards`. Scans the whole GSI, which is small in tests.
  */
 export async function readDues(client: DynamoDBClient, TableName: string, shards: string): Promise<readonly number[]> {
   const dues: number[] = []

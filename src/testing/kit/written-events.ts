@@ -4,7 +4,10 @@ import { bodyOf } from '../../table/read-row.ts'
 import { type LocalAwsConnection, streamArnOf } from '../lambda/connection.ts'
 import { openStream } from '../lambda/stream-source.ts'
 
-/** Reads the stream of the outbox table, because only the stream knows the order in which its rows were written. */
+/**
+ * Returns all events that were written to the outbox, in order. It reads the table's stream, because a Scan would not
+ * return the rows in write order.
+ */
 export async function readWrittenEvents({
   address,
   dynamo,
@@ -16,7 +19,7 @@ export async function readWrittenEvents({
   for (let records = await stream.read(); records.length > 0; records = await stream.read()) {
     for (const { dynamodb } of records) {
       const content = readBody(bodyOf(dynamodb.NewImage?.['body']) ?? '')
-      // Each later change of a row has its event again.
+      // Deduplicate by source and id, because each update of a row produces another stream record with the same event.
       if (content.ok) events.set(`${content.event.source} ${content.event.id}`, content.event)
     }
   }

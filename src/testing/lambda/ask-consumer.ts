@@ -4,7 +4,10 @@ import type { SqsEvent } from '../lambda-events.ts'
 import type { Takes } from '../type-router.ts'
 import { createFunction, type Runner } from './function.ts'
 
-/** Learns what a consumer takes, from an invocation without messages. Rejects if that invocation fails. */
+/**
+ * Discovers which event types a consumer subscribes to, by invoking it with an empty SQS batch. Rejects if the function
+ * throws an error.
+ */
 export async function askConsumer(runner: Runner<SqsEvent>, clock: Clock): Promise<Takes> {
   let takes: Takes = 'everything'
   const report = (said: Report): void => {

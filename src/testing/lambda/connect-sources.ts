@@ -71,7 +71,7 @@ type ConnectDependencies = {
   readonly findQueue: (urlOrName: string) => LocalQueue
   readonly onActivity: () => void
   readonly onError: (functionName: string, error: unknown) => void
-  /** Returns what takes the reports of one function. */
+  /** Creates the callback through which one consumer function reports its handlers and commits. */
   readonly reporter: () => Reporter
   /** Registers a source, so that `idle` waits for it and `stop` stops it. */
   readonly keep: <Kind extends Source>(source: Kind) => Kind
@@ -143,7 +143,9 @@ function checkFilters(filter: FilterPattern | readonly FilterPattern[] | undefin
     checkFilter(pattern)
 }
 
-/** Local engines write their own name instead of a Region. */
+/**
+ * Replaces the Region in a stream ARN with `LOCAL_REGION`, because DynamoDB emulators put their own name in that field.
+ */
 function inLocalRegion(arn: string): string {
   return arn.split(':').with(3, LOCAL_REGION).join(':')
 }

@@ -9,7 +9,8 @@ import { LOCAL_ACCOUNT, LOCAL_REGION } from '../lambda-events.ts'
 import { withoutProfiles } from '../profiles.ts'
 
 /**
- * What another process needs to connect to a local AWS: `address` of `startLocalAws`. It can be sent as JSON.
+ * The endpoints, table names and clock settings that another process needs to connect to the local AWS services.
+ * `startLocalAws` returns them as `address`, which you can serialize as JSON.
  * @opaque
  */
 export type LocalAwsAddress = {
@@ -39,8 +40,8 @@ export type LocalAwsConnection = {
 }
 
 /**
- * Connects to a local AWS that another process has started. In a module that `processFunction` runs, you need no
- * argument.
+ * Connects to the local DynamoDB and SQS that `startLocalAws` has started in another process. In a module that
+ * `processFunction` runs, you can omit `address`, because it is read from the environment.
  */
 export function connectLocalAws(address: LocalAwsAddress = addressFromEnvironment()): LocalAwsConnection {
   checkOptionsLeniently('connectLocalAws', address, ADDRESS)
@@ -59,8 +60,8 @@ export function connectLocalAws(address: LocalAwsAddress = addressFromEnvironmen
 export const DEAD_LETTER_QUEUE = 'dead-letters.fifo'
 
 /**
- * The environment for another process: the address, and the variables of the AWS SDK, `createOutbox` and
- * `createConsumer`.
+ * Returns the environment variables that connect another process to the local services. They configure
+ * `connectLocalAws`, the AWS SDK, `createOutbox` and `createConsumer`.
  */
 export function connectionEnvironment(address: LocalAwsAddress): Record<string, string> {
   return {

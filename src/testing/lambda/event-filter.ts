@@ -19,8 +19,8 @@ export type FilterRule =
   | { readonly 'anything-but': string | readonly string[] | { readonly prefix: string } | { readonly suffix: string } }
 
 /**
- * Whether a record matches at least one pattern. All fields of a pattern must match. `checkFilter` refuses rules that
- * this does not support.
+ * Returns true if the record matches all fields of at least one pattern, or if there are no patterns. Call
+ * `checkFilter` first to reject unsupported rules.
  */
 export function matchesFilter(record: unknown, patterns: readonly FilterPattern[]): boolean {
   return patterns.length === 0 || patterns.some((pattern) => matchesPattern(record, pattern))

@@ -8,11 +8,11 @@ export type Invocation<Event> = {
   readonly event: Event
   readonly functionName: string
   readonly requestId: string
-  /** When it times out, in ms since 1970. */
+  /** When the invocation times out, in epoch milliseconds. */
   readonly deadline: number
-  /** Aborts when the invocation ends, also at the deadline. */
+  /** Aborts when the invocation finishes or times out. */
   readonly ended: AbortSignal
-  /** Gets what a consumer says about itself and its commits. */
+  /** The callback through which a consumer reports its handlers and commits to the test kit. */
   readonly report?: Reporter | undefined
 }
 
@@ -36,7 +36,7 @@ export type InvokeOutcome =
 
 export type FunctionOptions = {
   readonly name?: string
-  /** In ms of the local clock. Default: 30,000. */
+  /** The function's timeout, in milliseconds on the test kit's clock. Default: 30,000. */
   readonly timeoutMs?: number
   /** How many invocations can run at the same time. More are throttled. Default: 1000. */
   readonly concurrency?: number
@@ -64,11 +64,11 @@ type Dependencies<Event> = {
 }
 
 /**
- * Creates a function with the timeout and concurrency limit of Lambda. Event and response are converted to JSON and
- * back. `invoke` never rejects.
+ * Emulates a Lambda function, including its timeout and concurrency limit. The event and the response make a round trip
+ * through JSON. `invoke` never rejects.
  *
- * After a timeout, a handler in this process cannot be stopped. It continues beside the next invocation. If that
- * matters, use {@link processFunction}, whose process is killed.
+ * An in-process handler cannot be stopped at the timeout, so it keeps running concurrently with the next invocation. If
+ * that matters, use {@link processFunction}, which kills the handler's process.
  */
 export function createFunction<Event>(
   options: FunctionOptions,

@@ -15,12 +15,13 @@ export type ProcessFunctionOptions = {
   readonly module: URL | string
   /** The name of the export. Default: `handler`. */
   readonly export?: string
-  /** Added to this process's environment. */
+  /** Extra environment variables for the child processes, which also inherit `process.env`. */
   readonly env?: Readonly<Record<string, string>>
   /** Arguments for `node` itself. */
   readonly nodeArgs?: readonly string[]
   /**
-   * Gets the output of the handler, and the id of the latest request in its process. Default: this process prints it.
+   * Receives the handler's stdout and stderr, with the request id of the latest invocation in that child process.
+   * Default: the output is printed to the parent's stdout and stderr.
    */
   readonly onOutput?: (text: string, requestId?: string) => void
 }
@@ -40,7 +41,7 @@ export type ProcessFunction = {
   readonly running: () => readonly number[]
 }
 
-/** What `dev` needs beyond Lambda. */
+/** Extra settings for the `dev` command, which have no equivalent in Lambda. */
 type DevSettings = {
   /** How many invocations share a process. */
   readonly perProcess: number
@@ -50,13 +51,16 @@ type DevSettings = {
 
 type Sandbox = {
   readonly child: ChildProcess
-  /** The latest request. It stays after the response, because some output comes later. */
+  /**
+   * The request id of the latest invocation. It is kept after the response, so that late output can still be attributed
+   * to that invocation.
+   */
   requestId?: string
-  /** How many invocations it runs, or is about to run. */
+  /** The number of invocations that this process is running, or is about to run. */
   taken: number
   /** Resolves when the process has tried to import the module. If that failed, the first invocation reports the error. */
   readonly loaded: Promise<void>
-  /** Who waits for an answer, by the id of the request. */
+  /** The callbacks that are waiting for a response from the child process, by request id. */
   readonly waiting: Map<string, (answer: Answer) => void>
   /** Resolves with the reason when the process has ended. */
   readonly gone: Promise<string>
@@ -168,7 +172,10 @@ function startSandbox(
 }
 
 type Answer = {
-  /** Comes before the answer, so that a crash does not lose it. */
+  /**
+   * A consumer's report about its handlers or commits. It is sent in a separate message before the response, so that it
+   * arrives even if the process then crashes.
+   */
   readonly report?: Report
   readonly response?: unknown
   readonly error?: { readonly name: string; readonly message: string }

@@ -2,8 +2,9 @@ import { CONSUMER_MARK, DEV_VARIABLE } from '../../deployment/settings.ts'
 import { REPORT } from '../../handler/local-report.ts'
 
 /**
- * Only for `dev`. It names each file before it is loaded, and says which invocation has printed a text. Node before 22.15
- * has no hooks, and knows only the files of CommonJS.
+ * Extra code for the child processes of the `dev` command. It reports each loaded file to the parent process, and tags
+ * stdout and stderr output with the invocation's request id. Node before 22.15 lacks `registerHooks`, so there only
+ * CommonJS files are reported.
  */
 const FOR_DEV = `
 const tell = (file) => /[\\\\/]node_modules[\\\\/]/.test(file) || process.send({ file })
@@ -27,8 +28,8 @@ for (const stream of [process.stdout, process.stderr]) {
 `
 
 /**
- * The code of a child process. It is text for `node -e`, because a bundle has no other files. The process ends when its
- * parent ends.
+ * Returns the script that runs a Lambda handler in a child process. It is a string for `node -e`, because a separate
+ * file would be missing if this package is bundled. The child exits when its parent does.
  */
 export const processRunner = (isDev: boolean): string => `
 const [url, name] = process.argv.slice(1)

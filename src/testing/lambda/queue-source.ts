@@ -19,11 +19,16 @@ import { failureItems } from './stream-batches.ts'
 export type QueueSettings = {
   /** 1–10. Default: 10. */
   readonly batchSize?: number
-  /** How long to collect messages for a batch, in ms of the local clock. Only for standard queues. Default: 0. */
+  /**
+   * How long to collect messages for a batch, in milliseconds on the test kit's clock. Only for standard queues.
+   * Default: 0.
+   */
   readonly windowMs?: number
-  /** How many invocations can run at the same time. Default: 5, with which Lambda starts. */
+  /**
+   * The maximum number of concurrent invocations. Default: 5, which is Lambda's initial concurrency for an SQS queue.
+   */
   readonly maxConcurrency?: number
-  /** Whether `idle` waits for messages whose delay is not over. Default: true. */
+  /** Whether the test kit's `idle` also waits for messages whose `DelaySeconds` have not elapsed yet. Default: true. */
   readonly awaitsDelayed?: boolean
   /** Whether the function returns the messages that failed. Default: false. */
   readonly reportBatchItemFailures?: boolean
@@ -47,11 +52,12 @@ type QueueSourceDependencies = {
 const THROTTLE_RETRY_MS = 100
 
 /**
- * Passes the messages of a queue to a function, like Lambda. A batch can contain several groups, and several messages
- * of a group in order. A group is never in two batches at the same time.
+ * Emulates a Lambda event source mapping for SQS. A batch can contain several message groups, each in order. A FIFO
+ * message group is never in two batches at the same time.
  *
- * Messages that succeeded are deleted. The others come back after their visibility timeout, also if the function threw
- * an error or timed out. A throttled batch is retried until then. That counts as one receive.
+ * Successful messages are deleted. All others are redelivered after their visibility timeout, including after a
+ * function error or timeout. A throttled invocation is retried until the visibility timeout expires, without increasing
+ * the receive count.
  */
 export function createQueueSource(settings: QueueSettings, deps: QueueSourceDependencies): QueueSource {
   const { clock, queue, function: target, onActivity } = deps
@@ -74,7 +80,8 @@ export function createQueueSource(settings: QueueSettings, deps: QueueSourceDepe
 
   const run = async (messages: readonly StoredMessage[]): Promise<void> => {
     const event = { Records: messages.map((message) => toSqsRecord(message, queue.arn)) }
-    // A message that comes back while the function runs gets a new handle. This batch must use the old one.
+    // Capture the receipt handles now. A message that is redelivered while the function runs gets a new handle, which
+    // this batch must not use.
     const handles = new Map(event.Records.map(({ messageId, receiptHandle }) => [messageId, receiptHandle]))
     const outcome = await invoke(messages, event)
     const response = outcome.status === 'ok' ? outcome.response : undefined
@@ -166,8 +173,9 @@ function filterView(message: StoredMessage, arn: string): object {
 }
 
 /**
- * Returns the messages to delete after the function has answered. An invalid or unknown identifier keeps the whole
- * batch. No response, or an empty list, deletes the whole batch.
+ * Returns the ids of the messages to delete, given the function's partial batch response. As in Lambda, an invalid or
+ * unknown `itemIdentifier` fails the whole batch, and an empty response or failure list means that all messages
+ * succeeded.
  */
 export function judgeQueueResponse(messageIds: readonly string[], response: unknown): string[] {
   const failed = failureItems(response)

@@ -1,6 +1,7 @@
 /**
- * The arguments of Node for CommonJS code that loads a user's file. The threads and child processes of that file inherit
- * Node's arguments. So the code takes itself out of them, and there is no `--input-type`, with which they would not start.
+ * Returns the `node` arguments that run `code`, a CommonJS script that loads a user's file. Worker threads and child
+ * processes started by that file inherit `process.execArgv`, so the script first removes its own `-e` argument from
+ * that list. `--input-type` is omitted, because they would fail to start if they inherited it.
  */
 export function scriptArguments(code: string): readonly string[] {
   return ['-e', `process.execArgv.splice(-2);${code}`]

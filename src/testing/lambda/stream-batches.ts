@@ -11,7 +11,7 @@ import type { InvokeOutcome, LocalFunction } from './function.ts'
 export type StreamSettings = {
   /** 1–10,000. Default: 100. */
   readonly batchSize?: number
-  /** How long to collect records for a batch, in ms of the local clock. Default: 0. */
+  /** How long to collect records for a batch, in milliseconds on the test kit's clock. Default: 0. */
   readonly windowMs?: number
   /** Records that match no pattern are skipped. Default: no filter. */
   readonly filter?: FilterPattern | readonly FilterPattern[]
@@ -19,7 +19,9 @@ export type StreamSettings = {
   readonly parallelization?: number
   /** After this many retries, the records of a failed batch are discarded. −1: no limit. Default: −1. */
   readonly maxRetries?: number
-  /** Older records are discarded, in ms of the local clock. Default: no limit. */
+  /**
+   * The maximum record age, in milliseconds on the test kit's clock. Older records are discarded. Default: no limit.
+   */
   readonly maxAgeMs?: number
   /** Whether a failed batch is split into halves. Default: false. */
   readonly bisect?: boolean
@@ -59,8 +61,9 @@ const FIRST_RETRY_MS = 100
 const LONGEST_RETRY_MS = 30_000
 
 /**
- * Runs one batch at a time. The next one starts when this one has succeeded or was discarded. The delay between retries
- * doubles from 100 ms to 30 s of the local clock. A throttled batch does not count as a retry.
+ * Passes stream records to the function one batch at a time. The next batch starts once the current batch has succeeded
+ * or been discarded. Retries use exponential backoff, from 100 ms to 30 s on the test kit's clock. Throttled
+ * invocations do not count toward `maxRetries`.
  */
 export function createStreamLane(
   settings: StreamSettings,
@@ -91,7 +94,10 @@ export function createStreamLane(
   const pause = (tries: number): Promise<void> =>
     clock.sleep(Math.min(LONGEST_RETRY_MS, FIRST_RETRY_MS * 2 ** tries), stopped).catch(() => {})
 
-  /** Runs one attempt. Returns the attempts that must follow. */
+  /**
+   * Invokes the function once for a batch. Returns the batches to try next: a retry, the two halves of a bisected
+   * batch, or none.
+   */
   const attemptOnce = async (given: BatchTry): Promise<readonly BatchTry[]> => {
     const attempt = dropExpired(given)
     if (attempt.records.length === 0) return []
@@ -123,7 +129,7 @@ export function createStreamLane(
   }
 
   const drain = async (): Promise<void> => {
-    // Waits one iteration of the event loop, so that records that are pushed together are in one batch.
+    // Yield for one microtask, so that records that are pushed synchronously end up in the same batch.
     await null
     while (waiting.length > 0 && !stopped.aborted) {
       if (windowMs > 0 && waiting.length < batchSize) await clock.sleep(windowMs, stopped).catch(() => {})
@@ -166,8 +172,9 @@ type StreamVerdict =
   | { readonly status: 'partial'; readonly from: bigint }
 
 /**
- * Lambda continues at the lowest sequence number that the function has returned. An invalid or unknown identifier fails
- * the whole batch. No response, or an empty list, means success.
+ * Interprets a partial batch response as Lambda does for streams: processing resumes at the lowest failed sequence
+ * number. An invalid or unknown `itemIdentifier` fails the whole batch. An empty response or failure list means
+ * success.
  */
 export function judgeStreamResponse(batch: readonly StreamRecord[], response: unknown): StreamVerdict {
   const items = failureItems(response)
@@ -206,14 +213,20 @@ type RetryRules = {
 
 type NextStep =
   | { readonly step: 'done' }
-  /** Try these one after the other. `split`: at once. Otherwise wait first. */
+  /**
+   * Retry the batches in `attempts`, in order. If `split` is true, the batch was split and is retried immediately.
+   * Otherwise back off first.
+   */
   | { readonly step: 'retry'; readonly attempts: readonly BatchTry[]; readonly split: boolean }
   | { readonly step: 'discard'; readonly records: readonly StreamRecord[] }
 
 /**
- * Decides what to do with a batch. With `bisect`, a failed batch is split into halves. A batch that has failed in part
- * continues at the first failed record. Neither counts as a retry. AWS does not document whether such progress resets
- * the number of retries. Here it does not, which is stricter.
+ * Decides whether a stream batch is done, retried or discarded. A partially failed batch resumes at its first failed
+ * record. With `bisect`, a completely failed batch is split in half, and a retry of a smaller batch does not count
+ * toward `maxRetries`.
+ *
+ * AWS does not document whether such progress resets the retry count. This emulation assumes the stricter behavior, and
+ * does not reset it.
  */
 export function nextStep(attempt: BatchTry, verdict: StreamVerdict, { maxRetries, bisect }: RetryRules): NextStep {
   const { records, retries } = attempt

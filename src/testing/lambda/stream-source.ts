@@ -25,13 +25,16 @@ type StreamSourceDependencies = {
 const SHORTEST_POLL_MS = 2
 const LONGEST_POLL_MS = 20
 
-/** Waits four times as long as the last read took. So a slow engine spends at most a fifth of its time on reads. */
+/**
+ * After an empty stream read, pause four times as long as the read took, up to `LONGEST_PAUSE_MS`. A slow DynamoDB
+ * emulator then spends only about a fifth of its time serving these polls.
+ */
 const PAUSE_PER_READ = 4
 const LONGEST_PAUSE_MS = 200
 
 /**
- * Reads a stream and passes its records to a function, like Lambda. It polls every 2 to 20 ms of real time, or less
- * often if the engine is slow, as it is with long streams.
+ * Emulates a Lambda event source mapping for a DynamoDB stream. It polls every 2 to 20 ms of real time, or less often
+ * if the DynamoDB emulator responds slowly, which happens with long streams.
  */
 export function createStreamSource(settings: StreamSettings, deps: StreamSourceDependencies): StreamSource {
   const { clock, reader, onActivity } = deps
@@ -53,7 +56,10 @@ export function createStreamSource(settings: StreamSettings, deps: StreamSourceD
     return raw.length
   }
 
-  /** Returns the number of records. Undefined if the read failed. Then it is tried again. */
+  /**
+   * Reads from the stream once, and returns the number of records. Returns undefined if the read failed, which the
+   * polling loop then retries.
+   */
   const tryRead = async (): Promise<number | undefined> => {
     try {
       const count = await readOnce()
@@ -91,7 +97,8 @@ export function createStreamSource(settings: StreamSettings, deps: StreamSourceD
       return waiting === 0 ? broken : [...broken, `${waiting} stream records for ${deps.function.name}`]
     },
     catchUp: async () => {
-      // After an empty read that started after this call, all earlier records have been read.
+      // Wait until a read that starts after this point returns no records. That proves that all earlier records have
+      // been read.
       const from = reads
       while (emptySince <= from && failure === undefined && !stopped.signal.aborted) await realSleep(1)
     },
@@ -108,7 +115,10 @@ export function createStreamSource(settings: StreamSettings, deps: StreamSourceD
   }
 }
 
-/** Records of one item always use the same lane, so they stay in order. */
+/**
+ * Assigns a record to one of the concurrent batch processors (lanes) by hashing its key, so that the records of one
+ * item stay in order.
+ */
 function laneOf(record: StreamRecord, lanes: number): number {
   if (lanes === 1) return 0
   const keys = Object.entries(record.dynamodb.Keys).sort(([a], [b]) => (a < b ? -1 : 1))
@@ -116,8 +126,9 @@ function laneOf(record: StreamRecord, lanes: number): number {
 }
 
 /**
- * Local engines write the machine's time into records, in whole seconds. This converts it to the local clock. A record
- * that is less than two seconds old gets the current time.
+ * Converts a record from the DynamoDB Streams API to Lambda's format, and translates its timestamp from the system
+ * clock to the test kit's clock. The emulator rounds timestamps to whole seconds, so a record that is less than two
+ * seconds old is treated as just created.
  */
 function toLambda(raw: RawStreamRecord, { clock, speed, streamArn }: StreamSourceDependencies): StreamRecord {
   const { Keys, NewImage, OldImage, SequenceNumber, ApproximateCreationDateTime, StreamViewType } = raw.dynamodb
@@ -151,7 +162,10 @@ export type RawStreamRecord = {
 }
 
 type StreamReader = {
-  /** Returns the new records, up to 1,000 per shard, in order. After an error, the next call returns them. */
+  /**
+   * Returns the new records in order, up to 1,000 per shard. If reading a shard fails, the next call resumes from the
+   * same position.
+   */
   readonly read: () => Promise<RawStreamRecord[]>
 }
 

@@ -8,18 +8,18 @@ import type { SqsFault, WireEntry } from './sqs-rules.ts'
 import { createSqsService, type SqsService } from './sqs-server.ts'
 
 export type FakeSqsOptions = {
-  /** The clock to use. Default: one that stands still. */
+  /** The clock to use. Default: a clock that never advances. */
   readonly clock?: Clock
   /** The name of the queue. With `.fifo` at the end, it is a FIFO queue. Default: `queue.fifo`. */
   readonly queueName?: string
   /** The attributes of the queue, as in `CreateQueue`. */
   readonly attributes?: Readonly<Record<string, string>>
   /**
-   * Returns an error for a whole request, such as an outage, a throttle or a missing permission. Called before the
-   * request runs.
+   * Called before each request. Return an error to fail the whole request, for example to simulate an outage,
+   * throttling or a missing permission.
    */
   readonly failRequest?: (action: string) => SqsFault | undefined
-  /** Returns an error for a single message that is valid. */
+  /** Called for each sent message that passes validation. Return an error to reject only that message. */
   readonly refuseEntry?: (entry: WireEntry) => SqsFault | undefined
 }
 
@@ -32,7 +32,7 @@ const OPTIONS = {
 } satisfies Record<keyof FakeSqsOptions, true>
 
 export type FakeSqs = {
-  /** A real client whose requests are answered in memory. It does not retry. */
+  /** A real SDK client whose requests are handled in memory. Retries are disabled. */
   readonly client: SQSClient
   readonly queueUrl: string
   readonly deadLetterUrl: string
@@ -45,8 +45,8 @@ export type FakeSqs = {
 const ENDPOINT = 'http://sqs.invalid'
 
 /**
- * Creates a queue and its dead-letter queue in memory, without a server. It is as strict as the SQS of `startLocalAws`,
- * and it can also refuse valid requests.
+ * Creates an in-memory SQS queue and its dead-letter queue, without a server. It validates requests like the SQS server
+ * of `startLocalAws`. You can also inject failures with `failRequest` and `refuseEntry`.
  */
 export function createFakeSqs(options: FakeSqsOptions = {}): FakeSqs {
   checkOptions('createFakeSqs', options, OPTIONS)

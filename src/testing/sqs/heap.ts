@@ -1,9 +1,9 @@
-/** A set that knows its first item. Each change takes logarithmic time. */
+/** A priority queue that can also delete any item. Adding and deleting take logarithmic time. */
 type Heap<Item> = {
   readonly first: () => Item | undefined
-  /** Adds an item. To change what it is sorted by, delete it first. */
+  /** Adds an item. Its rank is computed only here, so to change the rank, delete the item and add it again. */
   readonly add: (item: Item) => void
-  /** False if it did not have the item. */
+  /** Removes an item. Returns false if the item was not in the heap. */
   readonly delete: (item: Item) => boolean
   readonly has: (item: Item) => boolean
   readonly size: () => number

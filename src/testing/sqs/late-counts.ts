@@ -3,15 +3,18 @@ import type { QueueDepth } from './queue-state.ts'
 
 type LateCounts = {
   readonly setLag: (ms: number) => void
-  /** Call it after each change of the queue. */
+  /** Takes a snapshot of the queue's message counts. Call it after each change to the queue. */
   readonly record: () => void
   readonly read: () => QueueDepth
 }
 
-/** The counts that `GetQueueAttributes` reports. On AWS, they can be out of date for a minute or longer. */
+/**
+ * Simulates the lag of the approximate message counts in `GetQueueAttributes`. On AWS, they can be out of date for a
+ * minute or longer.
+ */
 export function createLateCounts(now: () => number, depth: () => QueueDepth): LateCounts {
   let lagMs = 0
-  /** Oldest first. */
+  /** Snapshots of the queue's message counts, oldest first. */
   let history: { readonly at: number; readonly depth: QueueDepth }[] = []
   return {
     setLag: (ms) => {

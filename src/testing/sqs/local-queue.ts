@@ -36,7 +36,7 @@ export type LocalQueueInfo = {
   readonly deadLetterArn?: string
 }
 
-/** Direct access to a queue, without requests. */
+/** Lets a test inspect and change a local queue directly, without going through the SDK client. */
 export type LocalQueue = {
   readonly name: string
   readonly url: string
@@ -68,8 +68,8 @@ export type LocalQueue = {
    */
   readonly setCountLag: (ms: number) => void
   /**
-   * When the next hidden message becomes visible, after `since`. Pass the time before your last `receive`. Otherwise
-   * you miss messages that became visible in between.
+   * Returns the time after `since` at which an in-flight or delayed message next becomes visible. Pass a timestamp from
+   * just before your last `receive`, so that you do not miss a message that has become visible since then.
    * @hidden
    */
   readonly nextVisibleAt: (since: number) => number | undefined
@@ -84,11 +84,16 @@ export type LocalQueue = {
 type MessageIds = Pick<StoredMessage, 'messageId' | 'sequenceNumber'>
 
 type AcceptedMessage = MessageIds & {
-  /** False for a duplicate. Then the ids are those of the first message. */
+  /**
+   * False if the message was dropped as a duplicate. The message id and sequence number then belong to the original
+   * message.
+   */
   readonly isNew: boolean
 }
 
-/** A message keeps these values in the dead-letter queue. */
+/**
+ * The original message id and the source queue's ARN, which a message carries when it moves to the dead-letter queue.
+ */
 type MovedMessage = Pick<StoredMessage, 'messageId' | 'deadLetterSource'>
 
 type QueueOptions = {
@@ -129,7 +134,8 @@ function createLocalQueue({ name, url, arn, attributes: initial, clock, findByAr
   }
   let accepted = 0
   let isDown = false
-  // Tests skip weeks to reach a timer. So the 4 days that SQS has by default do not apply.
+  // Messages expire only if a retention period was set explicitly. SQS's default of 4 days would delete them when a
+  // test skips the clock weeks ahead to fire a timer.
   let retention = initial['MessageRetentionPeriod']
 
   const counts = createLateCounts(clock.now, () => kept().depth(clock.now()))
@@ -140,7 +146,7 @@ function createLocalQueue({ name, url, arn, attributes: initial, clock, findByAr
   }
   const visibilityMs = (): number => Number(attributes['VisibilityTimeout']) * 1000
 
-  /** The messages, without those whose retention has ended. */
+  /** Deletes the messages whose retention period has ended, and returns the queue's state. */
   const kept = (): typeof state => {
     if (retention !== undefined) state.expire(clock.now() - Number(retention) * 1000)
     return state
@@ -176,7 +182,10 @@ function createLocalQueue({ name, url, arn, attributes: initial, clock, findByAr
     return { ...ids, isNew: true }
   }
 
-  /** The message id becomes the deduplication id, so that the dead-letter queue drops no message as a duplicate. */
+  /**
+   * Moves a message to the dead-letter queue. Its message id is used as the deduplication id, so that the DLQ does not
+   * drop it as a duplicate of another message.
+   */
   const moveTo = (target: LocalQueue, { messageId, body, attributes: MessageAttributes, groupId }: StoredMessage) =>
     target.accept(
       { MessageBody: body, MessageAttributes, MessageGroupId: groupId, MessageDeduplicationId: messageId },
@@ -283,7 +292,7 @@ function parsePolicy(text: string | undefined): RedrivePolicy | undefined {
   return text ? (JSON.parse(text) as RedrivePolicy) : undefined
 }
 
-/** SQS allows 80 characters, and `-dead.fifo` may be added. */
+/** Names are limited to 70 characters, so that the DLQ's suffix `-dead.fifo` still fits within SQS's limit of 80. */
 const QUEUE_NAME = /^[\w-]{1,70}(\.fifo)?$/
 
 const OPTIONS = {

@@ -2,7 +2,7 @@ import { omitUndefined } from '../../base/options.ts'
 import type { StoredMessage } from './queue-state.ts'
 import type { WireEntry } from './sqs-rules.ts'
 
-/** @deprecated Give `accept` the members of `SendMessage`, such as `MessageBody`. */
+/** @deprecated Call `LocalQueue.accept` with the fields of a `SendMessage` request instead, such as `MessageBody`. */
 export type PlainMessage = Omit<StoredMessage, 'sentAt' | 'visibleAt' | 'receiveCount'> & {
   readonly delaySeconds?: number
 }

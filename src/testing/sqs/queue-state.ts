@@ -1,15 +1,18 @@
 import { createHeap } from './heap.ts'
 import type { WireAttribute } from './sqs-rules.ts'
 
-/** A message in a queue. Times are in ms since 1970. */
+/** A message in a queue. Times are in epoch milliseconds. */
 export type StoredMessage = {
   readonly messageId: string
   readonly body: string
   readonly md5OfBody: string
   readonly attributes: Readonly<Record<string, WireAttribute>>
-  /** Messages of a group keep their order in a FIFO queue. In a standard queue, a group can be a tenant. */
+  /**
+   * The `MessageGroupId`. A FIFO queue delivers a group's messages in order. In a standard queue, it identifies a
+   * tenant for SQS fair queues.
+   */
   readonly groupId?: string | undefined
-  /** This and the next one: only in FIFO queues. */
+  /** `deduplicationId` and `sequenceNumber` are set only in FIFO queues. */
   readonly deduplicationId?: string | undefined
   readonly sequenceNumber?: string | undefined
   readonly sentAt: number
@@ -40,9 +43,12 @@ type QueueState = {
   readonly delete: (handle: string, now: number) => HandleResult
   readonly changeVisibility: (handle: string, visibilityMs: number, now: number) => HandleResult
   readonly depth: (now: number) => QueueDepth
-  /** When the next hidden message becomes visible. A time in the past if one has since then. Undefined if there is none. */
+  /**
+   * Returns when the next in-flight or delayed message becomes visible, or undefined if there is none. If a message has
+   * already become visible after `since`, returns that past time.
+   */
   readonly nextVisibleAt: (since: number) => number | undefined
-  /** Deletes the messages that were sent at this time or before it, also hidden ones. */
+  /** Deletes all messages that were sent at or before `sentUntil`, including in-flight and delayed messages. */
   readonly expire: (sentUntil: number) => void
   readonly purge: () => void
 }
@@ -60,33 +66,42 @@ export type QueueDepth = { readonly visible: number; readonly invisible: number;
 
 const LONGEST_INVISIBLE_MS = 12 * 3_600_000
 
-/** `number` says in which order the groups have begun. */
+/** A message group. `number` increases with each new group, so that older groups are delivered first. */
 type Group = { readonly id: string; readonly number: number; readonly messages: StoredMessage[] }
 
-/** Higher than the number of any group. */
+/**
+ * An offset that is larger than any group's `number`. Adding it sorts a group that is being redelivered after all
+ * groups that have not been received yet.
+ */
 const AFTER_NEW_GROUPS = 2 ** 48
 
 /**
- * Keeps the messages of a queue by the rules of SQS. In a FIFO queue, a group is blocked from its first hidden
- * message on. The visible messages before it can be received together, in order. In a standard queue, each message
- * counts as a separate group.
+ * Stores a queue's messages, and implements SQS's visibility and ordering rules. In a FIFO queue, an in-flight or
+ * delayed message blocks all later messages of its group. The visible messages before it can be received together, in
+ * order. In a standard queue, each message is treated as its own group.
  *
- * A call looks only at the messages that it changes, so a large backlog does not slow it down.
+ * Each operation touches only the messages that it changes, so a large backlog does not slow it down.
  */
 export function createQueueState({ fifo }: { readonly fifo: boolean }): QueueState {
   const groups = new Map<string, Group>()
   const handles = new Map<string, StoredMessage>()
   const spent = new Set<string>()
   const all = createHeap<StoredMessage>(({ sentAt }) => sentAt)
-  /** Each new `visibleAt` puts its message here, until `showUntil` has passed that time. */
+  /**
+   * The in-flight and delayed messages, ordered by `visibleAt`. `showUntil` removes a message once that time has
+   * passed.
+   */
   const hidden = createHeap<StoredMessage>(({ visibleAt }) => visibleAt)
-  /** The groups whose first message is visible. One that comes back follows those that were never received. AWS does not promise this. */
+  /**
+   * The message groups whose first message is visible, in delivery order. In a FIFO queue, groups that are being
+   * redelivered come after groups that have not been received yet. Real SQS does not guarantee this order.
+   */
   const open = createHeap<Group>(({ number, messages }) =>
     fifo && messages[0]?.receiveCount !== 0 ? AFTER_NEW_GROUPS + number : number,
   )
   let begun = 0
   let received = 0
-  /** The hidden messages that were never received. */
+  /** The number of delayed messages, which are not visible yet and have never been received. */
   let delayed = 0
   /** When a message last became visible. */
   let shownAt = Number.NEGATIVE_INFINITY
@@ -97,7 +112,10 @@ export function createQueueState({ fifo }: { readonly fifo: boolean }): QueueSta
     groups.set(id, group)
     return group
   }
-  /** Call it after a change of the group's first message. */
+  /**
+   * Updates whether the group is available for receiving. Call it whenever the group's first message is removed or
+   * changes visibility.
+   */
   const reopen = (group: Group): void => {
     const [head] = group.messages
     open.delete(group)
@@ -148,7 +166,10 @@ export function createQueueState({ fifo }: { readonly fifo: boolean }): QueueSta
     hide(message, now + visibilityMs)
     handles.set(message.handle, message)
   }
-  /** Takes the visible messages at the start of a group. That leaves it hidden or empty, if `max` is not 0. */
+  /**
+   * Receives up to `max` visible messages from the front of a group. Unless `max` is 0, the group is then empty or
+   * blocked by an in-flight or delayed message.
+   */
   const takeFrom = ({ messages }: Group, max: number, request: ReceiveRequest): StoredMessage[] => {
     const taken: StoredMessage[] = []
     for (let next = messages[0]; next && !hidden.has(next) && taken.length < max; next = messages[taken.length]) {

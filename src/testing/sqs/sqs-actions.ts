@@ -15,7 +15,7 @@ import {
   type WireEntry,
 } from './sqs-rules.ts'
 
-/** The answer to a request: a JSON body, or an error. */
+/** The response to an SQS request: a JSON body, or an error. */
 export type SqsAnswer = { readonly body: object } | { readonly fault: SqsFault }
 
 type SqsContext = {
@@ -96,7 +96,7 @@ export function createQueue(queues: QueueRegistry, { QueueName = '', Attributes 
   return { body: { QueueUrl: (known ?? queues.create(QueueName, Attributes)).url } }
 }
 
-/** Returns all queues on one page. */
+/** Implements `ListQueues`, without pagination. */
 export function listQueues(queues: QueueRegistry, { QueueNamePrefix = '' }: SqsInput): SqsAnswer {
   const QueueUrls = queues.all().flatMap(({ name, url }) => (name.startsWith(QueueNamePrefix) ? url : []))
   return { body: QueueUrls.length === 0 ? {} : { QueueUrls } }
@@ -136,7 +136,7 @@ function batch(act: OneMessage, check: typeof sendBatchFault = batchFault): SqsA
   }
 }
 
-/** An entry in `Failed`, in the answer to a batch. */
+/** Builds an entry for the `Failed` list of a batch response. */
 export function failedEntry(Id: string, { code, message, senderFault }: SqsFault): object {
   return { Id, Code: code, Message: message, SenderFault: senderFault }
 }
@@ -150,7 +150,7 @@ function send(queue: LocalQueue, entry: SqsEntry, { refuseEntry }: SqsContext): 
   }
 }
 
-/** Only a FIFO queue refuses an expired handle. */
+/** Implements `DeleteMessage`. A FIFO queue rejects an expired receipt handle, but a standard queue reports success. */
 function deleteMessage(queue: LocalQueue, { ReceiptHandle = '' }: SqsEntry): SqsAnswer {
   const result = queue.delete(ReceiptHandle)
   if (result === 'unknown') return INVALID_HANDLE
@@ -239,7 +239,10 @@ function wireMessage(message: StoredMessage, input: SqsInput): object {
   }
 }
 
-/** Selects members by their names, `All` or a prefix with `.*`. Undefined if none match. */
+/**
+ * Returns the requested attributes, or undefined if none match. Each entry in `names` is an attribute name, `All`, or a
+ * prefix followed by `.*`.
+ */
 function pick<Value>(all: Readonly<Record<string, Value>>, names: readonly string[]): object | undefined {
   const isWanted = (name: string): boolean =>
     names.some(

@@ -2,7 +2,7 @@
 
 export type WireAttribute = { DataType: string; StringValue?: string; BinaryValue?: string }
 
-/** A message as an entry of `SendMessageBatch` has it: `Id`, `MessageBody`, `MessageGroupId` and so on. @opaque */
+/** A message in the format of a `SendMessageBatch` entry: `Id`, `MessageBody`, `MessageGroupId` and so on. @opaque */
 export type WireEntry = {
   Id: string
   MessageBody: string
@@ -29,7 +29,7 @@ const MAX_BATCH_ENTRIES = 10
 const MAX_ATTRIBUTES = 10
 
 const ENTRY_ID = /^[A-Za-z0-9_-]{1,80}$/
-/** Group ids and deduplication ids. */
+/** The valid format of `MessageGroupId` and `MessageDeduplicationId`. */
 const FIFO_ID = /^[\x21-\x7e]{1,128}$/
 const FORBIDDEN = /[^\t\n\r\u{20}-\u{D7FF}\u{E000}-\u{FFFD}\u{10000}-\u{10FFFF}]/u
 
@@ -55,7 +55,7 @@ const OTHER_ATTRIBUTES = [
   'SqsManagedSseEnabled',
 ]
 
-/** Undefined if the attributes of a queue are valid. */
+/** Validates a queue's attributes. Returns the SQS error, or undefined if they are valid. */
 export function attributesFault(attributes: Readonly<Record<string, string>>): SqsFault | undefined {
   const unknown = Object.keys(attributes).find((name) => !(name in RANGES || OTHER_ATTRIBUTES.includes(name)))
   if (unknown !== undefined) return fault('InvalidAttributeName', `Unknown Attribute ${unknown}.`)
@@ -66,7 +66,10 @@ export function attributesFault(attributes: Readonly<Record<string, string>>): S
   return wrong && fault('InvalidAttributeValue', `Invalid value for the parameter ${wrong[0]}.`)
 }
 
-/** Undefined if the batch is valid. Otherwise SQS refuses the whole request. */
+/**
+ * Validates the number and ids of a batch's entries. Returns the error that fails the whole request, or undefined if
+ * the batch is valid.
+ */
 export function batchFault(entries: readonly { readonly Id: string }[]): SqsFault | undefined {
   const ids = entries.map((entry) => entry.Id)
   if (entries.length === 0) return fault('EmptyBatchRequest', 'There should be at least one entry in the request.')
@@ -98,7 +101,7 @@ export function sendBatchFault(entries: readonly WireEntry[], rules: QueueRules)
   return batchFault(entries) ?? (bytes > MAX_BATCH_BYTES ? tooLong : missingId)
 }
 
-/** Undefined if the message is valid. Otherwise SQS refuses only this entry. */
+/** Validates one message. Returns the error that fails only this batch entry, or undefined if the message is valid. */
 export function entryFault(entry: WireEntry, rules: QueueRules): SqsFault | undefined {
   return (
     contentFault(entry, rules) ?? groupFault(entry) ?? (rules.fifo ? fifoFault(entry, rules) : standardFault(entry))

@@ -51,11 +51,11 @@ export async function startSqsServer(clock: Clock): Promise<SqsServer> {
 
 type SqsServiceOptions = {
   readonly clock: Clock
-  /** The start of queue URLs. */
+  /** The base URL from which queue URLs are built. */
   readonly endpoint: string
-  /** Returns an error for a whole request. Called first for every request. */
+  /** Called before each request. Return an error to fail the whole request. */
   readonly refuseRequest: (action: string, input: SqsInput) => SqsFault | undefined
-  /** Returns an error for a single message that is valid. */
+  /** Called for each sent message that passes validation. Return an error to reject only that message. */
   readonly refuseEntry?: ((entry: WireEntry) => SqsFault | undefined) | undefined
 }
 
@@ -68,7 +68,7 @@ type SqsRequest = {
 
 export type SqsService = {
   readonly queues: QueueRegistry
-  /** Never rejects. */
+  /** Handles one SQS request. Never rejects: failures are returned as HTTP error responses. */
   readonly respond: (request: SqsRequest) => Promise<WireAnswer>
 }
 
@@ -116,7 +116,8 @@ function wireAnswer(answer: SqsAnswer): WireAnswer {
   const headers = { 'content-type': 'application/x-amz-json-1.0' }
   if ('body' in answer) return { status: 200, headers, body: answer.body }
   const { code, message, senderFault } = answer.fault
-  // The SDK returns the error name of the older query protocol as `Code`.
+  // The SDK sets `error.Code` from the `x-amzn-query-error` header, which uses the error names of SQS's legacy query
+  // protocol.
   const olderCode = code === 'QueueDoesNotExist' ? 'AWS.SimpleQueueService.NonExistentQueue' : code
   return {
     status: senderFault ? 400 : 503,

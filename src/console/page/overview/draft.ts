@@ -1,15 +1,17 @@
 import type { Answers } from '../../views/api.ts'
 
-/** The fields of the form that an earlier event can fill. */
+/** The form fields that can be prefilled from an earlier event. */
 export type Draft = Readonly<Record<'type' | 'source' | 'group' | 'data', string>>
 
-/** A start for an event of this type, from an `earlier` one. `source` is used if there is none. */
+/** Builds the form's initial values from an `earlier` event. `source` is the fallback if there is no such event. */
 export function draftOf(type: string, earlier: Answers['last-event'], source = 'app'): Draft {
   const { group = '', data = {} } = earlier
   return { type, source: earlier.source ?? source, group, data: JSON.stringify(data, undefined, 2) }
 }
 
-/** The fields that the user has typed: they are not empty, and have none of the values that may be replaced. */
+/**
+ * Returns the fields that the user has edited: those that are not empty, and differ from every draft in `replaceable`.
+ */
 export function typedFields(current: Draft, replaceable: readonly Draft[]): readonly (keyof Draft)[] {
   return (['source', 'group', 'data'] as const).filter(
     (name) => current[name] !== '' && replaceable.every((draft) => draft[name] !== current[name]),

@@ -3,7 +3,7 @@ import { Kinds } from '../kinds.tsx'
 import { EventLink, Failure, groupAddress, nameOf, State, Table, Time, Unchecked, useAbout } from '../parts.tsx'
 import { useAnswer } from '../server.ts'
 
-/** More events than a table shows at first are counted by type and state. */
+/** Above this number of events the table is truncated, so a summary by type and state is shown too. */
 const MANY = 12
 
 export function Events() {

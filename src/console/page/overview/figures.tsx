@@ -5,7 +5,7 @@ import type { Answers } from '../../views/api.ts'
 import { Time } from '../parts.tsx'
 import { totalsOf } from '../status.ts'
 
-/** Shows how many events are in each place. */
+/** Shows how many events are in each state. */
 export function Figures({ status }: { readonly status: Answers['status'] }) {
   const { pending, waiting, workers, consumers, sweepers, dead } = status
   const totals = totalsOf(status)

@@ -1,7 +1,10 @@
-/** The line from one row of the map to the rows that get its events. It runs beside the rows, in its own lane. */
+/**
+ * A connector from one row of the map to the rows that receive its events. `lane` is the vertical track next to the
+ * rows in which it is drawn.
+ */
 export type Line = { readonly from: number; readonly to: readonly number[]; readonly lane: number }
 
-/** Where a line enters and leaves a row, as a part of the row's height. */
+/** The vertical positions at which a connector enters and leaves a row, as fractions of the row's height. */
 const ENTERS = 0.3
 const LEAVES = 0.72
 const LANE_WIDTH = 12
@@ -14,7 +17,10 @@ function spanOf({ from, to }: Omit<Line, 'lane'>): readonly [top: number, bottom
   return [Math.min(...ends), Math.max(...ends)]
 }
 
-/** Gives each line the innermost free lane. Short lines come first, so that few lines cross. */
+/**
+ * Assigns each connector the free vertical lane closest to the rows. Short connectors are placed first, to reduce
+ * crossings.
+ */
 export function placeLines(wanted: readonly Omit<Line, 'lane'>[]): readonly Line[] {
   const length = (line: Omit<Line, 'lane'>): number => spanOf(line)[1] - spanOf(line)[0]
   const placed: Line[] = []
@@ -30,7 +36,10 @@ export function placeLines(wanted: readonly Omit<Line, 'lane'>[]): readonly Line
   return placed.sort((a, b) => a.from - b.from)
 }
 
-/** Draws the parts of all lines that lie beside one row. The text of the rows says the same. */
+/**
+ * Draws the connector segments next to one row. They are hidden from screen readers, because the row's text has the
+ * same information.
+ */
 export function Lanes({ lines, row }: { readonly lines: readonly Line[]; readonly row: number }) {
   if (lines.length === 0) return null
   const lanes = Math.max(...lines.map(({ lane }) => lane)) + 1

@@ -13,16 +13,16 @@ import { Lanes, placeLines } from './lanes.tsx'
 type Row = {
   readonly kind: 'source' | 'consumer' | 'handler' | 'other'
   readonly name: string
-  /** The handlers that a folded row stands for. */
+  /** The names of the handlers that are collapsed into this row. */
   readonly folded?: readonly string[]
   readonly content: ComponentChildren
 }
 
-/** So many handlers without trouble are shown for each consumer. In a large map, none are. */
+/** How many healthy handlers are shown per consumer before the rest are collapsed. A large map collapses them all. */
 const MAX_QUIET = 6
 const LARGE_MAP = 40
 
-/** Shows sources, consumers and handlers, with an arrow for each route, and wherever events have gone. */
+/** Shows sources, consumers and handlers, with arrows for configured routes and observed event flows. */
 export function MapView({ map }: { readonly map: SystemMap }) {
   const { isDev } = useAbout()
   const pulse = useAnswer('pulse', { every: isDev ? 2000 : 5000 }).data.value
@@ -127,7 +127,10 @@ function isQuiet({ name, unrouted }: MapHandler, status: Status): boolean {
   return unrouted === undefined && !isPaused(name, status) && !open.some((one) => one.name === name)
 }
 
-/** Handlers that the wiring does not have, but whose events are open: those of an older or a former version. */
+/**
+ * Returns the handlers that still have unfinished events but are missing from the map, such as those of an earlier
+ * version of the consumer.
+ */
 function onlyFailing({ name, handlers }: MapConsumer, status: Status): readonly MapHandler[] {
   const isOwn = (handler: string): boolean => handler.toLowerCase().startsWith(`${name.toLowerCase()}/`)
   return (status?.handlers ?? [])
@@ -153,7 +156,7 @@ function ConsumerRow({ consumer: { name, detail, note }, pulse }: ConsumerProps)
 
 const MAX_TYPES = 6
 
-/** The rows of the consumers name them all. */
+/** Lists a source's event types, or only their number if there are many. The consumers' rows show the full lists. */
 function typesText(types: readonly string[]): string {
   return types.length > MAX_TYPES ? `${types.length} types` : types.join(', ') || 'all types'
 }

@@ -10,8 +10,10 @@ import { type Draft, draftOf, typedFields } from './draft.ts'
 const FIELDS = ['type', 'source', 'key', 'group'] as const
 
 /**
- * `types`: those that the handlers take. Until it is used, the form shows the latest event of the app. Another type fills
- * it from the latest event of that type. What the user has typed stays.
+ * The form for sending a test event. `types` lists the event types that handlers subscribe to.
+ *
+ * Until the user touches the form, it shows the app's latest event. Choosing a type prefills it from the latest event
+ * of that type, but keeps the fields that the user has edited.
  */
 export function SendEvent({ types }: { readonly types: readonly string[] }) {
   const form = useRef<HTMLFormElement>(null)
@@ -29,7 +31,10 @@ export function SendEvent({ types }: { readonly types: readonly string[] }) {
     group: field('group').value,
     data: field('data').value,
   })
-  /** `replaces`: values that may go, besides those that the form has filled in. */
+  /**
+   * Prefills the form from an earlier event. Fields that the user has edited are kept, unless they equal the values in
+   * `replaces`.
+   */
   const fill = (type: string, earlier: Answers['last-event'], replaces?: Draft): void => {
     const now = current()
     const draft = draftOf(type, earlier, now.source || undefined)
@@ -53,7 +58,7 @@ export function SendEvent({ types }: { readonly types: readonly string[] }) {
   }
   const pick = (type: string, replaces: Draft | undefined = lastSent.current): Promise<void> => {
     field('type').value = type
-    // A key that was sent would make the next event a duplicate.
+    // Clear a key that was already used, because the next event would be treated as a duplicate.
     if (field('key').value === lastSent.current?.key) field('key').value = ''
     return choose(type, replaces)
   }
@@ -132,7 +137,10 @@ export function SendEvent({ types }: { readonly types: readonly string[] }) {
   )
 }
 
-/** A whole number that JavaScript would round keeps its digits, as text. A handler would get it in the same form. */
+/**
+ * Parses the payload as JSON. Unsafe integers become strings to avoid rounding, which is also how a handler would
+ * receive them.
+ */
 function parseData(text: string): unknown {
   const exact = (_: string, value: unknown, { source = '' } = {}): unknown =>
     /^-?\d+$/.test(source) && !Number.isSafeInteger(value) ? source : value

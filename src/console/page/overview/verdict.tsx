@@ -13,7 +13,7 @@ const STEPS = {
   '/retries': 'Open Retries',
 } satisfies Record<Screen, string>
 
-/** More lines are folded, so that the rest of the page stays in sight. */
+/** Longer lists are collapsed, so that the rest of the page stays visible. */
 const MAX_CAUSES = 8
 const MAX_NOTES = 2
 
@@ -95,7 +95,7 @@ function judge(status: Answers['status']): readonly [mood: string, headline: str
   const first = Math.min(...causes.flatMap(({ since }) => since ?? []))
   const lasting = Number.isFinite(first) ? `, for ${duration(at - first)}` : ''
   if (concerns.length > 0) return ['bad', `Something is wrong${lasting}`]
-  // Waiting for a turn or the next page needs no attention.
+  // Exclude planned waits (for a rate limit, or between pages of work), because they need no attention.
   const { retrying, waiting } = totalsOf({ ...status, planned: [] })
   const open = [
     retrying > 0 && `${count(retrying, 'event is', 'events are')} retrying`,

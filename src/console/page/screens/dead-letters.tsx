@@ -21,7 +21,10 @@ import { Resolve } from '../resolve.tsx'
 import { useAnswer } from '../server.ts'
 import { StatusContext } from '../status.ts'
 
-/** Reads again only if the numbers change, because reading a dead-letter queue hides its messages from the alarm. */
+/**
+ * Lists the dead letters. It reloads only when their counts change, because receiving DLQ messages makes them invisible
+ * to the CloudWatch alarm.
+ */
 export function DeadLettersScreen() {
   const { status, error } = useContext(StatusContext)
   return (status ?? error) === undefined ? <h1>Dead letters</h1> : <DeadLetters />
@@ -88,7 +91,10 @@ function DeadLetters() {
   )
 }
 
-/** `reason`: the error of its first event. The group's own `failure` has no ids and numbers. */
+/**
+ * Shows the dead letters that share a kind of failure. `reason` is the first event's full error message, whereas
+ * `group.failure` has ids and numbers removed.
+ */
 function KindOfFailure({ group, reason }: { readonly group: DeadGroup; readonly reason: string | undefined }) {
   const { handler, failure, firstSince, lastSince, example } = group
   return (

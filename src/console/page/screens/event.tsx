@@ -28,7 +28,7 @@ import { Timeline } from '../timeline.tsx'
 
 export function EventScreen() {
   const { url } = useLocation()
-  // The key resets the state, so that the next event's data is hidden again.
+  // Remount when the URL changes, so that each event's payload starts out hidden.
   return <EventOf key={url} />
 }
 
@@ -107,7 +107,10 @@ function EventOf() {
   )
 }
 
-/** Sums up the chain, so that a finished event does not hide a failed effect. */
+/**
+ * Summarizes the states of the event and its related events, so that a failure in a follow-up event is visible even if
+ * this event was handled.
+ */
 function ChainState({ event: { timeline, chain, summary } }: { readonly event: EventDetails }) {
   const all = [...timeline.map(({ stateName }) => ({ stateName, count: 1 })), ...(summary?.kinds ?? [])]
   const where = chain !== undefined && (chain.more || chain.page > 1) ? ' on this page' : ''
@@ -126,7 +129,7 @@ function ChainState({ event: { timeline, chain, summary } }: { readonly event: E
   )
 }
 
-/** The events of the chain that the timeline leaves out. */
+/** Shows counts of the related events that the timeline omits. */
 function Others({ event: { id, summary } }: { readonly event: EventDetails }) {
   if (summary === undefined || summary.kinds.length === 0) return null
   const { kinds, unread, isCut, mayHideFailures } = summary
@@ -192,7 +195,10 @@ function Facts({ event: { id, event, row, forgotten, owedBy } }: { readonly even
   )
 }
 
-/** Shows the whole body if it has no member `data`, or a number that parsing may round. */
+/**
+ * Pretty-prints the event's `data`. Falls back to the raw body if it has no `data`, or contains a number that
+ * `JSON.parse` could round.
+ */
 function pretty(body: string | undefined): string {
   if (body === undefined) return 'The data is not stored any more.'
   try {

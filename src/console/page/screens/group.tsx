@@ -18,7 +18,7 @@ import { useAnswer } from '../server.ts'
 
 export function GroupScreen() {
   const { url } = useLocation()
-  // The key resets the state, so that the events of one group never stand under the name of another.
+  // Remount when the URL changes, so that the previous group's events are never shown under the new group's name.
   return <GroupOf key={url} />
 }
 

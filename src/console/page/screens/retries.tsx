@@ -70,7 +70,10 @@ export function RetriesScreen() {
   )
 }
 
-/** A failure must not hide on a later page, behind thousands of events that wait for a rate limit. */
+/**
+ * Shows totals across all pages. Otherwise thousands of rate-limited events could push a real failure onto a later
+ * page.
+ */
 function Totals() {
   const { handlers = [], planned = [] } = useContext(StatusContext).status ?? {}
   const rows = [

@@ -11,7 +11,10 @@ import { RunResult, StoredResult } from '../verify/results.tsx'
 /** The choices of `afterSeconds`. */
 const AGES = [0, 10, 60, 600, 3600, 21_600, 86_400]
 
-/** It reads the table only when you ask for it. Progress comes from the memory of the server. */
+/**
+ * The screen for `verify`. The table scan starts only when the user asks for it. Polling for progress reads only the
+ * server's memory.
+ */
 export function VerifyScreen() {
   const { isDev } = useAbout()
   const { status } = useContext(StatusContext)
@@ -76,7 +79,7 @@ function Progress({ run: { seen }, estimate, again }: ProgressProps) {
     const timer = setInterval(again, 300)
     return () => clearInterval(timer)
   }, [])
-  // DynamoDB's count of rows is some hours old, so a run can read more.
+  // DynamoDB's item count can be hours old, so `seen` may exceed this estimate.
   const rows = estimate?.rows ?? 0
   return (
     <div class="buttons">

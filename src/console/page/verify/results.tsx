@@ -43,7 +43,10 @@ export function RunResult({ run, again }: { readonly run: VerifyRun; readonly ag
   )
 }
 
-/** It is green only if everything was read. */
+/**
+ * Chooses the color and headline of a `verify` result. It is green only if nothing is unaccounted and everything could
+ * be checked.
+ */
 function judge({ ok, unaccounted, waiting, unknown }: VerifyResult): readonly [mood: string, headline: string] {
   if (unaccounted > 0) return ['bad', `${deliveries(unaccounted)} unaccounted`]
   if (!ok) return ['warning', 'No loss was found, but not everything could be checked']
@@ -68,7 +71,7 @@ function Counts({ result, afterSeconds }: { readonly result: VerifyResult; reado
   )
 }
 
-/** What the verifier has stored. It has no counts but these. */
+/** Shows the stored result of the daily `verify` run, which has fewer details than a manual run. */
 export function StoredResult({ verified }: { readonly verified: Verified }) {
   const { at, checked, lookedUp, unaccounted, unknown, unchecked, isLate } = verified
   const isWhole = at !== undefined && !isLate && unchecked.length === 0

@@ -18,10 +18,10 @@ type Action = 'repair' | 'accept'
 type Plan = { readonly action: Action; readonly found: VerifyResult }
 
 type SettleProps = {
-  /** That of the check which has found the events. Default: that of `verify`. */
+  /** The minimum event age of the `verify` run that found these events. Default: the default of `verify`. */
   readonly afterSeconds?: number
   readonly again?: () => Promise<void>
-  /** Nothing is unaccounted, but events wait that a purge may have deleted. */
+  /** True if no event is unaccounted, but some appear to be in transit and would be lost if their queue was purged. */
   readonly isOnlyExcused?: boolean
 }
 
@@ -115,7 +115,7 @@ function Confirm({ plan: { action, found }, afterSeconds, close }: ConfirmProps)
 
 const MAX_GROUPS = 5
 
-/** The groups in which a repair can change the order, each with the dry run of its replay. */
+/** Lists the groups whose events a repair could deliver out of order, each with a dry-run `replay` command. */
 export function Overtaken({ groups = [] }: { readonly groups: VerifyResult['overtaken'] }) {
   if (groups.length === 0) return null
   const lines = worstFirst(groups)
