@@ -27,7 +27,7 @@ function run(names: readonly string[], jobs = JOBS, env = {}) {
   return { ...ran, table: Array.from(rows, ([, name, result]) => `${name} ${result}`) }
 }
 
-it('goes on after a failure, names each job that has not passed, and exits with 1', () => {
+it('continues after a job fails, lists the jobs that did not pass, and exits with 1', () => {
   const { status, stdout, table } = run([])
   expect([status, table.join(', ')]).toEqual([
     1,
@@ -43,13 +43,13 @@ it('runs only the named jobs, and the setups that they need', () => {
   expect(run(['last', 'first'])).toMatchObject({ status: 1, table: ['tools passed', 'first FAILED', 'last passed'] })
 })
 
-it.each(['lats', 'tools', ''])('runs nothing if "%s" is among the names', (name) => {
+it.each(['lats', 'tools', ''])('runs nothing if given the invalid job name "%s"', (name) => {
   expect(run(['last', name])).toMatchObject({ status: 2, stdout: '', stderr: expect.stringContaining('first waits') })
 })
 
 const HANGS = `job hangs '' 'echo has begun; tail -f /dev/null | cat' 'never ends'`
 
-it('stops a job that hangs, with its processes', () => {
+it('kills a hanging job and its child processes at the timeout', () => {
   const { status, stdout } = run([], HANGS, { JOB_LIMIT_SECONDS: '1' })
   expect([status, stdout]).toEqual([1, expect.stringContaining('hangs was stopped')])
 })
@@ -61,7 +61,7 @@ it('stops its jobs on Ctrl-C', async () => {
   expect(await once(child, 'close')).toEqual([130, null])
 })
 
-it('--list names the jobs of .ci/run in its first column, where the workflow reads them', () => {
+it('.ci/run --list prints the job names in the first column, as the CI workflow expects', () => {
   const listed = execFileSync('bash', ['.ci/run', '--list'], { cwd: ROOT, encoding: 'utf8' })
   expect(listed).toMatch(/^check +\S.*\ntests +\S.*\n([a-z]+ +\S.*\n)+$/)
 })

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { HARMFUL, readPages } from '../support/pages.ts'
 
-it('no page prints --yes for a command that can run an event twice or drop one', async () => {
+it('the docs never show --yes on a command that can rerun or drop an event', async () => {
   const commands = [...(await readPages())].flatMap(([page, text]) =>
     Array.from(text.matchAll(/(?:dynamodb-outbox |`)([a-z-]+ [^`\n]*)/g), ([, line = '']) => ({ page, line })),
   )

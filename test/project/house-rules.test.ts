@@ -5,7 +5,7 @@ import { expect, it } from 'vitest'
 import build from '../../tsdown.config.ts'
 import { anchorsOf, FORWARDING, readPages } from '../support/pages.ts'
 
-/** House rules that the linter does not know. */
+/** Checks the repository conventions that the linter cannot enforce. */
 
 const ROOT = join(import.meta.dirname, '../..')
 const read = (path: string) => readFile(join(ROOT, path), 'utf8')
@@ -16,17 +16,17 @@ const manifest = JSON.parse(await read('package.json')) as {
   exports: Record<string, unknown>
 }
 
-/** The library is the first of what is built. */
+/** The library's build configuration, which is the first in the list. */
 const [config] = build as unknown as readonly [{ readonly entry: Readonly<Record<string, string>> }]
 
-it('the documentation names only npm scripts that exist', async () => {
+it('every npm script mentioned in the docs exists', async () => {
   const text = [...(await readPages()).values()].join('\n')
   const scripts = new Set([...text.matchAll(/npm run ([a-z][\w:-]*)/g)].map(([, script = '']) => script))
   expect(scripts).toContain('check')
   expect([...scripts].filter((script) => !(script in manifest.scripts))).toEqual([])
 })
 
-/** With those of the examples. */
+/** Reads the documentation pages and the READMEs of the examples, as pairs of path and content. */
 async function readShippedPages(): Promise<readonly (readonly [string, string])[]> {
   const examples = globSync(['examples/README.md', 'examples/*/README.md'], { cwd: ROOT })
   return [
@@ -35,10 +35,10 @@ async function readShippedPages(): Promise<readonly (readonly [string, string])[
   ]
 }
 
-/** A folder has no text, but it is there. */
+/** Reads a file. Returns an empty string for a directory, and `undefined` if the path cannot be read. */
 const readIfThere = (path: string) => read(path).catch(({ code }) => (code === 'EISDIR' ? '' : undefined))
 
-it('every link of the documentation leads somewhere, also in the installed package', async () => {
+it('every relative link in the docs resolves, including in the installed package', async () => {
   const shipped = ['README.md', 'LICENSE', 'package.json', ...manifest.files]
   const broken: string[] = []
   for (const [page, text] of await readShippedPages()) {
@@ -53,7 +53,7 @@ it('every link of the documentation leads somewhere, also in the installed packa
   expect(broken).toEqual([])
 })
 
-it('every file of the repository that a page names by its path exists', async () => {
+it('every repository path mentioned in the docs exists', async () => {
   const path = /`((?:src\/\w[\w-]*|test|cdk|functions|\.ci|\.github)\/[\w./-]+)`/g
   const named = [...(await readPages()).values()].flatMap((text) =>
     Array.from(text.matchAll(path), ([, file = '']) => file),
@@ -63,7 +63,7 @@ it('every file of the repository that a page names by its path exists', async ()
   expect(named.filter((_, index) => found[index] === undefined)).toEqual([])
 })
 
-it('README lists every page, itself or through the index of the reference', async () => {
+it('every docs page is linked from the README or the reference index', async () => {
   const [, table = ''] = (await read('README.md')).split('## Documentation')
   const index = await read('docs/reference/README.md')
   const isListed = (page: string): boolean =>
@@ -72,19 +72,19 @@ it('README lists every page, itself or through the index of the reference', asyn
   expect(unlisted).toEqual(['README.md'])
 })
 
-it('no page has more than 10,000 words', async () => {
+it('no docs page has more than 10,000 words', async () => {
   const lengths = Array.from(await readPages(), ([page, text]) => ({ page, words: text.trim().split(/\s+/).length }))
   expect(lengths.filter(({ words }) => words > 10_000)).toEqual([])
 })
 
-it('no page links to a page that only forwards', async () => {
+it('no docs page links to a redirect stub', async () => {
   const links = [...(await readPages())].flatMap(([page, text]) =>
     Array.from(text.matchAll(/\]\(([^)#\s]+)/g), ([, file = '']) => ({ page, target: join(dirname(page), file) })),
   )
   expect(links.filter(({ target }) => FORWARDING.includes(target))).toEqual([])
 })
 
-it('every page that a message or a comment names exists', async () => {
+it('every docs page mentioned in a message or comment exists', async () => {
   const pages = await readPages()
   const named = /docs\/[\w/-]+\.md/g
   const lines = await linesLike('{src,functions,cdk}/**/*.{ts,tsx}', new RegExp(named.source))
@@ -102,7 +102,7 @@ it('docs/architecture.md lists the folders that exist, and no others', async () 
   const files = '{cdk,docs,functions,src,test}/**/*.{ts,tsx,json,md,png}'
   for await (const file of glob(files, { cwd: ROOT, exclude: ['**/node_modules'] }))
     found.add(dirname(file)).add(dirname(file).split('/', 2).join('/'))
-  // A folder of tests that mirrors one of the source needs no entry.
+  // A test folder that mirrors a source folder does not have to be listed.
   const mirrors = (folder: string): boolean => {
     const [, path] = /^test\/(?:unit|integration)\/(.+)/.exec(folder) ?? []
     return path !== undefined && (found.has(`src/${path}`) || found.has(path))
@@ -110,33 +110,33 @@ it('docs/architecture.md lists the folders that exist, and no others', async () 
   expect(listed.toSorted()).toEqual([...found].filter((folder) => !mirrors(folder)).sort())
 })
 
-it('every entry of the package is built from a file of its own', async () => {
+it('every export in package.json has a build entry whose source file exists', async () => {
   const entries = Object.keys(manifest.exports).filter((entry) => entry !== './package.json')
   const built = Object.entries(config.entry).map(([name]) => (name === 'index' ? '.' : `./${name}`))
   expect(entries.toSorted()).toEqual(built.toSorted())
   await expect(Promise.all(Object.values(config.entry).map(read))).resolves.toHaveLength(entries.length)
 })
 
-it('the changelog has a section for the version', async () => {
+it('the changelog has a section for the current version', async () => {
   expect(await read('CHANGELOG.md')).toContain(`## [${manifest.version}]`)
 })
 
-it('the lock file names no host to download from', async () => {
+it('package-lock.json contains no registry URLs', async () => {
   const places = (await read('package-lock.json')).matchAll(/"resolved": "(.*)"/g)
   expect(Array.from(places, ([, place]) => place)).toEqual(['test/support/sources', 'test/support/dynoxide'])
 })
 
-it('no page, example or message installs the package by its name, which is not published', async () => {
+it('no docs page, example or message tells users to install this unpublished package from npm', async () => {
   const byName = /\b(?:npm|pnpm) (?:install|i|add)(?: [@\w/.-]+)* dynamodb-outbox\b|"dynamodb-outbox": "(?!file:)/
   expect(await linesLike('{*.md,docs/**/*.md,examples/*/{README.md,package.json},src/**/*.ts}', byName)).toEqual([])
 })
 
-it('no test waits for a fixed time of the real clock', async () => {
+it('no test sleeps for a hard-coded 100 ms or more', async () => {
   const fixedTime = /setTimeout\(\w+, *\d{3,}\)|(?<![.\w])(?:sleep|delay|setTimeout)\(\d{3,}\)/
   expect(await linesLike('test/**/*.ts', fixedTime)).toEqual([])
 })
 
-it('nothing shipped is marked as unfinished', async () => {
+it('the shipped source contains no TODO, FIXME or similar marker', async () => {
   expect(await linesLike('{src,functions,cdk}/**/*.ts', /\b(?:TODO|FIXME|XXX)\b|not implemented/i)).toEqual([])
 })
 

@@ -3,7 +3,10 @@ import { posix } from 'node:path'
 import { expect, it } from 'vitest'
 import { type Import, readImports } from '../support/tooling/imports.ts'
 
-/** A folder imports only what stands above it. docs/architecture.md has the same order. */
+/**
+ * The import layers. A folder may import only from the folders listed before it. docs/architecture.md uses the same
+ * order.
+ */
 const LAYERS = [
   'src/base',
   'src/deployment',
@@ -28,13 +31,19 @@ const LAYERS = [
   'test',
 ]
 
-/** The same within `src/ops`, after the files that lie in it directly. */
+/**
+ * The subfolders of `src/ops`. Each may import from the subfolders listed before it, and from the files directly in
+ * `src/ops`.
+ */
 const OPS = 'store wiring letters find pause show dead-letters replay forget verify status doctor map'.split(' ')
 
-/** Adapters for the names of all layers. Entry files add them. */
+/**
+ * The folder with the adapters for deprecated names. It belongs to no layer, and within `src` only entry points import
+ * it.
+ */
 const DEPRECATED = 'src/deprecated'
 
-/** What stands above a folder, and is still none of its business. */
+/** For each folder, the folders that it must not import even though the layer order would allow it. */
 const APART: Readonly<Record<string, readonly string[]>> = {
   'src/ledger': ['src/engine', 'src/relay'],
   'src/handler': ['src/engine', 'src/relay'],
@@ -42,7 +51,9 @@ const APART: Readonly<Record<string, readonly string[]>> = {
   'src/worker': ['src/relay', 'src/consumer'],
 }
 
-/** The files from which the package, its command and the console's page are built. They put the folders together. */
+/**
+ * Whether a file is an entry point of the package, the CLI or the web console. Entry points may import from any layer.
+ */
 const isEntry = (file: string): boolean =>
   /^src\/(?:(?:\w+\/)?index|cli\/(?:bin|run-cli)|console\/page\/main)\.tsx?$/.test(file)
 
@@ -50,57 +61,57 @@ const all = await readImports()
 const inner = all.filter((one) => /\.tsx?$/.test(one.to) && !isEntry(one.from))
 const linesOf = (imports: readonly Import[]) => imports.map(({ from, to }) => `${from} imports ${to}`)
 
-it('src has only its entry, and folders that have a place in the order', async () => {
+it('src contains only index.ts, deprecated/ and the folders listed in LAYERS', async () => {
   const names = (await readdir(new URL('../../src', import.meta.url))).map((name) => `src/${name}`)
   const expected = ['src/index.ts', DEPRECATED, ...LAYERS.filter((layer) => layer.startsWith('src/'))]
   expect(names.sort()).toEqual(expected.sort())
 })
 
-it('a folder imports only folders above it', () => {
+it('a folder imports only from folders listed before it in LAYERS', () => {
   const layered = inner.filter(({ from }) => layerOf(from) !== DEPRECATED)
   expect(new Set(layered.map(({ from }) => layerOf(from)))).toEqual(new Set(LAYERS))
   const place = (file: string): number => LAYERS.indexOf(layerOf(file))
   expect(linesOf(layered.filter(({ from, to }) => place(from) < place(to)))).toEqual([])
 })
 
-it('a folder of operations imports only those before it', () => {
+it('a subfolder of src/ops never imports from a subfolder later in the layer order', () => {
   const place = (file: string): number => OPS.indexOf(file.split('/')[2] ?? '')
   const within = inner.filter(({ from, to }) => layerOf(from) === 'src/ops' && layerOf(to) === 'src/ops')
   expect(linesOf(within.filter(({ from, to }) => place(from) < place(to)))).toEqual([])
 })
 
-it('a consumer imports nothing of the relay, and a worker nothing of either', () => {
+it('the consumer does not import the relay, and the worker imports neither of them', () => {
   expect(linesOf(inner.filter(({ from, to }) => APART[layerOf(from)]?.includes(layerOf(to))))).toEqual([])
 })
 
-it('in src, only entry files import the adapters for deprecated names', () => {
+it('in src, only entry points import the adapters for deprecated names', () => {
   const outside = inner.filter(({ from }) => from.startsWith('src/') && layerOf(from) !== DEPRECATED)
   expect(linesOf(outside.filter(({ to }) => layerOf(to) === DEPRECATED))).toEqual([])
 })
 
-it('no folders of src import each other in a circle, and neither do a folder and its subfolder', () => {
+it('src has no circular imports between folders, including a folder and its subfolder', () => {
   expect(findCircle(inner.filter(({ from }) => from.startsWith('src/')))).toEqual([])
 })
 
-it('a circle is found, however many folders it has', () => {
+it('the cycle check detects an import cycle across three folders', () => {
   const chain = (...files: string[]) => files.slice(1).map((to, n) => ({ from: files[n] ?? '', to, onlyTypes: true }))
   expect(findCircle(chain('a/x.ts', 'a/b/x.ts', 'c/x.ts', 'c/y.ts'))).toEqual([])
   expect(findCircle(chain('a/x.ts', 'a/b/x.ts', 'c/x.ts', 'a/y.ts'))).toHaveLength(3)
 })
 
-it('a worker needs no client of SQS, because it has no queue', () => {
+it('the worker entry point does not load the SQS client', () => {
   const loaded = new Set(['src/worker/index.ts'])
   for (const file of loaded) for (const { from, to, onlyTypes } of all) if (from === file && !onlyTypes) loaded.add(to)
   expect(loaded).toContain('@aws-sdk/client-dynamodb')
   expect(loaded).not.toContain('@aws-sdk/client-sqs')
 })
 
-/** `src/relay/sweep/sweeper.ts` is in `src/relay`, and `cdk/outbox/tables.ts` in `cdk`. */
+/** Returns a file's layer: `src/relay` for `src/relay/sweep/sweeper.ts`, and `cdk` for `cdk/outbox/tables.ts`. */
 function layerOf(file: string): string {
   return file.split('/', file.startsWith('src/') ? 2 : 1).join('/')
 }
 
-/** One import for each step of the first circle of folders. */
+/** Finds the first import cycle between folders, and returns the imports that form it. */
 function findCircle(imports: readonly Import[]): readonly string[] {
   const between = imports.filter(({ from, to }) => posix.dirname(from) !== posix.dirname(to))
   const leaving = Map.groupBy(between, ({ from }) => posix.dirname(from))

@@ -6,13 +6,19 @@ import { drawnEdges } from '../support/state-diagram.ts'
 const ROOT = join(import.meta.dirname, '../..')
 
 const FIELDS = 'status|due|closed|waits|position|again|finished'
-/** Files that can get hold of a ledger row. */
+/** Matches imports of the modules that expose ledger rows. Only files with such an import are checked. */
 const HAS_ROWS =
   /ledger\/(ledger-row|ledger-entries|state|list-open|open-lists|read-event|dynamo-[rt]|letter-parts|transitions)/
-/** What the source calls a ledger row. A row of the outbox has `due` too, but also `state`. */
+/**
+ * Matches the variable names that the source uses for ledger rows. Outbox rows also have a `due` field, but can be told
+ * apart by their `state` field.
+ */
 const ROW = String.raw`\b(?:row|own|entry|parked|ledgerRow)`
 
-/** An import rule in biome.json keeps keys and writes inside src/ledger. It cannot see which fields a file reads. */
+/**
+ * Patterns that detect direct reads of a ledger row's state fields. An import rule in biome.json confines ledger keys
+ * and writes to src/ledger, but cannot see which fields a file reads.
+ */
 const STORAGE: readonly (readonly [RegExp, string])[] = [
   [new RegExp(String.raw`${ROW}\??\.(${FIELDS})\b`), 'reads a stored field: ask state.ts'],
   [
@@ -34,11 +40,11 @@ it.for([
   'const { id, due } = row ?? {}',
   'function f({ name, waits }: LedgerRow) {}',
   'last.closed !== undefined',
-])('the check finds %s', (line) => {
+])('detects the direct read of a ledger state field in %s', (line) => {
   expect(faultsIn(line)).not.toEqual([])
 })
 
-it('only src/ledger reads the stored fields of a ledger row', async () => {
+it("only src/ledger reads the fields that encode a ledger row's state", async () => {
   const faults: string[] = []
   let checked = 0
   for await (const file of glob('src/**/*.{ts,tsx}', { cwd: ROOT })) {
@@ -51,7 +57,7 @@ it('only src/ledger reads the stored fields of a ledger row', async () => {
   expect(faults).toEqual([])
 })
 
-it('docs/internals/ledger.md draws each state that stateOf names, and says what the commands do in it', async () => {
+it('docs/internals/ledger.md covers every ledger state in its diagram and its redrive and replay tables', async () => {
   const source = await readFile(join(ROOT, 'src/ledger/state.ts'), 'utf8')
   const page = await readFile(join(ROOT, 'docs/internals/ledger.md'), 'utf8')
   const named = [...source.matchAll(/^ {2}\| '(\w+)'$/gm)].map(([, state]) => state)

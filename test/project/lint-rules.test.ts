@@ -11,7 +11,10 @@ const CLOCK = /from the Clock/
 
 const uses = (name: string, file: string) => `import { ${name} } from '${file}'\nexport const used = ${name}`
 
-/** Files that the rules in `.ci/lint` and `biome.json` must refuse: what the linter says, and the code. */
+/**
+ * Files that the rules in `.ci/lint` and `biome.json` must reject, each with the expected lint message and its source
+ * code.
+ */
 const BAD: Readonly<Record<string, readonly [says: RegExp, code: string]>> = {
   'src/consumer/aws-value.ts': [
     AWS,
@@ -46,7 +49,7 @@ const BAD: Readonly<Record<string, readonly [says: RegExp, code: string]>> = {
   'examples/one/functions/pay.ts': [/only its own files/, uses('on', '../../../src/handler/handler.ts')],
 }
 
-/** Similar files that it must accept. */
+/** Files that resemble those in `BAD`, but that the linter must accept. */
 const GOOD: Readonly<Record<string, string>> = {
   'src/event/identity.ts': `import { OutboxError } from '../errors.ts'\nexport const a = () => new OutboxError()`,
   'src/relay/publishers/sqs-publisher.ts': `import { SQSClient } from '@aws-sdk/client-sqs'\nexport const c = () => new SQSClient()`,
@@ -65,7 +68,7 @@ const GOOD: Readonly<Record<string, string>> = {
   'src/relay/index.ts': `export { c } from './sqs-publisher.ts'`,
 }
 
-/** Files that others import. */
+/** Supporting files for the lint fixtures to import. */
 const MORE = {
   'src/base/errors.ts': 'export class OutboxError extends Error {}',
 }
@@ -95,10 +98,10 @@ beforeAll(async () => {
 })
 afterAll(() => rm(folder, { recursive: true, force: true }))
 
-it.each(Object.entries(BAD))('refuses %s', (path, [says]) => {
+it.each(Object.entries(BAD))('the linter rejects %s', (path, [says]) => {
   expect(messagesOf(path)).toContainEqual(expect.stringMatching(says))
 })
 
-it.each(Object.keys(GOOD))('accepts %s', (path) => {
+it.each(Object.keys(GOOD))('the linter accepts %s', (path) => {
   expect(messagesOf(path)).toEqual([])
 })

@@ -30,12 +30,12 @@ const REFERENCED: readonly string[] = [
   'docs/reference/own-resources.md',
 ]
 
-it('every page and section that a released message refers to still exists', () => {
+it('every docs page and section that a message in any release refers to still exists', () => {
   const existing = [...pages].flatMap(([page, text]) => [page, ...anchorsOf(text).map((anchor) => `${page}#${anchor}`)])
   expect(REFERENCED.filter((target) => !existing.includes(target))).toEqual([])
 })
 
-it('every section that a current message refers to is listed in REFERENCED', () => {
+it('every docs section that a current message refers to is on the list of links that must keep working', () => {
   const withoutComments = source.replace(/^\s*(\/\/|\/?\*).*/gm, '')
   const sections = Array.from(
     withoutComments.matchAll(/"([^"\n]+)" in (?:the runbook|(docs\/[\w/-]+\.md))/g),

@@ -11,7 +11,7 @@ const ROOT = join(import.meta.dirname, '../..')
 const DEPRECATED = 'docs/reference/deprecated.md'
 
 let built: ReadonlyMap<string, string>
-/** All pages except the one of deprecated names. */
+/** The text of all generated reference pages, except the page of deprecated names. */
 let renewed: string
 let sources = ''
 beforeAll(async () => {
@@ -30,23 +30,23 @@ const MAIN_TYPES = [
   ...['Selection', 'LocalQueueOptions', 'ConsumerAlarmOptions', 'OutboxAlarmOptions', 'OutboxRoute'],
 ]
 
-it('the reference is up to date', async () => {
+it('the generated API reference is up to date', async () => {
   const pages = await readPages()
   for (const [path, text] of built) expect(pages.get(path), `Run \`npm run docs\` for ${path}`).toBe(text)
 })
 
-it('each option, and each member of the main types, has a comment', () => {
+it('every option, and every property of the main types, has a doc comment', () => {
   expect(renewed.match(/^.*\| +(?:required )?\| +\|$/gm) ?? []).toEqual([])
   for (const name of MAIN_TYPES) expect(sectionOf(name)?.match(/^.*\| +\|$/gm), name).toBeNull()
 })
 
-it('the reference has signatures with return types, and all metrics', () => {
+it('the API reference shows return types in signatures, and lists all metrics', () => {
   expect(sectionOf('createConsumer')).toContain('createConsumer(options: ConsumerOptions): Consumer')
   expect(sectionOf('Outbox')).toMatch(/`collect`.*Promise<TransactResult & \{ result: Result \}>/)
   for (const { name } of Object.values(METRICS)) expect(sectionOf('Metrics')).toContain(`| \`${name}\` |`)
 })
 
-it('the page of an entry begins with the names that most users need, in the order of its table', () => {
+it("each entry point's page documents its main exports first, in the order of its overview table", () => {
   for (const { file } of ENTRY_PAGES) {
     const page = built.get(`docs/reference/${file}`) ?? ''
     const first = found(page.split('\n## ')[0] ?? '', /^\| \[(\w+)\]/gm)
@@ -55,23 +55,23 @@ it('the page of an entry begins with the names that most users need, in the orde
   }
 })
 
-it('each type of this package that a signature or a table names is described', () => {
+it('every type of this package that appears in a signature or table is documented', () => {
   const signatures = found(renewed, /^```typescript\n(.*?)^```$/gms).map((code) => code.replace(/\/\/.*/g, ''))
   const cells = found(renewed, /^\| `[^|]*\| \[?`(.*?)`/gm)
   const named = new Set(found([...signatures, ...cells].join().replace(/'.*?'/g, ''), /\b([A-Z]\w+)\b(?!\??:)/g))
   const declared = new Set(found(sources, /^(?:export )?(?:type|(?:abstract )?class) (\w+)/gm))
   const parameters = found(signatures.join() + cells.join(), /(?:<|\[|, )(?:const )?([A-Z]\w*)(?= extends| in| =|>\()/g)
-  // The table below a function describes its options.
+  // Options and props types need no section of their own, because a table below the signature documents them.
   const options = found(signatures.join(), /(\w+(?:Options|Props))\b/g)
   const described = new Set([...found(renewed, /^### (\w+)/gm), ...options, ...parameters, 'ErrorCode', 'MetricKey'])
-  // This one is the CDK's. The package has another type of that name.
+  // `Metric` in the reference is the CDK's class, not this package's type of the same name.
   named.delete('Metric')
   expect(named).toContain('Backoff')
   expect([...named].filter((name) => declared.has(name) && !described.has(name))).toEqual([])
 })
 
-it('the reference leaves out deprecated functions, constants and members', () => {
-  // Only the outcome of a redrive has a `note` that is not deprecated.
+it('the API reference omits deprecated functions, constants and properties', () => {
+  // Exclude the `note` property of a redrive's outcome, which is the only `note` that is not deprecated.
   const others = renewed.replace('| `note?` | `string` | Why it was kept. |', '')
   expect(
     others.match(
@@ -80,23 +80,23 @@ it('the reference leaves out deprecated functions, constants and members', () =>
   ).toBeNull()
 })
 
-it('deprecated functions, types, members and overloads have a page that says what to use instead', () => {
+it('the deprecations page lists deprecated APIs with their replacements', () => {
   const page = built.get(DEPRECATED)
   expect(page).toContain('| `runPullWorker` | Use [`runWorker`](worker.md#runworker)')
   expect(page).toContain('| `pullSources` in `OutboxSystem` | Use `workerSources`. |')
   for (const name of ['Puller', 'RELAY_FILTER', 'bury', 'token', 'allowed']) expect(page).toContain(`| \`${name}\` `)
 })
 
-it('the page of permissions names each action that the constructs grant', async () => {
+it('the permissions page lists every IAM action that the constructs grant, except for KMS', async () => {
   const page = (await readPages()).get('docs/reference/permissions.md') ?? ''
-  // It has only a sentence about keys.
+  // The page covers KMS keys in one sentence, without listing their actions.
   const actions = Object.values(ACTIONS)
     .flat()
     .filter((action) => !action.startsWith('kms:'))
   expect(actions.filter((action) => !page.includes(`\`${action}\``))).toEqual([])
 })
 
-it("the reference names none of the package's inner types, and no commit", () => {
+it('the API reference mentions no internal types or commit hashes', () => {
   expect(renewed.match(/\b(?:Internal[A-Z]\w+|CommitRequest|ClaimRequest)\b/g)).toBeNull()
   expect([...built.values()].join().match(/\bcommit `?[0-9a-f]{7}\b/g)).toBeNull()
 })

@@ -22,7 +22,7 @@ it('each example installs the tarball of this version', async () => {
     )
 })
 
-it('the bundle of a consumer has the version in its code', async () => {
+it('the consumer bundle inlines the package version instead of reading package.json', async () => {
   const { outputFiles } = await build({
     stdin: { contents: "export { createConsumer } from './src/consumer/index.ts'", resolveDir: ROOT },
     bundle: true,

@@ -1,7 +1,10 @@
 import { defineConfig } from 'vitest/config'
 import { SETTINGS } from '../support/tooling/settings.ts'
 
-/** The checks of the project itself, and not of the product: `npm run check:project`. */
+/**
+ * Vitest configuration for `npm run check:project`, which checks the repository's structure and docs rather than the
+ * library's behavior.
+ */
 export default defineConfig({
   test: {
     ...SETTINGS,

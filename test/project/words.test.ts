@@ -7,7 +7,9 @@ import { readPages } from '../support/pages.ts'
 const ROOT = join(import.meta.dirname, '../..')
 const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8')
 
-/** The lines that users may read: the pages without the targets of their links, and the source without its comments. */
+/**
+ * Returns all lines that may contain user-facing text: the docs without link targets, and the source without comments.
+ */
 async function shownLines(): Promise<readonly string[]> {
   const pages = [
     ...(await readPages()).keys(),
@@ -26,19 +28,20 @@ async function shownLines(): Promise<readonly string[]> {
   ]
 }
 
-it('docs/concepts.md explains exactly the states that command and console print', () => {
+it('docs/concepts.md explains exactly the states that the CLI and the console display', () => {
   const [, section = ''] = read('docs/concepts.md').split('## The states of an event')
   const explained = Array.from(section.matchAll(/^\| ([a-z ]+) \|/gm), ([, name]) => name).slice(1)
   expect(explained.toSorted()).toEqual([...new Set([...STATE_NAMES.outbox, ...STATE_NAMES.handler])].sort())
 })
 
-it('no page and no message has a former name of a state', async () => {
+it('docs and messages use no legacy state names', async () => {
   const former = /\b(events? for later|failed events?|waiting (rows?|timers?))\b/i
   expect((await shownLines()).filter((line) => former.test(line))).toEqual([])
 })
 
-it('only the upgrade page names commits', async () => {
-  // Seven hex digits with a letter and a digit. The first part of an event's id has eight.
+it('only the upgrade guide mentions commit hashes', async () => {
+  // Matches a short commit hash: seven hex characters, including a letter and a digit. Event ids do not match, because
+  // their first segment has eight.
   const commit = /(?<![\w#-])(?=[0-9a-f]*\d)(?=\d*[a-f])[0-9a-f]{7}(?![\w-])/
   const naming = (await shownLines()).filter((line) => commit.test(line))
   const [allowed, others] = [true, false].map((is) =>

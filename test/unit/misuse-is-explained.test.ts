@@ -7,7 +7,10 @@ import { redrive } from '../../src/ops/index.ts'
 import { createRelay, createSqsPublisher } from '../../src/relay/index.ts'
 import { createQueue } from '../../src/testing/sqs/local-queue.ts'
 
-/** What a caller without a compiler can get wrong: refused at once, with a code, the place, and what is allowed. */
+/**
+ * Tests the mistakes that callers can make without type checking. Each must fail immediately with an error code, the
+ * name of the option, and the allowed values.
+ */
 
 const client = new DynamoDBClient({ region: 'eu-west-1' })
 const sqs = new SQSClient({ region: 'eu-west-1' })
@@ -87,7 +90,7 @@ const CALLS: readonly Call[] = [
   ['a local queue with a space', 'name must be 1–70', createQueue, sqs, 'a b'],
 ]
 
-it.each(CALLS)('refuses %s', async (_, says, call, ...given) => {
+it.each(CALLS)('throws a descriptive error for %s', async (_, says, call, ...given) => {
   const error: unknown = await Promise.resolve()
     .then(() => call(...(given as never[])))
     .catch((thrown: unknown) => thrown)

@@ -11,7 +11,7 @@ import { createTables } from '../../../src/index.ts'
 import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
 import { meterDynamo, type Usage } from './meter.ts'
 
-/** The cost figures are right only if the engine counts units like DynamoDB. */
+/** The benchmarks' cost figures are correct only if the DynamoDB emulator counts capacity units as DynamoDB does. */
 let dynamo: TestDynamo
 let client: DynamoDBClient
 let used: () => Usage
@@ -39,7 +39,7 @@ const claim = (pk: string) => ({
   Parameters: [{ S: pk }, { S: 'consumer/handler' }],
 })
 
-describe('The engine counts', () => {
+describe('The DynamoDB emulator counts', () => {
   it('two write units for each KB in a transaction, and one for an index entry', async () => {
     await transact(put('a'))
     expect(used()).toEqual({ requests: 1, writeUnits: 3, readUnits: 0 })
@@ -47,7 +47,7 @@ describe('The engine counts', () => {
     expect(used()).toEqual({ requests: 1, writeUnits: 5 + 3, readUnits: 0 })
   })
 
-  it('one write unit for the mark of a row, and one for the index entry that it removes', async () => {
+  it('one write unit for marking a row as relayed, and one for removing its index entry', async () => {
     await transact(put('d'), put('e'))
     used()
     const Statement = `UPDATE "${outbox}" SET "expires" = 1 REMOVE "shard" WHERE "pk" = ? AND "sk" = ?`
@@ -55,7 +55,7 @@ describe('The engine counts', () => {
     expect(used()).toEqual({ requests: 1, writeUnits: 4, readUnits: 0 })
   })
 
-  it('one write unit for a claim, refused or not', async () => {
+  it('one write unit for each ledger insert, even if the item already exists', async () => {
     const units: number[] = []
     for (const claims of [['f'], ['f'], ['f', 'g', 'h'], ['f', 'g', 'h', 'i']]) {
       await execute(claims.map(claim))
@@ -64,7 +64,7 @@ describe('The engine counts', () => {
     expect(units).toEqual([1, 1, 3, 4])
   })
 
-  it('half a read unit for 4 KB, one if the read is consistent, two in a transaction', async () => {
+  it('half a read unit per 4 KB, one for a strongly consistent read, and two in a transaction', async () => {
     await transact(put('j', 3000), put('k', 3000))
     used()
     const keys = ['j', 'k'].map((pk) => ({ pk: { S: pk }, sk: { S: '-' } }))
@@ -80,7 +80,7 @@ describe('The engine counts', () => {
     expect(used().readUnits).toBe(4)
   })
 
-  it('half a read unit for an empty shard of the index', async () => {
+  it('half a read unit for a query of an empty GSI partition', async () => {
     const query = {
       TableName: outbox,
       IndexName: 'pending',

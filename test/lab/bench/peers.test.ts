@@ -12,7 +12,7 @@ beforeAll(async () => {
 })
 afterAll(() => aws.stop())
 
-it('what is written by hand for comparison does the same work', async () => {
+it('the plain SDK baseline of the benchmarks writes, relays and sweeps every event', async () => {
   const { dynamo, sqs, outboxTable } = aws
   const { url: queueUrl } = await aws.createQueue('by-hand')
   for (let n = 0; n < 12; n += 1) await transactByHand(dynamo, outboxTable, `order-${n}`)

@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest'
 import { holds, renderLine, renderTable } from './figure.ts'
 import { compare, interleave, median } from './rounds.ts'
 
-describe('Rounds', () => {
-  it('run the sides in turn, in the other direction every second time, and do not count the first ones', async () => {
+describe('Benchmark rounds', () => {
+  it('alternate the order of the compared implementations, and exclude the warm-up from the samples', async () => {
     const ran: string[] = []
     const side = (name: string) => ({ prepare: () => async () => void ran.push(name) })
     const samples = await interleave([side('a'), side('b')], { rounds: 3, warmUp: 1 })
@@ -11,12 +11,12 @@ describe('Rounds', () => {
     expect(samples.map((of) => of.length)).toEqual([3, 3])
   })
 
-  it('fail if the work was not done', async () => {
+  it('fail if the verify callback rejects', async () => {
     const lazy = { prepare: () => async () => {}, verify: () => Promise.reject(new Error('not done')) }
     await expect(interleave([lazy], { rounds: 1, warmUp: 0 })).rejects.toThrow('not done')
   })
 
-  it('are compared by the median of their ratios: a slow round is slow for both sides', () => {
+  it('are compared by the median of the per-round ratios', () => {
     expect([median([3, 1, 2]), median([4, 1, 3, 2])]).toEqual([2, 2.5])
     const samples = (...values: number[]) => values.map((cpu) => ({ cpu, time: 0 }))
     const compared = compare({ unit: 's', of: ({ cpu }) => cpu }, samples(1, 10, 2), samples(2, 20, 4))
@@ -24,16 +24,16 @@ describe('Rounds', () => {
   })
 })
 
-describe('A figure', () => {
+describe('A benchmark result', () => {
   const figure = { key: 'x', label: 'x', value: 0.6 }
 
-  it('may be equal to its bound, and must be a number', () => {
+  it('passes if it equals its limit, and fails if it is beyond the limit or NaN', () => {
     const bounds = [{ atLeast: 0.6 }, { atMost: 0.6 }, { atLeast: 0.61 }, { atMost: 0.59 }]
     expect(bounds.map((bound) => holds({ ...figure, bound }))).toEqual([true, true, false, false])
     expect([holds(figure), holds({ ...figure, value: Number.NaN })]).toEqual([true, false])
   })
 
-  it('is printed with its sides, and is named if it does not hold', () => {
+  it('is printed with both compared values, and is listed as failed if it exceeds its limit', () => {
     const figures = [
       { ...figure, sides: { unit: 'ms', ours: 3, peer: 48_213.4 }, spread: 0.1 },
       { key: 'y', label: 'why', value: 7.1264, bound: { atMost: 2 } },

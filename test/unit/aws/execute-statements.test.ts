@@ -9,7 +9,10 @@ const row = (pk: string) => ({ pk, sk: '-', shard: 'p#00', redrives: 0, redrives
 const mark = (pk: string) => guardedStatement('outbox', row(pk), { set: { expires: { N: '1' } }, remove: ['shard'] })
 const fire = (pk: string) => guardedStatement('outbox', { pk, sk: '-', shard: 'p#00' }, { set: { due: { N: '1' } } })
 
-/** `codeFor` decides which statements the engine refuses. */
+/**
+ * Creates a fake DynamoDB with three rows. `codeFor` returns the error code for each PartiQL statement that should
+ * fail.
+ */
 function engine(codeFor: (text: string) => string | undefined = () => undefined) {
   const fake = createFakeDynamo({
     failPart: (_action, _part, statement) => {
@@ -29,7 +32,7 @@ function engine(codeFor: (text: string) => string | undefined = () => undefined)
   return { run, sent }
 }
 
-it('statements have the forms that DynamoDB is known to accept, and each has a local form', () => {
+it('builds PartiQL in the syntax that DynamoDB accepts, and can convert it to the syntax for local emulators', () => {
   const set = { a: { N: '1' }, b: { NULL: true }, c: { S: 'x' } }
   const { Statement = '', Parameters } = asStatement('t', { pk: { S: 'k' } }, { set, remove: ['d'] })
   expect(Statement).toBe('UPDATE "t" SET "a" = ? SET "b" = NULL SET "c" = ? REMOVE "d" WHERE "pk" = ?')
@@ -39,13 +42,13 @@ it('statements have the forms that DynamoDB is known to accept, and each has a l
   expect(mark('a').Statement).toMatch(/ AND attribute_not_exists\("redrives"\)$/)
 })
 
-it('an engine that takes them gets one request, also if a condition fails', async () => {
+it('sends a single request if the PartiQL syntax is accepted, even if a condition fails', async () => {
   const { run, sent } = engine()
   expect(await run(mark('a'), mark('missing'))).toEqual(['applied', 'ConditionalCheckFailed'])
   expect(sent()).toEqual(['known,known'])
 })
 
-it('only a statement that the engine cannot parse is sent again, and later ones have the local form at once', async () => {
+it('retries only unparsable statements in the emulator syntax, and uses that syntax from then on', async () => {
   const { run, sent } = engine((text) => (text.includes('attribute_not_exists') ? 'ValidationError' : undefined))
   expect(await run(fire('a'), mark('missing'), mark('b'))).toEqual(['applied', 'ConditionalCheckFailed', 'applied'])
   expect(await run(mark('c'))).toEqual(['applied'])
@@ -55,13 +58,13 @@ it('only a statement that the engine cannot parse is sent again, and later ones 
 it.each([
   ['ValidationError', ['known,known', 'local', 'known', 'local']],
   ['AccessDenied', ['known,known', 'known']],
-])('%s for both forms does not change the form of later statements', async (code, expected) => {
+])('keeps the default PartiQL syntax if statements fail with %s regardless of syntax', async (code, expected) => {
   const { run, sent } = engine(() => code)
   expect([await run(mark('a'), fire('b')), await run(mark('c'))]).toEqual([[code, code], [code]])
   expect(sent()).toEqual(expected)
 })
 
-it('a client that has changed its form for another refusal changes back when that form is refused', async () => {
+it('switches back to the default PartiQL syntax if the emulator syntax is later rejected', async () => {
   let refused = 'attribute_not_exists'
   const { run, sent } = engine((text) => (text.includes(refused) ? 'ValidationError' : undefined))
   await run(mark('a'))

@@ -3,7 +3,7 @@ import { isAttributeItem, plainItem } from '../../../src/aws/marshal.ts'
 
 const bytes = new Uint8Array([1])
 
-describe('an item', () => {
+describe('a DynamoDB item', () => {
   it.each([
     [{ S: 'a' }, 'a'],
     [{ N: '1.5' }, 1.5],
@@ -15,7 +15,7 @@ describe('an item', () => {
     [{ BS: [bytes] }, new Set([bytes])],
     [{ L: [{ S: 'y' }] }, ['y']],
     [{ M: { k: { N: '2' } } }, { k: 2 }],
-  ])('with %j is read in either form', (attribute, value) => {
+  ])('with %j gives the same plain value whether or not it is marshalled', (attribute, value) => {
     expect(plainItem({ a: attribute })).toEqual({ a: value })
     expect(plainItem({ a: value })).toEqual({ a: value })
     expect([isAttributeItem({ a: attribute }), isAttributeItem({ a: value })]).toEqual([true, false])
@@ -26,7 +26,7 @@ describe('an item', () => {
     { a: { S: 'x', N: undefined } },
     { a: { B: bytes, BOOL: undefined }, b: { BOOL: false } },
     { a: { L: [{ S: 'x' }, { M: { b: { L: [] } } }] } },
-  ])('of %j has AttributeValues', (item) => {
+  ])('such as %j is recognized as marshalled', (item) => {
     expect(isAttributeItem(item)).toBe(true)
   })
 
@@ -45,11 +45,11 @@ describe('an item', () => {
     { M: null },
     { X: 'x' },
     { S: 'x', N: '1' },
-  ])('with %j has none', (value) => {
+  ])('with the invalid AttributeValue %j is not recognized as marshalled', (value) => {
     expect(isAttributeItem({ a: value })).toBe(false)
   })
 
-  it('is checked deeper than DynamoDB allows, but not without a limit', () => {
+  it('is recognized as marshalled up to 40 levels of nesting, but no deeper', () => {
     let value: object = { S: 'x' }
     for (let level = 0; level < 40; level++) value = { L: [value] }
     expect(isAttributeItem({ a: value })).toBe(true)

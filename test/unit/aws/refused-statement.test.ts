@@ -10,7 +10,7 @@ const reasonFor = (Message: string) => refusalReason({ Code: 'ValidationError', 
 it.each([
   'User: arn:aws:sts::1:assumed-role/Relay is not authorized to perform: dynamodb:PartiQLUpdate on resource: table/outbox',
   `Statement wasn't well formed, can't be processed: Unexpected "event"`,
-])('keeps the explanation of DynamoDB: %s', (message) => {
+])('preserves a DynamoDB error message that contains no item data: %s', (message) => {
   expect(reasonFor(message)).toBe(`ValidationError: ${message}`)
 })
 
@@ -20,11 +20,11 @@ it.each([
   ['values inside a map and a list', 'Bad: Müller, 4111', 'Bad: …, …'],
   ['a value inside a longer word', 'Bad: u0022Müller', 'Bad: …'],
   ['quotes of other data', `Bad: 'my secret' or "yours" in {S: hers}`, 'Bad: … or … in …'],
-])('hides %s', (_, message, shown) => {
+])('redacts %s from the error message', (_, message, shown) => {
   expect(reasonFor(message)).toBe(`ValidationError: ${shown}`)
 })
 
-it('is one short line, also without a code or a message', () => {
+it('formats the error as one line of at most 512 characters, and tolerates a missing code or message', () => {
   expect(refusalReason({ Code: 'AccessDenied' })).toBe('AccessDenied')
   expect(refusalReason({})).toBe('Error')
   expect(reasonFor('line\n'.repeat(500))).toMatch(/^[^\n]{500,512}$/)

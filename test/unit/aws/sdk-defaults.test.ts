@@ -24,8 +24,8 @@ async function setting({ config }: DynamoDBClient, name: string) {
   return typeof value === 'function' ? value() : value
 }
 
-describe('a client on Lambda', () => {
-  it('is given the settings that the SDK would find', async () => {
+describe('an SDK client on Lambda', () => {
+  it('is preconfigured with the same defaults that the SDK would resolve', async () => {
     const names = Object.keys(sdkDefaults())
     const settings = (client: DynamoDBClient) => Promise.all(names.map((name) => setting(client, name)))
     expect(names).toContain('useFipsEndpoint')
@@ -40,26 +40,26 @@ describe('a client on Lambda', () => {
     ['AWS_ACCOUNT_ID_ENDPOINT_MODE', 'disabled', 'accountIdEndpointMode', 'disabled'],
     ['AWS_AUTH_SCHEME_PREFERENCE', 'sigv4a', 'authSchemePreference', ['sigv4a']],
     ['AWS_SDK_UA_APP_ID', 'shop', 'userAgentAppId', 'shop'],
-  ])('follows %s', async (variable, text, name, value) => {
+  ])('honors the environment variable %s', async (variable, text, name, value) => {
     vi.stubEnv(variable, text)
     expect(await setting(createDynamoClient(), name)).toEqual(value)
   })
 
   it.each(['AWS_CONFIG_FILE', 'AWS_SHARED_CREDENTIALS_FILE', 'AWS_DISABLE_CLOCK_SKEW_CORRECTION'])(
-    'leaves the search to the SDK with %s',
+    'lets the SDK resolve its own settings if %s is set',
     (variable) => {
       vi.stubEnv(variable, 'set')
       expect(sdkDefaults()).toEqual({})
     },
   )
 
-  it('leaves the search to the SDK if the home directory has settings', () => {
+  it('lets the SDK resolve its own settings if ~/.aws exists', () => {
     mkdirSync(join(home, '.aws'))
     expect(sdkDefaults()).toEqual({})
   })
 })
 
-it('outside Lambda, a variable that is set after the client was created still counts', async () => {
+it('outside Lambda, a client honors an environment variable that is set after its creation', async () => {
   vi.stubEnv('AWS_LAMBDA_FUNCTION_NAME', undefined)
   const client = createDynamoClient()
   vi.stubEnv('AWS_USE_FIPS_ENDPOINT', 'true')

@@ -4,7 +4,7 @@ import { withTimeLimit } from '../../../src/aws/time-limit.ts'
 
 type Call = { signal: AbortSignal; answer: () => void }
 
-/** A client whose calls end when the test says so. */
+/** Creates a fake SDK client with a timeout. Each request stays pending until the test calls its `answer` function. */
 function clientOf(onCall: (signal: AbortSignal) => void = () => {}) {
   const calls: Call[] = []
   const send = (_command: unknown, options?: { abortSignal: AbortSignal }) =>
@@ -24,8 +24,8 @@ function clientOf(onCall: (signal: AbortSignal) => void = () => {}) {
   return { begin, complete }
 }
 
-describe('The signal of a call with a time limit', () => {
-  it('is never that of another call that is under way', async () => {
+describe('The abort signal of a request with a timeout', () => {
+  it('is never shared between concurrent requests', async () => {
     const { begin, complete } = clientOf()
     await complete()
     const calls = [begin(), begin(), begin()]
@@ -34,7 +34,7 @@ describe('The signal of a call with a time limit', () => {
     await Promise.all(calls.map(({ ended }) => ended))
   })
 
-  it('is aborted if there is no answer, and that of the next call is not', async () => {
+  it("is aborted on timeout, without affecting the next request's signal", async () => {
     vi.useFakeTimers()
     onTestFinished(() => void vi.useRealTimers())
     const { begin, complete } = clientOf()
@@ -45,7 +45,7 @@ describe('The signal of a call with a time limit', () => {
     expect([hung.signal.aborted, (await complete()).aborted]).toEqual([true, false])
   })
 
-  it('has no listener of an earlier call, even if the SDK never removes it', async () => {
+  it('has no listeners left from an earlier request, even if the SDK never removes them', async () => {
     const found: number[] = []
     const { complete } = clientOf((signal) => {
       found.push(getEventListeners(signal, 'abort').length)
@@ -55,7 +55,7 @@ describe('The signal of a call with a time limit', () => {
     expect(found).toEqual([0, 0, 0])
   })
 
-  it('may be of another class than that of Node, as in tests with jsdom', async () => {
+  it("does not have to be Node's AbortSignal class, which jsdom replaces", async () => {
     vi.stubGlobal(
       'AbortController',
       class {
@@ -65,7 +65,8 @@ describe('The signal of a call with a time limit', () => {
     onTestFinished(() => void vi.unstubAllGlobals())
     const { begin } = clientOf()
     for (let round = 0; round < 2; round += 1) {
-      // More calls than earlier tests have left controllers.
+      // AbortControllers are pooled. Start enough requests to use up those left by earlier tests, so that the stubbed
+      // class is instantiated.
       const calls = Array.from({ length: 10 }, begin)
       for (const { answer } of calls) answer()
       await expect(Promise.all(calls.map(({ ended }) => ended))).resolves.toHaveLength(10)

@@ -6,7 +6,9 @@ import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 
 const key = marshalItem({ pk: 'a', sk: '-' })
 
-/** The item after the change, or the name of the error. */
+/**
+ * Applies `change` to an item in a fake table. Returns the updated attributes, or the error name if the update fails.
+ */
 async function applied(before: object, change: Change) {
   const fake = createFakeDynamo()
   fake.table('outbox').put({ ...key, ...marshalItem(before) })
@@ -17,7 +19,7 @@ async function applied(before: object, change: Change) {
   )
 }
 
-it('an update sets, adds and removes attributes of any name', async () => {
+it('an update handles attribute names that are reserved words, very long or contain special characters', async () => {
   const set = { status: 1, 'v:0.2.0': 2, a1: 3, old_status: 4, ['long'.repeat(70)]: 5 }
   const change = {
     set: marshalItem(set),
@@ -40,7 +42,7 @@ it.each<[Change, boolean]>([
   [{ expect: { round: { N: '0' }, other: { N: '0' } }, mayLack: ['round', 'other'] }, false],
   [{ condition: '#round < :limit', values: { ':limit': { N: '2' } } }, true],
   [{ condition: '#round < :limit', values: { ':limit': { N: '2' } }, expect: { round: undefined } }, false],
-])('the condition %j holds for an item of round 1: %s', async (condition, holds) => {
+])('the condition %j evaluates to %s for the item { round: 1 }', async (condition, holds) => {
   const result = await applied({ round: 1 }, { remove: ['round'], ...condition })
   expect(result).toEqual(holds ? {} : 'ConditionalCheckFailedException')
 })

@@ -5,7 +5,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { startTimer, systemClock } from '../../../src/base/clock.ts'
 
 describe('systemClock.sleep', () => {
-  it('rejects with the reason of its signal, at once, and leaves no timer behind', async () => {
+  it('rejects immediately with the abort reason when aborted, and clears its timer', async () => {
     const timers = () => process.getActiveResourcesInfo().filter((name) => name === 'Timeout').length
     const before = timers()
     const reason = new Error('enough')
@@ -18,7 +18,7 @@ describe('systemClock.sleep', () => {
     await expect(systemClock.sleep(60_000, controller.signal)).rejects.toBe(reason)
   })
 
-  it('listens to its signal no longer once it is over', async () => {
+  it('removes its abort listener after the sleep', async () => {
     const { signal } = new AbortController()
     const sleeping = systemClock.sleep(1, signal)
     expect(getEventListeners(signal, 'abort')).toHaveLength(1)
@@ -30,14 +30,14 @@ describe('systemClock.sleep', () => {
 it.for([
   ['the machine', systemClock],
   ['a test', { ...systemClock, sleep: (ms: number, signal?: AbortSignal) => systemClock.sleep(ms, signal) }],
-] as const)('a timer on the clock of %s fires, unless it was stopped', async ([, clock]) => {
+] as const)("startTimer fires unless it is canceled, using %s's clock", async ([, clock]) => {
   const stopped = vi.fn()
   startTimer(clock, 1, stopped)()
   await new Promise<void>((resolve) => startTimer(clock, 2, resolve))
   expect(stopped).not.toHaveBeenCalled()
 })
 
-it('an id does not come from the cache of Node, which a snapshot of the process would copy', () => {
+it("generates UUIDs without Node's entropy cache, which a process snapshot would duplicate", () => {
   const random = vi.spyOn(crypto, 'randomUUID')
   syncBuiltinESMExports()
   onTestFinished(() => {

@@ -4,7 +4,7 @@ import { createPool, forEachConcurrently } from '../../../src/base/pool.ts'
 const ITEMS = [1, 2, 3, 4, 5, 6, 7]
 const turn = () => new Promise((resolve) => setImmediate(resolve))
 
-/** A task that notes in which order its runs began, and how many ran at once. */
+/** Creates a task that records the start order of its calls, and their peak concurrency. */
 function observed() {
   const seen = { begun: [] as number[], most: 0 }
   let running = 0
@@ -19,14 +19,14 @@ function observed() {
 }
 
 describe('createPool', () => {
-  it('runs a limited number of tasks at a time, in the order in which they came', async () => {
+  it('runs tasks in FIFO order, up to the concurrency limit', async () => {
     const pool = createPool(3)
     const { seen, run } = observed()
     expect(await Promise.all(ITEMS.map((n) => pool.run(() => run(n))))).toEqual([2, 4, 6, 8, 10, 12, 14])
     expect(seen).toEqual({ begun: ITEMS, most: 3 })
   })
 
-  it('starts a task only when there is room for it', async () => {
+  it('starts a task only when a concurrency slot is free', async () => {
     const pool = createPool(1)
     const first = Promise.withResolvers<void>()
     await pool.start(() => first.promise)
@@ -40,7 +40,7 @@ describe('createPool', () => {
     expect(seen.begun).toEqual([2])
   })
 
-  it('frees the place of a task that fails, and reports the error of a started one at the end', async () => {
+  it("frees a failed task's slot, and rejects idle() with the error of a background task", async () => {
     const pool = createPool(1)
     await expect(pool.run(async () => Promise.reject(new Error('one')))).rejects.toThrow('one')
     await pool.start(async () => Promise.reject(new Error('two')))
@@ -50,7 +50,7 @@ describe('createPool', () => {
 })
 
 describe('forEachConcurrently', () => {
-  it('begins the items in order, and never more than the limit at a time', async () => {
+  it('starts the items in order, and never exceeds the concurrency limit', async () => {
     const { seen, run } = observed()
     await forEachConcurrently([], 3, run)
     await forEachConcurrently(ITEMS, 3, run)

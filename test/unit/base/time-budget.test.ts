@@ -5,7 +5,7 @@ import { createManualClock } from '../../../src/testing/clocks.ts'
 const never = () => new Promise<never>(() => {})
 
 describe('createTimeBudget', () => {
-  it('is over five seconds before the end, or after three quarters of a short time', async () => {
+  it('expires five seconds before the deadline, or after three quarters of a short budget', async () => {
     const clock = createManualClock()
     const [long, short] = [createTimeBudget(clock, 60_000), createTimeBudget(clock, 4_000)]
     await clock.advance(2_999)
@@ -16,7 +16,7 @@ describe('createTimeBudget', () => {
     expect(long.over()).toBe(true)
   })
 
-  it('lets a call take five seconds, or half of the time left, and aborts its signal then', async () => {
+  it('aborts a call after five seconds or half the remaining time, whichever is shorter', async () => {
     const clock = createManualClock()
     const budget = createTimeBudget(clock, 60_000)
     let aborted: unknown
@@ -37,7 +37,7 @@ describe('createTimeBudget', () => {
     await last
   })
 
-  it('returns the answer or the error, and stops its timer', async () => {
+  it("passes on a call's result or error, and clears its timer", async () => {
     const clock = createManualClock()
     const budget = createTimeBudget(clock, 60_000)
     expect(await budget.call(async () => 5)).toBe(5)
@@ -45,7 +45,7 @@ describe('createTimeBudget', () => {
     expect(clock.sleepers()).toBe(0)
   })
 
-  it('gives each of several calls its own time, with one timer for all', async () => {
+  it('gives each concurrent call its own deadline, using one shared timer', async () => {
     const clock = createManualClock()
     const budget = createTimeBudget(clock, 60_000)
     const ends: string[] = []
@@ -62,7 +62,7 @@ describe('createTimeBudget', () => {
     expect(clock.sleepers()).toBe(0)
   })
 
-  it('also limits a call that starts after all others have ended', async () => {
+  it('times out a call that starts after all earlier calls have finished', async () => {
     const clock = createManualClock()
     const budget = createTimeBudget(clock, 60_000)
     expect(await budget.call(async () => 'answer')).toBe('answer')
@@ -73,7 +73,7 @@ describe('createTimeBudget', () => {
     await late
   })
 
-  it('does not abort a call that was answered while others go on', async () => {
+  it('does not abort a completed call when a concurrent call times out', async () => {
     const clock = createManualClock()
     const budget = createTimeBudget(clock, 60_000)
     let signal: AbortSignal | undefined

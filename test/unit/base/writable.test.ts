@@ -13,34 +13,37 @@ function logged(fields: Record<string, unknown>, logger?: Logger) {
   return String(warn.mock.lastCall?.[0])
 }
 
-it.each([undefined, OWN])('a circular response costs no other field, and shows no credential: %#', (logger) => {
-  const request = Object.assign(new PassThrough(), { path: '/mail', _header: 'Authorization: SECRET' })
-  const shared = { n: 1n, at: new Date(0) }
-  const config = { headers: { Authorization: 'SECRET', 'X-Api-Key': 'SECRET' } }
-  const response: Record<string, unknown> = { status: 503, request, config, data: [shared, shared] }
-  response.self = response
-  const line = logged({ eventId: 'e-1', error: new RangeError('full'), response }, logger)
-  expect(JSON.parse(line)).toMatchObject({
-    message: 'failed',
-    eventId: 'e-1',
-    error: { name: 'RangeError', message: 'full' },
-    response: {
-      status: 503,
-      self: '[circular]',
-      request: { path: '/mail' },
-      data: Array(2).fill({ n: '1', at: '1970-01-01T00:00:00.000Z' }),
-    },
-  })
-  expect(line).not.toContain('SECRET')
-})
+it.each([undefined, OWN])(
+  'logs a circular HTTP response without losing other fields or leaking credentials: %#',
+  (logger) => {
+    const request = Object.assign(new PassThrough(), { path: '/mail', _header: 'Authorization: SECRET' })
+    const shared = { n: 1n, at: new Date(0) }
+    const config = { headers: { Authorization: 'SECRET', 'X-Api-Key': 'SECRET' } }
+    const response: Record<string, unknown> = { status: 503, request, config, data: [shared, shared] }
+    response.self = response
+    const line = logged({ eventId: 'e-1', error: new RangeError('full'), response }, logger)
+    expect(JSON.parse(line)).toMatchObject({
+      message: 'failed',
+      eventId: 'e-1',
+      error: { name: 'RangeError', message: 'full' },
+      response: {
+        status: 503,
+        self: '[circular]',
+        request: { path: '/mail' },
+        data: Array(2).fill({ n: '1', at: '1970-01-01T00:00:00.000Z' }),
+      },
+    })
+    expect(line).not.toContain('SECRET')
+  },
+)
 
-it('a getter or toJSON that throws costs only its own value', () => {
+it('logs [unreadable] for a getter or toJSON that throws, and keeps the other fields', () => {
   const fail = () => BigInt(0.5)
   const order = Object.defineProperty({ id: 1, odd: { toJSON: fail } }, 'total', { get: fail, enumerable: true })
   expect(JSON.parse(logged({ order })).order).toEqual({ id: 1, odd: '[unreadable]', total: '[unreadable]' })
 })
 
-it('a large web of objects gives a short line', () => {
+it('limits the length of the log line for a large, cyclic object graph', () => {
   const web: object[] = Array.from({ length: 50 }, () => ({}))
   for (const one of web) Object.assign(one, web)
   const line = logged({ web, eventId: 'e-1' })

@@ -38,13 +38,13 @@ it.each([
   expect(load([Buffer.concat(parts)])).toEqual({ env, warnings: [expect.stringContaining(encoding)] })
 })
 
-it('names the variables whose references are not expanded, but never their values', () => {
+it('warns about unexpanded variable references by name, without printing the values', () => {
   const { env, warnings } = load([`A=desk@\${DOMAIN}\nB=$HOST/desk\nC=\${PORT:-80}\nHASH=$2b$10$Abc\nPRICE=$5`])
   expect(env['A']).toBe(`desk@\${DOMAIN}`)
   expect(warnings).toEqual([expect.stringContaining('references in A, B, C are not expanded')])
   expect(warnings.join()).not.toContain('desk@')
 })
 
-it('does not warn of a value that the shell or a later file overrides', () => {
+it('does not warn about a variable reference in a value that the shell or a later file overrides', () => {
   expect(load(['A=$HOST\nB=$HOST', '', 'B=later'], { A: '' })).toEqual({ env: { A: '', B: 'later' }, warnings: [] })
 })

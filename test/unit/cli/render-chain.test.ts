@@ -20,7 +20,7 @@ const event = (id: string, more = {}) =>
 const several = (more = {}, length = 6) => Array.from({ length }, (_, n) => event(`e-${n}`, more))
 const withHandler = (more: object) => ({ handlers: [row(more)] })
 const notStarted = { name: 'crm/note', state: 'not started' }
-/** The ids that are printed, and the counts of folded events. */
+/** Renders the chain, and returns only the printed event ids and the counts of collapsed events. */
 const shown = (events: readonly ChainEvent[], { own = 'root', more = false } = {}) =>
   render(describeChain({ events, page: 1, more }, own), { width: 80, systemFlags: '' })
     .match(/\be-\d|\d+(?= more events like)/g)
@@ -32,17 +32,17 @@ it.each([
   ['running', { ...withHandler({ status: 'running' }), owedBy: [{ name, state: 'running' }] }],
   ['scheduled', { state: 'waiting', handlers: [], owedBy: [notStarted] }],
   ['handled, and their rows have expired', { state: undefined }],
-])('folds and counts effects that are %s', (_, more) => {
+])('collapses similar follow-up events into a count if they are %s', (_, more) => {
   expect(shown(several(more))).toBe('e-0 5')
 })
 
-it('folds effects that wait for different turns', () => {
+it('collapses rate-limited follow-up events even if their retry times differ', () => {
   const turn = (at: number) => ({ name: 'mail', runs: 1, perSeconds: 1, token: 't', at })
   const waiting = (n: number) => withHandler({ status: 'failed', waits: 1, token: 't', turn: turn(n * 1000) })
   expect(shown(several().map(({ id }, n) => event(id, waiting(n))))).toBe('e-0 5')
 })
 
-it('folds only four or more', () => {
+it('collapses similar events only if that hides at least four', () => {
   expect(shown(several({}, 4))).toBe('e-0 e-1 e-2 e-3')
   expect(shown(several({}, 5))).toBe('e-0 4')
 })
@@ -57,11 +57,11 @@ it.each([
   ['has only a stored message in one of its handlers', { owedBy: [{ name: 'crm/note', state: 'unknown' }] }],
   ['no handler has', { handlers: [] }],
   ['no table has', { state: undefined, handlers: [] }],
-])('folds no event that %s', (_, more) => {
+])('never collapses an event that %s', (_, more) => {
   expect(shown(several(more))).toBe(ALL)
 })
 
-it('folds no event that was asked for, or has effects on this page or the next', () => {
+it('never collapses the requested event, or an event that may have follow-up events', () => {
   expect(shown(several(), { own: 'e-5' })).toBe('e-0 4 e-5')
   expect(shown([...several(), event('e-6', { depth: 2, cause: 'e-5' })])).toBe('e-0 4 e-5 e-6')
   expect(shown(several(), { more: true })).toBe('e-0 4 e-5')
@@ -78,6 +78,6 @@ it.each([
   ['number of pages', {}, withHandler({ pages: 3 })],
   ['failure', withHandler({ status: 'running' }), withHandler({ status: 'running', failure: 'Error: down' })],
   ['handler to come', { state: 'pending' }, { state: 'pending', owedBy: [notStarted] }],
-])('does not fold an event with another %s into its neighbors', (_, usual, other) => {
+])('lists an event separately if its %s differs from the collapsed events', (_, usual, other) => {
   expect(shown([...several(usual), event('e-6', other)])).toBe('e-0 5 e-6')
 })

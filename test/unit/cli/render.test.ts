@@ -32,7 +32,7 @@ it('wraps only the wide column if a table does not fit', () => {
   expect(text.match(/x/g)).toHaveLength(1)
 })
 
-it('prints a text once below the entries that share it', () => {
+it('prints a shared message once, below the entries that it applies to', () => {
   const entries = [1, 2, 3].map((n) => ({ cells: [`event-${n}`, 'shop/mail'], text: n < 3 ? 'full' : 'gone' }))
   const lines = renderEntries(['event', 'handler'], entries, 80).match(/[\w-]+[\w/ │-]*\w/g)
   expect(lines?.map((line) => line.replaceAll(/[ │]+/g, ' '))).toEqual([
@@ -45,14 +45,14 @@ it('prints a text once below the entries that share it', () => {
   ])
 })
 
-it('wraps long texts, and leaves long names whole', () => {
+it('wraps long messages, but never splits a long name', () => {
   const cells = ['12', `${'c'.repeat(64)}/${'h'.repeat(64)}`, '2026-11-30 23:58:44Z', 'e4ad63f72504']
   const text = renderEntries(['count', 'handler', 'first seen', 'example'], [{ cells, text: 'long '.repeat(99) }], 80)
   expect(text).toContain(cells[1])
   expect(widthOf(text.replace(cells[1] ?? '', ''))).toBeLessThanOrEqual(80)
 })
 
-it('lists each row in one line, or with its names below if they do not fit', () => {
+it('prints each outbox row on one line, and moves type, source and key below it if they do not fit', () => {
   const row = (key: string, type = 'order.placed') => {
     const stored = { pk: `K#shop/${key}`, sk: '-', state: 'pending', created: 0, redrives: 0 } as const
     return { ...stored, id: 'a'.repeat(36), source: 'shop', key, type, accepted: [], history: [] }
@@ -69,7 +69,7 @@ it('lists each row in one line, or with its names below if they do not fit', () 
   expect(long).toContain('2 rows, and there are more.')
 })
 
-it('measures more rows than a call takes arguments', () => {
+it('measures the width of a 200,000-row table without overflowing the stack', () => {
   expect(tableWidth(['n'], Array(200_000).fill(['abc']))).toBe(7)
 })
 

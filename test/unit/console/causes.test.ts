@@ -28,7 +28,10 @@ const pause = (name: string, reason = 'moving') => ({
   operator: { by: 'ann', since: at - HOUR, reason },
 })
 
-/** `old`: the consumers that have an old message. The concerns are those that `status` finds. */
+/**
+ * Runs the `status` checks on a healthy system with `change` applied, and returns the root causes that the console
+ * would show. `old` lists the consumers whose oldest message is an hour old.
+ */
 function causesOf(change: Partial<StatusFacts>, old: readonly string[] = [], more: readonly Concern[] = []) {
   const facts: StatusFacts = {
     ...{ at, sweepers: [{ region: 'eu-west-1', at, agoMs: 0 }] as never, consumers: [], workers: [] },
@@ -41,11 +44,11 @@ function causesOf(change: Partial<StatusFacts>, old: readonly string[] = [], mor
   })
 }
 
-it('a sound system has no cause', () => {
+it('reports no problems for a healthy system', () => {
   expect(causesOf({ verified: VERIFIED })).toEqual([])
 })
 
-it('an outage that hits 25 consumers is one line, with their old messages', () => {
+it('reports an outage of 25 consumers and their queue backlogs as one problem', () => {
   const names = Array.from({ length: 25 }, (_, n) => `c${n}`)
   const handlers = names.map((name, n) =>
     handler(`${name}/run`, { retrying: 2, overdue: 2, failure: `Error: request ${n} timed out` }),
@@ -56,7 +59,7 @@ it('an outage that hits 25 consumers is one line, with their old messages', () =
   expect(causes[0]?.failure).toEqual({ text: 'Error: request 0 timed out', example: 'c0/run-1' })
 })
 
-it('the dead letters, copies and holds of a handler are one line', () => {
+it("reports a handler's dead letters, DLQ copies and held groups as one problem", () => {
   const holds = ['a', 'b'].map((group) => ({
     source: 'shop',
     group,
@@ -74,12 +77,12 @@ it('the dead letters, copies and holds of a handler are one line', () => {
 it.each([
   ['in the outbox table', { dead: { count: 3, capped: false } }, /^3 dead/],
   ['that only a dead-letter queue has', { consumers: [consumer('shop', { copies: 4 })] }, /3 more messages/],
-])('dead letters %s are not hidden behind those of a handler', (_, change, text) => {
+])("reports dead letters %s separately from a handler's dead letters", (_, change, text) => {
   const causes = causesOf({ handlers: [handler('shop/pay', { dead: 1 })], ...change })
   expect(causes.map((cause) => cause.text)).toEqual(['shop/pay: 1 dead', expect.stringMatching(text)])
 })
 
-it('the dead letters of a handler get a line of their own if its retries have another error', () => {
+it("reports a handler's dead letters and retries separately if their errors differ", () => {
   const ofDead = { since: at - 2 * HOUR, failure: 'Error: refused', example: 'bad' }
   const pay = handler('shop/pay', { retrying: 3, overdue: 3, dead: 1, parked: 2, ofDead })
   const holds = [{ source: 'shop', group: 'a', id: 'bad', handler: 'shop/pay', since: at, parked: 2 }]
@@ -94,7 +97,7 @@ it('the dead letters of a handler get a line of their own if its retries have an
   ])
 })
 
-it('a pause explains the waiting events and old messages, but not the dead letters', () => {
+it('attributes waiting events and old messages to a pause, but reports dead letters separately', () => {
   const handlers = [handler('shop/pay', { waiting: 5, overdue: 5, dead: 1 })]
   const [dead, paused, ...rest] = causesOf({ handlers, pauses: [pause('shop')] }, ['shop'])
   expect(dead?.text).toBe('shop/pay: 1 dead')
@@ -106,7 +109,7 @@ it('a pause explains the waiting events and old messages, but not the dead lette
   expect(rest).toEqual([])
 })
 
-it('a handler that has paused itself is one line, and so are pauses with one reason', () => {
+it('reports a self-paused handler once, and merges operator pauses that have the same reason', () => {
   const own = { name: 'mail/send', ledgerTable: 'ledger', until: at + HOUR }
   const pauses = [own, pause('a'), pause('b'), pause('c', 'other')]
   expect(causesOf({ handlers: [handler('mail/send', { waiting: 1 })], pauses })).toMatchObject([
@@ -117,7 +120,7 @@ it('a handler that has paused itself is one line, and so are pauses with one rea
   expect(causesOf({ pauses: [own] })).toMatchObject([{ text: expect.stringContaining('has paused itself') }])
 })
 
-it('a stopped sweeper explains overdue events, except those of workers', () => {
+it('attributes overdue events to a stopped sweeper, unless workers process them', () => {
   const overdue = { count: 1, capped: false, overdueMs: HOUR }
   expect(causesOf({ sweepers: STOPPED, pending: overdue, workers: [{ source: 'jobs', ...overdue }] })).toMatchObject([
     {
@@ -129,7 +132,7 @@ it('a stopped sweeper explains overdue events, except those of workers', () => {
   ])
 })
 
-it('several faults at once come worst first, each with its next step', () => {
+it('sorts simultaneous problems by severity, and suggests a next step for each', () => {
   const stuck: Concern = { kind: 'stuck', consumer: 'stock', text: 'stock is stuck', command: 'doctor' }
   const facts = {
     sweepers: STOPPED,
@@ -161,7 +164,7 @@ it('several faults at once come worst first, each with its next step', () => {
   )
 })
 
-it('what the verifier could not check leads to its result', () => {
+it('links to the verify screen if the verifier could not check some events', () => {
   expect(causesOf({ verified: { ...VERIFIED, unchecked: ['the events of mail'] } })).toMatchObject([
     { mood: 'bad', text: expect.stringContaining('the events of mail'), next: { screen: '/verify' } },
   ])

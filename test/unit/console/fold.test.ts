@@ -5,7 +5,7 @@ import { countKinds, firstAndUrgent, foldLines, foldRetries, foldSteps } from '.
 
 const times = <Item>(length: number, make: (n: number) => Item) => Array.from({ length }, (_, n) => make(n))
 
-describe('steps', () => {
+describe("collapsing repeated steps in an event's history", () => {
   const failed = (failure: string, stack = ['at ship (ship.ts:3:1)']) => ({
     state: 'failed',
     text: 'failed',
@@ -63,17 +63,17 @@ describe('steps', () => {
   })
 })
 
-it('equal lines in a row are counted, and others stay as they are', () => {
+it('collapses a long run of identical lines into a count, and leaves other lines unchanged', () => {
   expect(foldLines(`a\na\n${'<b>\n'.repeat(1200)}a\n`)).toEqual(['a', 'a', '<b>  (1,200 times)', 'a'])
 })
 
-it('a short list keeps the urgent items of a long one, and stays short', () => {
+it('a truncated list keeps its first items, plus a limited number of urgent items', () => {
   const all = times(1000, (n) => n)
   expect(firstAndUrgent(all, 2, (n) => n === 999)).toEqual([0, 1, 999])
   expect(firstAndUrgent(all, 2, (n) => n >= 500)).toEqual([0, 1, 500, 501])
 })
 
-it('events are counted by type and state, with what needs attention first', () => {
+it('counts events by type and state, and lists the problem states first', () => {
   const errors = ['no mailbox 1@example.org', 'no mailbox 2@example.org', 'full', 'down', 'slow', 'late']
   const kinds = countKinds([
     ...times(10_000, (n) => ({ id: `h${n}`, type: 'mail', stateName: 'handled' })),
@@ -93,7 +93,7 @@ it('events are counted by type and state, with what needs attention first', () =
   })
 })
 
-it('one retrying event comes before hundreds that wait for a rate limit', () => {
+it('lists a single retrying event before hundreds of rate-limited events', () => {
   const retry = { handler: 'mail/send', since: 0, attempts: 0, reason: 'waits' }
   const turn = { name: 'provider', runs: 1, perSeconds: 1, at: 0 }
   const folded = foldRetries([
@@ -103,14 +103,14 @@ it('one retrying event comes before hundreds that wait for a rate limit', () => 
   expect(folded.map(({ first, all }) => `${all.length} from ${first.id}`)).toEqual(['1 from r', '300 from w299'])
 })
 
-describe('the form for sending', () => {
-  it('starts from an earlier event, or else with the source that it has', () => {
+describe('the form for sending an event', () => {
+  it('is prefilled from an earlier event, and otherwise uses the current or default source', () => {
     expect(draftOf('a', { source: 'crm', data: null })).toEqual({ type: 'a', source: 'crm', group: '', data: 'null' })
     expect(draftOf('a', {}, 'crm')).toMatchObject({ source: 'crm', data: '{}' })
     expect(draftOf('a', {})).toMatchObject({ source: 'app' })
   })
 
-  it('tells what was typed from what was filled in', () => {
+  it('distinguishes fields that the user typed from prefilled fields', () => {
     const filled = draftOf('a', { source: 'crm', group: 'ann' })
     expect(typedFields({ ...filled, group: '', data: '{"total":' }, [filled])).toEqual(['data'])
   })

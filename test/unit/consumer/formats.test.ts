@@ -17,7 +17,10 @@ const fromTopic = (Message: string) =>
   JSON.stringify({ Type: 'Notification', MessageId: 'n', TopicArn: 'arn:aws:sns:r:1:news', Message, ...attributes })
 const fromPipe = (body: string) => JSON.stringify({ messageId: 'p', eventSource: 'aws:sqs', body })
 
-/** All ways in which JSON text can come as the data of an event. */
+/**
+ * Returns message bodies that carry the JSON string `data` in different envelopes: CloudEvents, EventBridge, SNS and
+ * Pipes.
+ */
 const waysOf = (data: string) => [
   cloudEvent(data),
   BOM + cloudEvent(data),
@@ -36,7 +39,7 @@ function dataOf(body: string, options?: ReadingOptions) {
   return content.ok ? content.event.data : `dead: ${content.reason}`
 }
 
-describe('data of another program', () => {
+describe('a payload from a third-party producer', () => {
   it.each([
     ['9007199254740993', '9007199254740993', 9007199254740993n],
     ['-1700000000000000000', '-1700000000000000000', -1700000000000000000n],
@@ -46,15 +49,18 @@ describe('data of another program', () => {
     ['0.10000000000000001', 0.1, 0.1],
     ['19.990000000000000000', 19.99, 19.99],
     ['1.5e+300', 1.5e300, 1.5e300],
-  ])('with the number %s loses no digit', (text, standard, asBigint) => {
-    for (const body of waysOf(`{"ids": [${text}]}`)) {
-      expect(dataOf(body)).toEqual({ ids: [standard] })
-      expect(dataOf(body, { largeNumbers: 'bigint' })).toEqual({ ids: [asBigint] })
-      expect(dataOf(body, { largeNumbers: 'round' })).toEqual({ ids: [Number(text)] })
-    }
-  })
+  ])(
+    'with the number %s is parsed according to `largeNumbers`, by default without losing precision',
+    (text, standard, asBigint) => {
+      for (const body of waysOf(`{"ids": [${text}]}`)) {
+        expect(dataOf(body)).toEqual({ ids: [standard] })
+        expect(dataOf(body, { largeNumbers: 'bigint' })).toEqual({ ids: [asBigint] })
+        expect(dataOf(body, { largeNumbers: 'round' })).toEqual({ ids: [Number(text)] })
+      }
+    },
+  )
 
-  it('is read up to a depth that a handler can still copy', () => {
+  it('becomes a dead letter if it is nested more than 1,000 levels deep', () => {
     const nested = (levels: number) => `${'{"a":'.repeat(levels)}9007199254740993${'}'.repeat(levels)}`
     for (const body of waysOf(nested(998))) expect(structuredClone(read(body).content).ok).toBe(true)
     for (const body of waysOf(nested(1001))) expect(dataOf(body)).toMatch(/^dead: .* 1000 levels/)
@@ -67,16 +73,16 @@ describe('data of another program', () => {
     [undefined, Buffer.from([1]), new Uint8Array([1])],
     ['application/json', Buffer.from('{'), 'dead: data_base64 is not JSON'],
     ['text/plain', Buffer.from([255]), 'dead: data_base64 is not text in the charset of its datacontenttype'],
-  ])('in data_base64 is read as %s', (type, bytes, data) => {
+  ])('in data_base64 is decoded according to the content type %s', (type, bytes, data) => {
     const body = binary(bytes, type)
     for (const way of [body, fromBus(body), fromTopic(body)]) expect(dataOf(way)).toEqual(data)
   })
 
-  it('is a dead letter if data_base64 is damaged', () => {
+  it('becomes a dead letter if data_base64 is not valid base64', () => {
     expect(dataOf(cloudEvent('null, "data_base64": "not base64!"'))).toBe('dead: data_base64 is not base64 text')
   })
 
-  it('keeps its text on the way to an event bus, and only data that is too deep is refused', async () => {
+  it('is forwarded to EventBridge verbatim, unless it is nested too deeply', async () => {
     const bridge = createFakeEventBridge({ buses: ['b'] })
     const publisher = createEventBridgePublisher({
       client: new EventBridgeClient(bridge.config),
@@ -94,8 +100,8 @@ describe('data of another program', () => {
   })
 })
 
-describe('a message', () => {
-  it('keeps every wrapper in its envelope', () => {
+describe('an incoming SQS message', () => {
+  it('exposes its SQS, SNS, EventBridge and CloudEvents metadata in `envelope`', () => {
     const body = fromTopic(fromBus(cloudEvent('1, "dataschema": "urn:x"')))
     const eventBridge = { account: '42', resources: ['arn:x'] }
     expect(read(body).envelope).toMatchObject({
@@ -106,11 +112,11 @@ describe('a message', () => {
     })
   })
 
-  it('of Scheduler has an object as data', () => {
+  it('from EventBridge Scheduler has its JSON string detail parsed into an object', () => {
     expect(dataOf(fromBus('"{}"', 'aws.scheduler'))).toEqual({})
   })
 
-  it('of S3 has the decoded key, and one id for each change of the object', () => {
+  it('from S3 gets the URL-decoded object key, and a distinct id for each change to the object', () => {
     const upload = (sequencer: string) => {
       const s3 = { bucket: { name: 'b' }, object: { key: 'scans/Zo%C3%AB+1%2B1.pdf', sequencer } }
       return read(JSON.stringify({ Records: [{ eventSource: 'aws:s3', eventName: 'ObjectCreated:Put', s3 }] }))
@@ -121,14 +127,14 @@ describe('a message', () => {
   })
 })
 
-describe('decode', () => {
-  it('that throws for an SNS message gives a dead letter with its error', () => {
+describe('a custom decode function', () => {
+  it('turns an SNS message into a dead letter if it throws, with its error as the reason', () => {
     expect(dataOf(fromTopic('<xml/>'), { decode: (text) => new URL(text) as never })).toMatch(
       /^dead: decode failed: TypeError/,
     )
   })
 
-  it('is asked once about known formats with decodeFirst, and may leave them to the consumer', () => {
+  it('is called for built-in formats only with decodeFirst, and can return undefined to use the default decoding', () => {
     for (const body of [cloudEvent('1'), fromBus('1'), fromTopic(cloudEvent('1'))]) {
       const decode = vi.fn(() => ({ id: '1', source: 's', type: 't', data: 'mine' }))
       expect([dataOf(body, { decode }), dataOf(body, { decode, decodeFirst: true })]).toEqual([1, 'mine'])

@@ -19,39 +19,42 @@ it.each([
   [undefined, {}],
   [['ship'], {}],
   ['shipping/ship', {}],
-])('the handlers %j of a parameter are read as %j', (handlers, read) => {
+])('parses the handler list %j in an SSM parameter as %j', (handlers, read) => {
   const value = JSON.stringify({ kind: 'consumer', handler: 'function', ...NAMES, handlers })
   const [outbox] = readDeployedOutboxes([{ name: '/dynamodb-outbox/Shop/Shipping', value }])
   expect(outbox?.consumers).toStrictEqual([{ ...NAMES, handler: 'function', ...read }])
 })
 
-it('a system takes the full names of handlers, and nothing else', () => {
+it('checkSystem accepts handler names only in the form consumer/handler', () => {
   const clients = { dynamo: new DynamoDBClient({ region: 'local' }), sqs: new SQSClient({ region: 'local' }) }
   const check = (handlers: string[]) => checkSystem('status', { ...clients, consumers: [{ ...NAMES, handlers }] })
   expect(check(['shipping/ship']).consumers[0]?.handlers).toEqual(['shipping/ship'])
   expect(() => check(['ship'])).toThrow('consumers[0].handlers must be a list of names such as "shipping/ship"')
 })
 
-it('an environment is measured as JSON', () => {
+it('measures the size of environment variables as their JSON byte length', () => {
   const variables = { OUTBOX_TABLE: 'outbox', OUTBOX_ROUTES: JSON.stringify([{ type: ['größe\\', 'b'], to: [] }]) }
   expect(environmentBytes(variables)).toBe(Buffer.byteLength(JSON.stringify(variables)))
 })
 
 it.each(['parcel.*', '*', 'a.**', 'par*', 'a.#', '#', 'a.>', 'a/+', 'a.%', '^parcel', 'a.{b,c}', 'a.(b|c)', /parcel/])(
-  '%s looks like a pattern',
+  'detects the event type %s in a route as a wildcard pattern',
   (name) => expect(patternsInRoutes([{ type: name as string }])).toHaveLength(1),
 )
 
-it.each(['a/+/b', 'a:#', 'parcel%', 'a.v?', 'a.v[1-3]', 'a\\.b', 'a.b|a.c'])('so does %s', (type) => {
-  expect(patternsInRoutes([{ type }])).toHaveLength(1)
-})
+it.each(['a/+/b', 'a:#', 'parcel%', 'a.v?', 'a.v[1-3]', 'a\\.b', 'a.b|a.c'])(
+  'detects the less common wildcard syntax %s in a route',
+  (type) => {
+    expect(patternsInRoutes([{ type }])).toHaveLength(1)
+  },
+)
 
 it.each(['order.placed', 'Object Created', 'ORDER#PLACED', 'c++', 'https://example.org/a?b=%20#c', 'urn:a:b', 'a->b'])(
-  '%s is an ordinary name',
+  'does not mistake the name %s for a wildcard pattern',
   (name) => expect(patternsInRoutes([{ source: name, type: [name] }])).toEqual([]),
 )
 
-it('the file of other routes has another name, so that no variable is read with it', () => {
+it('the name of the routes file changes when the routes change', () => {
   const nameOf = (type: string): string => splitRoutes([{ type, to: [{ queueUrl: '<queue>' }] }], /(<\w+>)/).name
   expect(nameOf('order.placed')).toBe(nameOf('order.placed'))
   expect(nameOf('order.placed')).not.toBe(nameOf('order.paid'))

@@ -27,7 +27,7 @@ describe('readDeployedOutboxes', () => {
     expect(readDeployedOutboxes([other])).toEqual([{ name: 'consumers', consumers: [names] }])
   })
 
-  it('leaves out those that belong to another outbox: by their queue, else by the table they emit into or their stack', () => {
+  it('assigns each consumer to an outbox by its queue, or else by the table it writes events to or its stack', () => {
     const bills = JSON.parse(outbox('bills'))
     const queues = ['https://sqs/1/mail.fifo']
     const systems = consumersOf(
@@ -45,7 +45,7 @@ describe('readDeployedOutboxes', () => {
     ])
   })
 
-  it('marks a consumer as untied if it fits several outboxes, and none of them sends to its queue', () => {
+  it('sets `untied` on a consumer that could belong to several outboxes, if none sends to its queue', () => {
     const sender = (table: string) =>
       JSON.stringify({ ...JSON.parse(outbox(table)), queues: ['https://sqs/1/both.fifo'] })
     const [first] = readDeployedOutboxes([
@@ -63,14 +63,14 @@ describe('readDeployedOutboxes', () => {
     expect(only?.consumers[0]).not.toHaveProperty('untied')
   })
 
-  it('takes the parameters that docs/reference/deployment.md shows', async () => {
+  it('parses the example SSM parameters in docs/reference/deployment.md', async () => {
     const shown = await readJson('docs/reference/deployment.md')
     const parameters = shown.map((value, n) => parameter(`Shop/${n}`, JSON.stringify(value)))
     expect(consumersOf(...parameters)).toEqual([['Shop/0', ['shipping']]])
   })
 
   it.each(['', 'not json', 'null', '[]', '{"kind":"outbox"}', '{"kind":"consumer","name":7}', '{"kind":"other"}'])(
-    'leaves out a value that it cannot read: %s',
+    'skips a malformed SSM parameter: %s',
     (value) => {
       expect(readDeployedOutboxes([parameter('A/Outbox', value), parameter('B/Outbox', outbox('b'))])).toMatchObject([
         { name: 'B/Outbox', outboxTable: 'b', consumers: [] },

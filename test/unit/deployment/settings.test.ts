@@ -25,8 +25,8 @@ const CONSUMER: ConsumerSettings = {
   deadLetterQueueUrl: 'https://sqs/1/dlq.fifo',
 }
 
-describe('settings of relay and sweeper', () => {
-  it('are read as they were written', () => {
+describe('relay and sweeper settings', () => {
+  it('survive a round trip through environment variables', () => {
     expect(readRelaySettings(relayEnvironment(RELAY))).toEqual(RELAY)
     const all = { ...RELAY, takeOverRegions: ['eu-west-1'], keepRelayedSeconds: 86_400 }
     expect(relayEnvironment(all)).toEqual({
@@ -55,13 +55,13 @@ describe('settings of relay and sweeper', () => {
     [{ OUTBOX_TAKE_OVER_REGIONS: 'eu-west-1' }, 'OUTBOX_TAKE_OVER_REGIONS must be JSON'],
     [{ OUTBOX_TAKE_OVER_REGIONS: '[]' }, 'OUTBOX_TAKE_OVER_REGIONS must be text'],
     [{ OUTBOX_KEEP_RELAYED_SECONDS: '7 days' }, 'OUTBOX_KEEP_RELAYED_SECONDS must be a whole number'],
-  ])('that are wrong are named by their variable: %j', (wrong, message) => {
+  ])('are rejected with an error that names the invalid variable: %j', (wrong, message) => {
     const refusal = expect.objectContaining({ code: 'INVALID_SETTING', message: expect.stringContaining(message) })
     expect(() => readRelaySettings({ ...relayEnvironment(RELAY), ...wrong })).toThrow(refusal)
   })
 })
 
-it('settings of a consumer become the variables that `createConsumer` reads', () => {
+it('converts consumer settings to the environment variables that `createConsumer` reads', () => {
   expect(consumerEnvironment({ ...CONSUMER, ledgerKeepDays: 60, outboxTable: 'outbox' })).toEqual({
     LEDGER_TABLE: 'ledger',
     QUEUE_URL: 'https://sqs/1/q.fifo',
@@ -78,7 +78,7 @@ it.each<[string, (json: string) => string]>([
   ['in double quotes', (json) => `"${json}"`],
   ['with escaped quotes', (json) => json.replaceAll('"', '\\"')],
   ['from a file of Windows', (json) => `\uFEFF${json}\r\n`],
-])('a variable with JSON is read %s', (_, write) => {
+])('parses a JSON environment variable that is supplied %s', (_, write) => {
   const settings = { LEDGER_TABLE: 'ledger', QUEUE_URL: 'https://sqs/1/orders.fifo' }
   expect(consumerSettingsIn({ OUTBOX_CONSUMER: write(JSON.stringify(settings)) })).toEqual(settings)
   const env = { ...relayEnvironment(RELAY), OUTBOX_ROUTES: write(JSON.stringify(RELAY.routes)) }

@@ -6,7 +6,10 @@ import { testClock } from '../../support/clock.ts'
 import { awsError } from '../../support/faults.ts'
 import { keyOfRow, orderedRow, unorderedRow } from '../../support/outbox-rows.ts'
 
-/** A store on a client that answers as told and records what it was sent, with which signal. */
+/**
+ * Creates a row store whose fake client returns or throws the given `answers` in order. The client records each command
+ * and its abort signal.
+ */
 function scripted(...answers: readonly unknown[]) {
   const sent: { name: string; input: Record<string, unknown>; signal: unknown }[] = []
   const left = [...answers]
@@ -32,8 +35,8 @@ const key = keyOfRow(row)
 const guard = { ...key, shard: 'p#00' }
 const mark: Mark = { ...guard, expires: 9 } as Mark
 
-describe('reads of rows', () => {
-  it('request unprocessed rows again, with longer and longer pauses, and return all rows', async () => {
+describe('row reads', () => {
+  it('retry UnprocessedKeys with backoff, and return all rows', async () => {
     const other = unorderedRow('b')
     const Keys = [{ pk: other['pk'], sk: other['sk'] }]
     const { store, sent, signal, sleeps } = scripted(
@@ -50,7 +53,7 @@ describe('reads of rows', () => {
     expect(sleeps).toHaveLength(2)
   })
 
-  it('fail after a few tries', async () => {
+  it('fail with UNAVAILABLE if keys are still unprocessed after a few attempts', async () => {
     const Keys = [{ pk: row['pk'], sk: row['sk'] }]
     const { store, sent, signal } = scripted(...Array(20).fill({ UnprocessedKeys: { outbox: { Keys } } }))
     const error: unknown = await store.readRows([key, key], signal).catch((thrown: unknown) => thrown)
@@ -61,7 +64,7 @@ describe('reads of rows', () => {
     })
   })
 
-  it('return nothing if the answer is empty', async () => {
+  it('return empty results for an empty response', async () => {
     const { store, signal } = scripted()
     expect(await store.readRows([key], signal)).toEqual([])
     expect(await store.readGroup({ pk: 'G#s/g', limit: 5 }, signal)).toEqual({ images: [], more: false })
@@ -69,7 +72,7 @@ describe('reads of rows', () => {
     expect(await store.countShard('d#0', signal)).toBe(0)
   })
 
-  it('say whether there are more rows, and skip entries that are not from this package', async () => {
+  it('report whether there is another page, and skip index entries that lack `sk` or `due`', async () => {
     const pk = { S: 'K#s/k' }
     const sk = { S: '-' }
     const Items = [
@@ -89,7 +92,7 @@ describe('reads of rows', () => {
     expect(await store.readGroup({ pk: 'G#s/g', limit: 5 }, signal)).toEqual({ images: [row], more: true })
   })
 
-  it('of the row before say whether it exists, and recognize a transaction in progress', async () => {
+  it("report a group's previous row as present, absent, or busy in a transaction", async () => {
     const pair = { pk: 'G#s/g', before: '0000000000000001', row: '0000000000000002' } as never
     const lookAt = async (answer: unknown) => {
       const { store, signal } = scripted(answer)
@@ -103,8 +106,8 @@ describe('reads of rows', () => {
   })
 })
 
-describe('writes', () => {
-  it('are stale if their condition fails, and throw any other error', async () => {
+describe('row writes', () => {
+  it('return "stale" if their condition fails, and rethrow other errors', async () => {
     const change = async (answer: unknown) => {
       const { store, signal } = scripted(answer)
       return store.addProgress(guard, { accepted: ['q'] }, signal).catch(({ name }: Error) => name)
@@ -124,12 +127,12 @@ describe('writes', () => {
     [{ Error: { Code: 'InternalServerError' } }, 'busy'],
     [{ Error: { Code: 'AccessDenied' } }, 'failed'],
     [{ Error: {} }, 'failed'],
-  ])('of marks: a statement answered %j is %s', async (response, expected) => {
+  ])('classify the PartiQL response %j as %s when marking a row as relayed', async (response, expected) => {
     const { store, signal } = scripted({ Responses: [response] })
     expect(await store.markRelayed([mark], signal)).toEqual([expected])
   })
 
-  it('of marks: a statement without an answer has failed', async () => {
+  it('treat a missing PartiQL response as a failure when marking a row as relayed', async () => {
     for (const answer of [{}, { Responses: [] }, { Responses: [{}] }]) {
       const { store, signal } = scripted(answer)
       expect((await store.markRelayed([mark, mark], signal)).at(-1)).toBe('failed')
@@ -137,7 +140,7 @@ describe('writes', () => {
   })
 })
 
-it('every request stops when its signal aborts', async () => {
+it('passes the abort signal to every DynamoDB request', async () => {
   const { store, sent, signal } = scripted()
   await store.readRows([key], signal)
   await store.readGroup({ pk: 'G#s/g', limit: 1 }, signal)

@@ -41,7 +41,7 @@ function pending(image: Parameters<typeof readRow>[0]): PendingRow {
 }
 
 describe('createMarker', () => {
-  it('sends 25 marks at a time, and the rest with a flush', async () => {
+  it('marks rows as relayed in batches of 25, and writes the remainder on flush', async () => {
     const { store, marker, put, flush, counts, clock } = setUp()
     for (let n = 0; n < 60; n += 1) marker.mark(put(`k${n}`))
     await clock.advance(0)
@@ -51,7 +51,7 @@ describe('createMarker', () => {
     expect(counts.get('relayed')).toBe(60)
   })
 
-  it('writes expiry times in seconds', proves('ttl-unit'), async () => {
+  it('writes the TTL in epoch seconds', proves('ttl-unit'), async () => {
     const { store, marker, put, flush, clock } = setUp()
     const row = put('k')
     marker.mark(row)
@@ -68,7 +68,7 @@ describe('createMarker', () => {
     expect(counts.get('relayed')).toBe(1)
   })
 
-  it('does not count a row that another process has changed, and does not fail', async () => {
+  it('counts neither a success nor a failure if another process has already marked the row as relayed', async () => {
     const { store, marker, flush, counts } = setUp()
     const image = unorderedRow('k')
     store.put(relayedRow(image))
@@ -86,7 +86,7 @@ describe('createMarker', () => {
     expect(stateOf(store.get(keyOfRow(image)))).toBe('pending')
   })
 
-  it('tries only busy rows again, three times in total', async () => {
+  it('retries only rows with a transient conflict, for three attempts in total', async () => {
     const { store, marker, put, flush, counts } = setUp()
     store.disturbMarks('busy', 'failed', 'ok', 'busy', 'busy')
     const rows = ['a', 'b', 'c'].map(put)
@@ -102,7 +102,7 @@ describe('createMarker', () => {
     )
   })
 
-  it('never rejects when the table does not answer', async () => {
+  it('records a failure instead of throwing if the DynamoDB request fails', async () => {
     const { store, marker, put, flush, counts } = setUp()
     store.fail('markRelayed')
     const row = put('a')

@@ -5,8 +5,8 @@ import { createRelayWorld } from '../../support/relay-world.ts'
 const reason = 'AccessDenied: not authorized for …#…/…'
 const warning = (fields: object) => ({ level: 'warn', message: 'rows could not be marked as relayed', fields })
 
-describe('a statement that DynamoDB refuses inside HTTP 200', () => {
-  it('is logged with its cause and without its key, once for all rows of a request', async () => {
+describe('a PartiQL statement that fails within an HTTP 200 batch response', () => {
+  it('is logged once per request, with the reason and with the row key redacted', async () => {
     const world = createRelayWorld()
     world.store.answerMarks(() => 'denied')
     await world.relay([unorderedRow('secret'), unorderedRow('secret-2')])
@@ -14,7 +14,7 @@ describe('a statement that DynamoDB refuses inside HTTP 200', () => {
     expect(world.counts.get('markFailed')).toBe(2)
   })
 
-  it('is logged if the row stays busy, but not if a later try succeeds', async () => {
+  it('is logged if a transaction conflict persists, but not if a retry succeeds', async () => {
     const world = createRelayWorld()
     world.store.disturbMarks('busy', 'busy')
     await world.relay([unorderedRow('a')])
@@ -27,7 +27,7 @@ describe('a statement that DynamoDB refuses inside HTTP 200', () => {
   it('is logged for a timer that cannot be fired', async () => {
     const world = createRelayWorld()
     world.store.put(unorderedRow('secret', { due: world.clock.now() - 5000, shard: 't#3' }))
-    // The first fault is for the read.
+    // The read of the row consumes the 'ok', so the write that fires the timer is denied.
     world.store.disturbMarks('ok', 'denied')
     await world.sweep()
     expect(world.log.map(({ fields }) => fields)).toContainEqual({ rows: 1, reason })

@@ -8,7 +8,7 @@ import { createRelayWorld, numbered, records } from '../../support/relay-world.t
 const HOUR = 3_600_000
 
 describe('the relay, for rows without a group,', () => {
-  it('sends 1,000 rows in exactly 100 full requests at the same time, and marks them in exactly 40', async () => {
+  it('sends 1,000 rows in 100 batches, ten at a time, and marks them as relayed in 40 requests', async () => {
     const world = createRelayWorld()
     const rows = Array.from({ length: 1000 }, (_, n) => unorderedRow(`order-${n}`))
     expect(await world.relay(rows)).toEqual([])
@@ -21,28 +21,32 @@ describe('the relay, for rows without a group,', () => {
     expect(world.counts.get('sent')).toBe(1000)
   })
 
-  it('sends nothing for a change, a removal, an expiry or another kind of row', proves('not-an-insert'), async () => {
-    const world = createRelayWorld()
-    const image = unorderedRow('a') as never
-    const relayed = relayedRow(unorderedRow('b')) as never
-    const dead = deadRow(unorderedRow('c')) as never
-    const others = unorderedRow('d', { shard: 'w#shop#0' }) as never
-    const failures = await world.relayRecords([
-      streamRecord({ eventName: 'MODIFY', newImage: image }),
-      streamRecord({ eventName: 'REMOVE', oldImage: image }),
-      streamRecord({ eventName: 'REMOVE', oldImage: image, ttl: true }),
-      streamRecord({ eventName: 'MODIFY', newImage: image, oldImage: image }),
-      streamRecord({ newImage: relayed }),
-      streamRecord({ newImage: dead }),
-      streamRecord({ newImage: others }),
-      streamRecord({ newImage: { pk: { S: 'H#sweeper' }, sk: { S: 'us-east-1' }, at: { N: '1' } } }),
-      streamRecord({ newImage: { pk: { S: 'x' }, sk: { S: 'y' }, data: { B: 'AAAA' } } }),
-    ] as never)
-    expect(failures).toEqual([])
-    expect(world.queue.requests).toEqual([])
-  })
+  it(
+    'ignores MODIFY and REMOVE records, and inserts of items that it does not have to deliver',
+    proves('not-an-insert'),
+    async () => {
+      const world = createRelayWorld()
+      const image = unorderedRow('a') as never
+      const relayed = relayedRow(unorderedRow('b')) as never
+      const dead = deadRow(unorderedRow('c')) as never
+      const others = unorderedRow('d', { shard: 'w#shop#0' }) as never
+      const failures = await world.relayRecords([
+        streamRecord({ eventName: 'MODIFY', newImage: image }),
+        streamRecord({ eventName: 'REMOVE', oldImage: image }),
+        streamRecord({ eventName: 'REMOVE', oldImage: image, ttl: true }),
+        streamRecord({ eventName: 'MODIFY', newImage: image, oldImage: image }),
+        streamRecord({ newImage: relayed }),
+        streamRecord({ newImage: dead }),
+        streamRecord({ newImage: others }),
+        streamRecord({ newImage: { pk: { S: 'H#sweeper' }, sk: { S: 'us-east-1' }, at: { N: '1' } } }),
+        streamRecord({ newImage: { pk: { S: 'x' }, sk: { S: 'y' }, data: { B: 'AAAA' } } }),
+      ] as never)
+      expect(failures).toEqual([])
+      expect(world.queue.requests).toEqual([])
+    },
+  )
 
-  it('does not send rows of another Region, unless it takes that Region over', async () => {
+  it("sends another Region's rows only if configured to take over that Region", async () => {
     const world = createRelayWorld()
     await world.relay([unorderedRow('a', { region: 'eu-west-1' })])
     expect(world.queue.requests).toEqual([])
@@ -52,7 +56,7 @@ describe('the relay, for rows without a group,', () => {
   })
 
   it(
-    'reads the rows of old records first, and sends only those that are still pending, once',
+    'rereads the rows of old stream records, and sends only those that are still pending, once',
     proves('stream-from-the-start', 'records-dropped-or-doubled'),
     async () => {
       const world = createRelayWorld()
@@ -68,7 +72,7 @@ describe('the relay, for rows without a group,', () => {
     },
   )
 
-  it('also reads a row first if its record is old and the clock of its writer was ahead', async () => {
+  it("does not resend the row of an old stream record, even if the producer's clock was ahead", async () => {
     const world = createRelayWorld()
     const row = unorderedRow('a', { created: world.clock.now() + HOUR })
     world.store.put(relayedRow(row))
@@ -76,7 +80,7 @@ describe('the relay, for rows without a group,', () => {
     expect(world.queue.requests).toEqual([])
   })
 
-  it('sends a row that was redriven in the meantime in its new round, and marks it', async () => {
+  it('sends a redriven row with a new deduplication id, and marks it as relayed', async () => {
     const world = createRelayWorld()
     const old = world.clock.now() - HOUR
     const row = unorderedRow('a', { created: old })
@@ -89,7 +93,7 @@ describe('the relay, for rows without a group,', () => {
 
 describe('the relay, when something fails,', () => {
   it(
-    'makes a row dead at once if its content is refused, and sends the others',
+    'dead-letters a row immediately if the queue rejects its content, and sends the others',
     proves('refused-for-content', 'entry-refused-in-200'),
     async () => {
       const world = createRelayWorld()
@@ -106,7 +110,7 @@ describe('the relay, when something fails,', () => {
   )
 
   it(
-    'keeps what earlier requests have sent if a later one throws, and lets Lambda retry nothing',
+    'marks the sent rows as relayed if a later request throws, and leaves the rest to the sweeper',
     proves('later-chunk-throws'),
     async () => {
       const world = createRelayWorld()
@@ -123,7 +127,7 @@ describe('the relay, when something fails,', () => {
     },
   )
 
-  it('lets Lambda retry every record if no destination answers', proves('outage-of-permission'), async () => {
+  it('lets Lambda retry every stream record if all destinations are down', proves('outage-of-permission'), async () => {
     const world = createRelayWorld()
     world.queue.outage = 'AccessDenied'
     const rows = [unorderedRow('a'), unorderedRow('b'), orderedRow('g', 1)]
@@ -133,7 +137,7 @@ describe('the relay, when something fails,', () => {
     expect(world.store.calls.get('deadLetter')).toBeUndefined()
   })
 
-  it('lets Lambda retry old records whose rows cannot be read, but not those whose row is gone', async () => {
+  it('lets Lambda retry old stream records if reading their rows fails, but not if a row no longer exists', async () => {
     const world = createRelayWorld()
     const old = unorderedRow('old', { created: world.clock.now() - 600_000 })
     const gone = unorderedRow('gone', { created: world.clock.now() - 600_000 })
@@ -149,7 +153,7 @@ describe('the relay, when something fails,', () => {
     expect(world.counts.get('leftToSweeper')).toBe(1)
   })
 
-  it('reads no rows of old records when its time is up', async () => {
+  it('leaves old stream records to the sweeper without reading their rows if the deadline has passed', async () => {
     const world = createRelayWorld()
     const old = unorderedRow('old', { created: world.clock.now() - 600_000 })
     expect(await world.relay([old], { remainingMs: 0 })).toEqual([])
@@ -157,7 +161,7 @@ describe('the relay, when something fails,', () => {
     expect(world.counts.get('leftToSweeper')).toBe(1)
   })
 
-  it('starts nothing new near the end of its time, and leaves the rest to the sweeper', async () => {
+  it('starts no new requests near the Lambda timeout, and leaves the remaining rows to the sweeper', async () => {
     const world = createRelayWorld()
     world.queue.before = () => world.clock.sleep(1000)
     const rows = Array.from({ length: 1000 }, (_, n) => unorderedRow(`k${n}`))
@@ -169,7 +173,7 @@ describe('the relay, when something fails,', () => {
     expect(world.counts.get('relayed') ?? 0).toBe(1000 - (world.counts.get('leftToSweeper') ?? 0))
   })
 
-  it('lets a slow request delay only its own rows', proves('slow-send'), async () => {
+  it('keeps sending other rows while one request is slow', proves('slow-send'), async () => {
     const world = createRelayWorld()
     const release = Promise.withResolvers<void>()
     const arrived = Promise.withResolvers<void>()

@@ -27,8 +27,8 @@ function setUp() {
   }
 }
 
-describe('while the table throttles marks', () => {
-  it('a batch of the stream does not wait', async () => {
+describe('while DynamoDB throttles the writes that mark rows as relayed', () => {
+  it('a stream invocation sends its events and returns without waiting for the throttling to end', async () => {
     const world = setUp()
     world.throttle(60_000)
     const begun = world.clock.now()
@@ -37,14 +37,17 @@ describe('while the table throttles marks', () => {
     expect(world.clock.now() - begun).toBeLessThan(300)
   })
 
-  /** The first try of one mark is throttled. */
+  /** Makes the relay observe throttling: its first attempt to mark a row as relayed is throttled. */
   const meetThrottling = async (world: ReturnType<typeof setUp>) => {
     let tries = 0
     world.store.answerMarks(() => (++tries === 1 ? 'throttled' : 'ok'))
     await world.relay(singles(1))
   }
 
-  /** Relays the next row of `g` together with those of five busier groups, which each have a pending row. */
+  /**
+   * After a throttled write, relays row `sequence` of group `g` in one batch with five busier groups that each have a
+   * pending row. Returns the names of the groups that the relay handed over to another invocation.
+   */
   const relayInCrowd = async (world: ReturnType<typeof setUp>, sequence: number, more = {}, calmMs = 0) => {
     await meetThrottling(world)
     await world.clock.advance(calmMs)
@@ -58,7 +61,7 @@ describe('while the table throttles marks', () => {
   }
 
   it.each([0, 3])(
-    'it sends the four quietest groups itself, also after %i relayed and eight pending rows',
+    'the four lowest-traffic groups bypass the hand-over queue, even with %i relayed and eight pending rows',
     async (relayed) => {
       const world = setUp()
       for (const row of group(1, relayed)) world.store.put(relayedRow(row))
@@ -69,7 +72,7 @@ describe('while the table throttles marks', () => {
     },
   )
 
-  it('it sends a quiet group itself although its last seven rows came at once', async () => {
+  it('a low-traffic group bypasses the hand-over queue even after a burst of seven rows', async () => {
     const world = setUp()
     for (const row of group(1, 12)) world.store.put(relayedRow(row))
     for (const n of range(13, 19)) world.store.put(orderedRow('g', n, { created: world.clock.now() + 9000 }))
@@ -77,14 +80,14 @@ describe('while the table throttles marks', () => {
     expect(arrivals(world.queue, 'shop/g')).toEqual(range(13, 20))
   })
 
-  it('it hands over a group whose last eight rows came at once', async () => {
+  it('the relay hands a group over to another invocation after a burst of eight rows', async () => {
     const world = setUp()
     for (const row of group(1, 11)) world.store.put(relayedRow(row))
     for (const n of range(12, 19)) world.store.put(orderedRow('g', n, { created: world.clock.now() + 9000 }))
     expect(await relayInCrowd(world, 20)).toEqual(['e', 'g'])
   })
 
-  it('it hands over all groups if it cannot read how quiet they are', async () => {
+  it('the relay hands over all backlogged groups if the read that estimates their traffic fails', async () => {
     const world = setUp()
     const { readRows } = world.store
     let reads = 0
@@ -99,7 +102,7 @@ describe('while the table throttles marks', () => {
     expect([arrivals(world.queue, 'shop/g'), world.pending()]).toEqual([[1, 2], 0])
   })
 
-  it('of new groups, it sends those with the fewest rows itself', async () => {
+  it('among new groups, the four with the fewest rows bypass the hand-over queue', async () => {
     const world = setUp()
     await meetThrottling(world)
     const earlier = Object.entries({ a: 6, b: 5, c: 4, d: 3, e: 2, f: 1 })
@@ -112,7 +115,7 @@ describe('while the table throttles marks', () => {
   it.each([
     ['nine pending rows', range(1, 9), 10],
     ['pending rows whose numbers lie apart', [5, 19], 20],
-  ])('it hands over a quiet group with %s', async (_, pending, next) => {
+  ])('the relay hands a low-traffic group over to another invocation if it has %s', async (_, pending, next) => {
     const world = setUp()
     for (const n of pending) world.store.put(orderedRow('g', n))
     expect(await relayInCrowd(world, next)).toEqual(['d', 'e', 'g'])
@@ -122,13 +125,16 @@ describe('while the table throttles marks', () => {
   it.each([
     [59_000, 2],
     [60_000, 6],
-  ])('%i ms after the last throttled mark, it hands over %i of six groups', async (calmMs, count) => {
-    const world = setUp()
-    world.store.put(orderedRow('g', 1))
-    expect(await relayInCrowd(world, 2, {}, calmMs)).toHaveLength(count)
-  })
+  ])(
+    '%i ms after the last throttled write, the relay hands over %i of six backlogged groups',
+    async (calmMs, count) => {
+      const world = setUp()
+      world.store.put(orderedRow('g', 1))
+      expect(await relayInCrowd(world, 2, {}, calmMs)).toHaveLength(count)
+    },
+  )
 
-  it('it hands over all groups if no mark was throttled', async () => {
+  it('the relay hands over all backlogged groups until it has seen a throttled write', async () => {
     const world = setUp()
     const names = ['a', 'b', 'c', 'd', 'e', 'f']
     await world.relay(singles(1))
@@ -137,7 +143,7 @@ describe('while the table throttles marks', () => {
     expect([world.hints.length, world.store.calls.get('readGroup')]).toEqual([6, undefined])
   })
 
-  it('each throttled mark starts the minute again', async () => {
+  it('each throttled write restarts the minute in which low-traffic groups bypass the hand-over queue', async () => {
     const world = setUp()
     world.throttle(1000)
     await world.relay([unorderedRow('earlier')])
@@ -146,7 +152,7 @@ describe('while the table throttles marks', () => {
     expect(await relayInCrowd(world, 2, {}, 59_000)).toHaveLength(2)
   })
 
-  it('it also sends four groups itself if only a receiver in its process met a throttled mark', async () => {
+  it('four groups bypass the hand-over queue even if only a queue-triggered invocation of the process was throttled', async () => {
     const world = setUp()
     await world.relay(group(1, 30))
     world.throttle(1000)
@@ -157,13 +163,13 @@ describe('while the table throttles marks', () => {
     expect(world.hints).toHaveLength(2)
   })
 
-  it('it hands over all groups while a destination is behind', async () => {
+  it('no group bypasses the hand-over queue while a destination is catching up', async () => {
     const world = setUp()
     world.store.put(orderedRow('g', 1))
     expect(await relayInCrowd(world, 2, { extra: { ahead: { SS: ['other'] } } })).toHaveLength(6)
   })
 
-  it('it hands over a single group with a pending row, without a Query', async () => {
+  it("the relay hands over a batch's only backlogged group without querying its rows", async () => {
     const world = setUp()
     world.throttle(60_000)
     await world.relay(group(1, 2))
@@ -171,7 +177,7 @@ describe('while the table throttles marks', () => {
     expect([world.hints.length, world.store.calls.get('readGroup')]).toEqual([1, undefined])
   })
 
-  it('the receiver of a hand-over waits, so the next one sends nothing again', async () => {
+  it('an invocation from the hand-over queue keeps retrying, so that the next one sends no duplicates', async () => {
     const world = setUp()
     await world.relay(group(1, 30))
     await world.relay(group(31, 32))
@@ -181,7 +187,7 @@ describe('while the table throttles marks', () => {
     expect([world.queue.accepted.length, world.pending(), world.counts.get('markFailed')]).toEqual([32, 0, undefined])
   })
 
-  it('a late mark has the time at which it was written, so the sweeper sees that the group is being sent', async () => {
+  it('a retried write calculates the TTL from the current time, so that the sweeper sees the group as active', async () => {
     const world = setUp()
     await world.relay(group(1, 30))
     world.throttle(10_000)
@@ -194,7 +200,7 @@ describe('while the table throttles marks', () => {
     ['of a group', group(1, 200), 75],
     ['of many groups', range(1, 600).map((n) => orderedRow(`g${n}`, 1)), 300],
     ['without a group', singles(600), 300],
-  ])('a sweep sends rows %s no faster than it marks them, and ends in time', async (_, rows, most) => {
+  ])('the sweeper pauses sending rows %s, and returns before its timeout', async (_, rows, most) => {
     const world = setUp()
     await world.backlog(rows)
     world.throttle(90_000)
@@ -210,14 +216,14 @@ describe('while the table throttles marks', () => {
     expect([world.queue.delivered.length, world.pending()]).toEqual([rows.length, 0])
   })
 
-  it('a sweep sends a row whose mark was throttled, although a later row is marked', async () => {
+  it('the sweeper sends a row that was left pending, even if a later row is marked as relayed', async () => {
     const world = setUp()
     await world.backlog(group(1, 4).map((row, n) => (n % 2 === 0 ? relayedRow(row) : row)))
     await world.sweep()
     expect([arrivals(world.queue, 'shop/g'), world.pending()]).toEqual([[2, 4], 0])
   })
 
-  it('a sweep still fires each timer that it waits for', async () => {
+  it('the sweeper still fires every timer that becomes due during its run', async () => {
     const world = setUp()
     for (const n of range(1, 40))
       world.store.put(unorderedRow(`t${n}`, { due: world.clock.now() + 200 * n, shard: 't#3' }))
@@ -226,7 +232,7 @@ describe('while the table throttles marks', () => {
     expect(world.queue.accepted).toHaveLength(40)
   })
 
-  it('a sweep also waits if whole requests are throttled, and logs that once', async () => {
+  it('the sweeper also retries if the whole batch request is throttled, and logs it once', async () => {
     const world = setUp()
     await world.backlog(singles(3))
     world.store.fail('markRelayed', named('ThrottlingException'))
@@ -235,7 +241,7 @@ describe('while the table throttles marks', () => {
     expect(world.log.map(({ fields }) => fields['reason'])).toEqual(['ThrottlingException'])
   })
 
-  it('a sweep starts no page after 53 seconds, because the next sweep would send the same rows', async () => {
+  it('the sweeper picks up no more rows after 53 seconds, to avoid overlapping with the next sweep', async () => {
     const world = setUp()
     await world.backlog(singles(600))
     world.throttle(54_000)
@@ -245,11 +251,14 @@ describe('while the table throttles marks', () => {
   })
 })
 
-it.each(['denied', 'busy'] as const)('marks that are %s hold up no event of a sweep', async (kind) => {
-  const world = setUp()
-  await world.backlog([...singles(400), ...group(1, 100)])
-  if (kind === 'denied') world.store.fail('markRelayed', named('AccessDeniedException'))
-  else world.store.answerMarks(() => kind)
-  expect(await world.sweep()).toMatchObject({ relayed: 0, timeIsUp: false })
-  expect(world.queue.accepted).toHaveLength(500)
-})
+it.each(['denied', 'busy'] as const)(
+  'the sweeper sends all events even if marking them as relayed fails as "%s"',
+  async (kind) => {
+    const world = setUp()
+    await world.backlog([...singles(400), ...group(1, 100)])
+    if (kind === 'denied') world.store.fail('markRelayed', named('AccessDeniedException'))
+    else world.store.answerMarks(() => kind)
+    expect(await world.sweep()).toMatchObject({ relayed: 0, timeIsUp: false })
+    expect(world.queue.accepted).toHaveLength(500)
+  },
+)

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { canonicalJson, sameJson } from '../../../src/event/json.ts'
 
 describe('canonicalJson', () => {
-  it('writes the example of RFC 8785', () => {
+  it('serializes the example from RFC 8785', () => {
     const value = {
       numbers: [Number('333333333.33333329'), 1e30, 4.5, 2e-3, 0.000000000000000000000000001],
       string: '€$\u000F\nA\'B"\\\\"/',
@@ -13,7 +13,7 @@ describe('canonicalJson', () => {
     )
   })
 
-  it('sorts members by UTF-16 code units, as RFC 8785 asks', () => {
+  it('sorts properties by UTF-16 code units, as RFC 8785 requires', () => {
     const names = ['\u20ac', '\r', '\ufb33', '1', '\ud83d\ude00', '\u0080', '\u00f6']
     const sorted = ['\r', '1', '\u0080', '\u00f6', '\u20ac', '\ud83d\ude00', '\ufb33']
     const text = canonicalJson(Object.fromEntries(names.map((name) => [name, 0])))
@@ -34,7 +34,7 @@ describe('sameJson', () => {
     ['[]', '{}', false],
     ['{"10":1,"9":2}', '{"9":2,"10":1}', true],
     ['{"__proto__":1}', '{}', false],
-  ])('%s and %s: %s', (a, b, same) => {
+  ])('compares %s with %s, and returns %s', (a, b, same) => {
     expect(sameJson(JSON.parse(a), JSON.parse(b))).toBe(same)
   })
 })

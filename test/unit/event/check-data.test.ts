@@ -7,7 +7,10 @@ import { createOutbox, defineEvent, type NewEvent } from '../../../src/index.ts'
 
 const WAYS = ['transact', 'collect'] as const
 
-/** Writes each event twice. */
+/**
+ * Writes each event twice, so that a repeated warning would show. Returns the first stored payload and the logged
+ * warnings.
+ */
 async function write(events: readonly NewEvent[], way: (typeof WAYS)[number] = 'transact') {
   const logger = { info: vi.fn(), warn: vi.fn(), error: vi.fn() }
   const outbox = createOutbox({ tableName: 'outbox', region: 'eu-west-1', logger })
@@ -32,7 +35,7 @@ class Weight {
   }
 }
 
-describe('an instance of a class', () => {
+describe('a class instance in the payload', () => {
   const hidden = new WeakMap<object, number>()
   class Parcel extends Weight {
     id = 1
@@ -50,20 +53,23 @@ describe('an instance of a class', () => {
     }
   }
 
-  it.each([new Weight(), new Parcel(), new Compiled(), new Money()])('%o gets one warning', async (value) => {
-    for (const way of WAYS)
-      expect(await write([plain({ lines: [{ value }] })], way)).toEqual({
-        stored: { lines: [{ value: { ...value } }] },
-        warnings: [
-          [
-            expect.stringContaining('toJSON'),
-            { type: 't', paths: ['data[…][0][…]'], classes: [value.constructor.name] },
+  it.each([new Weight(), new Parcel(), new Compiled(), new Money()])(
+    'causes one warning if serializing %o loses private state',
+    async (value) => {
+      for (const way of WAYS)
+        expect(await write([plain({ lines: [{ value }] })], way)).toEqual({
+          stored: { lines: [{ value: { ...value } }] },
+          warnings: [
+            [
+              expect.stringContaining('toJSON'),
+              { type: 't', paths: ['data[…][0][…]'], classes: [value.constructor.name] },
+            ],
           ],
-        ],
-      })
-  })
+        })
+    },
+  )
 
-  it('gets no warning if nothing is lost', async () => {
+  it('causes no warning if JSON serialization loses nothing', async () => {
     class Line {
       price = 2
       get total(): number {
@@ -86,7 +92,7 @@ describe('an instance of a class', () => {
   })
 })
 
-describe('members that the schema strips', () => {
+describe('the warning about payload properties that the schema strips', () => {
   const data = {
     id: 'u-1',
     passwordHash: 'SECRET',
@@ -99,7 +105,7 @@ describe('members that the schema strips', () => {
     ['Zod with a transform', user.transform(({ id, cards }) => ({ userId: id, count: cards.length }))],
     ['Valibot', v.object({ id: v.string(), cards: v.array(v.object({ last: v.number() })) })],
     ['ArkType', type({ '+': 'delete', id: 'string', cards: type({ '+': 'delete', last: 'number' }).array() })],
-  ])('%s: are stored, with one warning that has no values', async (_, schema) => {
+  ])('is logged once and without values, and the properties are still stored: %s', async (_, schema) => {
     for (const way of WAYS)
       expect(await write([typed(schema, data)], way)).toEqual({
         stored: data,
@@ -107,7 +113,7 @@ describe('members that the schema strips', () => {
       })
   })
 
-  it('are named for each type, also after sound events, and without the keys of a record', async () => {
+  it('is logged per event type, even after a clean event, and redacts record keys', async () => {
     const schema = z.record(z.string(), z.object({ id: z.number() }))
     const events = [
       typed(schema, {}),
@@ -121,7 +127,7 @@ describe('members that the schema strips', () => {
   it.each([
     [z.object({}), { alice: 1 }],
     [z.object({ id: z.number() }), { id: 1, cus_4711: 1, 'a."b': 1 }],
-  ])('are not named if the name may be data: %#', async (schema, given) => {
+  ])('redacts property names that may be customer data: %#', async (schema, given) => {
     expect((await write([typed(schema, given)])).warnings).toEqual([
       [expect.any(String), { type: 't', paths: ['data[…]'] }],
     ])
@@ -143,23 +149,23 @@ describe('members that the schema strips', () => {
       ),
     ],
     ['a morph of ArkType', type({ id: 'string', passwordHash: 'string', cards: 'unknown' }).pipe((all) => ({ all }))],
-  ])('%s gets no warning', async (_, schema) => {
+  ])('is not logged for %s', async (_, schema) => {
     expect((await write([typed(schema, data)])).warnings).toEqual([])
   })
 
-  it('a transform runs a second time only for the first event', async () => {
+  it("costs an extra call of the schema's transform only for the first event", async () => {
     const rename = vi.fn(({ id }) => ({ key: id }))
     await write([typed(z.object({ id: z.string() }).transform(rename), { id: 'a' })])
     expect(rename).toHaveBeenCalledTimes(3)
   })
 })
 
-describe('a schema that does not take the JSON value', () => {
+describe('a schema that rejects the payload after JSON serialization', () => {
   it.each<[string, StandardSchema]>([
     ['Zod', z.object({ at: z.date() })],
     ['Valibot', v.object({ at: v.date() })],
     ['ArkType', type({ at: 'Date' })],
-  ])('%s: the error for a date says what to use', async (_, schema) => {
+  ])('%s: the error for a Date suggests a schema to use instead', async (_, schema) => {
     for (const way of WAYS)
       await expect(write([typed(schema, { at: new Date() })], way)).rejects.toThrow(
         /^events\[0\]\.data\.at does not fit.* checked as JSON, in which data\.at, a Date, is text.*z\.coerce\.date/,
@@ -170,12 +176,12 @@ describe('a schema that does not take the JSON value', () => {
     [z.object({ a: z.instanceof(URL) }), new URL('a:b'), /data\.a, an instance of a class, is plain data/],
     [z.object({ a: z.object({ grams: z.number() }) }), new Weight(), /data\.a, an instance.*toJSON/],
     [z.object({ a: z.object({ at: z.string(), n: z.number() }) }), { at: new Date() }, /its type\. For the reasons/],
-  ])('the error names JSON only if that is the cause: %#', async (schema, a, message) => {
+  ])('the error mentions JSON serialization only if it caused the failure: %#', async (schema, a, message) => {
     await expect(write([typed(schema, { a })])).rejects.toThrow(message)
   })
 })
 
-it('a schema that throws in the search for stripped members does not fail the write', async () => {
+it('the write succeeds even if the schema throws during the check for stripped properties', async () => {
   const transform = vi.fn((): object => expect.fail('only once')).mockReturnValueOnce({})
   const event = typed(z.object({ id: z.number() }).transform(transform), { id: 1 })
   const outbox = createOutbox({ tableName: 'outbox', region: 'eu-west-1' })

@@ -15,11 +15,11 @@ const parts = {
   headers: { tenant: 'a', traceparent: '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01' },
 }
 
-/** Every printable ASCII character that a source may hold. */
+/** All printable ASCII characters except the space and `/`, for building source names. */
 const PUNCTUATION = Array.from({ length: 94 }, (_, n) => String.fromCharCode(33 + n)).filter((c) => c !== '/')
 
 describe('encodeBody', () => {
-  it('returns a CloudEvent that is valid for the SDK of CloudEvents', () => {
+  it("returns an event that passes the CloudEvents SDK's validation", () => {
     const event = HTTP.toEvent({ headers: { 'content-type': 'application/cloudevents+json' }, body: encodeBody(parts) })
     if (Array.isArray(event) || !(event instanceof CloudEvent)) throw new Error('one event expected')
     expect(event.validate()).toBe(true)
@@ -40,7 +40,7 @@ describe('encodeBody', () => {
   })
 
   it.each(['null', '{}', '""', '0', 'false', '[]', '[null]'])(
-    'is valid with data %s',
+    'returns a valid CloudEvent for the payload %s',
     proves('empty-payload'),
     (dataText) => {
       const body = encodeBody({ ...parts, dataText })
@@ -50,7 +50,7 @@ describe('encodeBody', () => {
     },
   )
 
-  it('keeps any source a valid URI reference for that SDK', () => {
+  it('encodes any source as a URI reference that the CloudEvents SDK accepts', () => {
     const odd = ['1:2', '1a:b', 'urn:x', '#a#b', '%41', 'a%zz']
     for (const source of [...PUNCTUATION, ...PUNCTUATION.map((c) => `a${c}b:${c}`), ...odd]) {
       const body = encodeBody({ ...parts, source })
@@ -59,20 +59,20 @@ describe('encodeBody', () => {
     }
   })
 
-  it('has only characters that SQS accepts', proves('odd-characters'), () => {
+  it('outputs only characters that SQS accepts', proves('odd-characters'), () => {
     const data = `${Array.from({ length: 0x10000 }, (_, code) => String.fromCharCode(code)).join('')}😀\u{10FFFF}\u{1FFFE}`
     const body = encodeBody({ ...parts, dataText: JSON.stringify({ [data]: data }) })
     expect(body).toMatch(/^[\t\n\r\u0020-\uD7FF\uE000-\uFFFD\u{10000}-\u{10FFFF}]*$/u)
     expect(decodeBody(body)).toMatchObject({ ok: true, event: { data: { [data]: data } } })
   })
 
-  it('gives every source a different form', () => {
+  it('encodes special characters in the source reversibly', () => {
     const sources = PUNCTUATION.flatMap((c) => [c, `a${c}`, `${c}:`, `a:${c}`, `%${c}`, `%2${c}`])
     expect(sources.map((source) => decodeSource(encodeSource(source)))).toEqual(sources)
   })
 })
 
-describe('a body', () => {
+describe('decodeBody', () => {
   const LACKS = 'the event has no id, source or type'
   it.each([
     ['', 'the body is not JSON'],
@@ -89,11 +89,11 @@ describe('a body', () => {
     ['{"specversion":"1.0","id":"1","source":"s"}', LACKS],
     ['{"specversion":"1.0","id":"","source":"s","type":"t"}', LACKS],
     ['{"specversion":"1.0","id":1,"source":"s","type":"t"}', LACKS],
-  ])('of %j cannot be read, and says why', proves('undecodable-row'), (text, reason) => {
+  ])('rejects %j with a reason', proves('undecodable-row'), (text, reason) => {
     expect(decodeBody(text)).toEqual({ ok: false, reason })
   })
 
-  it('is read back as it was written', () => {
+  it('restores the event that encodeBody serialized', () => {
     const { dataText, ...event } = parts
     expect(decodeBody(encodeBody(parts))).toEqual({ ok: true, event: { ...event, data: JSON.parse(dataText) } })
     const { key: _, group: __, sequence: ___, ...plain } = parts
@@ -104,7 +104,7 @@ describe('a body', () => {
     })
   })
 
-  it('of another program has its subject as key, and its extensions as headers', () => {
+  it("maps a third-party CloudEvent's subject to the key, and its extensions to headers", () => {
     const least = { specversion: '1.0', id: '1', source: '/a%20b', type: 't' }
     const event = { id: '1', source: '/a%20b', type: 't', time: '', data: null, headers: {} }
     expect(decodeBody(JSON.stringify(least))).toEqual({ ok: true, event })

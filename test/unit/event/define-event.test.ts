@@ -28,7 +28,7 @@ describe('defineEvent', () => {
     expect(validation.value.at).toEqual(new Date('2026-01-31'))
   })
 
-  it('creates events that keep their schema in a copy, but not in the JSON', () => {
+  it('attaches the schema to events so that it survives object spread, but is not serialized', () => {
     const event = OrderPlaced.create({
       source: 'shop',
       group: 'o',
@@ -40,12 +40,12 @@ describe('defineEvent', () => {
     expect(schemaOf({ source: 'shop' })).toBeUndefined()
   })
 
-  it('is understood by another copy of the package', () => {
+  it('stores the schema under a global symbol, so that another copy of the package can read it', () => {
     const event = OrderPlaced.create({ source: 'shop', key: 'o', data: { total: 1, items: [], at: '' } })
     expect(Reflect.get(event, Symbol.for('dynamodb-outbox.schema'))).toBe(OrderPlaced.schema)
   })
 
-  it('refuses an invalid definition', () => {
+  it('rejects an invalid definition', () => {
     const refusal = (definition: object) => () => defineEvent(definition as never)
     expect(refusal({ type: 'order  placed', schema: v.any() })).toThrow('type must be 1–128')
     expect(refusal({ type: 't', schema: v.any(), name: 'x' })).toThrow('defineEvent: "name" is not an option')
@@ -56,7 +56,7 @@ describe('defineEvent', () => {
 })
 
 describe('validateData', () => {
-  it('returns where the data does not fit, but not the data', async () => {
+  it('returns the paths of the invalid values', async () => {
     const data = { total: 'secret', items: [{ sku: 'a' }, { sku: 7 }], at: 'x' }
     expect(await validateData(OrderPlaced, data)).toMatchObject({
       ok: false,
@@ -73,7 +73,7 @@ describe('validateData', () => {
     expect(validation).toMatchObject({ ok: false, paths: [0, 1, 2, 3, 4].map((n) => `data[${n}]`) })
   })
 
-  it('accepts paths of plain keys and of symbols', async () => {
+  it('formats issue paths that contain strings, numbers and symbols', async () => {
     const issues = [{ message: '', path: ['lines', 0, 'unit price', Symbol('s')] }]
     const schema: StandardSchema = { '~standard': { version: 1, vendor: 'test', validate: () => ({ issues }) } }
     expect(await validateData({ schema }, 1)).toMatchObject({
@@ -91,7 +91,7 @@ describe('validateData', () => {
     expect(await validateData({ schema }, 1)).toMatchObject({ ok: false, paths: ['data'] })
   })
 
-  it('rejects if the schema itself throws, because that says nothing about the data', async () => {
+  it('rethrows an exception from the schema, instead of reporting the data as invalid', async () => {
     const validate = () => {
       throw new Error('no database')
     }

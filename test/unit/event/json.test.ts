@@ -41,11 +41,11 @@ describe('jsonText', () => {
     ['odd member names', { '': 1, 'a b': 2, '"': 3, '\u2028': 4 }],
     ['text of all kinds', ['', 'a"\\\n\u0000\u001f', '\ud800', '😀', '\u2028']],
     ['symbol keys', { [Symbol('x')]: 1, a: 1 }],
-  ])('writes %s as JSON.stringify does', proves('json-semantics'), (_, value) => {
+  ])('serializes %s as JSON.stringify does', proves('json-semantics'), (_, value) => {
     expect(jsonText(value, 'data')).toBe(JSON.stringify(value))
   })
 
-  it('keeps a member named __proto__', () => {
+  it('keeps a property named __proto__', () => {
     expect(jsonText(JSON.parse('{"__proto__":{"a":1}}'), 'data')).toBe('{"__proto__":{"a":1}}')
   })
 
@@ -74,7 +74,7 @@ describe('jsonText', () => {
     ['an invalid date', { d: new Date('nonsense') }, 'data.d', 'an invalid date', 'a valid date'],
     ['a cycle', cycle, 'data.self.inner[0]', 'a reference to an outer object (a cycle)', 'data without cycles'],
     ['undefined itself', undefined, 'data', 'undefined', 'a JSON value, or null for "no data"'],
-  ])('refuses %s with its path', proves('not-json'), (_, value, path, got, allowed) => {
+  ])('rejects %s, and reports its path', proves('not-json'), (_, value, path, got, allowed) => {
     expect(refusal(value)).toEqual({ path, message: `${path} is ${got}, which JSON does not support. Use ${allowed}.` })
   })
 
@@ -83,12 +83,12 @@ describe('jsonText', () => {
     expect(jsonText([twice, twice], 'data')).toBe('[{"a":1},{"a":1}]')
   })
 
-  it('accepts 500 levels, and refuses 501', () => {
+  it('accepts 500 levels of nesting, and rejects 501', () => {
     expect(JSON.parse(jsonText(nested(MAX_DATA_DEPTH), 'data'))).toEqual(nested(MAX_DATA_DEPTH))
     expect(refusal(nested(MAX_DATA_DEPTH + 1)).message).toMatch(/ is nested too deeply\. Use at most 500 levels\.$/)
   })
 
-  it('counts text, names and separators, and refuses too many characters', () => {
+  it('rejects oversized data, counting strings, property names and separators', () => {
     const most = 1_048_576
     expect(jsonText('x'.repeat(most), 'data')).toHaveLength(most + 2)
     expect(refusal('x'.repeat(most + 1)).path).toBe('data')
@@ -96,27 +96,27 @@ describe('jsonText', () => {
     expect(refusal(Array(most / 2 + 1).fill(1)).path).toBe(`data[${most / 2}]`)
   })
 
-  it('shows only the beginning of a long path', () => {
+  it('truncates a long path in the error', () => {
     const { path, message } = refusal({ ['p'.repeat(400)]: 1n })
     expect(path).toBe(`data.${'p'.repeat(295)}…`)
     expect(message).toMatch(/^data\.p{295}… is a bigint/)
     expect(refusal({ ['p'.repeat(295)]: 1n }).path).toBe(`data.${'p'.repeat(295)}`)
   })
 
-  it('writes paths like code: with a dot, or with quotes in brackets', () => {
+  it('formats error paths in JavaScript dot or bracket notation', () => {
     const pathTo = (name: string) => refusal({ [name]: 1n }).path
     for (const name of ['a', 'A_$1', '$x', '_']) expect(pathTo(name)).toBe(`data.${name}`)
     for (const name of ['1a', 'a b', 'a-', ' a', '', 'é']) expect(pathTo(name)).toBe(`data[${JSON.stringify(name)}]`)
   })
 
-  it('gives toJSON the name of its member, like JSON.stringify', () => {
+  it('passes the property name to toJSON, as JSON.stringify does', () => {
     const named = { toJSON: (key: string) => `at ${key}` }
     expect(jsonText({ a: named, list: [named] }, 'data')).toBe('{"a":"at a","list":["at 0"]}')
     expect(jsonText(named, 'data')).toBe('"at "')
     expect(jsonText({ toJSON: 'no function' }, 'data')).toBe('{"toJSON":"no function"}')
   })
 
-  it('accepts objects of another realm, but not a Map with another prototype', () => {
+  it('accepts plain objects from another realm, but rejects a Map or Set regardless of its prototype', () => {
     expect(jsonText(runInNewContext('({ a: [1] })'), 'data')).toBe('{"a":[1]}')
     expect(refusal(runInNewContext('new Map()')).message).toMatch(/is a (Map|Set)/)
     for (const odd of [new Map(), new Set()]) {
@@ -124,7 +124,7 @@ describe('jsonText', () => {
     }
   })
 
-  it('names the path and never the value', () => {
+  it('includes the path in an error message, but never the value', () => {
     const { message } = refusal({ secret: { toString: () => 'hunter2', big: 123456789123456789n } })
     expect(message).toMatch(/^data\.secret\.toString is a function/)
     expect(message).not.toContain('hunter2')

@@ -3,19 +3,19 @@ import { decodeRerun, encodeRerun, isValidRerun } from '../../../src/event/codec
 
 const rerun = { round: 1_800_000_000_001, handlers: ['shop/reserve'], attempts: 8, reason: 'schöne Grüße, \uFFFE' }
 
-describe('a rerun', () => {
-  it('is read as it was written, in ASCII', () => {
+describe('the metadata of a redrive or replay', () => {
+  it('is encoded as ASCII, and decodes to the same value', () => {
     expect(encodeRerun(rerun)).toMatch(/^[ -~]+$/)
     expect(decodeRerun(encodeRerun(rerun))).toEqual(rerun)
   })
 
-  it('has only a round and handlers if it is not a dead letter, or if other members are invalid', () => {
+  it('is decoded without `attempts` and `reason` if they are missing or invalid', () => {
     const plain = { round: 0, handlers: ['a/b'] }
     expect(Object.keys(decodeRerun(JSON.stringify(plain)) ?? {})).toEqual(['round', 'handlers'])
     expect(decodeRerun(JSON.stringify({ ...plain, attempts: 'many', reason: 7 }))).toStrictEqual(plain)
   })
 
-  it('may name 100 handlers, if each name can be a key of the ledger', () => {
+  it('may list up to 100 handlers, whose names must be valid ledger keys', () => {
     const naming = (...handlers: readonly string[]) => isValidRerun({ round: 0, handlers })
     const hundred = Array.from({ length: 100 }, (_, n) => `shop/${n}`)
     expect(naming(...hundred)).toBe(true)

@@ -5,7 +5,10 @@ import { validateEvent } from '../../../src/event/validate.ts'
 const good = { source: 'shop', type: 'order.placed', key: 'o-1', data: null }
 const ordered = { source: 'shop', type: 'order.placed', group: 'o', sequence: 1, data: null }
 
-/** What the error says of an event, its path included; undefined if the event is taken. */
+/**
+ * Validates an event. Returns the error message, which must start with the invalid field's path, or `undefined` if the
+ * event is valid.
+ */
 function refusal(event: unknown): string | undefined {
   try {
     validateEvent(event, 'event')
@@ -18,7 +21,7 @@ function refusal(event: unknown): string | undefined {
 }
 
 describe('an event', () => {
-  it('may have names of 128 ASCII characters, and a key, a group, both or neither', () => {
+  it('is valid with a 128-character type, punctuation in its source and key, or no key or group', () => {
     const punctuation = '!"#$%&\'()*+,-./:;<=>?@[\\]^_`{|}~'
     const names = { key: punctuation, type: 'x'.repeat(128), source: punctuation.replace('/', '') }
     expect(refusal({ ...good, ...names })).toBeUndefined()
@@ -45,7 +48,7 @@ describe('an event', () => {
     ['key', null, 'null'],
     ['key', 7, 'number'],
     ['group', {}, 'an object'],
-  ])('is refused for the %s %j', (name, value, got) => {
+  ])('is rejected if its %s is %j', (name, value, got) => {
     const source = '1–256 ASCII letters, digits, spaces and punctuation marks'
     const type = '1–128 characters, with single spaces between words'
     const allowed = `must be ${{ source, type }[name] ?? 'text of 1–512 bytes in UTF-8'}`
@@ -53,21 +56,21 @@ describe('an event', () => {
     expect(refusal(event)).toBe(`event.${name} ${allowed}; got ${got}.`)
   })
 
-  it.each(['a\n', '\u001b[2J', '\ud800', '\ufffe'])('is refused for the key %j', (key) => {
+  it.each(['a\n', '\u001b[2J', '\ud800', '\ufffe'])('is rejected if its key is %j', (key) => {
     expect(refusal({ ...good, key })).toContain('event.key must not contain line breaks')
   })
 
-  it('is refused for a sequence without a group', () => {
+  it('is rejected if it has a sequence number but no group', () => {
     expect(refusal({ ...good, sequence: 1 })).toBe('event.sequence needs a group: it is the number in that group.')
   })
 
-  it.each([0, 1.5, 2 ** 53, '1'])('is refused for the sequence %j', (sequence) => {
+  it.each([0, 1.5, 2 ** 53, '1'])('is rejected if its sequence number is %j', (sequence) => {
     expect(refusal({ ...ordered, sequence })).toBe(
       'event.sequence must be "auto" or a whole number from 1 to 9007199254740991.',
     )
   })
 
-  it('is refused if it is not an object, or has unknown members', () => {
+  it('is rejected if it is not an object, or has unknown properties', () => {
     expect(refusal(null)).toBe('event must be an event; got null.')
     expect(refusal('shop')).toBe('event must be an event; got string.')
     expect(refusal({ ...good, header: {} })).toBe(
@@ -75,14 +78,14 @@ describe('an event', () => {
     )
   })
 
-  it('is never shown in the error message', () => {
+  it('does not leak an invalid key or property name into the error message', () => {
     for (const odd of [{ key: 'secret\nkey' }, { 'secret key': 1 }, { headers: { 'secret key': '1' } }])
       expect(refusal({ ...good, ...odd })).toEqual(expect.not.stringContaining('secret'))
   })
 })
 
 describe('headers', () => {
-  it('may have names of 20 characters, and are left out if they are undefined', () => {
+  it('may have 20-character names, and are omitted if their value is undefined', () => {
     const name = 'x'.repeat(20)
     expect(validateEvent({ ...good, headers: { [name]: 'é', a: undefined } }, 'e').headers).toEqual({ [name]: 'é' })
     expect(validateEvent(good, 'e')).toEqual({ ...good, headers: {} })
@@ -93,7 +96,7 @@ describe('headers', () => {
     [new Map([['a', 'x']]), 'an object'],
     [null, 'null'],
     ['x', 'string'],
-  ])('must be a plain object: %o', (headers, got) => {
+  ])('are rejected unless they are a plain object: %o', (headers, got) => {
     expect(refusal({ ...good, headers })).toBe(`event.headers must be a plain object with text values; got ${got}.`)
   })
 
@@ -104,13 +107,16 @@ describe('headers', () => {
   })
 
   const CLOUD_EVENTS = 'specversion id source type subject time datacontenttype dataschema data'.split(' ')
-  it.each([...CLOUD_EVENTS, 'sequence', 'partitionkey'])('may not be named %s, which the event already has', (name) => {
-    expect(refusal({ ...good, headers: { a: 'x', [name]: 'x' } })).toBe(
-      `event.headers[1] must not be named "${name}", because the event already has this attribute.`,
-    )
-  })
+  it.each([...CLOUD_EVENTS, 'sequence', 'partitionkey'])(
+    'may not use the reserved CloudEvents attribute name %s',
+    (name) => {
+      expect(refusal({ ...good, headers: { a: 'x', [name]: 'x' } })).toBe(
+        `event.headers[1] must not be named "${name}", because the event already has this attribute.`,
+      )
+    },
+  )
 
-  it.each([1, 'a\n', '\ud800', '\ufffe'])('may not hold %j', (tenant) => {
+  it.each([1, 'a\n', '\ud800', '\ufffe'])('may not have the value %j', (tenant) => {
     const got = typeof tenant === 'string' ? 'text that has some' : 'number'
     expect(refusal({ ...good, headers: { tenant } })).toBe(
       `event.headers[0] (tenant) must be text without control characters, lone surrogates or noncharacters; got ${got}.`,
@@ -118,9 +124,9 @@ describe('headers', () => {
   })
 })
 
-describe('a time', () => {
+describe('an event timestamp', () => {
   it.each(['2026-01-31T12:00:00Z', '2024-02-29T00:00:00.1Z', '2026-12-31T23:59:59.123456789-11:30'])(
-    'of %s is kept as it is',
+    'in RFC 3339 format is left unchanged: %s',
     (time) => {
       expect(validateEvent({ ...good, time }, 'e').time).toBe(time)
     },
@@ -138,20 +144,26 @@ describe('a time', () => {
     'Mon, 01 Mar 2027 09:00:00 GMT',
     1_803_891_600_000,
     '1803891600000',
-  ])('is read from %j', (time) => {
+  ])('is parsed from %j', (time) => {
     const read = '2027-03-01T09:00:00.000Z'
     expect(validateEvent({ ...good, time, deliverAt: time }, 'e')).toMatchObject({ time: read, deliverAt: read })
   })
 
-  it.each(['2027-03-01T09:00:00', '2027-03-01 09:00', '2027-03-01'])('of %s needs a zone', (deliverAt) => {
-    expect(refusal({ ...good, deliverAt })).toContain('event.deliverAt has no time zone')
-  })
+  it.each(['2027-03-01T09:00:00', '2027-03-01 09:00', '2027-03-01'])(
+    'without a time zone is rejected: %s',
+    (deliverAt) => {
+      expect(refusal({ ...good, deliverAt })).toContain('event.deliverAt has no time zone')
+    },
+  )
 
-  it.each([0, 60_000, 1_803_891_600, 1_803_891_600_000_000, Number.NaN])('of %d is not milliseconds', (deliverAt) => {
-    expect(refusal({ ...good, deliverAt })).toContain('must be milliseconds since 1970')
-  })
+  it.each([0, 60_000, 1_803_891_600, 1_803_891_600_000_000, Number.NaN])(
+    'is rejected if it is implausible as epoch milliseconds: %d',
+    (deliverAt) => {
+      expect(refusal({ ...good, deliverAt })).toContain('must be milliseconds since 1970')
+    },
+  )
 
-  it('given as a date is written in RFC 3339', () => {
+  it('given as a Date is converted to RFC 3339', () => {
     expect(validateEvent({ ...good, time: new Date(0) }, 'e').time).toBe('1970-01-01T00:00:00.000Z')
   })
 
@@ -159,7 +171,7 @@ describe('a time', () => {
     [new Date('x'), 'an invalid date'],
     ['yesterday', 'text of 9 characters that is not a valid time'],
     [new Date(8.64e15), 'a date'],
-  ])('is refused if it is %s', (time, got) => {
+  ])('is rejected if it is %s', (time, got) => {
     expect(refusal({ ...good, time })).toBe(
       `event.time must be a Date, milliseconds since 1970, or text such as 2026-01-31T12:00Z; got ${got}.`,
     )
@@ -176,7 +188,7 @@ describe('a time', () => {
     '2026-01-1T12:00:00Z',
     '2026-01-31T12:00:00.Z',
     '2026-01-31T12:00:00+2:00',
-  ])('is refused in the form of %j', (time) => {
+  ])('is rejected if it is malformed: %j', (time) => {
     expect(refusal({ ...good, time })).toContain('event.time')
   })
 })

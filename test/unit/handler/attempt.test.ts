@@ -12,7 +12,10 @@ import { testClock } from '../../support/clock.ts'
 
 const NO_ANSWER = { status: 'unavailable', reason: 'TimeoutError' } as const
 
-/** A handler with 30 s, of which it may sleep 2 s. It may start up to 30 ms after a slot. */
+/**
+ * Sets up a rate-limited handler with a 30 s deadline. It may sleep up to 2 s for its reserved start time (slot), and
+ * may start up to 30 ms late.
+ */
 function open() {
   const clock = testClock()
   const dynamo = createFakeDynamo()
@@ -28,7 +31,10 @@ function open() {
     time: { lease: deadline + 2000, deadline, sleepMs: 2000, signal: new AbortController().signal },
     alone: false,
   }
-  /** The gate answers each time after `afterMs`, with a slot that is `inMs` away. */
+  /**
+   * Stubs successive rate-limit reservations. Each takes `afterMs`, and returns a start time that is `inMs` in the
+   * future.
+   */
   const gate = (...answers: readonly { readonly afterMs: number; readonly inMs: number }[]) => {
     const takeSlot = vi.spyOn(ledger.limits, 'takeSlot')
     for (const { afterMs, inMs } of answers)
@@ -39,8 +45,8 @@ function open() {
   return { clock, ledger, dependencies, run, gate, begin, attempt: () => runAttempt(dependencies, task) }
 }
 
-describe('an attempt under a rate limit', () => {
-  it('does not count the wait for the ledger as sleep', async () => {
+describe('a rate-limited handler attempt', () => {
+  it('does not count DynamoDB latency against its two-second sleep budget', async () => {
     const { clock, gate, attempt } = open()
     const begun = clock.now()
     const takeSlot = gate({ afterMs: 3000, inMs: -100 }, { afterMs: 3000, inMs: 1500 })
@@ -48,7 +54,7 @@ describe('an attempt under a rate limit', () => {
     expect(takeSlot.mock.calls.map(([, latest]) => latest - begun)).toEqual([2000, 5000])
   })
 
-  it('asks for no further slot once it has slept for two seconds', async () => {
+  it('is postponed instead of reserving another start time once it has slept for two seconds', async () => {
     const { clock, gate, attempt } = open()
     const takeSlot = gate({ afterMs: 0, inMs: 1900 })
     vi.spyOn(clock, 'sleep').mockImplementationOnce(async (ms) => clock.advance(ms + 200))
@@ -59,7 +65,7 @@ describe('an attempt under a rate limit', () => {
     [14_000, 1],
     [15_000, 0],
   ] as const)(
-    'leaves its handler half of the time: after %d ms for the gate, it has %d runs',
+    'needs half of its 30 s left to start: after a %d ms reservation, the handler runs %d time(s)',
     async ([afterMs, runs]) => {
       const { gate, run, attempt } = open()
       gate({ afterMs, inMs: 500 })
@@ -68,17 +74,18 @@ describe('an attempt under a rate limit', () => {
     },
   )
 
-  it('does not start if another handler has kept the process busy beyond its slot', async () => {
+  it('is postponed if a busy event loop makes it miss its reserved start time', async () => {
     const { clock, ledger, run, attempt } = open()
     vi.spyOn(ledger.limits, 'takeSlot').mockImplementation(async () => {
-      // The pauses are asked between the wait for the slot and the start.
+      // The pause check runs just before the handler starts, so advancing the clock there makes the handler miss its
+      // reserved start time.
       vi.spyOn(ledger.pauses, 'until').mockImplementationOnce(() => clock.advance(31) ?? 0)
       return clock.now()
     })
     expect([await attempt(), run.mock.calls]).toEqual([{ status: 'retry', due: clock.now(), because: 'stored' }, []])
   })
 
-  it('waits for its lease if its turn cannot be stored', async () => {
+  it('is retried after its lease expires if its redelivery time cannot be stored', async () => {
     const { clock, ledger, attempt } = open()
     const lease = clock.now() + 32_000
     vi.spyOn(ledger.limits, 'takeTurn').mockResolvedValue(clock.now() + 5000)
@@ -87,8 +94,8 @@ describe('an attempt under a rate limit', () => {
   })
 })
 
-describe('an attempt that ends as a suspect', () => {
-  it('waits for its lease if the ledger does not answer', async () => {
+describe('an attempt that must be repeated in isolation', () => {
+  it('is retried when its lease expires if the ledger is unavailable', async () => {
     const { ledger, dependencies, begin } = open()
     const attempt = await begin()
     vi.spyOn(ledger, 'renew').mockResolvedValue(NO_ANSWER)
@@ -96,7 +103,7 @@ describe('an attempt that ends as a suspect', () => {
     expect(outcome).toEqual({ status: 'retry', due: attempt.claim.lease, because: 'ledger' })
   })
 
-  it('is done if another process has handled the event', async () => {
+  it('is not retried if another process has handled the event in the meantime', async () => {
     const { clock, ledger, dependencies, begin } = open()
     const attempt = await begin()
     clock.advance(40_000)
@@ -110,12 +117,15 @@ it.for([
   ['a stored result', 5],
   ['a stored turn', 5],
   ['a result that is not stored', 300],
-] as const)('long after a failed request and %s, the next failure costs %d s', async ([end, seconds]) => {
-  const { clock, ledger, dependencies, attempt } = open()
-  dueAfterOutage(dependencies, 50)
-  if (end === 'a stored turn') vi.spyOn(ledger.limits, 'takeTurn').mockResolvedValue(clock.now() + 5000)
-  if (end === 'a result that is not stored') vi.spyOn(ledger, 'complete').mockResolvedValue(NO_ANSWER)
-  await attempt()
-  clock.advance(600_000)
-  expect(dueAfterOutage(dependencies, 50) - clock.now()).toBe(seconds * 1000)
-})
+] as const)(
+  'only a successful ledger write resets the outage backoff: after %s, the next delay is %d s',
+  async ([end, seconds]) => {
+    const { clock, ledger, dependencies, attempt } = open()
+    dueAfterOutage(dependencies, 50)
+    if (end === 'a stored turn') vi.spyOn(ledger.limits, 'takeTurn').mockResolvedValue(clock.now() + 5000)
+    if (end === 'a result that is not stored') vi.spyOn(ledger, 'complete').mockResolvedValue(NO_ANSWER)
+    await attempt()
+    clock.advance(600_000)
+    expect(dueAfterOutage(dependencies, 50) - clock.now()).toBe(seconds * 1000)
+  },
+)

@@ -4,12 +4,12 @@ import type { Claim } from '../../../src/ledger/decide-claim.ts'
 import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
 import type { Ledger } from '../../../src/ledger/ledger.ts'
 
-it('a ledger of createLedger stays as it is', () => {
+it('returns a ledger from createLedger unchanged', () => {
   const ledger = createLedger({ tableName: 'ledger' })
   expect(completeLedger(ledger)).toBe(ledger)
 })
 
-it("a user's own ledger keeps its private state, and gets the members that it or its parts lack", async () => {
+it('adds defaults for the methods that a custom ledger lacks, without breaking its private fields', async () => {
   class Own {
     readonly #status = 'written'
     readonly pauses = Object.freeze({ until: () => 7 })

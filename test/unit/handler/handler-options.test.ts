@@ -13,7 +13,7 @@ const make = (options: unknown, name = 'h') => on('t', name, () => {}, options a
 const refusal = (path: string) => expect.objectContaining({ code: 'INVALID_SETTING', details: { path } })
 const limit = { runs: 5, perSeconds: 1 }
 
-describe('when a handler is made', () => {
+describe('defining a handler with on()', () => {
   it.each([
     ...[0, 3601, 1.5, '10', null].map((timeoutSeconds) => ['timeoutSeconds', { timeoutSeconds }] as const),
     ...[5, null, [5, 1]].map((rateLimit) => ['rateLimit', { rateLimit }] as const),
@@ -27,29 +27,29 @@ describe('when a handler is made', () => {
     ['rateLimit.name', { rateLimit: { ...limit, name: 'a b' } }] as const,
     ['rateLimit.key', { rateLimit: { ...limit, key: 'tenant' } }] as const,
     ['rateLimit: "max"', { rateLimit: { max: 5 } }] as const,
-  ])('a wrong %s is refused: %j', (path, options) => {
+  ])('rejects an invalid %s: %j', (path, options) => {
     expect(() => make(options)).toThrow(refusal(path))
   })
 
   it.each([{ timeoutSeconds: '10' }, { maxAttempts: '3' }, { rateLimit: { ...limit, runs: '5' } }])(
-    'the error for %j names the handler, and says that it got text',
+    'rejects the numeric string in %j with an error that names the handler',
     (options) => {
       expect(() => make(options, 'charge')).toThrow(/^on\("charge"\): \S+ must be a whole number .*, but got text/)
     },
   )
 
-  it('the limits themselves are allowed', () => {
+  it('accepts the maximum values of timeoutSeconds and rateLimit', () => {
     const options = { timeoutSeconds: 3600, rateLimit: { runs: 43_200_000, perSeconds: 86_400 } }
     expect(make(options)).toMatchObject(options)
   })
 
-  it('`emits` keeps the type of each name and definition, once', () => {
+  it('normalizes the names and definitions in `emits` to a list of unique event types', () => {
     const Sent = defineEvent({ type: 'sent', schema: z.object({}) })
     const declared = [[Sent, 'read', 'sent'], [], undefined].map((emits) => make({ emits }).emits)
     expect(declared).toEqual([['sent', 'read'], [], undefined])
   })
 
-  it('`key` gets the event of the handler, with checked data, and a cursor needs no cast', async () => {
+  it('passes the validated event to `rateLimit.key`, and types `cursor` for use as ExclusiveStartKey', async () => {
     const Sent = defineEvent({ type: 'sent', schema: z.object({ tenant: z.string().toLowerCase() }) })
     const shared: RateLimit = { ...limit, key: ({ source }) => source }
     on(Sent, 'a', (_, { cursor }) => ({ TableName: 't', ExclusiveStartKey: cursor }) satisfies QueryCommandInput, {
@@ -68,13 +68,13 @@ describe('when a handler is made', () => {
   })
 })
 
-describe('when a consumer is made', () => {
-  it('handlers that share a rate limit must agree on it', () => {
+describe('createConsumer', () => {
+  it('rejects handlers that configure different rates under the same rate limit name', () => {
     const handlers = [5, 6].map((runs) => make({ rateLimit: { ...limit, runs, name: 'provider' } }, `h${runs}`))
     expect(() => createConsumer({ name: 'c', handlers })).toThrow(refusal('handlers[1]'))
   })
 
-  it('a ledger that cannot keep a rate limit is refused', () => {
+  it('rejects a rate-limited handler if the custom ledger does not support rate limits', () => {
     const { limits: _, ...ledger } = createLedger({ tableName: 'ledger' })
     expect(() => createConsumer({ name: 'c', ledger, handlers: [make({ rateLimit: limit })] })).toThrow(
       refusal('ledger'),
@@ -82,10 +82,10 @@ describe('when a consumer is made', () => {
   })
 })
 
-describe('`next`', () => {
+describe('the pagination cursor `next`', () => {
   const text = (next: unknown) => cursorText(next, {} as Claim)
 
-  it.each([undefined, null, false, ''])('%j means the last page', (next) => {
+  it.each([undefined, null, false, ''])('marks the last page if it is %j', (next) => {
     expect(text(next)).toBeUndefined()
   })
 
@@ -97,12 +97,12 @@ describe('`next`', () => {
     { pk: { S: 'a' }, sk: { B: new Uint8Array([0, 255]) } },
     { id: 2n ** 70n },
     'é'.repeat(4095),
-  ])('comes back as it was given (%#)', (next) => {
+  ])('survives serialization and parsing unchanged (%#)', (next) => {
     expect(parseCursor(text(next) ?? '')).toEqual(next)
   })
 
   it.each(['0', '-1.5', '9007199254740993', '1e+30', '0.12345678901234567890123', '-123456789012345678901234567890.5'])(
-    'keeps the wrapped number %s exact for a document client, also when it is passed on',
+    'preserves the NumberValue %s exactly when it is marshalled or stored again',
     (N) => {
       const stored = text({ at: NumberValue.from(N) }) ?? ''
       const cursor = parseCursor(stored) as Record<string, unknown>
@@ -115,20 +115,23 @@ describe('`next`', () => {
     [{ rows: [{ at: new URL('https://example.com') }] }, ['URL', 'next[…][…][…]']],
     [{ 'ann@example.com': new Date(0) }, ['Date', 'next[…]']],
     [{ bytes: Buffer.from('a'), at: NumberValue.from('1'), text: 'a' }, []],
-  ])('names the class and the place of a value that comes back as text (%#)', (next, expected) => {
-    const named: string[] = []
-    cursorText(next, {} as Claim, (...both) => named.push(...both))
-    expect(named).toEqual(expected)
-  })
+  ])(
+    'reports the class and path of a value, such as a Date, that serialization turns into a string (%#)',
+    (next, expected) => {
+      const named: string[] = []
+      cursorText(next, {} as Claim, (...both) => named.push(...both))
+      expect(named).toEqual(expected)
+    },
+  )
 
-  it('refuses a wrapped number that has no digits', () => {
+  it('rejects an object that resembles a NumberValue but contains no number', () => {
     expect(() => text({ at: { toAttributeValue: () => ({}) } })).toThrow('must be JSON or a key of DynamoDB')
   })
 
   const circular: { self?: unknown } = {}
   circular.self = circular
   it.each([Number.NaN, new Map([[1, 2]]), Promise.resolve(1), () => 1, { at: new Set() }, circular, 'é'.repeat(4096)])(
-    'is refused if it would come back as something else, or is too large (%#)',
+    'is rejected if it cannot be serialized losslessly, or is too large (%#)',
     (next) => {
       expect(() => text(next)).toThrow(expect.objectContaining({ code: 'INVALID_USE', details: { path: 'next' } }))
     },

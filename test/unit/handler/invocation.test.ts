@@ -12,27 +12,24 @@ const begin = (left: number, leaseSeconds?: number) => {
   return { clock, invocation: beginInvocation(clock, left, leaseSeconds) }
 }
 
-describe('an invocation', () => {
+describe('a Lambda invocation', () => {
   it.each([
     ['30 s', 30_000, undefined, { lease: 32_000, deadline: 29_000 }],
     ['30 s and a longer lease', 30_000, 60, { lease: 60_000, deadline: 29_000 }],
     ['30 s and a shorter lease', 30_000, 10, { lease: 32_000, deadline: 29_000 }],
     ['1 s', 1000, undefined, { lease: 3000, deadline: 800 }],
-  ])(
-    'of %s has some time left after its deadline, and its leases last longer than the invocation',
-    (_, left, lease, times) => {
-      expect(begin(left, lease).invocation).toMatchObject(times)
-    },
-  )
+  ])('with %s sets the handler deadline before its timeout, and the lease expiry after it', (_, left, lease, times) => {
+    expect(begin(left, lease).invocation).toMatchObject(times)
+  })
 
-  it('stops its timer', () => {
+  it('clears its deadline timer when it ends, without aborting its signal', () => {
     const { clock, invocation } = begin(30_000)
     expect(clock.sleepers()).toBe(1)
     invocation.end()
     expect([clock.sleepers(), invocation.signal.aborted]).toEqual([0, false])
   })
 
-  it('starts no handler that will probably not end in time', async () => {
+  it('has no time for another handler if earlier durations suggest that it would miss the deadline', async () => {
     const { clock, invocation } = begin(30_000)
     await clock.advance(4000)
     invocation.noteRun(4000)
@@ -43,7 +40,7 @@ describe('an invocation', () => {
   })
 })
 
-describe('a batch', () => {
+describe('the visibility timeout of an SQS batch', () => {
   const messages = Array.from({ length: 25 }, (_, n) =>
     readMessage(sqsRecord({ body: '{}', messageId: `m${n}`, receiptHandle: `h${n}` })),
   )
@@ -52,7 +49,7 @@ describe('a batch', () => {
     deadLetter: async () => ({ status: 'sent' }),
   })
 
-  it('is hidden until shortly after its leases end, ten messages at a time, and lost messages are returned', async () => {
+  it('is extended past the lease in requests of ten, and lost receipt handles are reported', async () => {
     const requests: (readonly unknown[])[] = []
     const queue = queueOf(async (arn, entries) => {
       expect(arn).toBe(messages[0]?.queueArn)
@@ -68,12 +65,12 @@ describe('a batch', () => {
     ['answers nothing', async () => []],
     ['answers undefined', async () => undefined as never],
     ['rejects', () => Promise.reject(new Error('down'))],
-  ])('can be handled if the queue %s, except a message without an id', async (_, setVisibility) => {
+  ])('is best effort: if the queue %s, only a message without an id is skipped', async (_, setVisibility) => {
     const nameless = readMessage(sqsRecord({ body: '{}', messageId: '', receiptHandle: 'h' }))
     expect([...(await hideUntilLeaseEnds(queueOf(setVisibility), [...messages, nameless], 1000))]).toEqual([nameless])
   })
 
-  it('is given back with a time in whole seconds for each message', async () => {
+  it("is set to each message's retry delay, rounded up to whole seconds", async () => {
     const set: unknown[] = []
     const queue = queueOf(async (_, entries) => {
       set.push(...entries)
@@ -88,7 +85,7 @@ describe('a batch', () => {
     expect([secondsUntil(1001, 0), secondsUntil(1000, 0), secondsUntil(86_400_000, 0)]).toEqual([2, 1, 37_200])
   })
 
-  it('is given back again while SQS fails and there is time', async () => {
+  it('is set again for the entries that SQS failed, until the deadline', async () => {
     const clock = testClock(0)
     const tried: number[] = []
     const failing = (times: number) =>

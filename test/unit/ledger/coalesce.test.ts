@@ -17,10 +17,10 @@ const setup = (send?: (jobs: readonly Job[]) => Promise<readonly number[]>) => {
 }
 const job = (n: number, key = `k${n}`): Job => ({ key, n })
 
-describe('coalescing', () => {
+describe('request coalescing', () => {
   afterEach(() => void vi.useRealTimers())
 
-  it('sends all jobs of one turn of the event loop in one request, even after several promises', async () => {
+  it('batches all jobs from one event loop iteration into one request, even across microtasks', async () => {
     const { call, requests } = setup()
     const deep = async (n: number, depth: number): Promise<number> => {
       for (let i = 0; i < depth; i++) await undefined
@@ -32,7 +32,7 @@ describe('coalescing', () => {
     expect(requests).toHaveLength(1)
   })
 
-  it('collects jobs that arrive while a request is running', async () => {
+  it('batches jobs that arrive while a request is in flight into the next request', async () => {
     const gate = Promise.withResolvers<void>()
     const { call, requests } = setup(async (jobs) => {
       await gate.promise
@@ -76,14 +76,14 @@ describe('coalescing', () => {
     expect(await call(job(3))).toBe(3)
   })
 
-  it('rejects a job without an answer', async () => {
+  it('rejects a job whose result is missing from the response', async () => {
     const { call } = setup(async () => [7])
     const [first, second] = await Promise.allSettled([call(job(1)), call(job(2))])
     expect(first).toEqual({ status: 'fulfilled', value: 7 })
     expect(second).toMatchObject({ reason: { message: expect.stringContaining('returned no answer') } })
   })
 
-  it('does nothing more when every job has its answer', async () => {
+  it('leaves no timer pending after all jobs have completed', async () => {
     vi.useFakeTimers({ toFake: ['setImmediate'] })
     const { call } = setup()
     const answers = Promise.all([call(job(1, 'a')), call(job(2, 'a'))])

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
 import { createFakeDynamo } from '../../../src/testing/index.ts'
 
-it("the committer of createLedger says what to do if a table is missing, as an outbox's does", async () => {
+it('a commit through createLedger returns advice that names the missing table', async () => {
   const { committer } = createLedger({ client: createFakeDynamo().client, tableName: 'ledger' })
   const writes = [{ Put: { TableName: 'missing', Item: { id: { S: '1' } } } }]
   expect(await committer.commit({ writes, events: [], onExisting: 'cancel' })).toMatchObject({

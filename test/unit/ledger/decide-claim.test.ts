@@ -34,30 +34,30 @@ const request = (fields: Partial<ClaimRequest> = {}): ClaimRequest => ({
 
 const ANEW = { status: 'free', state: { status: 'running', attempts: 0, round: LIFE, runs: 2 } }
 
-describe('claim decision', () => {
-  it('inserts a row if there is none', () => {
+describe('decideClaim', () => {
+  it('allows the claim if the event has no ledger row', () => {
     expect(decideClaim(undefined, request(), NOW)).toEqual({ ...ANEW, state: { ...ANEW.state, runs: 1 } })
   })
 
-  it('treats an expired row as missing, even if it still exists', () => {
+  it('treats an expired row as missing, even if TTL has not deleted it yet', () => {
     for (const status of ['running', 'alone', 'failed', 'dead', 'done'] as const) {
       const expired = entry({ status, attempts: 8, lease: NOW + 1, expires: NOW / 1000 })
       expect(decideClaim(expired, request(), NOW)).toEqual(ANEW)
     }
   })
 
-  it('skips an event that is done or dead in this round', () => {
+  it('skips a duplicate of an event that is already handled or dead-lettered', () => {
     expect(decideClaim(entry({ status: 'done' }), request(), NOW)).toEqual({ status: 'done' })
     expect(decideClaim(entry({ status: 'dead' }), request(), NOW)).toEqual({ status: 'dead' })
   })
 
-  it('skips an event that is done or dead in a later round than that of the message', () => {
+  it('skips a stale message if a later redrive or replay has been handled or dead-lettered', () => {
     const old = request({ round: LIFE - 1 })
     expect(decideClaim(entry({ status: 'done' }), old, NOW)).toEqual({ status: 'done' })
     expect(decideClaim(entry({ status: 'dead' }), old, NOW)).toEqual({ status: 'dead' })
   })
 
-  it('starts done, dead and exhausted rows again in a later round', () => {
+  it('restarts a handled, dead or exhausted event with fresh attempts on a redrive or replay', () => {
     const later = request({ round: LIFE + 1 })
     const anew = { status: 'free', state: { status: 'running', attempts: 0, round: LIFE + 1, runs: 2 } }
     expect(decideClaim(entry({ status: 'done', attempts: 3 }), later, NOW)).toEqual(anew)
@@ -66,7 +66,7 @@ describe('claim decision', () => {
     expect(decideClaim(entry({ status: 'alone', attempts: 7 }), later, NOW)).toEqual(anew)
   })
 
-  it('waits until the lease of another process has ended, even in a later round', () => {
+  it("waits for another process's lease to expire, even for a redrive or replay", () => {
     for (const status of ['running', 'alone'] as const) {
       const live = entry({ status, lease: NOW + 1 })
       expect(decideClaim(live, request({ alone: true, round: LIFE + 1 }), NOW)).toEqual({
@@ -76,7 +76,7 @@ describe('claim decision', () => {
     }
   })
 
-  it('takes an event over after a lease only to run it alone, and uses up no attempt', () => {
+  it('takes over an expired lease only for a retry in isolation, without counting an attempt', () => {
     const lapsed = entry({ status: 'running', lease: NOW, attempts: 2 })
     expect(decideClaim(lapsed, request(), NOW)).toEqual({ status: 'suspect' })
     expect(decideClaim(lapsed, request({ alone: true }), NOW)).toEqual({
@@ -86,12 +86,12 @@ describe('claim decision', () => {
     })
   })
 
-  it('takes an event over exactly at the end of the lease', () => {
+  it('starts the backoff for a crashed isolated run exactly when its lease expires', () => {
     const lapsed = entry({ status: 'alone', lease: NOW })
     expect(decideClaim(lapsed, request({ alone: true }), NOW)).toEqual({ status: 'deferred', until: NOW + 5000 })
   })
 
-  it('counts a crash while the handler ran alone as an attempt, and waits as after a failure', () => {
+  it('counts a crash during an isolated run as a failed attempt, with the normal backoff', () => {
     const crashed = entry({ status: 'alone', lease: NOW - 4999, attempts: 0 })
     expect(decideClaim(crashed, request({ alone: true }), NOW)).toEqual({ status: 'deferred', until: NOW + 1 })
     expect(decideClaim(crashed, request({ alone: true }), NOW + 1)).toEqual({
@@ -110,7 +110,7 @@ describe('claim decision', () => {
     })
   })
 
-  it('claims a failed row when it is due, and keeps its attempts', () => {
+  it('allows a retry only once it is due, and keeps the attempt count', () => {
     const failed = entry({ status: 'failed', due: NOW + 1, attempts: 3 })
     expect(decideClaim(failed, request(), NOW)).toEqual({ status: 'deferred', until: NOW + 1 })
     expect(decideClaim(failed, request(), NOW + 1)).toEqual({
@@ -119,13 +119,13 @@ describe('claim decision', () => {
     })
   })
 
-  it('never sets a row back to an earlier round', () => {
+  it("never lowers a row's redrive round number", () => {
     const failed = entry({ status: 'failed', round: LIFE + 9 })
     expect(decideClaim(failed, request(), NOW)).toMatchObject({ state: { round: LIFE + 9 } })
     expect(decideClaim(failed, request({ round: LIFE + 10 }), NOW)).toMatchObject({ state: { round: LIFE + 10 } })
   })
 
-  it('continues with the dead letter after the last attempt, and does not run the handler again', () => {
+  it('resumes dead-lettering an event that has no attempts left, instead of running the handler again', () => {
     const { failure, ...silent } = entry({ status: 'failed', attempts: 1, due: NEVER, failure: 'no stock' })
     expect(decideClaim({ ...silent, failure: 'no stock' }, request(), NOW)).toMatchObject({
       status: 'exhausted',
@@ -134,7 +134,7 @@ describe('claim decision', () => {
     expect(decideClaim(silent, request(), NOW)).toMatchObject({ exhausted: { failure: 'no reason stored' } })
   })
 
-  it('ignores times from a clock that was more than ten minutes ahead', () => {
+  it('ignores a lease or retry time written by a clock that is more than ten minutes ahead', () => {
     const ahead = { lease: NOW + 86_400_000, due: NOW + 86_400_000, changed: NOW + 600_001 }
     const inTime = { ...ahead, changed: NOW + 600_000 }
     for (const status of ['running', 'alone', 'failed'] as const) {

@@ -32,7 +32,7 @@ const update: LedgerWrite = {
   set: { status: 'failed', attempts: 1, due: 7, failure: 'no stock' },
 }
 
-/** A client that answers as told, and records what it was sent. */
+/** Creates a fake client that returns or throws the given `answers` in order, and records the input of each request. */
 function scripted(...answers: readonly unknown[]) {
   const inputs: Record<string, unknown>[] = []
   const left = [...answers]
@@ -50,8 +50,8 @@ const item = { pk: { S: 'e1' }, sk: { S: 'c/h' }, status: { S: 'done' }, token: 
 const numbers = { attempts: 0, runs: 1, changed: 0, due: 0, round: 1, expires: 9 }
 const stored = { ...item, ...marshall(numbers) }
 
-describe('statements', () => {
-  it('are an INSERT of every attribute, or an UPDATE of one SET list conditional on token and status', async () => {
+describe("the ledger's PartiQL statements", () => {
+  it('INSERT a new row with all attributes, and UPDATE a row only if its token and status match', async () => {
     const { client, inputs } = scripted(responses({}, {}))
     const store = createDynamoStore({ client, tableName: 'my.ledger-1', clock: testClock() })
     expect(await Promise.all([store.write(insert('e2')), store.write(update)])).toEqual([
@@ -77,20 +77,20 @@ describe('statements', () => {
   })
 })
 
-describe('answers', () => {
+describe('a ledger write', () => {
   const write = async (...answers: readonly unknown[]) => {
     const { client, inputs } = scripted(...answers)
     const answer = await createDynamoStore({ client, tableName: 'ledger', clock: testClock() }).write(insert('e1'))
     return { answer, requests: inputs.length, inputs }
   }
 
-  it('to a refused write contain the row, if the engine returns it', async () => {
+  it("that fails its condition uses the row in DynamoDB's error, without an extra read", async () => {
     const { answer, requests } = await write(responses({ Error: { Code: 'DuplicateItem', Message: '', Item: stored } }))
     expect(answer).toMatchObject({ status: 'refused', entry: { status: 'done', token: 't9' } })
     expect(requests).toBe(1)
   })
 
-  it('to a refused write without the row lead to one consistent read', async () => {
+  it("that fails its condition makes one consistent read if DynamoDB's error lacks the row", async () => {
     const read: Partial<BatchGetItemCommandOutput> = { Responses: { ledger: [stored] } }
     const { answer, inputs } = await write(responses(refused('DuplicateItem')), read)
     expect(answer).toMatchObject({ status: 'refused', entry: { token: 't9' } })
@@ -99,12 +99,12 @@ describe('answers', () => {
     })
   })
 
-  it('say if the row is gone by then', async () => {
+  it('that fails its condition returns no row if the row has since been deleted', async () => {
     const { answer } = await write(responses(refused('ConditionalCheckFailed')), { Responses: { ledger: [] } })
     expect(answer).toEqual({ status: 'refused', entry: undefined })
   })
 
-  it('wait a few times for unprocessed rows', async () => {
+  it('that fails its condition tries up to four times to read a row left in UnprocessedKeys', async () => {
     const Keys = [{ pk: { S: 'e1' }, sk: { S: 'c/h' } }]
     const unprocessed = { Responses: {}, UnprocessedKeys: { ledger: { Keys, ConsistentRead: true } } }
     const found = await write(responses(refused('DuplicateItem')), unprocessed, { Responses: { ledger: [stored] } })
@@ -119,7 +119,7 @@ describe('answers', () => {
     expect(never).toMatchObject({ answer: { status: 'failed', reason: 'RowNotRead', retryable: false }, requests: 5 })
   })
 
-  it('say whether the same statement may succeed later', async () => {
+  it('reports whether its error code is retryable', async () => {
     const code = async (Code: string) =>
       (await write(responses({ Error: { Code: Code as never, Message: '' } }))).answer
     expect(await code('ThrottlingError')).toEqual({ status: 'failed', reason: 'ThrottlingError', retryable: true })
@@ -136,24 +136,24 @@ describe('answers', () => {
     })
   })
 
-  it('never count a statement without a response as applied', async () => {
+  it('fails as retryable if the response has no entry for its statement', async () => {
     const unanswered = { status: 'failed', reason: 'NoAnswer', retryable: true }
     expect((await write(responses())).answer).toEqual(unanswered)
     expect((await write({})).answer).toEqual(unanswered)
   })
 
-  it('are still right for applied statements if the read fails', async () => {
+  it('is still reported as applied if the follow-up read for another write in its batch fails', async () => {
     const { client } = scripted(responses({}, refused('DuplicateItem')), awsError('ThrottlingException'))
     const store = createDynamoStore({ client, tableName: 'ledger', clock: testClock() })
     const answers = await Promise.all([store.write(insert('e2')), store.write(insert('e1'))])
     expect(answers).toEqual([{ status: 'applied' }, { status: 'failed', reason: 'RowNotRead', retryable: false }])
   })
 
-  it('contain the name of the error if the whole request failed', async () => {
+  it('returns the error name if the whole request fails', async () => {
     expect((await write(awsError('AccessDeniedException'))).answer).toMatchObject({ reason: 'AccessDeniedException' })
   })
 
-  it('have no row if this package did not write it', async () => {
+  it('fails with UnreadableRow if the existing item is not a valid ledger row', async () => {
     const { answer } = await write(
       responses({ Error: { Code: 'DuplicateItem', Message: '', Item: { pk: { S: 'e1' } } } }),
     )
@@ -161,15 +161,19 @@ describe('answers', () => {
   })
 })
 
-it('a claim without an answer is unavailable, and its lease ends by itself', proves('ledger-unreachable'), async () => {
-  const clock = testClock()
-  const { client, ledgerTable: tableName } = createFakeDynamo({ clock })
-  const ledger = createClaims({ store: createDynamoStore({ client, tableName, clock }), clock, keepSeconds: 86_400 })
-  const key = { id: 'lost', name: 'c/h' }
-  const lease = clock.now() + 60_000
-  const request = { ...key, round: 1, lease, alone: false, maxAttempts: 8, backoff: DEFAULT_BACKOFF }
-  addFaults(client).next('BatchExecuteStatementCommand', { after: networkError() })
-  const claim = expect.objectContaining({ ...key, status: 'running' })
-  expect(await ledger.claim(request)).toEqual({ status: 'unavailable', reason: 'TimeoutError', claim })
-  expect(await ledger.claim(request)).toEqual({ status: 'deferred', until: lease })
-})
+it(
+  'a claim whose response is lost returns "unavailable", and defers the event until its lease expires',
+  proves('ledger-unreachable'),
+  async () => {
+    const clock = testClock()
+    const { client, ledgerTable: tableName } = createFakeDynamo({ clock })
+    const ledger = createClaims({ store: createDynamoStore({ client, tableName, clock }), clock, keepSeconds: 86_400 })
+    const key = { id: 'lost', name: 'c/h' }
+    const lease = clock.now() + 60_000
+    const request = { ...key, round: 1, lease, alone: false, maxAttempts: 8, backoff: DEFAULT_BACKOFF }
+    addFaults(client).next('BatchExecuteStatementCommand', { after: networkError() })
+    const claim = expect.objectContaining({ ...key, status: 'running' })
+    expect(await ledger.claim(request)).toEqual({ status: 'unavailable', reason: 'TimeoutError', claim })
+    expect(await ledger.claim(request)).toEqual({ status: 'deferred', until: lease })
+  },
+)

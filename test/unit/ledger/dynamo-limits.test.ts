@@ -22,16 +22,19 @@ it.for([
   [[400, 20], 20],
   [[400, 200], 600],
   [[200, 9000], 5000],
-] as const)('after round trips of %j ms, a slot is %d ms ahead', async ([roundTrips, lead]) => {
-  const { clock, limits, faults } = open()
-  for (const ms of roundTrips) {
-    faults.next('UpdateItemCommand', { meanwhile: async () => clock.advance(ms) })
-    await limits.takeTurn(rateOf(1, 1))
-  }
-  expect(await limits.takeSlot(rateOf(1, 1), clock.now())).toBe(clock.now() + lead)
-})
+] as const)(
+  'after DynamoDB latencies of %j ms, reserves a start time %d ms in the future',
+  async ([roundTrips, lead]) => {
+    const { clock, limits, faults } = open()
+    for (const ms of roundTrips) {
+      faults.next('UpdateItemCommand', { meanwhile: async () => clock.advance(ms) })
+      await limits.takeTurn(rateOf(1, 1))
+    }
+    expect(await limits.takeSlot(rateOf(1, 1), clock.now())).toBe(clock.now() + lead)
+  },
+)
 
-it('a write whose condition fails counts as a round trip', async () => {
+it('includes a failed conditional write in the latency estimate', async () => {
   const { clock, start, limits, faults } = open()
   await start().takeSlot(rateOf(1, 60), clock.now())
   faults.next('UpdateItemCommand', { meanwhile: async () => clock.advance(400) })
@@ -39,7 +42,7 @@ it('a write whose condition fails counts as a round trip', async () => {
   expect(await limits.takeSlot({ ...rateOf(1, 60), key: 'other' }, clock.now())).toBe(clock.now() + 400)
 })
 
-it('the gate names its last taker only to a slower one', async () => {
+it("reports the rate of a shared limit's last user only to a handler with a lower rate", async () => {
   const { clock, start } = open()
   const fasterThan = async (rate: ReturnType<typeof rateOf>) => {
     const limits = start()
@@ -55,7 +58,10 @@ it('the gate names its last taker only to a slower one', async () => {
   expect(await fasterThan(rateOf(1, 10))).toEqual({ runs: 10, perSeconds: 1 })
 })
 
-/** Its turns last for 210 s, and nobody has come for one in 100 s. */
+/**
+ * Sets up an abandoned rate-limit backlog: redelivery times are reserved for 210 s, and then 100 s pass without any
+ * handler starting.
+ */
 async function openIdleLine() {
   const opened = open()
   const rate = rateOf(1, 10)
@@ -64,19 +70,19 @@ async function openIdleLine() {
   return { ...opened, wait: async () => (await opened.limits.takeTurn(rate)) - opened.clock.now(), rate }
 }
 
-it('an idle line starts anew, although a clock that was a day ahead has set the gate', async () => {
+it('resets an abandoned rate-limit backlog, ignoring a start time reserved by a clock that is a day ahead', async () => {
   const { clock, start, rate, wait } = await openIdleLine()
   await start(DAY).takeSlot(rate, clock.now() + DAY)
   expect(await wait()).toBe(0)
 })
 
-it('a line stays if its gate cannot be read', async () => {
+it('keeps an idle rate-limit backlog if the time of the last handler start cannot be read', async () => {
   const { faults, wait } = await openIdleLine()
   faults.next('BatchGetItemCommand', ...Array(10).fill({ before: networkError() }))
   expect(await wait()).toBe(110_000)
 })
 
-it('a line that a clock a day ahead has begun starts anew, although its gate is in use', async () => {
+it('resets a rate-limit backlog created by a clock that is a day ahead, even while the limit is in use', async () => {
   const { clock, start, limits } = open()
   const rate = rateOf(1, 10)
   await start(DAY).takeTurn(rate)

@@ -18,7 +18,7 @@ function open() {
   }
 }
 
-it('the pause of a handler is read, although those of its consumer and its neighbor are recent', async () => {
+it("reads a handler's pause state even if its consumer and another handler are already cached", async () => {
   const { pauses, pause } = open()
   await pause('c/b')
   await pauses.refresh(['c/a'])
@@ -26,7 +26,7 @@ it('the pause of a handler is read, although those of its consumer and its neigh
   expect([pauses.until('c/a'), pauses.until('c/b')]).toEqual([0, NEVER])
 })
 
-it('all callers wait for one read, and the next one comes when its answer is old', async () => {
+it('shares one read among concurrent refreshes, and reads again only when the cache expires', async () => {
   const { clock, faults, pauses, pause } = open()
   const reads = (): number => faults.inputs('BatchGetItemCommand').length
   await pause('c')
@@ -41,7 +41,7 @@ it('all callers wait for one read, and the next one comes when its answer is old
   expect(reads()).toBe(2)
 })
 
-it('a caller waits for a running read, also if its handler has paused itself meanwhile', async () => {
+it('a refresh waits for the read in flight, even if the handler has paused itself in the meantime', async () => {
   const { clock, faults, pauses, pause } = open()
   await pauses.refresh(['c/a'])
   await pause('c/a')

@@ -16,13 +16,13 @@ const row = {
   failure: 'no stock',
 }
 
-describe('a row of the ledger', () => {
-  it.each(['running', 'alone', 'failed', 'dead', 'done'])('is read as it was written: %s', (status) => {
+describe('parseLedgerRow', () => {
+  it.each(['running', 'alone', 'failed', 'dead', 'done'])('parses a row with the status %s', (status) => {
     const { pk: id, sk: name, ...rest } = row
     expect(parseLedgerRow({ ...row, status })).toEqual({ ...rest, id, name, status })
   })
 
-  it('has no reason before its first failure', () => {
+  it('omits `failure` if it is missing or not a string', () => {
     const { failure, ...young } = row
     expect(parseLedgerRow(young)).not.toHaveProperty('failure')
     expect(parseLedgerRow({ ...row, failure: 7 })).not.toHaveProperty('failure')
@@ -43,7 +43,7 @@ describe('a row of the ledger', () => {
     ['with a round that is no number', { round: Number.NaN }],
     ['without an expiry', { expires: undefined }],
     ['that never expires', { expires: Number.POSITIVE_INFINITY }],
-  ])('is left alone if this package did not write it: one %s', (_, fields) => {
+  ])('returns undefined for a row %s', (_, fields) => {
     expect(parseLedgerRow({ ...row, ...fields })).toBeUndefined()
   })
 })

@@ -25,7 +25,7 @@ const setup = () => {
   return { clock, rows, request, claims: createClaims({ store: rows, clock, keepSeconds: 86_400 }) }
 }
 
-/** The store, with something done to its row before each write, as by another worker. */
+/** Wraps the store to call `disturb` before each write, which simulates another process changing the row. */
 const disturbed = (store: LedgerStore, disturb: (write: number) => void): LedgerStore & { readonly writes: number } => {
   let writes = 0
   return {
@@ -40,8 +40,8 @@ const disturbed = (store: LedgerStore, disturb: (write: number) => void): Ledger
   }
 }
 
-describe('a claim', () => {
-  it('is tried five times if others keep changing the row, and again after a second', async () => {
+describe('a claim on a ledger row', () => {
+  it('is deferred by a second after five attempts if other processes keep changing the row', async () => {
     const { clock, rows, request, claims } = setup()
     await claims.claim(request())
     const store = disturbed(rows, (n) => {
@@ -54,7 +54,7 @@ describe('a claim', () => {
     expect(rows.row(key)).toMatchObject({ status: 'failed', token: 'other-5' })
   })
 
-  it('says how the claim before it ended, if there was one', async () => {
+  it('reports whether it took over from an expired lease or from a crashed isolated run', async () => {
     const { clock, request, claims } = setup()
     expect(await claims.claim(request())).not.toHaveProperty('takenOver')
     clock.advance(60_000)
@@ -63,14 +63,14 @@ describe('a claim', () => {
     expect(await claims.claim(request({ alone: true }))).toMatchObject({ status: 'claimed', takenOver: 'crashed' })
   })
 
-  it('is recognized if its answer was lost', proves('claim-answer-lost'), async () => {
+  it("succeeds even if DynamoDB's response was lost", proves('claim-answer-lost'), async () => {
     const { rows, request, claims } = setup()
     rows.faults.push('lost-answer', 'lost-answer')
     expect(await claims.claim(request())).toMatchObject({ status: 'claimed' })
   })
 })
 
-describe('a write of a claim', () => {
+describe('a write to a claimed ledger row', () => {
   const claimed = async () => {
     const parts = setup()
     const outcome = await parts.claims.claim(parts.request())
@@ -78,7 +78,7 @@ describe('a write of a claim', () => {
     return { ...parts, claim: outcome.claim }
   }
 
-  it('that is throttled is sent up to five times, with longer and longer pauses', async () => {
+  it('is attempted up to five times with exponential backoff if it is throttled', async () => {
     const { clock, rows, claims, claim } = await claimed()
     rows.faults.push('throttle', 'throttle', 'throttle', 'throttle')
     expect(await claims.complete(claim)).toEqual({ status: 'written' })
@@ -91,7 +91,7 @@ describe('a write of a claim', () => {
     expect(others.row(key)).toMatchObject({ status: 'running' })
   })
 
-  it('is not sent again after an outage, because the row will show what happened', async () => {
+  it('returns "unavailable" without retrying if the request times out', async () => {
     const { clock, rows, claims, claim } = await claimed()
     rows.faults.push('outage')
     expect(await claims.complete(claim)).toEqual({ status: 'unavailable', reason: 'TimeoutError' })
@@ -99,7 +99,7 @@ describe('a write of a claim', () => {
     expect(rows.row(key)).toMatchObject({ status: 'running' })
   })
 
-  it('has succeeded if its first answer was lost and the second try finds it applied', async () => {
+  it('succeeds if its response was lost and the retry finds it already applied', async () => {
     const ends: ((claims: ReturnType<typeof createClaims>, claim: Claim) => Promise<unknown>)[] = [
       (claims, claim) => claims.complete(claim),
       (claims, claim) => claims.release(claim, WAIT),

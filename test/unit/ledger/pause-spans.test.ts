@@ -5,7 +5,7 @@ import { operatorSpans, ownSpans, type Span, timeOutside, withOwnPause } from '.
 const [MINUTE, HOUR] = [60_000, 3_600_000]
 const START = Date.UTC(2026, 0)
 
-it('the pauses of an outage of five days are one, although the gaps between them grow', () => {
+it('merges the pauses of a five-day outage into one interval, even as the gaps between them grow', () => {
   let [spans, now]: [readonly Span[], number] = [[], START]
   for (let receives = 1; now < START + 120 * HOUR; receives++) {
     const seconds = Math.max(1, waitSeconds(receives) / 10)
@@ -16,7 +16,7 @@ it('the pauses of an outage of five days are one, although the gaps between them
 })
 
 it.for([10 * MINUTE, HOUR, 4 * HOUR])(
-  'pauses of a second every %i ms stay apart, and the outage before them is kept',
+  'does not merge one-second pauses that are %i ms apart, or let them evict an earlier long pause',
   (gap) => {
     const end = START + 48 * HOUR
     let spans: readonly Span[] = [[START, end]]
@@ -26,18 +26,18 @@ it.for([10 * MINUTE, HOUR, 4 * HOUR])(
   },
 )
 
-it('a pause that an older version has set, made longer or ended counts from the beginning of time', () => {
+it('assumes a start time of 0 for a pause that an older release set, extended or ended', () => {
   expect(ownSpans({ until: 9 })).toEqual([[0, 9]])
   expect(ownSpans({ until: 9, spans: [[3, 5]] }).at(-1)).toEqual([0, 9])
   expect(operatorSpans({ resumed: 9, operatorSpans: [[3, 5]] })).toEqual([[0, 9]])
 })
 
-it('`resume` cuts the pause of a handler short', () => {
+it("`resume` ends a handler's self-imposed pause early", () => {
   const item = { resumed: 4, spans: [[3, 9]] }
   expect([ownSpans(item), operatorSpans(item)]).toEqual([[[3, 4]], []])
 })
 
-it('time in two pauses at once counts once', () => {
+it('counts the overlap of two pauses only once', () => {
   const spans: Span[] = [
     [40, 60],
     [0, 20],

@@ -26,7 +26,7 @@ const ROWS: readonly (readonly [State, Pick<LedgerRow, 'status'> & Partial<Ledge
   ['parked', { status: 'failed', position: 0, waits: true }, 'parked', 0],
   ['exhausted', { status: 'failed', due: NEVER, position: 0 }, 'dead'],
   ['dead', { status: 'dead', due: NEVER }, 'dead'],
-  // Older versions leave the time of an earlier retry in a row that died by crashing.
+  // If a crash made the event a dead letter, older releases leave the time of an earlier retry in `due`.
   ['dead', { status: 'dead', due: 50 }, 'dead'],
   ['redriven', { status: 'dead', due: 51 }, 'dead'],
   ['handled', { status: 'done', due: 51 }, 'done'],
@@ -35,16 +35,16 @@ const ROWS: readonly (readonly [State, Pick<LedgerRow, 'status'> & Partial<Ledge
   ['moved', { status: 'done', closed: 'moved' }, 'done'],
 ]
 
-test.for(ROWS)('a row is %s if it is stored as %j', ([state, stored, listed, next]) => {
+test.for(ROWS)('derives the state %s from the stored attributes %j', ([state, stored, listed, next]) => {
   const row = { ...base, ...stored }
   expect([stateOf(row), openState(row), nextTry(row)]).toEqual([state, listed, next])
 })
 
-test('a missing row has a state too', () => {
+test('a missing row has the state "none"', () => {
   expect(stateOf(undefined)).toBe('none')
 })
 
-test('an item of the index has the state of its row, until the row is done', () => {
+test('the attributes projected into the GSI are enough to derive the state of any unfinished row', () => {
   for (const [state, stored] of ROWS.filter(([, { status }]) => status !== 'done')) {
     const kept = Object.entries({ ...base, ...stored }).filter(([name]) => LEDGER_TABLE.index?.include?.includes(name))
     expect(stateOf(Object.fromEntries(kept) as LedgerRow)).toBe(state)

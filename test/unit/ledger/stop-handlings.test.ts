@@ -22,14 +22,14 @@ function open(ids: readonly string[], shop = openWiredShop(), { inMs = 0, keepDa
   }
 }
 
-it('creates 25 discarded rows in a transaction', async () => {
+it('writes discarded ledger rows in transactions of 25', async () => {
   const { stop, read, transactions } = open(Array.from({ length: 60 }, (_, n) => `event-${n}`))
   expect((await stop()).filter(({ isClosed }) => isClosed)).toHaveLength(60)
   expect((await read()).map((row) => stateOf(row))).toEqual(Array(60).fill('discarded'))
   expect(transactions()).toBe(3)
 })
 
-it('leaves a row that was handled meanwhile, and writes the others singly', async () => {
+it('skips an event that was handled in the meantime, and still discards the others', async () => {
   const shop = openWiredShop()
   shop.fix()
   const [handled] = await shop.order([1])
@@ -41,7 +41,7 @@ it('leaves a row that was handled meanwhile, and writes the others singly', asyn
   expect((await read()).map((row) => stateOf(row))).toEqual(['handled', 'discarded'])
 })
 
-it('leaves a changed row that the caller no longer takes', async () => {
+it("skips a concurrently changed row that no longer matches the caller's predicate", async () => {
   const shop = openWiredShop()
   const [dead] = await shop.order([1])
   const { stop, read } = open([dead], shop, { takes: false })
@@ -49,7 +49,7 @@ it('leaves a changed row that the caller no longer takes', async () => {
   expect((await read()).map((row) => stateOf(row))).toEqual(['dead'])
 })
 
-it('writes singly if the transaction is too large', async () => {
+it('falls back to individual writes if the transaction is too large', async () => {
   const shop = openWiredShop()
   shop.operator.once(asks('TransactWrite'), refused('ValidationException'))
   const { stop, read } = open(['a', 'b'], shop)
@@ -57,7 +57,7 @@ it('writes singly if the transaction is too large', async () => {
   expect((await read()).map((row) => stateOf(row))).toEqual(['discarded', 'discarded'])
 })
 
-it('rejects after another error, but only when its other writes have ended', async () => {
+it('rethrows AccessDeniedException only after its concurrent writes have finished', async () => {
   const shop = openWiredShop()
   shop.operator.once(asks('TransactWrite'), refused('AccessDeniedException'))
   let isLateWriteSent = false
@@ -75,7 +75,7 @@ it.each([
   [7, 30],
   [90, 90],
 ])(
-  'a ledger that keeps rows for %i days keeps a new one for %i days after its event is due',
+  'with a ledger retention of %i days, a discarded row expires %i days after its event is due',
   async (keepDays, days) => {
     const { stop, read, now } = open(['later'], undefined, { inMs: 200 * DAY, keepDays })
     await stop()

@@ -11,7 +11,7 @@ const wrapped = (message: string, cause: string): Error => new Error(message, { 
 
 type Throw = (cause: string, name: string) => Error
 
-/** Three customers fail for each of the two causes. */
+/** Creates six dead letters: one for each combination of three customer names and two error causes. */
 async function openDead(causes: readonly string[], errorOf: Throw) {
   const shop = openWiredShop()
   shop.handle = ({ event }) => {
@@ -54,7 +54,7 @@ it.each<[string, readonly string[], Throw]>([
     expect(await redrive(direct, { select: { failure }, ...ANN })).toMatchObject({ done: 3 })
 })
 
-it('still selects dead letters by the kind that earlier releases printed', async () => {
+it('redrive still accepts the error pattern that earlier releases printed as a filter', async () => {
   const { direct } = await openDead(CARD, (code, name) => json({ code, name }))
   const failure = failureKind('Error: {"code":"card_expired","name":"ann"}')
   expect(failure).toBe('Error: {…:…,…:…}')

@@ -4,7 +4,7 @@ import type * as ops from '../../../src/ops/index.ts'
 type Name = string | undefined
 type OptionsOf<Call extends (...args: never) => unknown> = NonNullable<Parameters<Call>[1]>
 
-it('a program reads each name in the exported types as a string', () => {
+it('the exported option types declare filters such as handler and source as single strings', () => {
   expectTypeOf<ops.Selection['handler' | 'failure' | 'source' | 'group']>().toEqualTypeOf<Name>()
   expectTypeOf<(ops.RedriveOptions | ops.ActOptions)['select']>().toEqualTypeOf<ops.Selection>()
   expectTypeOf<ops.DeadLetterOptions['select']>().toEqualTypeOf<ops.Selection | undefined>()
@@ -13,7 +13,7 @@ it('a program reads each name in the exported types as a string', () => {
   expectTypeOf<ops.RetryOptions['handler']>().toEqualTypeOf<Name>()
 })
 
-it('the functions take these types, and lists', () => {
+it('the ops functions accept both the exported option types and arrays of filter values', () => {
   type Lists = { handler: string[]; source: string[]; group: string[] }
   expectTypeOf<ops.RedriveOptions | { by: string; select: Lists }>().toExtend<OptionsOf<typeof ops.redrive>>()
   expectTypeOf<ops.DeadLetterOptions | { select: Lists }>().toExtend<OptionsOf<typeof ops.listDeadLetters>>()

@@ -11,7 +11,7 @@ const NOON = Date.UTC(2026, 0, 31, 12)
 const event = { source: 'shop', type: 't', group: 'hot', data: 1 }
 const where = { tableName: 'outbox', region: 'us-east-1' }
 
-/** When each call starts, in ms. */
+/** Submits all calls concurrently, and returns the time at which each one starts, in virtual milliseconds. */
 async function starts(...calls: readonly [names: string[], takesMs: number, deadline?: number][]) {
   const clock = createManualClock(0)
   const inOrder = createCallOrder(clock)
@@ -29,15 +29,15 @@ async function starts(...calls: readonly [names: string[], takesMs: number, dead
   return times
 }
 
-describe('calls for one group', () => {
-  it('need one transaction each, and keep the order in which they were made', async () => {
-    // This clock stands still, so a call that had to wait for a retry would never end.
+describe('concurrent transact calls for the same group', () => {
+  it('get sequence numbers in call order, without any retry', async () => {
+    // The manual clock never advances, so the test would hang if any call had to back off and retry.
     const outbox = createOutbox({ client: createFakeDynamo().client, ...where, clock: createManualClock() })
     const results = await Promise.all(Array.from({ length: 100 }, () => outbox.transact({ events: [event] })))
     expect(results.map(({ events }) => (events[0]?.sequence ?? 0) % 1e9)).toEqual(results.map((_, n) => n + 1))
   })
 
-  it('run one at a time across outbox objects', async () => {
+  it('run one at a time, even across outbox instances', async () => {
     const options = { client: createFakeDynamo().client, ...where, clock: createManualClock() }
     const results = await Promise.all(
       Array.from({ length: 100 }, () => createOutbox(options).transact({ events: [event] })),
@@ -45,15 +45,18 @@ describe('calls for one group', () => {
     expect(results.map(({ events }) => (events[0]?.sequence ?? 0) % 1e9)).toEqual(results.map((_, n) => n + 1))
   })
 
-  it.each([{ tableName: 'other' }, { region: 'eu-west-1' }])('do not wait for an outbox with %o', async (other) => {
-    const options = { client: createFakeDynamo().client, ...where, clock: createManualClock() }
-    const silent = Object.assign(Object.create(options.client), { send: () => new Promise(() => {}) })
-    void createOutbox({ ...options, ...other, client: silent }).transact({ events: [event] })
-    expect(await createOutbox(options).transact({ events: [event] })).toMatchObject({ duplicate: false })
-  })
+  it.each([{ tableName: 'other' }, { region: 'eu-west-1' }])(
+    'do not wait for a call on a different outbox: %o',
+    async (other) => {
+      const options = { client: createFakeDynamo().client, ...where, clock: createManualClock() }
+      const silent = Object.assign(Object.create(options.client), { send: () => new Promise(() => {}) })
+      void createOutbox({ ...options, ...other, client: silent }).transact({ events: [event] })
+      expect(await createOutbox(options).transact({ events: [event] })).toMatchObject({ duplicate: false })
+    },
+  )
 
   it.each([{}, { deadline: NOON + 60_000 }])(
-    'run one at a time again after DynamoDB has stalled, with %o',
+    'all commit without a retry storm after DynamoDB stalls, with the options %o',
     async (more) => {
       const clock = { ...createManualClock(NOON), random: () => 0.5 }
       const dynamo = createFakeDynamo()
@@ -78,11 +81,11 @@ describe('calls for one group', () => {
     },
   )
 
-  it('do not hold up other groups, or block each other over two groups', async () => {
+  it('do not delay other groups, or deadlock if they span two groups', async () => {
     expect(await starts([['a', 'b'], 200], [['c'], 200], [['b', 'a'], 200], [['a'], 200])).toEqual([0, 0, 200, 400])
   })
 
-  it('wait one second for a call that hangs, three if all hang, and never past their deadline', async () => {
+  it('wait at most one second per hanging call, three seconds in total, and never past their deadline', async () => {
     const hangs: [string[], number] = [['a'], 60_000]
     expect(await starts(hangs, [['a'], 100], [['a'], 100])).toEqual([0, 1000, 1100])
     expect(await starts(...Array(6).fill(hangs))).toEqual([0, 1000, 2000, 3000, 3000, 3000])

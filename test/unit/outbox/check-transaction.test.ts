@@ -34,7 +34,10 @@ function update(Key: AttributeItem, TableName = 'orders'): AttributeWrite {
   return { Update: { TableName, Key: { ...Key }, UpdateExpression: 'SET a = :a' } }
 }
 
-/** An item of exactly so many bytes: pk (2) + 8, body (4) + the rest. */
+/**
+ * Builds an item of exactly `bytes` bytes. The attribute names take 6 bytes, the key takes 8, and `body` fills the
+ * rest.
+ */
 function itemOf(bytes: number, n = 0): AttributeItem {
   return { pk: { S: String(n).padStart(8, '0') }, body: { S: 'x'.repeat(bytes - 14) } }
 }
@@ -43,10 +46,10 @@ function rowOf(item: AttributeItem, n = 0): TransactionParts['rows'][number] {
   return { path: `events[${n}]`, write: put(item, 'outbox') }
 }
 
-describe('limits', () => {
+describe("the check of DynamoDB's transaction limits", () => {
   const writes = (count: number) => Array.from({ length: count }, (_, n) => put(itemOf(20, n)))
 
-  it('accepts 100 actions, and refuses 101 with the calculation', proves('transaction-limits'), () => {
+  it('accepts 100 actions, and rejects 101 with a breakdown of the count', proves('transaction-limits'), () => {
     const rows = ['a', 'b'].map((pk, n) => rowOf({ pk: { S: pk }, sk: { S: '-' } }, n))
     expect(refusal({ writes: writes(98), rows })).toBe('taken')
     expect(refusal({ writes: writes(99), rows })).toBe(
@@ -60,7 +63,7 @@ describe('limits', () => {
     )
   })
 
-  it('accepts an item of 400 KB, and refuses one byte more', proves('transaction-limits'), () => {
+  it('accepts an item of 400 KB, and rejects one byte more', proves('transaction-limits'), () => {
     expect(refusal({ writes: [put(itemOf(MAX_ITEM_BYTES))] })).toBe('taken')
     expect(refusal({ writes: [put(itemOf(MAX_ITEM_BYTES + 1))] })).toBe(
       'Not sent: writes[0] has 409601 bytes. An item can have at most 409600. Store large data in S3, and put its address into the item.',
@@ -70,14 +73,14 @@ describe('limits', () => {
     )
   })
 
-  it('counts the item of a Put, and the key of other actions', () => {
+  it('measures the size of an Update, Delete or ConditionCheck by its key', () => {
     const Key = itemOf(MAX_ITEM_BYTES + 1)
     const actions = [{ Update: { Key } }, { Delete: { Key } }, { ConditionCheck: { Key } }]
     for (const action of actions) expect(refusal({ writes: [action as never] })).toContain('writes[0] has 409601 bytes')
     expect(refusal({ writes: [{} as never] })).toBe('taken')
   })
 
-  it('keeps 2 KiB of a row free', proves('transaction-limits'), () => {
+  it('reserves 2 KiB of the item size limit in each outbox row', proves('transaction-limits'), () => {
     const most = MAX_ITEM_BYTES - ROW_RESERVE_BYTES
     expect(refusal({ rows: [rowOf(itemOf(most))] })).toBe('taken')
     expect(refusal({ rows: [rowOf(itemOf(20)), rowOf(itemOf(most + 1, 1), 1)] })).toContain(
@@ -85,7 +88,7 @@ describe('limits', () => {
     )
   })
 
-  it('accepts 4 MB in all, and refuses one byte more', proves('transaction-limits'), () => {
+  it('accepts 4 MB in total, and rejects one byte more', proves('transaction-limits'), () => {
     const ten = Array.from({ length: 10 }, (_, n) => put(itemOf(MAX_ITEM_BYTES, n)))
     const rest = MAX_TRANSACTION_BYTES - 10 * MAX_ITEM_BYTES
     expect(refusal({ writes: [...ten, put(itemOf(rest, 10))] })).toBe('taken')
@@ -96,7 +99,7 @@ describe('limits', () => {
 })
 
 describe('itemSize', () => {
-  it('counts UTF-8 bytes, numbers by digits, and the overhead of documents', () => {
+  it('counts strings in UTF-8 bytes, numbers by significant digits, and the overhead of lists and maps', () => {
     const sizes: [AttributeItem, number][] = [
       [{ ä: { S: '😀' } }, 2 + 4],
       [{ n: { N: '0' } }, 1 + 1],
@@ -117,7 +120,7 @@ describe('itemSize', () => {
   })
 })
 
-describe('two actions for one item', () => {
+describe('two transaction actions on the same item', () => {
   const key = { pk: { S: 'a' }, sk: { N: '1' } }
 
   const a = (text: string) => put({ ...key, a: { S: text } })
@@ -131,7 +134,7 @@ describe('two actions for one item', () => {
     ['two puts, told by the key of a third', [a('1'), a('2'), update({ ...key, pk: { S: 'b' } })]],
     ['two equal puts', [a('1'), a('1')]],
     ['a table by name and by ARN', [update(key), update(key, 'arn:aws:dynamodb:eu-central-1:1:table/orders')]],
-  ])('are refused: %s', proves('two-actions-one-item'), (_, writes) => {
+  ])('are rejected: %s', proves('two-actions-one-item'), (_, writes) => {
     expect(refusal({ writes })).toBe(
       'Not sent: writes[0] and writes[1] are for the same item. DynamoDB allows one action for each item. Combine them.',
     )
@@ -142,11 +145,11 @@ describe('two actions for one item', () => {
     ['text and number', [update(key), update({ ...key, sk: { S: '1' } })]],
     ['large numbers that a double cannot tell apart', [n('9007199254740993'), n('9007199254740992')]],
     ['one key in two tables', [update(key), update(key, 'invoices')]],
-  ])('are not reported if DynamoDB may accept them: %s', (_, writes) => {
+  ])('are not reported if the items may be different: %s', (_, writes) => {
     expect(refusal({ writes })).toBe('taken')
   })
 
-  it('are named by their paths, also if they are guards or events', () => {
+  it('are identified in the error by their index in writes, guards or events', () => {
     const row = { pk: { S: 'K#s/k' }, sk: { S: '-' } }
     const guard = update(row, 'outbox')
     expect(refusal({ writes: [update(key)], guards: [guard], rows: [rowOf({ ...row, v: { N: '1' } })] })).toContain(
@@ -157,7 +160,7 @@ describe('two actions for one item', () => {
     )
   })
 
-  it('may have bytes as keys', () => {
+  it('are detected if the key is binary', () => {
     const bytes = (...values: number[]) => update({ pk: { B: new Uint8Array(values) } })
     expect(refusal({ writes: [bytes(1, 2), bytes(1, 3)] })).toBe('taken')
     expect(refusal({ writes: [bytes(1, 2), bytes(1, 2)] })).toContain('the same item')

@@ -19,15 +19,15 @@ const auto = { source: 'shop', type: 't', group: 'g', sequence: 'auto' as const,
 const write = { Put: { TableName: 'orders', Item: { id: { S: 'a' } } } }
 
 type Script = Partial<OutboxOptions> & {
-  /** What the transactions fail with, in order; later ones succeed. */
+  /** The errors that successive transactions throw. Once these are used up, transactions succeed. */
   readonly answers?: readonly (Error | ((rows: readonly Item[]) => Error))[]
-  /** What the queries find, in order; later ones find nothing. */
+  /** The items that successive queries return. Once these are used up, queries return no items. */
   readonly pages?: readonly (readonly object[])[]
-  /** What stands at the key of a row that was sent, when it is read back. Default: nothing. */
+  /** Returns the item that the outbox finds when it reads back a row that it tried to write. Default: no item. */
   readonly found?: (row: Item) => Item | undefined
 }
 
-/** An outbox on a DynamoDB that answers as told. */
+/** Creates an outbox on a fake DynamoDB client with scripted responses. */
 function open({ answers = [], pages = [], found = () => undefined, ...options }: Script = {}) {
   const clock = testClock()
   const [answersLeft, pagesLeft] = [[...answers], [...pages]]
@@ -53,7 +53,7 @@ function open({ answers = [], pages = [], found = () => undefined, ...options }:
     },
   }
   const outbox = createOutbox({ client: client as never, tableName: 'outbox', clock, ...options } as never)
-  /** The bodies of the events, as they are stored. */
+  /** Writes the events, and returns their stored bodies as parsed JSON. */
   const stored = async (...events: readonly NewEvent[]) => {
     await outbox.transact({ events })
     return sent.at(-1)?.map(({ body }) => JSON.parse(body?.S ?? '')) ?? []
@@ -70,7 +70,7 @@ describe('createOutbox', () => {
     [{ documentClient: client }, 'client, documentClient must not both be given.'],
     [{ client: {} }, 'client must be a client of DynamoDB'],
     [{ table: 'x' }, 'createOutbox: "table" is not an option; allowed are client, documentClient, tableName, region,'],
-  ])('refuses %o', (options, message) => {
+  ])('rejects the invalid options %o', (options, message) => {
     expect(() => createOutbox({ client, tableName: 'outbox', ...options } as never)).toThrow(
       expect.objectContaining({ code: 'INVALID_SETTING', message: expect.stringContaining(message) }),
     )
@@ -83,14 +83,14 @@ describe('a transaction', () => {
     [{ events: event }, 'events must be an array of events.'],
     [{ onExisting: 'skip' }, 'onExisting must be "cancel" or "commit".'],
     [{ event }, 'transact: "event" is not an option; allowed are writes,'],
-  ])('is refused for %j', async (options, message) => {
+  ])('is rejected if it has the invalid options %j', async (options, message) => {
     await expect(open().outbox.transact({ events: [event], ...options } as never)).rejects.toMatchObject({
       code: 'INVALID_SETTING',
       message: expect.stringContaining(message),
     })
   })
 
-  it('names a value that DynamoDB cannot store', async () => {
+  it('is rejected with a descriptive error if an item contains a Date', async () => {
     const documentClient = { send: () => {}, config: {} } as never
     const put = { Put: { TableName: 'orders', Item: { id: 'a', at: new Date(0) } } }
     const call = createOutbox({ documentClient, tableName: 'outbox' }).transact({ writes: [put] })
@@ -151,7 +151,7 @@ describe('a transaction', () => {
       'DynamoDB did not answer. It is not known whether the transaction was written. If an event of the call has a key, call again: nothing is written twice. Otherwise, read your data first.',
       {},
     ],
-  ])('that ends with "%s" fails with %s and says what to do', async (cause, code, message, details) => {
+  ])('maps the error "%s" to the code %s, with advice in the message', async (cause, code, message, details) => {
     const call = open({ answers: always(cause) }).outbox.transact({ writes: [write], events: [event] })
     const error: unknown = await call.catch((thrown: unknown) => thrown)
     expect(error).toMatchObject({ code, message, cause })
@@ -168,7 +168,7 @@ describe('a transaction', () => {
     ['another event', (row) => ({ ...another(row), hash: { S: 'another' } }), conflict],
     ['no answer of the table', () => expect.unreachable(), unknown],
   ])(
-    'without an answer, or with a token that is known already, ends by what it finds: %s',
+    'reads its rows back to determine the outcome after a lost response or token mismatch, and finds %s',
     async (_, found = () => undefined, outcome, onExisting = 'cancel') => {
       for (const answers of [unanswered, [awsError('IdempotentParameterMismatchException')]]) {
         const call = open({ answers, found }).outbox.transact({ events: [event], onExisting })
@@ -177,7 +177,7 @@ describe('a transaction', () => {
     },
   )
 
-  it('leaves out each event that turns out to be stored', async () => {
+  it('with onExisting: "commit" is retried without the events that already exist', async () => {
     const isStored = (key: string) => (rows: readonly Item[]) =>
       reasons(
         ...rows.map((row) =>
@@ -194,7 +194,7 @@ describe('a transaction', () => {
   it.each([
     ['keeps its number if it may have been applied', [networkError()], 1],
     ['gets the next number if it was not applied', [], 2],
-  ])('that meets another one %s', async (_, before, numbers) => {
+  ])('that conflicts on a sequence number %s', async (_, before, numbers) => {
     const pages = [[], [{ sk: { S: '0099999999999999' } }]]
     const { outbox, sent } = open({ answers: [...before, transactionCanceled('TransactionConflict')], pages })
     await outbox.transact({ events: [auto] })
@@ -224,7 +224,7 @@ describe('a transaction', () => {
     expect([outcome.status, Math.ceil((clock.now() - begun) / 1000)]).toEqual(['busy', 120])
   })
 
-  it('is retried after longer and longer waits, and counts conflicts and lost answers separately', async () => {
+  it('is retried with exponential backoff, counting throttling and lost responses separately', async () => {
     const pauses = async (...answers: readonly Error[]) => {
       const { outbox, clock } = open({ answers })
       await expect(outbox.transact({ writes: [write] })).rejects.toThrow()
@@ -240,22 +240,26 @@ describe('a transaction', () => {
   })
 })
 
-describe('events', () => {
-  it('with one key are written once, or a conflict if they differ', proves('two-actions-one-item'), async () => {
-    const { outbox, sent } = open()
-    const twins = [
-      { ...event, data: { x: 1, y: 2 } },
-      { ...event, data: { y: 2, x: 1 } },
-    ]
-    expect((await outbox.transact({ events: twins })).events.map(({ inserted }) => inserted)).toEqual([true, false])
-    for (const other of [{ data: 2 }, { type: 'other' }, { group: 'g' }])
-      await expect(outbox.transact({ events: [event, { ...event, ...other }] })).rejects.toMatchObject({
-        code: 'EVENT_CONFLICT',
-      })
-    expect(sent).toHaveLength(1)
-  })
+describe('events in a transaction', () => {
+  it(
+    'with the same key are written once, or fail with EVENT_CONFLICT if they differ',
+    proves('two-actions-one-item'),
+    async () => {
+      const { outbox, sent } = open()
+      const twins = [
+        { ...event, data: { x: 1, y: 2 } },
+        { ...event, data: { y: 2, x: 1 } },
+      ]
+      expect((await outbox.transact({ events: twins })).events.map(({ inserted }) => inserted)).toEqual([true, false])
+      for (const other of [{ data: 2 }, { type: 'other' }, { group: 'g' }])
+        await expect(outbox.transact({ events: [event, { ...event, ...other }] })).rejects.toMatchObject({
+          code: 'EVENT_CONFLICT',
+        })
+      expect(sent).toHaveLength(1)
+    },
+  )
 
-  it('of one group must not mix given and automatic numbers', async () => {
+  it('must not mix explicit and automatic sequence numbers within a group', async () => {
     const given = { ...auto, sequence: 1 }
     const other = { ...auto, group: 'h' }
     for (const mixed of [
@@ -269,7 +273,7 @@ describe('events', () => {
     expect(await open().stored(given, { ...given, sequence: 2 }, other, { ...auto, source: 'store' })).toHaveLength(4)
   })
 
-  it('get the current trace, unless they have one or it is not valid', async () => {
+  it('get the current traceparent, unless it is invalid or they have their own', async () => {
     const traces = async (traceparent: unknown) => {
       const own = { ...event, key: 'own', headers: { traceparent: 'mine' } }
       const stored = await open({ traceparent: () => traceparent as string }).stored(event, own)
@@ -280,7 +284,7 @@ describe('events', () => {
       expect(await traces(odd)).toEqual([undefined, 'mine'])
   })
 
-  it('must fit the schema of their type, in the form that handlers will get', async () => {
+  it('are validated against their schema after JSON serialization', async () => {
     const Placed = defineEvent({ type: 't', schema: v.object({ at: v.pipe(v.string(), v.isoTimestamp()) }) })
     const placed = (at: unknown) =>
       Placed.create({ source: 'shop', key: `${at}`.length.toString(), data: { at } as never })
@@ -297,7 +301,7 @@ describe('events', () => {
   })
 })
 
-describe('automatic numbers', () => {
+describe('automatic sequence numbers', () => {
   const midnight = Date.UTC(2026, 10, 30)
   const firstToday = 20_787 * 1e9 + 1
   const firstYesterday = firstToday - 1e9
@@ -306,7 +310,7 @@ describe('automatic numbers', () => {
   const numbersOf = async (pages: readonly (readonly object[])[], ...events: readonly NewEvent[]) =>
     (await open({ pages }).outbox.transact({ events })).events.map(({ sequence }) => sequence)
 
-  it('follow the highest row of each group, and say which row is before', async () => {
+  it("continue from each group's highest number, and store their predecessor in `prev`", async () => {
     const other = { ...auto, group: 'h' }
     const { outbox, sent } = open({ pages: [[row(9e15)], [row(8e15)]] })
     const { events } = await outbox.transact({ events: [auto, other, event, auto] })
@@ -319,7 +323,7 @@ describe('automatic numbers', () => {
     ])
   })
 
-  it('are found behind rows of other programs, unless there are thousands of them', async () => {
+  it('skip over items that other programs wrote to the partition, but fail after 20 queries', async () => {
     expect(await numbersOf([[foreign], [foreign, foreign], [{}, row(9e15)]], auto)).toEqual([9e15 + 1])
     const { outbox, queries } = open({ pages: Array(30).fill([foreign]) })
     await expect(outbox.transact({ events: [auto] })).rejects.toMatchObject({
@@ -329,13 +333,13 @@ describe('automatic numbers', () => {
     expect(queries()).toBe(20)
   })
 
-  it('end at the highest number that is exact', async () => {
+  it('cannot exceed Number.MAX_SAFE_INTEGER', async () => {
     await expect(numbersOf([[row(Number.MAX_SAFE_INTEGER)]], auto)).rejects.toThrow(
       'events cannot be numbered: the group has reached the highest number, 9007199254740991. Use another group.',
     )
   })
 
-  it('are refused in a group whose events have numbers of the caller', async () => {
+  it('are rejected in a group that already uses explicit sequence numbers', async () => {
     await expect(numbersOf([[row(41)]], auto)).rejects.toMatchObject({
       code: 'INVALID_EVENT',
       message: expect.stringContaining('numbers of your own'),

@@ -23,8 +23,8 @@ function refusal(write: unknown, kind: ClientKind): string {
   }
 }
 
-describe('an action', () => {
-  it('is accepted only in the form of its client', proves('item-forms'), () => {
+describe('a transaction action', () => {
+  it('must use AttributeValues with `client`, and native values with `documentClient`', proves('item-forms'), () => {
     expect([refusal(native, 'documentClient'), refusal(attributes, 'client')]).toEqual(['taken', 'taken'])
     expect(refusal(native, 'client')).toBe(
       'Not sent: writes[3].Put must have AttributeValues such as { S: "text" }, because the outbox was created with `client`. For native values, as ElectroDB makes them, create it with `documentClient`.',
@@ -43,7 +43,7 @@ describe('an action', () => {
       'client',
       { Update: { ...update, Key: { pk: { S: 'a' } }, ExpressionAttributeValues: { ':a': 1 } } },
     ],
-  ])('is refused with a %s for a %s', proves('item-forms'), (_, kind, write) => {
+  ])('is rejected if it has a %s and the outbox uses `%s`', proves('item-forms'), (_, kind, write) => {
     expect(refusal(write, kind)).toMatch(/^Not sent: writes\[3\]\.Update must have .*AttributeValues/)
   })
 
@@ -60,19 +60,19 @@ describe('an action', () => {
     ['an item of null', { Put: { TableName, Item: null } }, 'writes[3].Put must have an Item'],
     ['no key', { Update: { TableName, Item: { pk: 'a' } } }, 'writes[3].Update must have a Key'],
     ['a key of text', { Delete: { TableName, Key: 'a' } }, 'writes[3].Delete must have a Key'],
-  ])('is refused with %s', (_, write, says) => {
+  ])('is rejected if it is malformed: %s', (_, write, says) => {
     expect(refusal(write, 'documentClient')).toBe(`Not sent: ${says}.`)
   })
 
-  it('is accepted if all others are undefined', () => {
+  it('is accepted if exactly one of its operations is not undefined', () => {
     expect(refusal({ Delete: undefined, ...native }, 'documentClient')).toBe('taken')
     const check = { TableName, Key: { pk: 'a' }, ConditionExpression: 'x' }
     expect(refusal({ ConditionCheck: check }, 'documentClient')).toBe('taken')
   })
 })
 
-describe('the types', () => {
-  it('do not allow the form of the other client', proves('item-forms'), () => {
+describe('the TypeScript types of transact', () => {
+  it('allow native values with `documentClient`, but not with `client`', proves('item-forms'), () => {
     const client = createOutbox({ client: new DynamoDBClient({}), tableName: 't' })
     const documentClient = createOutbox({
       documentClient: DynamoDBDocumentClient.from(new DynamoDBClient({})),

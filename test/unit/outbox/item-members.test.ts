@@ -10,7 +10,7 @@ test('an attribute named __proto__ is copied and stored like any other', () => {
   )
 })
 
-test('an object that an item has twice is copied in both places', () => {
+test('snapshot copies an object in both places if an item references it twice', () => {
   const address = { city: 'Bern' }
   const copy = snapshot({ billing: address, shipping: [address] })
   address.city = 'Basel'

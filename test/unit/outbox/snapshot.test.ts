@@ -16,7 +16,7 @@ function open() {
   return { outbox, body, item: () => dynamo.table('ledger').get('o', '-') }
 }
 
-it('collect takes events and writes as they are when they are handed over', async () => {
+it('collect copies events and writes when they are added, so that later mutations have no effect', async () => {
   const { outbox, body, item } = open()
   await outbox.collect((tx) => {
     const [data, headers, time] = [new Order(), { step: '1' }, new Date(0)]
@@ -37,7 +37,7 @@ it('collect takes events and writes as they are when they are handed over', asyn
   expect(item()?.['bytes']?.B?.[0]).toBe(1)
 })
 
-it('a number that is not of the class NumberValue is stored by its own text', async () => {
+it('stores a NumberValue-like object as a number, using its toString()', async () => {
   const { outbox, item } = open()
   const total = Object.defineProperties({}, { toAttributeValue: { value: () => {} }, toString: { value: () => '12' } })
   await outbox.transact({
@@ -52,7 +52,7 @@ it('collect still checks the schema of a copied event', async () => {
   await expect(call).rejects.toMatchObject({ details: { path: 'events[0].data.status' } })
 })
 
-it('transact is not affected by changes while it runs', async () => {
+it('transact ignores mutations of its arguments while it is in flight', async () => {
   const { outbox, body, item } = open()
   const data = { pk: 'o', sk: '-', status: 'placed' }
   const events = ['a', 'b'].map((key) => Changed.create({ source: 's', key, data }))

@@ -20,7 +20,7 @@ describe('compileRoutes', () => {
     expect(destinationsOf({ source: 'Shop', type: 'a' })).toBeUndefined()
   })
 
-  it('sends a foreign row without source and type only by routes that need neither', () => {
+  it('matches a row that lacks a source or type only to routes that do not filter on that field', () => {
     expect(compileRoutes([{ to: queue('q') }]).destinationsOf({})).toEqual(['q'])
     expect(compileRoutes([{ source: 's', to: queue('q') }]).destinationsOf({ type: 't' })).toBeUndefined()
     expect(compileRoutes([{ type: 't', to: queue('q') }]).destinationsOf({ source: 's' })).toBeUndefined()

@@ -19,8 +19,8 @@ function withHints(refuses = false) {
   return { ...world, sent, timer, deliver: () => world.relayRecords(sent.splice(0, 1)) }
 }
 
-describe('a busy group', () => {
-  it('is handed over until it has caught up, and each receiver sends only its own rows', async () => {
+describe('a group with a burst of events', () => {
+  it('is handed over to other invocations until it catches up, and each sends only its assigned rows', async () => {
     const world = withHints()
     await world.relay(rows(1, 25))
     await world.relay([...rows(26, 51), unorderedRow('other')])
@@ -38,7 +38,7 @@ describe('a busy group', () => {
     ])
   })
 
-  it('may have any name, and numbers that lie apart', async () => {
+  it('is delivered in order even with a long non-ASCII name and gaps in its sequence numbers', async () => {
     const world = withHints()
     const row = (n: number) => orderedRow('客 "7"'.repeat(60), n * 10)
     await world.relay(range(1, 30).map(row))
@@ -48,7 +48,7 @@ describe('a busy group', () => {
     expect(world.queue.accepted.map(({ body }) => body)).toEqual(range(1, 31).map((n) => row(n)['body']?.S))
   })
 
-  it('is sent by the sweeper if the hand-over is lost', async () => {
+  it('is sent by the sweeper if the message that hands it to another invocation is lost', async () => {
     const world = withHints()
     await world.relay(rows(1, 40))
     await world.clock.advance(121_000)
@@ -56,7 +56,7 @@ describe('a busy group', () => {
     expect(arrivals(world.queue, 'shop/g')).toEqual(range(1, 40))
   })
 
-  it('is sent at once if the queue refuses, which is then left alone for a while', async () => {
+  it('is sent directly if the hand-over queue denies access, and the next batch skips that queue', async () => {
     const world = withHints(true)
     await world.relay(rows(1, 40))
     await world.relay(rows(41, 80))
@@ -65,20 +65,20 @@ describe('a busy group', () => {
     expect(world.log.map(({ fields }) => fields)).toEqual([{ hint: 'hand-over', reason: 'AccessDenied' }])
   })
 
-  it('begins with its earlier pending rows if the queue refuses', async () => {
+  it('is sent directly, starting with its earlier pending rows, if the hand-over queue denies access', async () => {
     const world = withHints(true)
     for (const row of rows(1, 2)) world.store.put(row)
     await world.relay(rows(3, 4))
     expect([world.sent.length, arrivals(world.queue, 'shop/g')]).toEqual([1, range(1, 4)])
   })
 
-  it('is not handed over if the sweeper could not find its rows', async () => {
+  it('is sent directly if its rows lack `due`, because the sweeper could not recover them', async () => {
     const world = withHints()
     await world.relay(rows(1, 40, { extra: { due: undefined, v: undefined } }))
     expect([world.queue.accepted.length, world.sent.length]).toEqual([40, 0])
   })
 
-  it('is left alone by the sweeper while a receiver marks it, and no longer', async () => {
+  it('is skipped by the sweeper for five seconds after another invocation last relayed one of its rows', async () => {
     const world = withHints()
     await world.relay(rows(1, 30, { due: 1 }))
     await world.relay(rows(31, 60, { due: 1 }))
@@ -88,7 +88,7 @@ describe('a busy group', () => {
     expect(await world.sweep()).toMatchObject({ relayed: 30 })
   })
 
-  it('is given up by one sweep in time for the next', async () => {
+  it('is sent across two sweeps without duplicates if the first sweep runs out of time', async () => {
     const world = withHints()
     for (const row of rows(1, 1500, { due: 1 })) world.store.put(row)
     world.queue.before = () => world.clock.sleep(40)
@@ -101,7 +101,7 @@ describe('a busy group', () => {
 })
 
 describe('a timer', () => {
-  it('that is near gets a wake-up from the relay, shared with those of its second', async () => {
+  it('that is due soon gets a delayed wake-up message, shared with timers due in the same second', async () => {
     const world = withHints()
     const { timer } = world
     await world.relay([
@@ -117,7 +117,7 @@ describe('a timer', () => {
     expect([world.counts.get('relayed'), world.sent.length]).toEqual([2, 1])
   })
 
-  it('gets a wake-up from the sweeper, which does not wait for it', async () => {
+  it('gets a delayed wake-up message from the sweeper, which returns without waiting', async () => {
     const world = withHints()
     for (const n of range(1, 250)) world.store.put(world.timer(`k${n}`, 40_000))
     const begun = world.clock.now()
@@ -129,13 +129,13 @@ describe('a timer', () => {
     expect(world.store.calls.get('fire')).toBeLessThanOrEqual(15)
   })
 
-  it('is fired by the sweeper at its time if the queue refuses', async () => {
+  it('is fired by the sweeper itself if the wake-up queue denies access', async () => {
     const world = withHints(true)
     world.store.put(world.timer('a', 40_000))
     expect(await world.sweep()).toMatchObject({ relayed: 1 })
   })
 
-  it('is never fired early, or after its cancel', async () => {
+  it('never fires early, or after it is canceled', async () => {
     const world = withHints()
     const [soon, canceled] = [world.timer('soon', 800), world.timer('canceled', 0)]
     await world.relay([soon, canceled, world.timer('later', 30_000)])
@@ -147,20 +147,23 @@ describe('a timer', () => {
     expect(times[0]).toBeGreaterThanOrEqual(Number(soon['due']?.N))
   })
 
-  it.each(['fire', 'readRows'] as const)('that is overdue shows in a metric while %s is throttled', async (method) => {
-    const world = withHints()
-    world.store.put(world.timer('a', -3_600_000))
-    world.store.fail(method)
-    expect(await world.sweep()).toMatchObject({ relayed: 0, overdueTimerMs: 3_600_000 })
-    expect(world.counts.get('overdueTimerMs')).toBe(3_600_000)
-    expect(world.counts.get('oldestPendingMs')).toBe(3_600_000)
-    world.store.fix()
-    await world.sweep()
-    world.store.put(world.timer('elsewhere', -3_600_000, { region: 'eu-west-1' }))
-    expect(await world.sweep()).not.toHaveProperty('overdueTimerMs')
-  })
+  it.each(['fire', 'readRows'] as const)(
+    'that is overdue is reported in the metrics while %s fails',
+    async (method) => {
+      const world = withHints()
+      world.store.put(world.timer('a', -3_600_000))
+      world.store.fail(method)
+      expect(await world.sweep()).toMatchObject({ relayed: 0, overdueTimerMs: 3_600_000 })
+      expect(world.counts.get('overdueTimerMs')).toBe(3_600_000)
+      expect(world.counts.get('oldestPendingMs')).toBe(3_600_000)
+      world.store.fix()
+      await world.sweep()
+      world.store.put(world.timer('elsewhere', -3_600_000, { region: 'eu-west-1' }))
+      expect(await world.sweep()).not.toHaveProperty('overdueTimerMs')
+    },
+  )
 
-  it('without a Region becomes dead, instead of waiting without end', async () => {
+  it('without a Region becomes a dead letter instead of staying scheduled forever', async () => {
     const world = withHints()
     const row = world.timer('a', -5000, { extra: { region: undefined } })
     world.store.put(row)
@@ -169,7 +172,7 @@ describe('a timer', () => {
   })
 })
 
-it('messages that are not hints are dropped, and their text is not logged', async () => {
+it("drops malformed messages from the relay's internal queues without logging their bodies", async () => {
   const world = withHints()
   const bodies = [
     'secret',
@@ -185,7 +188,7 @@ it.each([
   [{ handOverQueueUrl: 'http://127.0.0.1/0/q' }, /FIFO queue/],
   [{ wakeUpQueueUrl: 'http://127.0.0.1/0/q.fifo' }, /standard queue/],
   [{ queueUrl: 'http://127.0.0.1/0/q' }, /queueUrl/],
-])('createSqsHints refuses %j', (options, message) => {
+])('createSqsHints rejects the invalid options %j', (options, message) => {
   const client = { send: () => {}, config: { serviceId: 'SQS' } } as never
   expect(() => createSqsHints({ client, ...options })).toThrow(message)
 })

@@ -5,7 +5,7 @@ import { eventId } from '../../support/identity.ts'
 import { deadRow, orderedRow, unorderedRow } from '../../support/outbox-rows.ts'
 import { createRelayWorld, numbered, type RelayWorld } from '../../support/relay-world.ts'
 
-/** What whoever is called at night finds in metrics and log. */
+/** Returns the recorded metrics and log entries, as an on-call engineer would see them. */
 
 const told = ({ counts, log }: RelayWorld) => ({ counts: Object.fromEntries(counts), log })
 const line = (level: string, message: string, fields: object) => ({ level, message, fields })
@@ -16,14 +16,14 @@ const failing = (names: readonly ('readRows' | 'readGroup' | 'readIndex' | 'mark
   return world
 }
 
-describe('metrics and log of the relay tell', () => {
-  it('what was sent and marked, without a log line', async () => {
+describe("the relay's metrics and logs", () => {
+  it('count sent and relayed events, and log nothing on success', async () => {
     const world = createRelayWorld()
     await world.relay([unorderedRow('a'), orderedRow('g', 1)])
     expect(told(world)).toEqual({ counts: { sent: 2, relayed: 2 }, log: [] })
   })
 
-  it('that one row is malformed, and that another has a newer format', async () => {
+  it('distinguish a malformed row from a row in a newer format', async () => {
     const world = createRelayWorld()
     await world.relay([unorderedRow('a', { body: '' }), unorderedRow('b', { extra: { v: { N: '2' } } })])
     expect(told(world)).toEqual({
@@ -34,19 +34,19 @@ describe('metrics and log of the relay tell', () => {
     })
   })
 
-  it('that no route matches a row', async () => {
+  it('count rows that match no route', async () => {
     const world = createRelayWorld({ routes: (queue) => [{ to: queue, type: 'another' }] })
     await world.relay([unorderedRow('a'), orderedRow('g', 1)])
     expect(told(world)).toEqual({ counts: { unroutedRows: 2, leftToSweeper: 2 }, log: [] })
   })
 
-  it('that a row of another program has no id of its own', async () => {
+  it('count a row that another program wrote without an id', async () => {
     const world = createRelayWorld()
     await world.relay([unorderedRow('a', { extra: { v: undefined, id: undefined } })])
     expect(told(world)).toEqual({ counts: { sent: 1, relayed: 1, foreignRows: 1 }, log: [] })
   })
 
-  it('that a destination does not answer', async () => {
+  it('report a destination that is down', async () => {
     const world = createRelayWorld()
     world.queue.outage = 'AccessDenied'
     const rows = [unorderedRow('a'), unorderedRow('b'), orderedRow('g', 1), orderedRow('g', 2)]
@@ -67,7 +67,7 @@ describe('metrics and log of the relay tell', () => {
     })
   })
 
-  it('that events keep failing, and how many rows are left', async () => {
+  it('report failed sends, and the number of rows left to the sweeper', async () => {
     const world = createRelayWorld()
     world.queue.fails = ({ groupId }) => (groupId === 'shop/g' ? 'InternalError' : undefined)
     await world.relay([unorderedRow('a'), unorderedRow('b'), orderedRow('g', 1), orderedRow('g', 2)])
@@ -83,7 +83,7 @@ describe('metrics and log of the relay tell', () => {
     })
   })
 
-  it('that an event was refused because of its content, with its id', async () => {
+  it('report the id of an event whose content the queue rejects', async () => {
     const world = createRelayWorld()
     world.queue.refuses = () => 'InvalidMessageContents'
     await world.relay([unorderedRow('a')])
@@ -94,7 +94,7 @@ describe('metrics and log of the relay tell', () => {
     })
   })
 
-  it('that such a row could not be marked as dead', async () => {
+  it('report a failure to mark a rejected row as dead', async () => {
     const world = createRelayWorld()
     world.queue.refuses = () => 'InvalidMessageContents'
     world.store.fail('deadLetter')
@@ -105,7 +105,7 @@ describe('metrics and log of the relay tell', () => {
     })
   })
 
-  it('that marks failed, counted once for each row and logged for each try', async () => {
+  it('count each row that cannot be marked as relayed once, and log every attempt', async () => {
     const world = failing(['markRelayed'])
     await world.relay([unorderedRow('a'), unorderedRow('b')])
     expect(told(world)).toEqual({
@@ -114,7 +114,7 @@ describe('metrics and log of the relay tell', () => {
     })
   })
 
-  it('that it could not store which of two destinations accepted an event', async () => {
+  it('report a failure to store which destinations accepted an event', async () => {
     const refusing = async (messages: readonly unknown[]) =>
       messages.map((): PublishOutcome => ({ status: 'failed', reason: 'InternalError' }))
     const world = createRelayWorld({
@@ -135,7 +135,7 @@ describe('metrics and log of the relay tell', () => {
     })
   })
 
-  it('that the table cannot be read, and lets Lambda retry only those records', async () => {
+  it('report a failed table read, while Lambda retries only the affected records', async () => {
     const world = failing(['readRows', 'readGroup'])
     expect(await world.relay([orderedRow('g', 1), unorderedRow('a'), orderedRow('g', 2)])).toEqual([1, 3].map(numbered))
     expect(told(world)).toEqual({
@@ -144,7 +144,7 @@ describe('metrics and log of the relay tell', () => {
     })
   })
 
-  it('that records have no key, and does not let Lambda retry them', async () => {
+  it('report stream records without a key, which are not retried', async () => {
     const world = createRelayWorld()
     const odd = { newImage: { a: { S: 'x' } } as never, sequence: 1 }
     expect(await world.relayRecords([streamRecord(odd), streamRecord(odd)] as never)).toEqual([])
@@ -155,8 +155,8 @@ describe('metrics and log of the relay tell', () => {
   })
 })
 
-describe('metrics and log of the sweeper tell', () => {
-  it('that rows and groups cannot be read, and then writes no heartbeat', async () => {
+describe('the sweeper', () => {
+  it('logs failed reads of rows and groups, and throws without writing a heartbeat', async () => {
     const world = failing(['readRows', 'readGroup'])
     world.store.put(unorderedRow('a', { created: 0 }))
     world.store.put(orderedRow('g', 1, { created: 0 }))
@@ -172,7 +172,7 @@ describe('metrics and log of the sweeper tell', () => {
     expect(world.store.calls.get('writeHeartbeat')).toBeUndefined()
   })
 
-  it('that the index cannot be read, once for all shards', async () => {
+  it('aggregates failed GSI queries in the log instead of logging each shard', async () => {
     const world = failing(['readIndex'])
     await expect(world.sweep()).rejects.toThrow('The sweeper could not read 72 shards or groups')
     expect(told(world)).toEqual({
@@ -185,7 +185,7 @@ describe('metrics and log of the sweeper tell', () => {
     expect(world.store.calls.get('writeHeartbeat')).toBeUndefined()
   })
 
-  it('that the heartbeat could not be written, and everything else', async () => {
+  it('logs a failed heartbeat write, and still emits its metrics', async () => {
     const world = createRelayWorld()
     world.store.fail('writeHeartbeat')
     world.store.put(deadRow(unorderedRow('d')))

@@ -2,7 +2,9 @@ import { describe, expect, it } from 'vitest'
 import { keyOfRow, unorderedRow } from '../../support/outbox-rows.ts'
 import { createRelayWorld } from '../../support/relay-world.ts'
 
-/** Timers that are due in so many ms. `early` gets those that have become pending or were sent before their time. */
+/**
+ * Creates a timer for each delay, in milliseconds. `early` collects the keys of timers that fire before they are due.
+ */
 function withTimers(delays: readonly number[], hasQueue: boolean) {
   const sent: { body: string }[] = []
   const world = createRelayWorld(hasQueue ? { hints: { wakeUp: async (message) => sent.push(message) } } : {})
@@ -18,21 +20,18 @@ function withTimers(delays: readonly number[], hasQueue: boolean) {
   return { ...world, sent, timers, early }
 }
 
-describe.each([[[100, 500, 900]], [[900, 100]], [[-5000, 1, 999]]])(
-  'of timers in %j ms, none fires early',
-  (delays) => {
-    it('if their wake-up comes at once', async () => {
-      const world = withTimers(delays, true)
-      await world.relay(world.timers)
-      await world.relayRecords(world.sent)
-      expect([world.early, world.queue.accepted.length]).toEqual([[], delays.length])
-    })
+describe.each([[[100, 500, 900]], [[900, 100]], [[-5000, 1, 999]]])('timers that are due in %j ms', (delays) => {
+  it('do not fire early if their wake-up message arrives without its delay', async () => {
+    const world = withTimers(delays, true)
+    await world.relay(world.timers)
+    await world.relayRecords(world.sent)
+    expect([world.early, world.queue.accepted.length]).toEqual([[], delays.length])
+  })
 
-    it('if the sweeper waits for them', async () => {
-      const world = withTimers(delays, false)
-      for (const timer of world.timers) world.store.put(timer)
-      await world.sweep()
-      expect([world.early, world.queue.accepted.length]).toEqual([[], delays.length])
-    })
-  },
-)
+  it('do not fire early if the sweeper fires them without a wake-up queue', async () => {
+    const world = withTimers(delays, false)
+    for (const timer of world.timers) world.store.put(timer)
+    await world.sweep()
+    expect([world.early, world.queue.accepted.length]).toEqual([[], delays.length])
+  })
+})

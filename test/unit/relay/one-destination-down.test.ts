@@ -37,24 +37,27 @@ describe('while one destination is down,', () => {
     ['many events', volume(1500, 300), () => 'both'],
     ['every 130th event', 260, (n: number) => (n % 130 === 0 ? 'healthy' : 'down')],
     ['every other event', 150, (n: number) => (n % 2 === 0 ? 'healthy' : 'down')],
-  ])('the relay gives the other one %s of a group, with a few reads for each', async (_, count, typeOf) => {
-    const world = oneDown()
-    for (const n of range(1, count)) await world.relay([world.row(n, typeOf(n))])
-    const healthy = range(1, count).filter((n) => typeOf(n) !== 'down')
-    expect(arrivals(world.queue, 'shop/g')).toEqual(healthy)
-    expect(world.reads() / count).toBeLessThan(14)
+  ])(
+    'the relay delivers %s of a group to the healthy destination, with few reads per event',
+    async (_, count, typeOf) => {
+      const world = oneDown()
+      for (const n of range(1, count)) await world.relay([world.row(n, typeOf(n))])
+      const healthy = range(1, count).filter((n) => typeOf(n) !== 'down')
+      expect(arrivals(world.queue, 'shop/g')).toEqual(healthy)
+      expect(world.reads() / count).toBeLessThan(14)
 
-    const before = world.reads()
-    await world.sweepLater()
-    expect(world.reads() - before).toBeLessThan(40)
+      const before = world.reads()
+      await world.sweepLater()
+      expect(world.reads() - before).toBeLessThan(40)
 
-    world.down.outage = undefined
-    expect(await world.sweepLater()).toMatchObject({ relayed: count })
-    expect(arrivals(world.down, 'shop/g')).toEqual(range(1, count).filter((n) => typeOf(n) !== 'healthy'))
-    expect(world.queue.accepted).toHaveLength(healthy.length)
-  })
+      world.down.outage = undefined
+      expect(await world.sweepLater()).toMatchObject({ relayed: count })
+      expect(arrivals(world.down, 'shop/g')).toEqual(range(1, count).filter((n) => typeOf(n) !== 'healthy'))
+      expect(world.queue.accepted).toHaveLength(healthy.length)
+    },
+  )
 
-  it('a third one that fails for a moment catches up without the sweeper', async () => {
+  it('another destination that fails briefly catches up without the sweeper', async () => {
     const world = oneDown()
     await world.relay(range(1, 120).map((n) => world.row(n, 'all')))
     world.third.outage = 'InternalError'
@@ -64,7 +67,7 @@ describe('while one destination is down,', () => {
     expect(arrivals(world.third, 'shop/g')).toEqual(range(1, 160))
   })
 
-  it('the other one continues after rows that it refuses or that cannot be read, which become dead in their turn', async () => {
+  it('the healthy destination continues past rejected or malformed rows, which become dead letters after the outage', async () => {
     const world = oneDown()
     world.queue.refuses = ({ body }) => (/000[14]"/.test(body) ? 'InvalidMessageContents' : undefined)
     const rows = range(1, 6).map((n) => world.row(n, 'both', n === 3 ? { body: '' } : {}))
@@ -83,7 +86,7 @@ describe('while one destination is down,', () => {
     expect(stored[0]).not.toHaveProperty('refused')
   })
 
-  it('the other one does not continue after a refusal that could not be stored', async () => {
+  it('the healthy destination gets no later events if its rejection of a row cannot be recorded', async () => {
     const world = oneDown()
     world.queue.refuses = ({ body }) => (body.includes('0001"') ? 'InvalidMessageContents' : undefined)
     world.store.fail('addProgress')
@@ -91,14 +94,14 @@ describe('while one destination is down,', () => {
     expect(world.queue.accepted).toEqual([])
   })
 
-  it('the sweeper reads 50 rows of the other one in a few pages, among 3,000 that are held up', async () => {
+  it('the sweeper needs few reads to send 50 deliverable rows among 3,000 blocked rows', async () => {
     const world = oneDown()
     for (const n of range(1, 3050)) world.store.put(unorderedRow(`k${n}`, { type: n <= 50 ? 'healthy' : 'down' }))
     expect(await world.sweepLater()).toMatchObject({ relayed: 50, paused: ['down'] })
     expect(world.store.calls.get('readRows')).toBeLessThanOrEqual(6)
   })
 
-  it('the sweeper finds a row of the other one behind more of its group than one look shows', async () => {
+  it('the sweeper finds a row for the healthy destination behind 600 blocked rows of its group', async () => {
     const world = oneDown()
     for (const n of range(1, 601)) world.store.put(world.row(n, n === 601 ? 'healthy' : 'down', { due: n }))
     await world.relay(range(1, 30).map((n) => unorderedRow(`k${n}`, { type: 'down' })))
@@ -106,7 +109,7 @@ describe('while one destination is down,', () => {
     expect(arrivals(world.queue, 'shop/g')).toEqual([601])
   })
 
-  it('the sweeper sends a redriven row of the other one below the backlog', async () => {
+  it('the sweeper sends the healthy destination a redriven row that is older than the backlog', async () => {
     const world = oneDown()
     for (const n of range(1, 60)) world.store.put(relayedRow(world.row(n)))
     await world.relay(range(61, 120).map((n) => world.row(n)))
@@ -116,7 +119,7 @@ describe('while one destination is down,', () => {
   })
 })
 
-describe('the receiver of a hand-over', () => {
+describe('a relay invocation that takes over a backlogged group', () => {
   function receiving() {
     const sent: { body: string }[] = []
     const world = oneDown({ handOver: async (message) => sent.push(message) })
@@ -133,7 +136,7 @@ describe('the receiver of a hand-over', () => {
     return { ...world, writeRows, write, fallBehind }
   }
 
-  it('sends all that a destination has missed with the first event after the outage, each once', async () => {
+  it('sends each missed event once when the first new event arrives after an outage', async () => {
     const world = receiving()
     await world.fallBehind(300)
     world.down.outage = undefined
@@ -151,12 +154,12 @@ describe('the receiver of a hand-over', () => {
     expect(await world.sweepLater()).toMatchObject({ relayed: 1051 })
   })
 
-  it('reads few rows for each event while the destination denies, and still catches up soon', async () => {
+  it('reads few rows per event while a destination denies access, and catches up soon after it recovers', async () => {
     const world = receiving()
     await world.fallBehind(300)
     const before = world.reads()
     for (const n of range(301, 450)) await world.clock.advance(100).then(() => world.write(n))
-    // With a look back for each event, it would be about 400.
+    // Searching the whole backlog for every new event would read about 400 rows per event.
     expect((world.reads() - before) / 150).toBeLessThan(22)
     world.down.outage = undefined
     await world.clock.advance(25_000)
@@ -164,7 +167,7 @@ describe('the receiver of a hand-over', () => {
     expect(arrivals(world.down, 'shop/g')).toEqual(range(1, 451))
   })
 
-  it('looks again when its wait is over, even if events never stop', async () => {
+  it('searches for missed events again after its cooldown, even if new events keep arriving', async () => {
     const world = receiving()
     await world.fallBehind(150)
     await world.write(151)
@@ -173,7 +176,7 @@ describe('the receiver of a hand-over', () => {
     expect(arrivals(world.down, 'shop/g')).toEqual(range(1, 270))
   })
 
-  it('does not wait after a look that worked, and only briefly after a short one in vain', async () => {
+  it('has no cooldown after a successful catch-up, and only a brief one if a small backlog fails to send', async () => {
     const world = receiving()
     await world.fallBehind(300)
     world.down.outage = undefined
@@ -186,7 +189,7 @@ describe('the receiver of a hand-over', () => {
     expect(arrivals(world.down, 'shop/g')).toEqual(range(1, 321))
   })
 
-  it('waits only in the group in which it has looked in vain', async () => {
+  it("still catches up on other groups during one group's cooldown after a failed catch-up", async () => {
     const world = receiving()
     const other = (...numbers: number[]) => world.writeRows(numbers.map((n) => orderedRow('h', n, { type: 'both' })))
     await other(...range(1, 40))
@@ -197,7 +200,7 @@ describe('the receiver of a hand-over', () => {
     expect(arrivals(world.down, 'shop/h')).toEqual(range(1, 41))
   })
 
-  it('counts the rows that it could not read as left, and catches up with the next event', async () => {
+  it('counts a row as left to the sweeper if its query fails, and catches up with the next event', async () => {
     const world = receiving()
     await world.fallBehind(50)
     world.down.outage = undefined
@@ -209,7 +212,7 @@ describe('the receiver of a hand-over', () => {
     expect(arrivals(world.down, 'shop/g')).toEqual(range(1, 52))
   })
 
-  it('looks back for a destination that works again, while another one is paused', async () => {
+  it("sends missed events to a recovered destination while another's circuit breaker is open", async () => {
     const world = receiving()
     world.third.outage = 'AccessDenied'
     await world.writeRows(range(1, 50).map((n) => world.row(n, 'all')))
@@ -220,7 +223,7 @@ describe('the receiver of a hand-over', () => {
     expect(arrivals(world.down, 'shop/g')).toEqual(range(1, 51))
   })
 
-  it('does not look back for a destination that is paused', async () => {
+  it('does not search for missed events of a destination whose circuit breaker is open', async () => {
     const world = receiving()
     await world.fallBehind(300)
     await world.relay(range(1, 30).map((n) => unorderedRow(`k${n}`, { type: 'down' })))

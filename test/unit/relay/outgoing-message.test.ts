@@ -14,7 +14,7 @@ function messageOf(image: Parameters<typeof readRow>[0]) {
 
 describe('outgoingMessage', () => {
   it(
-    'has the event id as deduplication id, and a suffix after each redrive',
+    'uses the event id as the deduplication id, with a new suffix for each redrive',
     proves('ids-on-every-path', 'redrive-within-dedup'),
     () => {
       const { deduplicationId } = messageOf(unorderedRow('k'))
@@ -24,7 +24,7 @@ describe('outgoingMessage', () => {
     },
   )
 
-  it('gives each event without a group its own group id, also after a redrive', () => {
+  it('gives an ungrouped event its own message group id, which a redrive does not change', () => {
     const { groupId, deduplicationId } = messageOf(unorderedRow('k'))
     expect(groupId).toBe(deduplicationId)
     expect(messageOf(unorderedRow('k', { redrives: 1 })).groupId).toBe(groupId)
@@ -36,7 +36,7 @@ describe('outgoingMessage', () => {
     expect(messageOf(orderedRow(`${fits}g`, 1)).groupId).toBe(`h-${sha256(`shop/${fits}g`)}`)
   })
 
-  it('uses a hash for a foreign group that a queue would refuse', () => {
+  it('hashes a group name that contains characters that SQS would reject', () => {
     expect(messageOf(orderedRow('größe 1', 1, { extra: { v: undefined } })).groupId).toBe(`h-${sha256('shop/größe 1')}`)
   })
 })

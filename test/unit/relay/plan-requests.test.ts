@@ -27,7 +27,7 @@ describe('planRequests', () => {
     expect(sizes(1, MIB, 1)).toEqual([1, 1, 1])
   })
 
-  it('leaves entries that do not fit into the allowed requests, in their old order', () => {
+  it('returns the entries that do not fit within maxRequests, in their original order', () => {
     const entries = Array.from({ length: 25 }, (_, n) => entry(`g${n}`))
     const { requests, rest } = planRequests(entries, { ...LIMITS, maxRequests: 2 })
     expect(requests.flat()).toEqual(entries.slice(0, 20))

@@ -12,8 +12,8 @@ const options: RelayOptions = {
 }
 const wire = (more: object = {}) => wireRelay('createRelay', { ...options, ...more } as RelayOptions)
 
-describe('the options of a relay', () => {
-  it('select the client’s Region or another one, and the Regions that are taken over', async () => {
+describe('relay options', () => {
+  it("use the client's Region unless `region` is set, and add `takeOverRegions`", async () => {
     expect(await wire()()).toMatchObject({ region: 'eu-west-1', regions: new Set(['eu-west-1']) })
     expect(await wire({ region: 'us-east-1', takeOverRegions: ['eu-west-1'] })()).toMatchObject({
       region: 'us-east-1',
@@ -21,7 +21,7 @@ describe('the options of a relay', () => {
     })
   })
 
-  it('keep relayed rows for a week, or for a day at least', async () => {
+  it('retain relayed rows for a week by default, and accept a retention of one day', async () => {
     expect((await wire()()).keepSeconds).toBe(7 * 86_400)
     expect((await wire({ keepRelayedSeconds: 86_400 })()).keepSeconds).toBe(86_400)
   })
@@ -56,7 +56,7 @@ describe('the options of a relay', () => {
     [{ routes: [{ to: queue, source: '' }] }, 'routes[0].source must be a non-empty string, or an array of them.'],
     [{ routes: [{ to: queue, type: ['a', ''] }] }, 'routes[0].type must be a non-empty string, or an array of them.'],
     [{ routes: [{ to: queue, type: [7] }] }, 'routes[0].type must be a non-empty string, or an array of them.'],
-  ])('are refused if they are wrong: %o', (more, message) => {
+  ])('are rejected if they are invalid: %o', (more, message) => {
     expect(() => wire(more)).toThrow(
       expect.objectContaining({ code: 'INVALID_SETTING', message: expect.stringContaining(message) }),
     )

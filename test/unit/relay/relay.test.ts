@@ -14,18 +14,18 @@ describe.each([
   ['createRelay', createRelay],
   ['createSweeper', createSweeper],
 ])('%s', (name, create) => {
-  it('refuses wrong options at once, and sends no request before it is called', () => {
+  it('throws on an unknown option at creation, and returns a function for valid options', () => {
     expect(() => create({ ...options, table: 'x' } as never)).toThrow(`${name}: "table" is not an option`)
     expect(typeof create(options)).toBe('function')
   })
 })
 
 describe('createRelay', () => {
-  it('has nothing to do for an empty batch', async () => {
+  it('returns no batch item failures for an empty batch', async () => {
     expect(await createRelay(options)({ Records: [] })).toEqual({ batchItemFailures: [] })
   })
 
-  it('fits the types of a Lambda handler', () => {
+  it("is type-compatible with Lambda's DynamoDBStreamHandler", () => {
     const relay = createRelay(options)
     expectTypeOf(relay).parameter(0).toExtend<{ Records: readonly unknown[] }>()
     const handler: DynamoDBStreamHandler = async (

@@ -37,14 +37,14 @@ function setUp(remainingMs = 120_000) {
 }
 
 describe('createSender', () => {
-  it('collects the messages of one turn of the event loop into full requests, at most ten at once', async () => {
+  it('packs messages from one event loop iteration into full batches, with at most ten requests in flight', async () => {
     const { queue, sendAll } = setUp()
     await sendAll(Array.from({ length: 205 }, (_, n) => message(n)))
     expect(queue.requests.map((request) => request.length)).toEqual([...Array(20).fill(10), 5])
     expect(queue.concurrent()).toBe(10)
   })
 
-  it('also sends the next messages of all lanes together, without a timer', async () => {
+  it('keeps batches full when many groups each send one message at a time', async () => {
     const { queue, sender, clock } = setUp()
     const lane = async (group: string) => {
       for (let n = 0; n < 7; n += 1) await sender.send(message(`${group}${n}`, group), Number.POSITIVE_INFINITY)
@@ -69,7 +69,7 @@ describe('createSender', () => {
     },
   )
 
-  it('tries a failed message again before a later one of its group, and gives up after three tries', async () => {
+  it('attempts a failing message three times before it sends the next message of its group', async () => {
     const { queue, sendAll, counts } = setUp()
     queue.fails = ({ deduplicationId }) => (deduplicationId === 'd0' ? 'InternalError' : undefined)
     expect(await sendAll([message(0, 'same'), message(1, 'same'), message(2)])).toEqual([
@@ -105,7 +105,7 @@ describe('createSender', () => {
     expect(await sendAll([message(0)])).toEqual([{ status: 'failed', reason: 'TimeoutError' }])
   })
 
-  it('aborts the request when its time is up', async () => {
+  it('aborts a request that times out', async () => {
     const { queue, sendAll } = setUp()
     const reasons: unknown[] = []
     queue.before = (_, signal) =>
@@ -114,7 +114,7 @@ describe('createSender', () => {
     expect(reasons).toMatchObject([{ name: 'TimeoutError' }, { name: 'TimeoutError' }])
   })
 
-  it('pauses a destination that does not answer for 30 seconds, then tries one request', async () => {
+  it('opens the circuit breaker of a failing destination for 30 seconds, then probes with one request', async () => {
     const { queue, sendAll, sender, clock } = setUp()
     queue.outage = 'AccessDenied'
     const outcomes = await sendAll(Array.from({ length: 500 }, (_, n) => message(n)))
@@ -131,7 +131,7 @@ describe('createSender', () => {
     expect(new Set((await sendAll(many)).map(({ status }) => status))).toEqual(new Set(['accepted']))
   })
 
-  it('pauses a destination that stops answering after it has accepted messages', async () => {
+  it('opens the circuit breaker if a previously healthy destination starts failing', async () => {
     const { queue, sendAll, sender } = setUp()
     await sendAll([message(0)])
     queue.outage = 'AccessDenied'
@@ -139,7 +139,7 @@ describe('createSender', () => {
     expect([sender.paused(), sender.answered()]).toEqual([true, true])
   })
 
-  it('does not pause a destination that throttles some requests and accepts others in the meantime', () => {
+  it('keeps the circuit breaker closed if a destination throttles some requests but accepts others', () => {
     const pause = createPause({ now: () => 2 })
     pause.note({ ids: ['a'], outcomes: [{ status: 'accepted' }], begun: 1 })
     const outcomes = [{ status: 'failed', reason: 'ThrottlingException' }] as const
@@ -147,7 +147,7 @@ describe('createSender', () => {
     expect(pause.paused()).toBe(false)
   })
 
-  it('tries a destination that hangs 30 seconds after the last trial began', () => {
+  it('probes a hanging destination 30 seconds after the previous probe started', () => {
     let now = 0
     const pause = createPause({ now: () => now })
     const hang = (from: number) => {
@@ -165,7 +165,7 @@ describe('createSender', () => {
     expect(pausedAt(69_999, 70_000)).toEqual([true, false])
   })
 
-  it('does not pause for one message that keeps failing', async () => {
+  it('does not open the circuit breaker for a single message that keeps failing', async () => {
     const { queue, sendAll, sender } = setUp()
     queue.fails = ({ deduplicationId }) => (deduplicationId === 'dbad' ? 'SomethingNew' : undefined)
     for (let n = 0; n < 5; n += 1) await sendAll([message('bad')])
@@ -173,7 +173,7 @@ describe('createSender', () => {
     expect(await sendAll([message(1)])).toEqual([{ status: 'accepted' }])
   })
 
-  it('sends no row that was read too long ago, and nothing when the time is up', async () => {
+  it('does not send a message if its row was read too long ago, or the deadline has passed', async () => {
     const { queue, sendAll, clock } = setUp(10_000)
     expect(await sendAll([message(0)], clock.now() - 1)).toEqual([{ status: 'unsent', reason: 'stale' }])
     await clock.advance(8_000)
@@ -181,7 +181,7 @@ describe('createSender', () => {
     expect(queue.requests).toEqual([])
   })
 
-  it('does not try a refused message again', async () => {
+  it('does not retry a permanently rejected message', async () => {
     const { queue, sendAll, counts } = setUp()
     queue.refuses = () => 'too long'
     expect(await sendAll([message(0)])).toEqual([{ status: 'refused', reason: 'too long' }])

@@ -9,7 +9,7 @@ const record = (newImage: object | undefined, options: object = {}) =>
   streamRecord({ newImage: newImage as never, sequence: 4, createdAt: NOW, ...options }) as never
 
 describe('readRecord', () => {
-  it('returns the image of a new row without a group', () => {
+  it('uses the NewImage directly for a new row without a group', () => {
     const hint = readRecord(record(unorderedRow('k')), at)
     expect(hint).toMatchObject({
       kind: 'image',
@@ -20,13 +20,13 @@ describe('readRecord', () => {
     expect(hint).not.toHaveProperty('notInIndex')
   })
 
-  it('returns the group of a row, even if the image is malformed or in a newer format', () => {
+  it('recognizes a grouped row even if its NewImage is malformed or in a newer format', () => {
     expect(readRecord(record(orderedRow('g', 1)), at).kind).toBe('group')
     expect(readRecord(record(orderedRow('g', 1, { extra: { body: undefined } })), at).kind).toBe('group')
     expect(readRecord(record(orderedRow('g', 1, { extra: { v: { N: '9' } } })), at).kind).toBe('group')
   })
 
-  it('treats a record without a time as new', () => {
+  it('treats a record without a timestamp as recent', () => {
     const ageless = unorderedRow('k', { extra: { created: undefined } })
     expect(readRecord(record(ageless, { createdAt: undefined }), at).kind).toBe('image')
     const { dynamodb, ...rest } = record(ageless) as { dynamodb: object }
@@ -36,7 +36,7 @@ describe('readRecord', () => {
     expect(readRecord(unnumbered as never, at)).toMatchObject({ number: '' })
   })
 
-  it('finds the key in the keys of the record, or else in the image', () => {
+  it('takes the row key from Keys, falling back to NewImage', () => {
     const { pk, sk, ...image } = unorderedRow('k')
     const { dynamodb, ...rest } = record(unorderedRow('k')) as { dynamodb: object }
     const bare = { ...rest, dynamodb: { ...dynamodb, NewImage: image, Keys: { pk, sk } } }
@@ -49,19 +49,19 @@ describe('readRecord', () => {
     expect(readRecord(keyless as never, at)).toMatchObject({ kind: 'image', key: { pk: 'K#shop/k', sk: '-' } })
   })
 
-  it('returns the group of a row without an image', () => {
+  it('recognizes a grouped row even if the record has no NewImage', () => {
     const { dynamodb, ...rest } = record(orderedRow('g', 1)) as { dynamodb: object }
     expect(readRecord({ ...rest, dynamodb: { ...dynamodb, NewImage: undefined } } as never, at).kind).toBe('group')
   })
 
-  it('asks for a read if the record or the row is too old', () => {
+  it('requires a table read if the record or its row is over two minutes old', () => {
     const old = NOW - 121_000
     expect(readRecord(record(unorderedRow('k', { created: old })), at).kind).toBe('read-back')
     expect(readRecord(record(unorderedRow('k', { created: NOW + 9e9 }), { createdAt: old }), at).kind).toBe('read-back')
     expect(readRecord(record(unorderedRow('k', { created: NOW - 119_000 })), at).kind).toBe('image')
   })
 
-  it('asks for a read if the record has no image', () => {
+  it('requires a table read if the record has no NewImage', () => {
     const keys = { pk: { S: 'K#shop/k' }, sk: { S: '-' } }
     expect(readRecord(record(undefined, { keys }), at).kind).toBe('read-back')
     const nulled = { eventName: 'INSERT', dynamodb: { Keys: keys, NewImage: null } }
@@ -81,12 +81,12 @@ describe('readRecord', () => {
     expect(readRecord(odd, at).kind).toBe('skip')
   })
 
-  it('says when it cannot read the key', () => {
+  it('returns "unreadable" if the key is missing or malformed', () => {
     expect(readRecord(record({ pk: { N: '1' } }), at).kind).toBe('unreadable')
     expect(readRecord({ eventName: 'INSERT', dynamodb: {} }, at).kind).toBe('unreadable')
   })
 
-  it('says if a row is in no index', () => {
+  it('flags a row that is missing from the GSI because it has no `due`', () => {
     expect(
       readRecord(record(unorderedRow('k', { shard: 'p#09', extra: { due: undefined, v: undefined } })), at),
     ).toMatchObject({ notInIndex: { shard: 'p#09' } })

@@ -21,7 +21,7 @@ function withHints() {
   return { ...world, hints, timer, deliver: () => world.relayRecords(hints.sent.splice(0)) }
 }
 
-/** Wraps the calls of one method of the store. Returns a function that ends this. */
+/** Intercepts the calls to one method of the store. Returns a function that restores the original method. */
 function around(
   { store }: RelayWorld,
   method: keyof RowStore,
@@ -37,7 +37,7 @@ const sweepLater = async (world: RelayWorld): Promise<void> => {
   await world.sweep()
 }
 
-describe('a timer that changes between the read and the write that fires it is not sent:', () => {
+describe('a timer is not sent if, between being read and being fired,', () => {
   it.each<[string, (row: RowImage) => RowImage]>([
     ['it is canceled', (row) => ({ ...relayedRow(row), canceled: { S: 'call' } })],
     ['a later event takes its key', (row) => ({ ...row, id: { S: 'another' }, due: { N: '1800000000000' } })],
@@ -54,7 +54,7 @@ describe('a timer that changes between the read and the write that fires it is n
   })
 })
 
-describe('the sweeper sends a timer once, and its wake-up sends nothing, if', () => {
+describe('the relay leaves a due timer to the sweeper, which sends it once, if', () => {
   const statements = (answer: 'failed' | 'busy') => (world: RelayWorld) =>
     around(world, 'fire', (call) => {
       world.store.disturbMarks(answer)
@@ -78,8 +78,8 @@ describe('the sweeper sends a timer once, and its wake-up sends nothing, if', ()
   })
 })
 
-describe('hints', () => {
-  it('are sent again 30 seconds after their queue has refused one, and the other queue is used meanwhile', async () => {
+describe("messages to the relay's internal queues", () => {
+  it('are suspended for 30 seconds after a failed send, but only for the queue that failed', async () => {
     const world = withHints()
     world.hints.refuses = true
     await world.relay([world.timer('a', 60_000)])
@@ -94,7 +94,7 @@ describe('hints', () => {
     ])
   })
 
-  it('of one group have different deduplication ids, and one that comes twice sends nothing', async () => {
+  it('have distinct deduplication ids within a group, and resend no events if delivered twice', async () => {
     const world = withHints()
     await world.relay(rows(1, 26))
     await world.relay(rows(27, 27))
@@ -105,7 +105,7 @@ describe('hints', () => {
     expect([world.queue.accepted.length, world.hints.sent]).toEqual([27, []])
   })
 
-  it('do not come again if the group cannot be read, and the sweeper sends it', async () => {
+  it('are not retried if reading the group fails, which leaves its rows to the sweeper', async () => {
     const world = withHints()
     await world.relay(rows(1, 26))
     world.store.fail('readGroup')
@@ -116,8 +116,8 @@ describe('hints', () => {
   })
 })
 
-describe('no row passes an earlier one', () => {
-  it('if the state of that one cannot be read', async () => {
+describe('a row never overtakes an earlier row of its group', () => {
+  it("if the earlier row's state cannot be read", async () => {
     const world = createRelayWorld()
     world.store.put(orderedRow('g', 1))
     world.store.fail('readRows')
@@ -125,7 +125,7 @@ describe('no row passes an earlier one', () => {
     expect(arrivals(world.queue, 'shop/g')).toEqual([1, 2])
   })
 
-  it('if the check of a gap fails', async () => {
+  it('if the read that checks a gap in the sequence numbers fails', async () => {
     const world = createRelayWorld()
     for (const row of rows(1, 2)) world.store.put(row)
     world.store.tear(keyOfRow(orderedRow('g', 1)), 10_000)
@@ -155,7 +155,7 @@ describe('with two destinations', () => {
     return { ...world, other }
   }
 
-  it('one does not get an event again because its row could not be marked as dead', async () => {
+  it('a destination gets no duplicate if the other rejects the event and marking it as dead fails', async () => {
     const world = withTwo()
     world.other.refuses = () => 'no'
     world.store.fail('deadLetter')
@@ -168,19 +168,22 @@ describe('with two destinations', () => {
   it.each([
     ['becomes dead', undefined],
     ['stays pending', 'down'],
-  ])('the refusal of a row that %s is not stored if the event is forgotten meanwhile', async (_, outage) => {
-    const world = withTwo()
-    const { body: _body, ...erased } = orderedRow('g', 1)
-    world.other.outage = outage
-    world.queue.refuses = () => {
-      world.store.put({ ...erased, forgotten: { N: '1' } })
-      return 'secret'
-    }
-    await world.relay(rows(1, 1))
-    expect(JSON.stringify(world.store.all())).not.toContain('secret')
-    await sweepLater(world)
-    expect(stateOf(world.store.get(keyOfRow(erased)))).toBe('relayed')
-  })
+  ])(
+    'the rejection reason for a row that %s is not stored if `forget` erases the event concurrently',
+    async (_, outage) => {
+      const world = withTwo()
+      const { body: _body, ...erased } = orderedRow('g', 1)
+      world.other.outage = outage
+      world.queue.refuses = () => {
+        world.store.put({ ...erased, forgotten: { N: '1' } })
+        return 'secret'
+      }
+      await world.relay(rows(1, 1))
+      expect(JSON.stringify(world.store.all())).not.toContain('secret')
+      await sweepLater(world)
+      expect(stateOf(world.store.get(keyOfRow(erased)))).toBe('relayed')
+    },
+  )
 })
 
 describe('a sweep fails and writes no heartbeat, but sends the rest, if it cannot read', () => {
@@ -201,21 +204,21 @@ describe('a sweep fails and writes no heartbeat, but sends the rest, if it canno
   })
 })
 
-describe('a row that another Region has replaced', () => {
+describe('a row that global table replication overwrites', () => {
   const ours = orderedRow('g', 1)
   const theirs = orderedRow('g', 1, { region: 'eu-west-1', extra: { id: { S: 'theirs' } } })
   const change = (OldImage: RowImage) => [
     { eventName: 'MODIFY', dynamodb: { OldImage, NewImage: theirs, SequenceNumber: '7' } },
   ]
 
-  it('is not marked in place of the one that was sent', async () => {
+  it("does not cause the other Region's unsent event to be marked as relayed", async () => {
     const world = createRelayWorld()
     world.queue.before = async () => world.store.put(theirs)
     await world.relay([ours])
     expect(world.store.all()).toEqual([theirs])
   })
 
-  it('comes again until it is stored, and is then sent once', async () => {
+  it('has its stream record retried until the row is restored, and is then sent once', async () => {
     const world = createRelayWorld()
     world.store.fail('restore')
     expect([await world.relayRecords(change(ours)), world.counts.get('replacedRows')]).toEqual([['7'], 1])

@@ -5,7 +5,7 @@ import { createTables } from '../../../src/table/dynamo-create-tables.ts'
 import { testClock } from '../../support/clock.ts'
 import { awsError } from '../../support/faults.ts'
 
-/** A table as DynamoDB describes it. */
+/** Builds the `DescribeTable` description of a correct outbox table, with `change` applied. */
 const described = (change: Partial<TableDescription> = {}): TableDescription => ({
   ...(createTableInput('outbox', OUTBOX_TABLE) as TableDescription),
   TableStatus: 'ACTIVE',
@@ -13,7 +13,10 @@ const described = (change: Partial<TableDescription> = {}): TableDescription => 
 })
 const EXPIRING = { TimeToLiveStatus: 'ENABLED', AttributeName: 'expires' }
 
-/** Creates the outbox table on an AWS that answers as told, command by command; the last answer stays. */
+/**
+ * Runs `createTables` against a fake client. `script` lists the successive responses to each command, and the last
+ * response repeats.
+ */
 async function create(script: Readonly<Record<string, readonly unknown[]>>) {
   const sent: string[] = []
   const left = new Map(Object.entries(script).map(([name, answers]) => [name, [...answers]]))
@@ -33,15 +36,15 @@ async function create(script: Readonly<Record<string, readonly unknown[]>>) {
 const table = (Table: TableDescription) => ({ Table })
 const expiry = (TimeToLiveDescription: object) => ({ TimeToLiveDescription })
 
-describe('a table', () => {
-  it('that cannot be created or read is reported at once', async () => {
+describe('createTables', () => {
+  it('fails immediately if CreateTable or DescribeTable is denied', async () => {
     const denied = awsError('AccessDeniedException')
     expect(await create({ CreateTable: [denied] })).toMatchObject({ sent: ['CreateTable'], error: denied })
     const undescribed = await create({ DescribeTable: [denied] })
     expect(undescribed).toMatchObject({ sent: ['CreateTable', 'DescribeTable'], error: denied })
   })
 
-  it('that is not ready within two minutes is unavailable, with the last error as the cause', async () => {
+  it('throws UNAVAILABLE if the table is not ready within two minutes, with the last error as the cause', async () => {
     const { sleeps, error } = await create({ DescribeTable: [table(described({ TableStatus: 'CREATING' }))] })
     expect(error).toMatchObject({
       code: 'UNAVAILABLE',
@@ -56,7 +59,7 @@ describe('a table', () => {
   })
 
   it.each(['ResourceNotFoundException', 'ResourceInUseException', 'ValidationException', 'LimitExceededException'])(
-    'is checked again after %s, at most eight times',
+    'retries %s up to eight times',
     async (name) => {
       const passing = await create({
         DescribeTable: [table(described())],
@@ -69,7 +72,7 @@ describe('a table', () => {
     },
   )
 
-  it('gets an expiry if it has none, and is refused if it has another', async () => {
+  it('enables TTL if it is off, and throws if TTL uses a different attribute', async () => {
     const withExpiry = (answer: object) =>
       create({ DescribeTable: [table(described({ TableStatus: 'UPDATING' }))], DescribeTimeToLive: [answer] })
     for (const off of [{}, expiry({}), expiry({ TimeToLiveStatus: 'DISABLED' })])
@@ -85,7 +88,7 @@ describe('a table', () => {
   })
 })
 
-describe('what a table lacks', () => {
+describe('tableDifference', () => {
   const keys = (...names: readonly string[]) =>
     names.map((AttributeName) => ({ AttributeName, KeyType: 'HASH' as const }))
 
@@ -100,7 +103,7 @@ describe('what a table lacks', () => {
     [{ GlobalSecondaryIndexes: [{ IndexName: 'pending', KeySchema: keys('shard', 'id') }] }, 'the index pending'],
     [{ StreamSpecification: { StreamEnabled: false, StreamViewType: 'NEW_IMAGE' } }, 'a stream of NEW_IMAGE'],
     [{ StreamSpecification: { StreamEnabled: true, StreamViewType: 'KEYS_ONLY' } }, 'a stream of NEW_IMAGE'],
-  ])('is named for %j', (change, difference) => {
+  ])('reports the missing keys, index or stream, if any, for %j', (change, difference) => {
     expect(tableDifference(described(change), OUTBOX_TABLE)).toBe(difference)
   })
 })

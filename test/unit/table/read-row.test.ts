@@ -7,7 +7,7 @@ const OWN = new Set([REGION])
 const read = (image: Parameters<typeof readRow>[0]) => readRow(image, OWN)
 
 describe('readRow', () => {
-  it('reads a row without a group, with everything that is needed to send and mark it', () => {
+  it('parses all fields of a pending row without a group', () => {
     const image = unorderedRow('k', { redrives: 2, accepted: ['a', 'b'], body: '{}' })
     expect(read(image)).toEqual({
       kind: 'pending',
@@ -33,14 +33,14 @@ describe('readRow', () => {
     })
   })
 
-  it('reads a row with its group', () => {
+  it('parses the group and event id of a grouped row', () => {
     expect(read(orderedRow('g/1', 5))).toMatchObject({
       kind: 'pending',
       row: { group: 'shop/g/1', id: eventId({ source: 'shop', group: 'g/1', sequence: 5 }) },
     })
   })
 
-  it('tells relayed, dead, workers’, newer and other Regions’ rows apart', () => {
+  it('classifies rows that are relayed, dead, for workers, in a newer format or from another Region', () => {
     expect(read(relayedRow(unorderedRow('k'))).kind).toBe('settled')
     expect(read(deadRow(unorderedRow('k'))).kind).toBe('settled')
     expect(read(unorderedRow('k', { shard: 'w#shop#0' })).kind).toBe('passed')
@@ -49,20 +49,20 @@ describe('readRow', () => {
     expect(readRow(unorderedRow('k', { region: 'eu-west-1' }), new Set([REGION, 'eu-west-1'])).kind).toBe('pending')
   })
 
-  it('returns the round of a malformed row if it can be read', () => {
+  it('returns the redrive count of a malformed row, unless that attribute is invalid too', () => {
     const malformed = (redrives?: object) => read(unorderedRow('k', { extra: { body: undefined, redrives } }))
     expect(malformed({ N: '2' })).toMatchObject({ kind: 'malformed', redrives: 2 })
     expect(malformed()).toMatchObject({ kind: 'malformed', redrives: 0 })
     expect(malformed({ S: '2' })).not.toHaveProperty('redrives')
   })
 
-  it('says whether a round of 0 is stored or missing', () => {
+  it('distinguishes a stored redrive count of 0 from a missing attribute', () => {
     const reading = read(unorderedRow('k', { extra: { redrives: { N: '0' } } }))
     expect(reading).toMatchObject({ row: { redrives: 0, redrivesStored: true } })
     expect(read(unorderedRow('k'))).toMatchObject({ row: { redrives: 0, redrivesStored: false } })
   })
 
-  it('cannot read a row whose key is not text', () => {
+  it('returns "unreadable" if the key is missing or not a string', () => {
     expect(read({}).kind).toBe('unreadable')
     expect(read(unorderedRow('k', { extra: { sk: { N: '1' } } })).kind).toBe('unreadable')
   })

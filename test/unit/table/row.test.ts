@@ -16,8 +16,8 @@ import type { Identity } from '../../support/identity.ts'
 const unordered: Identity = { source: 'shop', key: 'a/bc' }
 const ordered: Identity = { source: 'shop', group: 'order/7', sequence: 42 }
 
-describe('the key of a row', () => {
-  it('has two forms, and says which event it belongs to', () => {
+describe("an outbox row's primary key", () => {
+  it("encodes either the event's key or its group and sequence number, and can be parsed back", () => {
     expect(rowKey(unordered)).toEqual({ pk: 'K#shop/a/bc', sk: '-' })
     expect(rowKey(ordered)).toEqual({ pk: 'G#shop/order/7', sk: '0000000000000042' })
     for (const identity of [unordered, ordered]) expect(rowNames(rowKey(identity))).toEqual(identity)
@@ -34,17 +34,17 @@ describe('the key of a row', () => {
     { pk: 'G#shop/g', sk: '00000000000000x2' },
     { pk: 'G#shop/g', sk: '9007199254740992' },
     { pk: 'X#shop/g', sk: '0000000000000042' },
-  ])('in another form belongs to no event: %j', (key) => {
+  ])('is parsed as undefined if it is malformed: %j', (key) => {
     expect(rowNames(key)).toBeUndefined()
   })
 
-  it('belongs to a group if it begins with G# and has sixteen digits', () => {
+  it('denotes a grouped event if pk starts with G# and sk has 16 digits', () => {
     expect(isOrderedKey({ pk: 'G#x', sk: '9999999999999999' })).toBe(true)
     expect(isOrderedKey({ pk: 'K#x', sk: '9999999999999999' })).toBe(false)
     expect(isOrderedKey({ pk: 'xG#', sk: '9999999999999999' })).toBe(false)
   })
 
-  it('has a unique text, also if it contains separators', () => {
+  it('converts to a unique string, even if it contains the separator', () => {
     const keys = [
       { pk: 'a', sk: 'b c' },
       { pk: 'a b', sk: 'c' },
@@ -55,8 +55,8 @@ describe('the key of a row', () => {
   })
 })
 
-describe('the shard of a row', () => {
-  it('says its state', () => {
+describe("an outbox row's GSI shard", () => {
+  it("encodes the row's state", () => {
     expect([undefined, 'p#00', 'd#0', 'w#shop#0', 't#0'].map((shard) => rowState(shard))).toEqual([
       'relayed',
       'pending',
@@ -76,7 +76,7 @@ describe('the shard of a row', () => {
     expect([...new Set(keys.map(deadShard))].toSorted()).toEqual(ALL_DEAD_SHARDS)
   })
 
-  it('is the same for all rows of a group, and never changes for other keys', () => {
+  it('is the same for all rows of a group, and is deterministic and well distributed for other keys', () => {
     const group = [1, 2, 3].map((sequence) => rowKey({ source: 'shop', group: 'g', sequence }))
     expect(new Set(group.map(pendingShard)).size).toBe(1)
     const foreign = Array.from({ length: 500 }, (_, n) => ({ pk: `table ${n}`, sk: 'x' }))
@@ -85,8 +85,8 @@ describe('the shard of a row', () => {
   })
 })
 
-describe('the time of a row', () => {
-  it('has come if it has passed, or if it is more than 10 minutes ahead', () => {
+describe('isDueAt', () => {
+  it('is true once the time is reached, or if it is over 10 minutes ahead, which implies clock skew', () => {
     const now = 1_800_000_000_000
     expect([now, now + 1, now + 600_000, now + 600_001].map((due) => isDueAt(due, now))).toEqual([
       true,

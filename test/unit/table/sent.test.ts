@@ -12,7 +12,7 @@ import { createRelayWorld } from '../../support/relay-world.ts'
 
 const queueUrl = 'https://sqs.eu-west-1.amazonaws.com/111111111111/shipping.fifo'
 
-describe('the mark of a relayed row', () => {
+describe('marking a row as relayed', () => {
   const setUp = () => {
     const world = createRelayWorld({
       routes: (queue, clock) => [
@@ -30,7 +30,7 @@ describe('the mark of a relayed row', () => {
   }
   const [queue, bus] = [queueHash(queueUrl), destinationHash({ name: 'bus' })]
 
-  it('says when it was sent, and to which destinations', async () => {
+  it('records when the event was sent, and to which destinations', async () => {
     const { relay, clock } = setUp()
     const before = clock.now()
     const sent = readSent(await relay('placed'))
@@ -39,20 +39,20 @@ describe('the mark of a relayed row', () => {
     expect(readSent(await relay('noise'))?.to).toEqual([])
   })
 
-  it('names no destination for an event that was forgotten before it was sent', async () => {
+  it('records no destinations if `forget` erased the event before it was sent', async () => {
     const row = await setUp().relay('placed', { extra: { body: undefined, forgotten: { N: '1' } } })
     expect([stateOf(row), readSent(row)?.to]).toEqual(['relayed', []])
   })
 
-  it('names a destination that accepted the event before its route was removed', async () => {
+  it('records a destination that accepted the event before its route was removed', async () => {
     expect(readSent(await setUp().relay('placed', { accepted: ['bus'] }))?.to).toEqual([queue, bus])
   })
 
   it.each(['invalid', 'denied'] as const)(
-    'is stored without that if it is %s, and the relay says so',
+    'is retried without the `sent` attribute if the write is %s, and logs this',
     async (fault) => {
       const { relay, store, log, counts } = setUp()
-      // What DynamoDB cannot parse is first tried in the form of the local engine.
+      // An invalid PartiQL statement is first retried in the local emulator's syntax, so it has to fail twice.
       store.disturbMarks(...(fault === 'invalid' ? [fault, fault] : [fault]))
       const row = await relay('placed')
       expect([stateOf(row), readSent(row)]).toEqual(['relayed', undefined])
@@ -66,14 +66,14 @@ describe('the mark of a relayed row', () => {
     ['ValidationException', undefined],
     ['AccessDeniedException', undefined],
     ['TimeoutError', [queue]],
-  ])('after a %s for the whole request, it says %j', async (name, to) => {
+  ])('is retried after a request-level %s, and records the destinations as %j', async (name, to) => {
     const { relay, store } = setUp()
     vi.spyOn(store, 'markRelayed').mockRejectedValueOnce(awsError(name))
     const row = await relay('placed')
     expect([stateOf(row), readSent(row)?.to]).toEqual(['relayed', to])
   })
 
-  it('fails with its reason if DynamoDB refuses the plain form too', async () => {
+  it('fails and logs the reason if DynamoDB also rejects the write without `sent`', async () => {
     const { relay, store, log } = setUp()
     store.answerMarks(() => 'invalid')
     expect(stateOf(await relay('placed'))).toBe('pending')
@@ -83,8 +83,8 @@ describe('the mark of a relayed row', () => {
     })
   })
 
-  it('makes no row cost a unit more, if compression can prevent that', async () => {
-    // The size of a row also depends on its time and its id. This clock gives the same ones in each run.
+  it('costs no extra write unit, because the producer compresses rows that are close to 1 KB', async () => {
+    // A row's size also depends on its timestamp and id. The manual clock makes both deterministic.
     const clock = createManualClock()
     const fake = createFakeDynamo({ clock })
     const outbox = createOutbox({ client: fastClient(fake), tableName: fake.outboxTable, region: 'eu-west-1', clock })
@@ -97,14 +97,14 @@ describe('the mark of a relayed row', () => {
     expect(Math.max(...sizes)).toBe(1024 - MARK_BYTES)
   })
 
-  it('fits into the room that a writer leaves', () => {
+  it('adds no more bytes than the producer reserves, with three destinations', () => {
     const added =
       'expires'.length + 6 + 'sent'.length + encodeSent({ at: Date.UTC(2090, 0), to: [queue, queue, queue] }).length
     expect(added - 'shardp#00'.length).toBeLessThanOrEqual(MARK_BYTES)
   })
 })
 
-it('a queue has one hash under all its hosts, and another one in another Region or account', () => {
+it("a queue's hash is the same for all its endpoint hostnames, but differs by Region, account and name", () => {
   const hosts = ['eu-west-1.queue.amazonaws.com', 'vpce-0a1b-x2.sqs.eu-west-1.vpce.amazonaws.com', '127.0.0.1:4566']
   for (const url of hosts.map((host) => `https://${host}/111111111111/shipping.fifo`))
     expect([queueHash(url, 'eu-west-1'), isSameQueue(url, queueUrl)]).toEqual([queueHash(queueUrl, 'us-east-2'), true])

@@ -3,7 +3,7 @@ import { systemClock } from '../../../src/base/clock.ts'
 import { createManualClock, scaledClock } from '../../../src/testing/clocks.ts'
 
 describe('a manual clock', () => {
-  it('moves only when it is advanced, and ends each sleep at its own time', async () => {
+  it('moves only when it is advanced, and resolves each sleep at its due time', async () => {
     const clock = createManualClock(0)
     const log: string[] = []
     const nap = async (name: string, ms: number) => {
@@ -39,16 +39,16 @@ describe('a scaled clock', () => {
     expect(now).toBeLessThanOrEqual(origin + (Date.now() - origin) * 60)
   })
 
-  it('sleeps in its own time, and stops when the signal aborts', async () => {
+  it('shortens a sleep by its speed factor, and rejects if the signal is aborted', async () => {
     const clock = scaledClock({ speed: 1_000_000, origin: Date.now() })
     const began = performance.now()
-    // On the machine's clock, this would be five hours, and the test would run into its time limit.
+    // Without scaling, this sleep would take over five hours, and the test would time out.
     await clock.sleep(20_000_000)
     expect(performance.now() - began).toBeGreaterThanOrEqual(15)
     await expect(clock.sleep(60_000, AbortSignal.abort(new Error('enough')))).rejects.toThrow('enough')
   })
 
-  it("is the machine's own clock at speed 1, and refuses an invalid speed", () => {
+  it('is the system clock at speed 1, and rejects an invalid speed', () => {
     expect(scaledClock({ speed: 1, origin: 5 })).toBe(systemClock)
     for (const speed of [0, -1, Number.NaN, Number.POSITIVE_INFINITY])
       expect(() => scaledClock({ speed, origin: 0 })).toThrow(expect.objectContaining({ code: 'INVALID_SETTING' }))

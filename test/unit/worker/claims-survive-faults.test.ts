@@ -31,7 +31,7 @@ function openLoop(more: Partial<ClaimerOptions> = {}) {
 }
 
 describe.each(Object.entries(ENDS))('`%s` returns false and changes nothing', (_, end) => {
-  it('after the lease', async () => {
+  it('after the lease has expired', async () => {
     const kit = openLoop()
     await kit.write(inGroup('a'))
     const one = await kit.claimOne()
@@ -51,7 +51,7 @@ describe.each(Object.entries(ENDS))('`%s` returns false and changes nothing', (_
     expect(kit.stored()).toBe(before)
   })
 
-  it('after the event was forgotten', async () => {
+  it('after `forget` has erased the event', async () => {
     const kit = openLoop()
     await kit.write(inGroup('a'))
     const one = await kit.claimOne()
@@ -61,25 +61,28 @@ describe.each(Object.entries(ENDS))('`%s` returns false and changes nothing', (_
   })
 })
 
-describe.each(['acknowledge', 'fail', 'release'] as const)('after `%s`', (first) => {
-  it.each(['acknowledge', 'fail', 'release'] as const)('`%s` changes, counts and logs nothing', async (second) => {
-    const kit = openLoop()
-    await kit.write(inGroup('a'))
-    const one = await kit.claimOne()
-    expect(await kit.answered(ENDS[first](one))).toBe(true)
-    await kit.pass(100)
-    const traces = () => [kit.stored(), [...kit.counts], [...kit.logs]]
-    const before = traces()
-    expect(await kit.answered(ENDS[second](one))).toBe(first === 'acknowledge' && second === first)
-    expect(traces()).toEqual(before)
-  })
+describe.each(['acknowledge', 'fail', 'release'] as const)('after `%s` has ended a claim,', (first) => {
+  it.each(['acknowledge', 'fail', 'release'] as const)(
+    'calling `%s` causes no state change, metric or log entry',
+    async (second) => {
+      const kit = openLoop()
+      await kit.write(inGroup('a'))
+      const one = await kit.claimOne()
+      expect(await kit.answered(ENDS[first](one))).toBe(true)
+      await kit.pass(100)
+      const traces = () => [kit.stored(), [...kit.counts], [...kit.logs]]
+      const before = traces()
+      expect(await kit.answered(ENDS[second](one))).toBe(first === 'acknowledge' && second === first)
+      expect(traces()).toEqual(before)
+    },
+  )
 })
 
-describe('a loop of your own', () => {
+describe('a custom polling loop with createClaimer', () => {
   it.each([
     ['acknowledge', 'handled'],
     ['fail', 'failed'],
-  ] as const)('can repeat `%s` after an outage, and counts it once', async (name, metric) => {
+  ] as const)('can retry `%s` after an outage, and records the metric only once', async (name, metric) => {
     const kit = openLoop()
     await kit.write(inGroup('a'))
     const one = await kit.claimOne()
@@ -89,7 +92,7 @@ describe('a loop of your own', () => {
     expect([await kit.answered(ENDS[name](one)), kit.counts.get(metric)]).toEqual([true, 1])
   })
 
-  it('gets an event with a hashed id, also if its role may not read ledger rows', async () => {
+  it('claims an event with a legacy hashed id, even if IAM denies reading ledger rows', async () => {
     const kit = openLoop()
     await kit.write({ key: 'a', data: 'a' })
     const id = hashedId('shop', 'a')
@@ -103,7 +106,7 @@ describe('a loop of your own', () => {
     ['does not get it', undefined, 0],
     ['gets it if its role may not read that', 'AccessDeniedException', 1],
     ['does not get it while that cannot be read', 'InternalServerError', 0],
-  ])('when a redriven event has a tombstone, %s', async (_, error, length) => {
+  ])('checks a redriven event for an erasure tombstone, and %s', async (_, error, length) => {
     const kit = openLoop({ maxAttempts: 1 })
     await kit.write(inGroup('a'))
     const one = await kit.claimOne()
@@ -117,14 +120,14 @@ describe('a loop of your own', () => {
     expect(kit.isDead('a')).toBe(error === undefined)
   })
 
-  it('has marked the row when `acknowledge` returns', async () => {
+  it('marks the outbox row as relayed before `acknowledge` resolves', async () => {
     const kit = openLoop()
     await kit.write(inGroup('a'))
     const one = await kit.claimOne()
     expect(await kit.answered(one.acknowledge().then(kit.waiting))).toBe(0)
   })
 
-  it('does not get an event again whose row could not be marked', async () => {
+  it('does not reclaim an acknowledged event if marking its row as relayed fails', async () => {
     const kit = openLoop()
     await kit.write(inGroup('a'), inGroup('b'))
     const one = await kit.claimOne()
@@ -135,7 +138,7 @@ describe('a loop of your own', () => {
     await kit.until(() => kit.waiting() === 1, 1000)
   })
 
-  it('keeps others away for as long as it renews', async () => {
+  it('prevents other processes from claiming an event while it keeps renewing the lease', async () => {
     const kit = openLoop()
     await kit.write(inGroup('a'))
     const one = await kit.claimOne()
@@ -146,7 +149,7 @@ describe('a loop of your own', () => {
     expect(await kit.answered(one.acknowledge())).toBe(true)
   })
 
-  it('gets no suspect beside an event whose lease it has renewed', async () => {
+  it('does not claim an event that needs an isolated retry while it holds a renewed lease on another', async () => {
     const kit = openLoop()
     await kit.write(inGroup('suspect'))
     await kit.start()()
@@ -160,13 +163,13 @@ describe('a loop of your own', () => {
     expect((await kit.claimOne()).event.data).toBe('suspect')
   })
 
-  it('gets no more than its limit', async () => {
+  it('claims at most `limit` events per call', async () => {
     const kit = openLoop()
     await kit.write(...['a', 'b', 'c'].flatMap((name) => [inGroup(name, name), { data: name }]))
     expect([(await kit.claim(4)).length, (await kit.claim(4)).length]).toEqual([4, 2])
   })
 
-  it('gets the events that it has claimed before a read fails, and the error if there are none', async () => {
+  it('returns the events claimed so far if a read fails, and throws if there are none', async () => {
     const kit = openLoop()
     await kit.write({ data: 'a' }, { data: 'b' })
     let reads = 0
@@ -178,7 +181,7 @@ describe('a loop of your own', () => {
   it.each([
     ['is refused', refused()],
     ['loses its answer', unanswered],
-  ])('gets nothing of a group whose first claim %s, and then its first event', async (_, trouble) => {
+  ])("does not skip a group's first event if the request to claim it %s", async (_, trouble) => {
     const kit = openLoop()
     await kit.write(inGroup('a'), inGroup('b'))
     kit.wire.once(asks('BatchExecuteStatement', 'export/write'), trouble)
@@ -186,7 +189,7 @@ describe('a loop of your own', () => {
     expect(await kit.claimOne()).toMatchObject({ event: { data: 'a' }, attempt: 1 })
   })
 
-  it('stores its reason if its role may not read tombstones', async () => {
+  it('stores the failure reason even if IAM denies reading tombstones', async () => {
     const kit = openLoop()
     await kit.write(inGroup('a'))
     kit.wire.always(asks('BatchGetItem', '! forgotten'), refused('AccessDeniedException'))
@@ -194,7 +197,7 @@ describe('a loop of your own', () => {
     expect(withoutManifests(kit.entries.items())).toMatchObject([{ failure: { S: 'no stock' }, attempts: { N: '1' } }])
   })
 
-  it('stores no reason, and uses no attempt, while the ledger does not say whether the event is forgotten', async () => {
+  it('stores no failure reason and counts no attempt if it cannot check whether the event was erased', async () => {
     const kit = openLoop()
     await kit.write(inGroup('a'))
     kit.wire.always(asks('BatchGetItem', '! forgotten'), refused())
@@ -203,7 +206,7 @@ describe('a loop of your own', () => {
     expect(await kit.claimOne()).toMatchObject({ attempt: 1 })
   })
 
-  it('waits for its own backoff, and the group waits too', async () => {
+  it('blocks an event and its group for the configured backoff after `fail`', async () => {
     const kit = openLoop({ backoff: { firstSeconds: 20 } })
     await kit.write(inGroup('a'), inGroup('b'))
     for (const seconds of [20, 40]) {
@@ -215,7 +218,7 @@ describe('a loop of your own', () => {
     expect(await kit.claimOne()).toMatchObject({ event: { data: 'a' }, attempt: 3 })
   })
 
-  it('gets a dead event again after a redrive, with new attempts', async () => {
+  it('claims a redriven dead letter with a fresh attempt count', async () => {
     const kit = openLoop({ maxAttempts: 1 })
     await kit.write(inGroup('a'))
     await kit.answered((await kit.claimOne()).fail(`secret\n${'x'.repeat(2000)}`))
@@ -228,7 +231,7 @@ describe('a loop of your own', () => {
     expect(await kit.claimOne()).toMatchObject({ event: { data: 'a' }, attempt: 1 })
   })
 
-  it('makes a row dead at the next try, if that has failed', async () => {
+  it('retries marking a row as dead on the next `claim` if the write fails', async () => {
     const kit = openLoop({ maxAttempts: 1 })
     await kit.write(inGroup('a'))
     await kit.answered((await kit.claimOne()).fail('no'))
@@ -237,14 +240,14 @@ describe('a loop of your own', () => {
     expect([await kit.claim(), kit.isDead('a')]).toEqual([[], true])
   })
 
-  it('makes a row dead whose body cannot be read, and its group goes on', async () => {
+  it('dead-letters a row with an unparsable body, and continues with its group', async () => {
     const kit = openLoop()
     await kit.write(inGroup('a'), inGroup('b'))
     kit.rows.put({ ...kit.row('a'), body: { S: 'not an event: "a"' } })
     expect([(await kit.claimOne()).event.data, kit.isDead('a')]).toEqual(['b', true])
   })
 
-  it.each(['export', 'export/write'])('gets nothing while an operator has paused %s', async (name) => {
+  it.each(['export', 'export/write'])('claims nothing while an operator has paused %s', async (name) => {
     const kit = openLoop()
     await kit.write(inGroup('a'))
     await pause(kit.system, { by: 'ann', name })

@@ -8,8 +8,8 @@ const claimerOf = (kit: WiredWorkers, more: Partial<ClaimerOptions> = {}) =>
 const step = (sequence: number, group = 'g') => ({ group, sequence, data: sequence })
 const states = ({ rows }: WiredWorkers) => rows.items().map(({ shard }) => shard?.S?.slice(0, 1))
 
-describe('a loop of your own', () => {
-  it('claims one event of a group at a time, and the next one after that is acknowledged', async () => {
+describe('a custom polling loop with createClaimer', () => {
+  it("claims a group's next event only after the previous one is acknowledged", async () => {
     const kit = openWiredWorkers()
     await kit.write(step(1), step(2), step(1, 'h'), { key: 'k', data: 'k' })
     const claimer = claimerOf(kit)
@@ -22,7 +22,7 @@ describe('a loop of your own', () => {
     expect(states(kit).filter((state) => state === undefined)).toHaveLength(1)
   })
 
-  it('gets a failed event again later, until it becomes a dead letter after the last attempt', async () => {
+  it('retries an event with backoff after `fail`, and dead-letters it after the last attempt', async () => {
     const kit = openWiredWorkers()
     await kit.write({ key: 'k' })
     const claimer = claimerOf(kit, { maxAttempts: 2 })
@@ -38,7 +38,7 @@ describe('a loop of your own', () => {
     expect(states(kit)).toEqual(['d'])
   })
 
-  it('gives an event back without using up an attempt', async () => {
+  it('releases an event without using up an attempt', async () => {
     const kit = openWiredWorkers()
     await kit.write({ key: 'k' })
     const claimer = claimerOf(kit)
@@ -47,7 +47,7 @@ describe('a loop of your own', () => {
     expect(await kit.answered(claimer.claim())).toMatchObject([{ attempt: 1 }])
   })
 
-  it('keeps an event while it renews the lease, and cannot change it afterwards', async () => {
+  it('can acknowledge an event whose lease it renewed, but not one whose lease has expired', async () => {
     const kit = openWiredWorkers()
     await kit.write({ key: 'a' }, { key: 'b' })
     const claimer = claimerOf(kit)
@@ -57,7 +57,7 @@ describe('a loop of your own', () => {
     await kit.clock.advance(2000)
     expect(await kit.answered(other?.acknowledge() ?? Promise.resolve(true))).toBe(false)
     expect(await kit.answered(one?.acknowledge() ?? Promise.resolve(false))).toBe(true)
-    // Its process may have died of it: it comes with nothing beside it.
+    // The event whose lease expired may have crashed its process, so it must be claimed in isolation.
     await kit.write({ key: 'c' })
     const seen: (string | undefined)[] = []
     for (let n = 0; n < 2; n += 1) {
@@ -70,7 +70,7 @@ describe('a loop of your own', () => {
     expect(seen.sort()).toEqual([other?.event.key, 'c'])
   })
 
-  it('handles an event whose process crashed, even if the loop is busy', async () => {
+  it('eventually retries an event from a crashed process, even under continuous load', async () => {
     const kit = openWiredWorkers()
     await kit.write({ key: 'suspect' })
     await kit.answered(claimerOf(kit).claim())
@@ -83,7 +83,7 @@ describe('a loop of your own', () => {
     for (let n = 0; n < 20; n += 1) {
       await kit.write({ key: `k${n}` }, { key: `l${n}` })
       const next = await kit.answered(claimer.claim({ limit: 2 }))
-      // The last ones end only now: something is always under way.
+      // Acknowledge the previous events only after the next call to `claim`, so that the loop stays busy.
       for (const one of open) await kit.answered(one.acknowledge())
       seen.push(...next.map(({ event }) => event.key))
       open = next
@@ -91,7 +91,7 @@ describe('a loop of your own', () => {
     expect(seen).toContain('suspect')
   })
 
-  it('uses up no attempt if the answer to a claim is lost', async () => {
+  it('uses up no attempt if the response to a claim is lost', async () => {
     const kit = openWiredWorkers()
     await kit.write({ key: 'k' })
     const { ledger } = kit
@@ -119,7 +119,7 @@ describe('a loop of your own', () => {
     expect(await kit.answered(claimer.claim())).toHaveLength(1)
   })
 
-  it('refuses options that cannot work', async () => {
+  it('rejects invalid options', async () => {
     const kit = openWiredWorkers()
     expect(() => claimerOf(kit, { consumer: 'a/b' })).toThrow('consumer')
     expect(() => claimerOf(kit, { leaseSeconds: 0 })).toThrow('leaseSeconds')

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { createManualClock } from '../../../src/testing/clocks.ts'
 import { createLock } from '../../../src/worker/lock.ts'
 
-it('nothing runs beside a task that runs alone, also if one comes later or fails', async () => {
+it('an exclusive task never overlaps another task, even if tasks arrive later or throw', async () => {
   const clock = createManualClock()
   const lock = createLock()
   const story: string[] = []

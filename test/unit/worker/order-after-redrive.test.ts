@@ -5,7 +5,10 @@ import { upTo } from '../../support/up-to.ts'
 import { asks, readsIndex } from '../../support/wire.ts'
 import { openWiredWorkers } from '../../support/wired-workers.ts'
 
-/** A group whose events have these sequences. A worker has handled it, and those in `dead` are dead. */
+/**
+ * Writes a group of events with these sequence numbers, and runs a worker on it. The events listed in `dead` become
+ * dead letters.
+ */
 async function openGroup(sequences: readonly number[], dead: readonly number[]) {
   const kit = openWiredWorkers()
   const { events } = await kit.write(...sequences.map((sequence) => ({ group: 'g', sequence, data: `g${sequence}` })))
@@ -14,7 +17,10 @@ async function openGroup(sequences: readonly number[], dead: readonly number[]) 
     kit.handler('h', ({ sequence = 0 }) => {
       if (failing.includes(sequence)) throw permanentError('no')
     })
-  /** Runs a new worker until no row waits. Returns the sequences of its runs. */
+  /**
+   * Runs a new worker until no rows are pending. Returns the sequence numbers for which the handler was called, in
+   * order.
+   */
   const work = async (failing: readonly number[] = []): Promise<number[]> => {
     kit.runs.length = 0
     const worker = kit.start([refusing(failing)])
@@ -33,7 +39,7 @@ async function openGroup(sequences: readonly number[], dead: readonly number[]) 
       await kit.answered(redrive(kit.system, { by: 'ann', select: { ids } }))
       await kit.clock.advance(1)
     },
-    /** From now on, the index is late: it shows only this row. */
+    /** Simulates GSI lag: from now on, index queries return only the row with this sequence number. */
     showOnly: (sequence: number) =>
       kit.wire.always(readsIndex, async (send) => {
         const page = (await send()) as { Items: { sk: { S: string } }[] }
@@ -42,8 +48,8 @@ async function openGroup(sequences: readonly number[], dead: readonly number[]) 
   }
 }
 
-describe('redriven rows of a group run in order, although the index shows only the last,', () => {
-  // The worker reads backward, first 4 rows and then 16.
+describe("a group's redriven events run in order, even if a lagging GSI returns only the last one,", () => {
+  // The worker searches the group backward in pages of 4 and then 16 rows. These counts test the page boundaries.
   it.each([1, 2, 3, 4, 18, 19, 20])('with %i handled rows between them', async (between) => {
     const last = between + 2
     const group = await openGroup(upTo(last), [1, last])
@@ -84,7 +90,7 @@ describe('redriven rows of a group run in order, although the index shows only t
     expect(await group.work()).toEqual([3, 5])
   })
 
-  it('if their rows do not say when they were redriven', async () => {
+  it('if their rows have no redrive timestamp', async () => {
     const group = await openGroup([1, 2, 3], [1, 3])
     await group.redrive(1, 3)
     for (const { history: _, ...row } of [group.row(1), group.row(3)]) group.rows.put(row)
@@ -92,7 +98,7 @@ describe('redriven rows of a group run in order, although the index shows only t
     expect(await group.work()).toEqual([1, 3])
   })
 
-  it('if an item of another program lies between them', async () => {
+  it('if another program has written an item between them', async () => {
     const group = await openGroup([1, 2, 3], [1, 3])
     await group.redrive(1, 3)
     const { pk, sk } = group.row(2)
@@ -102,7 +108,7 @@ describe('redriven rows of a group run in order, although the index shows only t
   })
 })
 
-it('a worker goes straight to the first of many redriven rows, and does not wait for its next look', async () => {
+it('a worker starts the first of many redriven events without waiting for its next poll', async () => {
   const dead = upTo(10).map((n) => 2 * n - 1)
   const group = await openGroup(upTo(19), dead)
   await group.redrive(...dead)
@@ -115,7 +121,7 @@ it('a worker goes straight to the first of many redriven rows, and does not wait
   expect([startedAt.length, startedAt[0]]).toEqual([10, start])
 })
 
-it('a redriven backlog is not read again for each of its events', async () => {
+it('a worker does not reread the whole redriven backlog for each event', async () => {
   const all = upTo(60)
   const group = await openGroup(all, all)
   await group.redrive(...all)

@@ -10,7 +10,7 @@ const event = (key: string) => ({ key, data: key })
 const inGroup = (count: number) => Array.from({ length: count }, (_, n) => ({ group: 'g', data: `g${n + 1}` }))
 const ledgerRequests = ({ wire }: WiredWorkers) => wire.requests.filter(asks('', 'shop/h')).length
 
-describe('a group with a backlog gives its place to an event that waits', () => {
+describe('a backlogged group yields its concurrency slot to another event', () => {
   it.each([
     ['after 25 events', 0, 25],
     ['after one second', 300, 4],
@@ -30,12 +30,12 @@ describe('a group with a backlog gives its place to an event that waits', () => 
   })
 })
 
-describe('redriven rows of a group run in order, although the index shows only the last', () => {
+describe("a group's redriven events run in order, even if a lagging GSI returns only the last one,", () => {
   it.each([
     [1, true],
     [8, true],
     [8, false],
-  ])('with %i handled rows between them (one command: %s)', async (between, isOneCommand) => {
+  ])('with %i handled rows between them (redriven together: %s)', async (between, isOneCommand) => {
     const kit = openWiredWorkers()
     const all = inGroup(2 * between + 3)
     const bad = [0, between + 1, 2 * between + 2].map((n) => all[n]?.data)
@@ -83,14 +83,14 @@ describe('an event whose process has crashed', () => {
     return { kit, worker, story }
   }
 
-  it('waits for running handlers, and new events wait for it', async () => {
+  it('is retried in isolation, after running handlers finish and before new events start', async () => {
     const { kit, worker, story } = await withSuspect()
     await kit.drain()
     await worker.stop()
     expect(story).toEqual(['+before', '-before', '+suspect', '-suspect', '+after', '-after'])
   })
 
-  it('does not start after the worker was stopped, and neither do those behind it', async () => {
+  it('is not retried once the worker is stopped, and the events queued behind it do not start', async () => {
     const { kit, worker, story } = await withSuspect()
     await kit.pass(4900)
     await worker.stop()
@@ -98,13 +98,13 @@ describe('an event whose process has crashed', () => {
   })
 })
 
-describe('an event that waits', () => {
+describe('a postponed event', () => {
   const waiting = async (kit: WiredWorkers, seconds: number) => {
     await kit.write(event('a'))
     return kit.start([kit.handler('h', () => kit.runs.length > 1 || Promise.reject(retryLater({ seconds })))])
   }
 
-  it('is looked up every five minutes, and runs at its time', async () => {
+  it('is checked in the ledger every five minutes, and runs when it is due', async () => {
     const kit = openWiredWorkers()
     const worker = await waiting(kit, 900)
     await kit.pass(1000)
@@ -115,7 +115,7 @@ describe('an event that waits', () => {
     await worker.stop()
   })
 
-  it('still waits if its row cannot be postponed', async () => {
+  it("does not run early if updating its outbox row's due time fails", async () => {
     const kit = openWiredWorkers()
     kit.wire.always(asks('UpdateItem', 'K#shop/a'), refused())
     const worker = await waiting(kit, 60)
@@ -126,7 +126,7 @@ describe('an event that waits', () => {
     await worker.stop()
   })
 
-  it('is retried when the first of its handlers is due', async () => {
+  it('is retried as soon as the shortest backoff among its handlers has elapsed', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'))
     const failing = (name: string, firstSeconds: number) =>
@@ -137,7 +137,7 @@ describe('an event that waits', () => {
     expect(kit.runs).toEqual(['late a', 'soon a', 'soon a'])
   })
 
-  it('for a paused handler is read less and less often', async () => {
+  it('is polled with backoff while its handler is paused', async () => {
     const kit = openWiredWorkers()
     await pause(kit.system, { by: 'ann', name: 'shop/h' })
     await kit.write(event('a'))
@@ -147,7 +147,7 @@ describe('an event that waits', () => {
     expect(ledgerRequests(kit)).toBeLessThan(30)
   })
 
-  it('for a paused handler holds its group, and runs after the pause', async () => {
+  it('blocks its group while its handler is paused, and runs after `resume`', async () => {
     const kit = openWiredWorkers()
     await pause(kit.system, { by: 'ann', name: 'shop/h' })
     await kit.write(...inGroup(2))
@@ -162,7 +162,7 @@ describe('an event that waits', () => {
 })
 
 describe('a worker', () => {
-  it('takes only rows for workers, of its source and its Region', async () => {
+  it('ignores rows that belong to the relay, another source or another Region', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('own'), { ...event('foreign'), source: 'crm' }, event('far'), event('relay'))
     kit.rows.put({ ...kit.row('far'), region: { S: 'eu-west-1' } })
@@ -176,7 +176,7 @@ describe('a worker', () => {
     expect(kit.runs).toEqual(['here own', 'there far'])
   })
 
-  it('keeps a handled row for 7 days, so its key stays taken', async () => {
+  it('sets a 7-day TTL on handled and ignored rows', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'), { ...event('b'), type: 'order.seen' })
     const worker = kit.start([kit.handler('h')], { ignore: ['order.seen'] })
@@ -186,7 +186,7 @@ describe('a worker', () => {
       expect(Math.round((Number(expires?.N) - kit.clock.now() / 1000) / 86_400)).toBe(7)
   })
 
-  it('does not start an event again that it is running', async () => {
+  it('does not try to claim an event that it is already running', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'))
     const worker = kit.start([kit.handler('h', () => kit.clock.sleep(30_000))])
@@ -197,7 +197,7 @@ describe('a worker', () => {
     await worker.stop()
   })
 
-  it('has marked its last row when it ends, even if the table is slow', async () => {
+  it('marks its last row as relayed before it stops, even if DynamoDB is slow', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'))
     kit.wire.once(
@@ -210,7 +210,7 @@ describe('a worker', () => {
     expect(kit.waiting()).toBe(0)
   })
 
-  it('makes a row dead whose body cannot be read, and its group goes on', async () => {
+  it('dead-letters a row with an unparsable body, and continues with its group', async () => {
     const kit = openWiredWorkers()
     await kit.write(...inGroup(2))
     kit.rows.put({ ...kit.row('g1'), body: { S: 'not an event: "g1"' } })
@@ -220,17 +220,20 @@ describe('a worker', () => {
     expect([kit.isDead('g1'), kit.runs]).toEqual([true, ['h g2']])
   })
 
-  it.each([false, true])('logs the message of an error only on request: %s', async (logErrorMessages) => {
-    const kit = openWiredWorkers()
-    await kit.write(event('a'))
-    const handler = kit.handler('h', () => Promise.reject(permanentError('secret')))
-    const worker = kit.start([handler], logErrorMessages ? { logErrorMessages } : {})
-    await kit.drain()
-    await worker.stop()
-    expect(JSON.stringify(kit.logs).includes('secret')).toBe(logErrorMessages)
-  })
+  it.each([false, true])(
+    "logs a handler's error message only if logErrorMessages is set: %s",
+    async (logErrorMessages) => {
+      const kit = openWiredWorkers()
+      await kit.write(event('a'))
+      const handler = kit.handler('h', () => Promise.reject(permanentError('secret')))
+      const worker = kit.start([handler], logErrorMessages ? { logErrorMessages } : {})
+      await kit.drain()
+      await worker.stop()
+      expect(JSON.stringify(kit.logs).includes('secret')).toBe(logErrorMessages)
+    },
+  )
 
-  it('refuses the commit of a handler that has run out of time', async () => {
+  it('rejects ctx.commit from a handler whose lease has expired', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'))
     const Item = { pk: { S: 'late' }, sk: { S: '-' } }
@@ -246,7 +249,7 @@ describe('a worker', () => {
   })
 })
 
-describe('a dead row', () => {
+describe("a worker's dead letter", () => {
   const doomed = (kit: WiredWorkers) => kit.handler('doomed', () => Promise.reject(permanentError('no')))
   const runAll = async (kit: WiredWorkers, ...handlers: Parameters<WiredWorkers['start']>[0]) => {
     const worker = kit.start(handlers)
@@ -254,7 +257,7 @@ describe('a dead row', () => {
     await worker.stop()
   }
 
-  it('runs its failed and its new handlers in each redrive, and is dead again if one fails again', async () => {
+  it('runs only failed and newly added handlers on a redrive, and is dead-lettered again on failure', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'))
     await runAll(kit, kit.handler('good'), doomed(kit))
@@ -265,7 +268,7 @@ describe('a dead row', () => {
     expect([kit.runs, kit.isDead('a')]).toEqual([['good a', 'doomed a', 'doomed a', 'new a', 'doomed a'], true])
   })
 
-  it('of an older version, which names no finished handler, does not repeat one that the ledger knows', async () => {
+  it('does not rerun a finished handler on a redrive, even if an older release recorded it only in the ledger', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'))
     await runAll(kit, kit.handler('good'), doomed(kit))
@@ -276,7 +279,7 @@ describe('a dead row', () => {
     expect(kit.runs).toEqual(['good a', 'doomed a', 'doomed a'])
   })
 
-  it('that had no handler leaves no open failure after its redrive', async () => {
+  it('caused by a missing handler leaves no unfinished ledger row after a successful redrive', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'))
     await kit.clock.advance(11 * MINUTE)
@@ -290,7 +293,7 @@ describe('a dead row', () => {
     expect(handlers.map(({ status }) => status)).toEqual(['done', 'done'])
   })
 
-  it('that is discarded closes the rows of its dead handlers', async () => {
+  it('is marked as discarded only for the handlers that failed', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'))
     await runAll(kit, doomed(kit), kit.handler('good'))

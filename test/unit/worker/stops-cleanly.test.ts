@@ -3,7 +3,7 @@ import { on } from '../../../src/consumer/index.ts'
 import { openWiredWorkers } from '../../support/wired-workers.ts'
 
 it.each([{}, { group: 'ann' }])(
-  'a stopped worker starts no further handler of an event, and the next worker runs only those (%j)',
+  "a stopped worker leaves an event's remaining handlers to the next worker, which repeats none (%j)",
   async (names) => {
     const kit = openWiredWorkers()
     const started: string[] = []
@@ -29,7 +29,7 @@ it.each([{}, { group: 'ann' }])(
   },
 )
 
-it('a worker that is stopped while it reads the row again does not start the next handler', async () => {
+it('a worker does not start the next handler if it is stopped while rereading the outbox row', async () => {
   const kit = openWiredWorkers()
   const stop = new AbortController()
   const started: string[] = []

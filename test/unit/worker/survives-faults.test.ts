@@ -19,21 +19,21 @@ const expireLedger = ({ entries }: WiredWorkers): void => {
   for (const { pk, sk } of entries.items()) entries.delete(pk?.S ?? '', sk?.S)
 }
 
-describe('an event that is forgotten after a worker has read it', () => {
-  it('does not run when its place becomes free', async () => {
+describe('an event that `forget` erases after a worker has read it', () => {
+  it('does not run when a concurrency slot becomes free', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'), event('b'))
     const worker = kit.start([kit.handler('h', () => kit.clock.sleep(2000))], { concurrency: 1 })
     await kit.until(() => kit.runs.length === 1)
     const key = kit.runs[0] === 'h a' ? 'b' : 'a'
-    // Without the ledger, only the row can tell the worker.
+    // Run `forget` without the ledger tables, so that the worker can detect the erasure only from the outbox row.
     await forget({ ...kit.system, ledgerTables: [] }, { source: 'shop', key }, { by: 'ann', undelivered: true })
     await kit.drain()
     await worker.stop()
     expect(kit.runs).toHaveLength(1)
   })
 
-  it.each([true, false])('does not run in its next handler (the row can be read again: %s)', async (canRead) => {
+  it.each([true, false])('is not passed to its next handler (rereading the row succeeds: %s)', async (canRead) => {
     const kit = openWiredWorkers()
     await kit.write(event('a'))
     const worker = kit.start([kit.handler('slow', () => kit.clock.sleep(2000)), kit.handler('next')])
@@ -46,7 +46,7 @@ describe('an event that is forgotten after a worker has read it', () => {
   })
 })
 
-it('a row does not become dead before it names the handlers that have finished, so a late redrive repeats none', async () => {
+it('records finished handlers in the outbox row before dead-lettering it, so that a late redrive skips them', async () => {
   const kit = openWiredWorkers()
   await kit.write(event('a'))
   let isFixed = false
@@ -65,7 +65,7 @@ it('a row does not become dead before it names the handlers that have finished, 
   expect(kit.runs).toEqual(['good a', 'doomed a', 'doomed a'])
 })
 
-it('a row that waits names the handlers that have finished, so they do not run after the ledger has expired', async () => {
+it('a retry skips finished handlers even after their ledger rows have expired', async () => {
   const kit = openWiredWorkers()
   await kit.write(event('a'))
   const worker = kit.start([
@@ -79,7 +79,7 @@ it('a row that waits names the handlers that have finished, so they do not run a
   expect(kit.runs).toEqual(['good a', 'flaky a', 'flaky a'])
 })
 
-describe('a row that has changed since a worker read it starts no further handler:', () => {
+describe('a worker rereads the outbox row before the next handler, and detects that', () => {
   it.each([
     ['it was relayed', ({ shard: _, ...row }: Record<string, unknown>) => row],
     ['it was deleted', () => undefined],
@@ -96,7 +96,7 @@ describe('a row that has changed since a worker read it starts no further handle
     expect(kit.runs).toEqual(['slow a'])
   })
 
-  it('it was redriven, and the handler runs in the new round', async () => {
+  it('it was redriven, so the handler runs with ctx.redriven set', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'))
     const seen: boolean[] = []
@@ -110,7 +110,7 @@ describe('a row that has changed since a worker read it starts no further handle
   })
 })
 
-it('a row is not marked if it cannot be read again before its last handler', async () => {
+it("a worker still runs an event's last handler if rereading the outbox row fails once", async () => {
   const kit = openWiredWorkers()
   await kit.write(event('a'))
   const doomed = kit.handler('doomed', () => kit.clock.sleep(2000).then(() => Promise.reject(permanentError('no'))))
@@ -122,7 +122,7 @@ it('a row is not marked if it cannot be read again before its last handler', asy
   expect(kit.runs).toEqual(['doomed a', 'next a'])
 })
 
-it('a row becomes dead only after the ledger knows it', async () => {
+it('an outbox row is marked as dead only after the ledger has recorded the dead letter', async () => {
   const kit = openWiredWorkers()
   await kit.write(event('a'))
   const end = kit.wire.always(asks('BatchExecuteStatement', '{"S":"dead"}'), refused())
@@ -135,7 +135,7 @@ it('a row becomes dead only after the ledger knows it', async () => {
   expect([kit.runs, kit.counts.get('deadLettered')]).toEqual([['h a'], 1])
 })
 
-it('the error of an event that is forgotten just before its row becomes dead is not stored', async () => {
+it('stores no error message if `forget` erases the event just before it is dead-lettered', async () => {
   const kit = openWiredWorkers()
   await kit.write(event('a'))
   const erase = () => forget(kit.system, { source: 'shop', key: 'a' }, { by: 'ann', undelivered: true })
@@ -146,7 +146,7 @@ it('the error of an event that is forgotten just before its row becomes dead is 
   expect(JSON.stringify([kit.rows.items(), kit.entries.items(), kit.logs])).not.toContain('secret')
 })
 
-describe('a group keeps its order, each commit is written once, and only the bad event dies', () => {
+describe('a worker preserves order, commits exactly once, and dead-letters only the bad event', () => {
   async function open() {
     const kit = openWiredWorkers()
     await kit.write(...['flaky', 'bad', 'last'].map((data) => ({ group: 'g', data })))
@@ -168,7 +168,7 @@ describe('a group keeps its order, each commit is written once, and only the bad
     ['fails', () => refused()],
     ['loses its answer', () => unanswered],
     ['is the last of its process', followedBy],
-  ])('if any one request %s', async (_, trouble) => {
+  ])('if any single request %s', async (_, trouble) => {
     await atEachRequest(
       open,
       (world) => world.wire,
@@ -205,7 +205,7 @@ it.each([
   ['a group', asks('Query', 'G#shop/g')],
   ['a row', asks('BatchGetItem', 'K#shop/a')],
   ['the ledger', asks('BatchGetItem', '"ledger"')],
-])('a worker goes on after %s could not be read for a while', async (_, match) => {
+])('a worker recovers after %s was temporarily unreadable', async (_, match) => {
   const kit = openWiredWorkers()
   await kit.write(event('a'), { group: 'g', data: 'b' })
   const end = kit.wire.always(match, refused())

@@ -25,8 +25,8 @@ describe('a second worker', () => {
   })
 })
 
-describe('a claimer', () => {
-  it('warns once if another claimer has a different handler name', async () => {
+describe('createClaimer', () => {
+  it('warns once if another claimer reads the same source under a different handler name', async () => {
     const kit = openWiredWorkers()
     const claimers = ['csv', 'json'].map((handler) => createClaimer({ ...kit.shared, consumer: 'export', handler }))
     for (const { claim } of [...claimers, ...claimers]) await kit.answered(claim())
@@ -36,7 +36,7 @@ describe('a claimer', () => {
   it.each([
     ['is denied', () => Promise.reject(new Error('denied'))],
     ['hangs', () => new Promise<never>(() => {})],
-  ])('claims events if the check of its name %s', async (_, swapWorkerName) => {
+  ])('still claims events if the check for competing worker names %s', async (_, swapWorkerName) => {
     const kit = openWiredWorkers()
     await kit.write({ key: 'k' })
     const claimer = createClaimer({

@@ -9,7 +9,7 @@ const TOMBSTONE: typeof PAUSES = (request) =>
   asks('BatchGetItem', '! forgotten')(request) && !request.text.includes('! hold')
 const EVENT = { key: 'a', data: 'a' }
 
-it('a worker starts no handler while it cannot read the pauses, and uses up no attempt', async () => {
+it('a worker starts no handler and counts no attempt while it cannot read the pause state', async () => {
   const kit = openWiredWorkers()
   await kit.write(EVENT)
   const attempts: number[] = []
@@ -24,7 +24,7 @@ it('a worker starts no handler while it cannot read the pauses, and uses up no a
   expect(attempts).toEqual([1])
 })
 
-it('a new worker runs no event of a paused handler if its first read of the pauses fails', async () => {
+it('a new worker does not run a paused handler if its first read of the pause state fails', async () => {
   const kit = openWiredWorkers()
   const name = 'billing/h'
   await kit.answered(pause(kit.system, { by: 'ann', name }))
@@ -39,7 +39,7 @@ it('a new worker runs no event of a paused handler if its first read of the paus
   expect(kit.runs).toEqual(['h a'])
 })
 
-it('a worker stores no error text and uses up no attempt while it cannot read the tombstone', async () => {
+it('a worker stores no error message and counts no attempt while it cannot check whether the event was erased', async () => {
   const kit = openWiredWorkers()
   await kit.write(EVENT)
   const end = kit.wire.always(TOMBSTONE, refused())

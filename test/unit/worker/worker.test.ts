@@ -21,7 +21,7 @@ const redriveRow = ({ shared: { client: dynamo, tableName: outboxTable, clock } 
   redrive({ dynamo, sqs: new SQSClient(), outboxTable, consumers: [], clock }, { select: { ids: [id] }, by: 'me' })
 
 describe('a worker', () => {
-  it('handles groups at the same time, each in order, and relays their rows', async () => {
+  it('handles groups concurrently, each in order, and marks their rows as relayed', async () => {
     const kit = openWiredWorkers()
     for (const group of ['a', 'b', 'c']) await kit.write(...inGroup(group, 4))
     await kit.write(...Array.from({ length: 8 }, (_, n) => ({ key: `k${n}`, data: `k${n}` })))
@@ -44,7 +44,7 @@ describe('a worker', () => {
     expect(kit.counts.get('handled')).toBe(20)
   })
 
-  it('uses its own client for the ledger if you give none', async () => {
+  it('creates a ledger from its own client and LEDGER_TABLE if none is passed', async () => {
     const kit = openWiredWorkers()
     vi.stubEnv('LEDGER_TABLE', kit.ledger.tableName)
     onTestFinished(() => void vi.unstubAllEnvs())
@@ -55,7 +55,7 @@ describe('a worker', () => {
     expect(withoutManifests(kit.entries.items())).toHaveLength(1)
   })
 
-  it('retries a failed handler after its backoff, and its group waits', async () => {
+  it('retries a failed handler with backoff, while later events of the group wait', async () => {
     const kit = openWiredWorkers()
     await kit.write(...inGroup('g', 2))
     const began = kit.clock.now()
@@ -78,14 +78,14 @@ describe('a worker', () => {
     expect(tries[2]?.[2]).toBeLessThan(30)
   })
 
-  it('does not delay an event for 3 hours if its clock is 3 hours ahead', async () => {
+  it('ignores leases and retry times written by a worker whose clock is 3 hours ahead', async () => {
     const kit = openWiredWorkers()
     await kit.write({ key: 'a', data: 'a' }, { key: 'b', data: 'b' })
     const clock = { ...kit.clock, now: () => kit.clock.now() + 3 * 3_600_000 }
     const { client } = kit.shared
     const ledger = createLedger({ client, tableName: kit.ledger.tableName, clock })
     let failures = 0
-    // One of them is in its hands when it dies.
+    // Event `a` hangs, so the worker still holds its lease when it is killed. Event `b` keeps failing.
     const wrong = on('order.placed', 'h', (event) =>
       nameOf(event) === 'a' ? new Promise(() => {}) : Promise.reject(new Error(`${++failures}`)),
     )
@@ -98,7 +98,7 @@ describe('a worker', () => {
   })
 
   it(
-    'makes an event dead after a handler has given up, and its group continues; after a redrive, only that handler runs again',
+    'dead-letters an event after a permanent error, continues its group, and reruns only the failed handler on a redrive',
     proves('permanent-error', 'two-handlers-one-fails', 'dead-while-other-retries'),
     async () => {
       const kit = openWiredWorkers()
@@ -128,7 +128,7 @@ describe('a worker', () => {
   )
 
   it(
-    'that crashes leaves its events to another one, which runs each alone, and only the event that caused the crash uses up an attempt',
+    "retries a crashed worker's events one at a time, without counting the crash as an attempt",
     proves('crashing-neighbor'),
     async () => {
       const kit = openWiredWorkers()
@@ -136,7 +136,7 @@ describe('a worker', () => {
       const attempts: number[] = []
       let beside = 0
       let most = 0
-      // A process that is gone: its handlers never end, and nothing of it is ever written.
+      // Simulate a crashed process: its handlers never return, so it stores no results.
       const gone = new Set<string>()
       const first = kit.start([on('order.placed', 'h', (event) => new Promise(() => gone.add(nameOf(event))))])
       await kit.until(() => gone.size === 3)
@@ -155,30 +155,27 @@ describe('a worker', () => {
     },
   )
 
-  it(
-    'that crashes in the last attempt of an event leaves it as a dead letter',
-    proves('worker-last-attempt'),
-    async () => {
-      const kit = openWiredWorkers()
-      await kit.write({ key: 'a', data: 'a' })
-      let runs = 0
-      const deadly = on('order.placed', 'h', () => new Promise(() => runs++), { maxAttempts: 1 })
-      // The first death may have been a neighbor's fault. The second one was its own.
-      for (const count of [1, 2]) {
-        const worker = kit.start([deadly])
-        await kit.until(() => runs === count, 3 * LEASE_MS)
-        worker.kill()
-      }
-      const third = kit.start([deadly])
-      await kit.until(() => isDead(kit, 'a'), 3 * LEASE_MS)
-      await third.stop()
-      expect(runs).toBe(2)
-      expect(row(kit, 'a')?.failure?.S).toBe('shop/h: the process ended while only this handler was running')
-    },
-  )
+  it('dead-letters an event whose last attempt crashed the process', proves('worker-last-attempt'), async () => {
+    const kit = openWiredWorkers()
+    await kit.write({ key: 'a', data: 'a' })
+    let runs = 0
+    const deadly = on('order.placed', 'h', () => new Promise(() => runs++), { maxAttempts: 1 })
+    // The first crash counts no attempt, because a concurrent handler could have caused it. The second happens in
+    // isolation, so it counts.
+    for (const count of [1, 2]) {
+      const worker = kit.start([deadly])
+      await kit.until(() => runs === count, 3 * LEASE_MS)
+      worker.kill()
+    }
+    const third = kit.start([deadly])
+    await kit.until(() => isDead(kit, 'a'), 3 * LEASE_MS)
+    await third.stop()
+    expect(runs).toBe(2)
+    expect(row(kit, 'a')?.failure?.S).toBe('shop/h: the process ended while only this handler was running')
+  })
 
   it(
-    'runs nothing while the ledger does not answer, writes nothing, and uses up no attempt',
+    'runs no handler, changes no row and counts no attempt while the ledger is unavailable',
     proves('ledger-unreachable'),
     async () => {
       const kit = openWiredWorkers()
@@ -202,13 +199,13 @@ describe('a worker', () => {
     },
   )
 
-  it('marks a row that the ledger knows as handled, and does not run its handlers again', async () => {
+  it('marks a row as relayed without rerunning its handler if the ledger shows it as handled', async () => {
     const kit = openWiredWorkers()
     await kit.write({ key: 'a', data: 'a' })
     let handled = 0
     const worker = kit.start([on('order.placed', 'h', () => void handled++)])
     await kit.until(() => isRelayed(kit, 'a'))
-    // As if the process had died before its mark.
+    // Make the row pending again, as if the process had crashed before marking it as relayed.
     const { expires: _, ...rest } = row(kit, 'a') ?? {}
     kit.rows.put({ ...rest, shard: { S: 'w#shop#0' } })
     await kit.until(() => isRelayed(kit, 'a'))
@@ -216,7 +213,7 @@ describe('a worker', () => {
     expect(handled).toBe(1)
   })
 
-  it('handles other groups of a shard even if one group has more rows than fit into a read', async () => {
+  it('handles other groups in a shard even if one blocked group fills a whole query page', async () => {
     const kit = openWiredWorkers()
     const shardOf = (group: string) => workerShard(rowKey({ source: 'shop', group, sequence: 1 }))
     const other = Array.from({ length: 100 }, (_, n) => `other${n}`).find((name) => shardOf(name) === shardOf('long'))
@@ -232,7 +229,7 @@ describe('a worker', () => {
     expect(row(kit, 'long 1')?.shard).toEqual({ S: shardOf('long') })
   })
 
-  it('reads less and less often while nothing is due', async () => {
+  it('backs off its polling while no events are due', async () => {
     const kit = openWiredWorkers()
     let looks = 0
     const send: typeof kit.shared.client.send = (...given: readonly never[]) => {
@@ -249,7 +246,7 @@ describe('a worker', () => {
     expect(kit.clock.sleepers()).toBe(0)
   })
 
-  it('takes no more events after it is stopped, and ends after its handlers', async () => {
+  it('starts no new events once it is stopped, and waits for running handlers', async () => {
     const kit = openWiredWorkers()
     await kit.write(...inGroup('g', 2))
     const open = Promise.withResolvers<void>()
@@ -272,7 +269,7 @@ describe('a worker', () => {
   })
 
   it(
-    'aborts the signal of a handler before its lease ends, and after that the handler can change nothing',
+    "aborts ctx.signal before the lease expires, and ignores the handler's late result",
     proves('signal-ignored'),
     async () => {
       const kit = openWiredWorkers()
@@ -299,7 +296,7 @@ describe('a worker', () => {
     },
   )
 
-  it('skips a forgotten event in its turn, and makes an event dead if no handler takes its type', async () => {
+  it('skips an erased event, and dead-letters an event whose type has no handler', async () => {
     const kit = openWiredWorkers()
     await kit.write(...inGroup('g', 2), { key: 'odd', type: 'unknown', data: 'odd' })
     const first = row(kit, 'g 1')
@@ -331,7 +328,7 @@ describe('a worker', () => {
     expect(withoutManifests(kit.entries.items())).toMatchObject([{ status: { S: 'failed' }, attempts: { N: '1' } }])
   })
 
-  it.each(['look', 'claim'] as const)('goes on if the ledger never answers a %s', async (call) => {
+  it.each(['look', 'claim'] as const)('recovers if a call to ledger.%s hangs', async (call) => {
     const kit = openWiredWorkers()
     await kit.write({ key: 'k' })
     const once = vi.fn(kit.ledger[call]).mockReturnValueOnce(new Promise<never>(() => {}))
@@ -344,7 +341,7 @@ describe('a worker', () => {
     expect(kit.counts.get('ledgerUnavailable')).toBe(1)
   })
 
-  it('gives each handler of an event the whole lease', async () => {
+  it('gives each handler of an event the full lease duration', async () => {
     const kit = openWiredWorkers()
     await kit.write({ key: 'k', data: 'k' })
     const runs: string[] = []
@@ -361,7 +358,7 @@ describe('a worker', () => {
     expect(runs).toEqual(['first', 'second'])
   })
 
-  it('leaves an event of an unknown type to newer workers for 10 minutes', async () => {
+  it('keeps an event of an unknown type pending, so that a newly deployed worker can handle it', async () => {
     const kit = openWiredWorkers()
     await kit.write({ group: 'g', type: 'order.paid', data: 'paid' }, { group: 'g', data: 'placed' })
     const handled: string[] = []
@@ -389,7 +386,7 @@ describe('a worker', () => {
       { ledger: { claim: () => {} }, handlers: [on('t', 'h', () => {}, { rateLimit: { runs: 1, perSeconds: 1 } })] },
       'must be made by createLedger if a handler has a rateLimit',
     ],
-  ])('refuses %o', async (options, message) => {
+  ])('rejects the invalid options %o', async (options, message) => {
     await expect(openWiredWorkers().start([on('t', 'h', () => {})], options).ended).rejects.toMatchObject({
       code: 'INVALID_SETTING',
       message: expect.stringContaining(message),

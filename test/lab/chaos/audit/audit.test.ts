@@ -5,7 +5,10 @@ import type { Books, JournalLine, StoredEffect, StoredEntry, StoredRow } from '.
 
 type Place = { readonly key: string } | { readonly group: string; readonly sequence: number }
 
-/** A delivered event. Its id is its type and place. */
+/**
+ * Builds the outbox row of a relayed event. The id consists of the event type and either the key, or the group and
+ * sequence number.
+ */
 function rowOf(type: string, source: string, place: Place, data: EventData): StoredRow {
   const id = `${type} ${Object.values(place).join(' ')}`
   const ends = { created: 1000, state: 'relayed', redrives: 0, expires: 1_800_000_000 } as const
@@ -19,7 +22,7 @@ const note = rowOf('note', 'depot', { key: 'shared-1' }, { variant: 0 })
 const follow = rowOf('follow', 'shop', { key: 'follow-1' }, { of: step.id })
 const trail = rowOf('trail', 'shop', { group: 't1', sequence: 7 }, { of: step.id })
 const long = { data: { ...ping.data, pad: 'x' }, failure: 'too long' }
-/** Nobody has committed it. */
+/** An event that no producer has committed. */
 const stranger = rowOf('step', 'shop', { group: 'g', sequence: 1 }, {})
 
 const entryOf = ({ id }: StoredRow, handler: string): StoredEntry => ({
@@ -49,7 +52,7 @@ const wornOut = ({ id }: StoredRow, handler: string): JournalLine => ({ kind: 'w
 const rows = [step, pair, ping, note, follow, trail]
 const handled = rows.flatMap((row) => (TYPES[row.type]?.handlers ?? []).map((handler) => [row, handler] as const))
 const shared = { key: 'shared-1', variant: 0, mode: 'cancel' } as const
-/** A run in which all went well. */
+/** The records of a chaos run without any violation. */
 const whole = {
   rows,
   entries: handled.map(([row, handler]) => entryOf(row, handler)),
@@ -105,13 +108,13 @@ const forgotten = withLines({ kind: 'forgotten', id: step.id })
 const spent = { entries: changed(entries, ping, { attempts: 1 }) }
 const second = rowOf('trail', 'shop', { group: 't1', sequence: 8 }, { of: step.id })
 
-/** What the audit finds in these books. */
+/** Audits the records of the correct run with `changes` applied, and returns the findings as one string. */
 const findings = (changes: Partial<Books>): string =>
   audit({ ...whole, ...changes })
     .map(({ kind, what }) => `${kind}: ${what}`)
     .join('; ')
 
-describe('The audit finds nothing wrong', () => {
+describe('The chaos audit reports no violation', () => {
   const spare = { tx: 'w#1.8', events: 0, shared: { ...shared, mode: 'commit' } } as const
   it.each<[title: string, changes: Partial<Books>]>([
     ['if all went well', {}],
@@ -143,7 +146,7 @@ describe('The audit finds nothing wrong', () => {
   })
 })
 
-describe('The audit finds', () => {
+describe('The chaos audit reports', () => {
   const twice = {
     rows: [...rows, second],
     entries: [...entries, entryOf(second, 'side/echo')],
@@ -153,7 +156,10 @@ describe('The audit finds', () => {
     transactions: transactions.filter(({ tx }) => tx !== 'w#1.2'),
     journal: journal.filter((line) => !('tx' in line)),
   }
-  /** Only another handler had a dead letter. */
+  /**
+   * `main/apply` handled an event out of order. The redrive does not excuse this, because it was for a different
+   * handler.
+   */
   const overtaken = {
     effects: changed(effects, pair, { late: true }),
     entries: changed(entries, pair, { round: 1 }, 'main/notify'),
@@ -248,7 +254,7 @@ describe('The audit finds', () => {
 
     ['stuck: its row is pending', { rows: changed(rows, ping, { state: 'pending' }) }],
     ['stuck: its row is dead', { rows: changed(rows, ping, { ...long, state: 'dead' }) }],
-    // And not lost as well.
+    // A pending event that was never handled is reported only as stuck, not also as lost.
     ['stuck: its row is pending', { rows: changed(rows, note, { state: 'pending' }), effects: without(effects, note) }],
     ...(['running', 'alone', 'failed', 'dead'] as const).map((status): [string, Partial<Books>] => [
       `stuck: main/notify is ${status}`,
@@ -267,7 +273,7 @@ describe('The audit finds', () => {
   })
 })
 
-it('finds a page that was written twice, and one that was skipped', () => {
+it('reports a page of work that was committed twice, or was skipped', () => {
   const paged = { ...effectOf(follow, 'side/mirror'), id: '0' }
   const about = (books: Partial<Books>) =>
     audit({ ...whole, ...books }).flatMap(({ kind, what }) => (what.includes('page') ? kind : []))
@@ -278,7 +284,7 @@ it('finds a page that was written twice, and one that was skipped', () => {
   ]).toEqual([['doubled'], ['lost'], []])
 })
 
-it('finds a run for an event that `when` declines', () => {
+it('reports a handler that ran for an event that its `when` filter excludes', () => {
   const effects = [{ ...effectOf(note, 'desk/file'), id: '4' }]
   expect(audit({ ...whole, effects }).filter(({ what }) => what.includes('`when`'))).toMatchObject([{ id: '4' }])
 })

@@ -13,22 +13,22 @@ const requestOf = (operation: string, input: object = {}): AwsRequest => {
   return toRequest({ process: 'relay#1', n: 1, headers, body: Buffer.from(JSON.stringify(input)) })
 }
 
-describe('The fault of a request', () => {
+describe('The fault injected into a request', () => {
   const draw = (operation: string, rates: FaultRates, seed = 1) =>
     Array.from({ length: 4000 }, (_, n) => decideFault(requestOf(operation), rates, randomFor(seed, 'relay#1', n)))
 
-  it('is the same in every run of a seed', () => {
+  it('is deterministic for a given seed', () => {
     expect(draw('UpdateItem', STORMY)).toEqual(draw('UpdateItem', STORMY))
     expect(draw('UpdateItem', STORMY, 2)).not.toEqual(draw('UpdateItem', STORMY))
   })
 
-  it('is as likely as its rate, and there is none if all are 0', () => {
+  it('occurs at its configured rate, and never if all rates are 0', () => {
     const dropped = draw('UpdateItem', { ...CALM, dropped: 0.1, late: 0.2 }).filter((fault) => fault === 'dropped')
     expect(dropped.length / 4000).toBeCloseTo(0.1, 1)
     expect(new Set(draw('TransactWriteItems', CALM))).toEqual(new Set([undefined]))
   })
 
-  it('is one that its operation can meet', () => {
+  it('is limited to the faults that are possible for that API operation', () => {
     const [transaction, update, get, receive] = ['TransactWriteItems', 'UpdateItem', 'GetItem', 'ReceiveMessage'].map(
       (operation) => new Set(draw(operation, STORMY)),
     )
@@ -39,20 +39,20 @@ describe('The fault of a request', () => {
   })
 })
 
-it('The weather is the same for a seed, and is bad for its share of the time', () => {
+it('simulated outages are deterministic for a seed, and cover the configured fraction of the time', () => {
   const hours = (seed: number) =>
     Array.from({ length: 2000 }, (_, n) => weatherAt(seed, n * 5000, { ...CALM, outage: 0.2 }).outage)
   expect(hours(3)).toEqual(hours(3))
   expect(hours(3).filter((outage) => outage !== undefined).length / 2000).toBeCloseTo(0.2, 1)
 })
 
-describe('Kills', () => {
+describe('Injected process kills', () => {
   const strike = (counts = newCounts()) => {
     const momentOfDeath = createKills(counts)
     return (label: string, rate = 1) => momentOfDeath({ role: 'relay', label }, rate)
   }
 
-  it('are spread over all requests, and over the moments of each', () => {
+  it('are spread evenly over request types, and over the three kill points of each request', () => {
     const counts = newCounts()
     const die = strike(counts)
     for (const label of ['Query', 'GetItem', 'PutItem']) die(label, 0)
@@ -60,7 +60,7 @@ describe('Kills', () => {
     expect([...counts.killPoints.values()]).toEqual(Array(9).fill(1))
   })
 
-  it('are as many as their rate says, even if some requests are rare', () => {
+  it('occur at the configured rate, even if some request types are rare', () => {
     const die = strike()
     die('Rare', 0)
     const deaths = Array.from({ length: 3000 }, () => die('Query', 0.01)).filter((moment) => moment !== undefined)
@@ -69,14 +69,14 @@ describe('Kills', () => {
   })
 })
 
-describe('A partial answer', () => {
+describe('An injected partial batch failure', () => {
   const partOf = (operation: string, input: object, seed: number) => {
     const part = decidePartial(requestOf(operation, input), seededRandom(seed))
     if ('refused' in part) throw new Error('refused as a whole')
     return part
   }
 
-  it('has an answer for each statement, and a success only if it was applied', () => {
+  it('returns a response for each statement, and reports success only for applied statements', () => {
     fc.assert(
       fc.property(fc.nat(), fc.integer({ min: 1, max: 25 }), (seed, count) => {
         const Statements = Array.from({ length: count }, (_, n) => ({ n }))
@@ -90,7 +90,7 @@ describe('A partial answer', () => {
   })
 })
 
-it('The items of PartiQL statements are known', () => {
+it('writtenItems extracts the table and key from PartiQL INSERT and UPDATE statements', () => {
   const Statements = [
     {
       Statement: `INSERT INTO "ledger" VALUE {'pk': ?, 'sk': ?, 'token': ?}`,

@@ -18,7 +18,10 @@ import { CALM, type FaultRates } from './decide-fault.ts'
 import { type FaultLayer, startFaultLayer } from './fault-layer.ts'
 import { newCounts } from './kills.ts'
 
-/** Moved only by hand: what is late or in progress stays so until a test ends it. */
+/**
+ * Only the tests advance this clock, so a delayed request or an open transaction stays pending until a test releases
+ * it.
+ */
 const clock = createManualClock()
 const counts = newCounts()
 let aws: LocalAws
@@ -38,7 +41,7 @@ afterAll(async () => {
   await aws.stop()
 })
 
-/** Clients that try once. */
+/** Creates SDK clients with retries disabled. */
 function clientsOf(process: string, endpoint = layer.endpointFor(process)) {
   const credentials = { accessKeyId: 'local', secretAccessKey: 'local' }
   const config = { endpoint, credentials, region: 'us-east-1', maxAttempts: 1 }
@@ -53,7 +56,10 @@ const nameOf = (call: Promise<unknown>): Promise<string> =>
     (error: Error) => error.name,
   )
 
-/** `add` goes through the layer, `value` does not. */
+/**
+ * Creates a counter item. `add` increments it through the fault injection proxy, and `value` reads it directly from the
+ * emulator.
+ */
 function counter(process = 'relay-1') {
   const Key = { pk: `counter-${++names}`, sk: '-' }
   const input = { TableName, Key, UpdateExpression: 'ADD times :one', ExpressionAttributeValues: { ':one': 1 } }
@@ -65,7 +71,7 @@ function counter(process = 'relay-1') {
   }
 }
 
-describe('A request', () => {
+describe('A request through the fault injection proxy', () => {
   it.each<[what: string, rates: Partial<FaultRates>, isAnswered: boolean, applied: number]>([
     ['without a fault is applied and answered', {}, true, 1],
     ['that is dropped is not applied', { dropped: 1 }, false, 0],
@@ -77,7 +83,7 @@ describe('A request', () => {
     expect([(await add()) === 'answered', await value()]).toEqual([isAnswered, applied])
   })
 
-  it('that is late is applied after its connection broke', async () => {
+  it('is applied after its connection has failed, with the `late` fault', async () => {
     only({ late: 1 })
     const { add, value } = counter()
     expect([(await add()) === 'answered', await value()]).toEqual([false, 0])
@@ -85,7 +91,7 @@ describe('A request', () => {
     expect(await value()).toBe(1)
   })
 
-  it('that is delayed is applied and answered later', async () => {
+  it('is applied and gets its response only after the delay, with the `delayed` fault', async () => {
     only({ delayed: 1 })
     const { add, value } = counter()
     const added = add()
@@ -95,7 +101,7 @@ describe('A request', () => {
     expect([await added, await value()]).toEqual(['answered', 1])
   })
 
-  it('that is throttled is not applied, and gets an error of the service', async () => {
+  it("that is throttled is not applied, and gets the service's throttling error", async () => {
     only({ throttled: 1 })
     const { add, value } = counter()
     const errors = new Set(await Promise.all(Array.from({ length: 20 }, add)))
@@ -105,7 +111,7 @@ describe('A request', () => {
     expect(await nameOf(clientsOf('relay-1').sqs.send(send))).toBe('RequestThrottled')
   })
 
-  it('that gets a server error is applied or not', async () => {
+  it('that gets a server error is sometimes applied anyway', async () => {
     only({ serverError: 1 })
     const { add, value } = counter()
     const errors = new Set(await Promise.all(Array.from({ length: 20 }, add)))
@@ -114,7 +120,7 @@ describe('A request', () => {
     expect(await value()).toBeLessThan(20)
   })
 
-  it('to an engine that is down is not applied, and ends when the engine is back at the latest', async () => {
+  it('is not applied during an outage, and fails no later than the end of the outage', async () => {
     only({ outage: 1 })
     const { add, value } = counter()
     const calls: Promise<string>[] = []
@@ -129,14 +135,14 @@ describe('A request', () => {
     expect(answers.filter((answer) => answer === 'answered')).toHaveLength(await value())
   })
 
-  it('of a role without permission is refused, and no request of another role', async () => {
+  it('gets AccessDeniedException if its role is denied, while other roles are unaffected', async () => {
     only({ denial: 1 })
     const [relay, writer] = [counter('relay-1'), counter('writer-1')]
     while ((await relay.add()) === 'answered') await clock.advance(5000)
     expect([await relay.add(), await writer.add()]).toEqual(['AccessDeniedException', 'answered'])
   })
 
-  it('for an index may get an earlier answer', async () => {
+  it('gets a stale GSI query result, with the `staleIndex` fault', async () => {
     const shard = 'p#07'
     const { dynamo } = clientsOf('sweeper-1')
     const query = async () => {
@@ -155,11 +161,11 @@ describe('A request', () => {
   })
 })
 
-describe('A request answered in part', () => {
+describe('A partially failed batch request', () => {
   it.each([
     ['a batch that fails in part', { partial: 1 }],
     ['a queue with too much to do', { congestion: 1 }],
-  ])('says which messages were sent: %s', async (_, rates) => {
+  ])('reports which messages were sent: %s', async (_, rates) => {
     only(rates)
     const { url: QueueUrl } = await aws.createQueue(`parts-${++names}.fifo`)
     const { sqs } = clientsOf('relay-1')
@@ -174,12 +180,12 @@ describe('A request answered in part', () => {
       await clock.advance(5000)
     }
     expect(failed).toBeGreaterThan(0)
-    // Of the others, some may be there as well.
+    // Some messages that were reported as failed may have reached the queue too.
     expect(aws.queue(QueueUrl).depth().visible).toBeGreaterThanOrEqual(sent)
     expect(aws.queue(QueueUrl).depth().visible).toBeLessThan(120)
   })
 
-  it('names the keys that were not read', async () => {
+  it('lists the unread keys in UnprocessedKeys', async () => {
     const { dynamo } = clientsOf('relay-1')
     const Keys = Array.from({ length: 6 }, (_, n) => ({ pk: `part-${n}`, sk: '-' }))
     for (const Item of Keys) await dynamo.send(new PutCommand({ TableName, Item }))
@@ -221,7 +227,7 @@ describe('A transaction in progress', () => {
     return { items, send, end, query, dynamo }
   }
 
-  it('shows some of its rows, then more, and all of them in the end', async () => {
+  it('makes its rows visible to queries gradually, and all of them once it completes', async () => {
     const { query, end } = await begin()
     let seen = await query()
     expect(seen.length).toBeLessThan(ROWS)
@@ -234,7 +240,7 @@ describe('A transaction in progress', () => {
     expect(await query()).toHaveLength(ROWS)
   })
 
-  it('conflicts with other writes of its items, and with reads in a transaction', async () => {
+  it('conflicts with other writes and transactional reads of its items', async () => {
     const { items, dynamo, end, send } = await begin()
     const [Key = {}] = items
     const errors = await Promise.all([
@@ -248,7 +254,7 @@ describe('A transaction in progress', () => {
     expect(errors).toEqual(['TransactionConflictException', canceled, canceled, 'TransactionInProgressException'])
   })
 
-  it('has inserted rows that a read without consistency may miss for a moment', async () => {
+  it('inserts rows that an eventually consistent read may briefly miss after the commit', async () => {
     const { items, dynamo, end } = await begin()
     await end()
     only({ staleRead: 1 })
@@ -261,11 +267,14 @@ describe('A transaction in progress', () => {
   })
 })
 
-describe('A process', () => {
+describe('A process under fault injection', () => {
   let child: ChildProcess
   afterEach(() => void child.kill('SIGKILL'))
 
-  /** Sends a request as a process that can be killed. Gives its answer, and whether it was applied. */
+  /**
+   * Sends a request on behalf of a child process that the proxy can kill. Returns the outcome, and how often the
+   * request was applied.
+   */
   async function ask(): Promise<{ readonly name: string; readonly answer: string; readonly applied: number }> {
     child = spawn(process.execPath, ['-e', 'setInterval(() => {}, 1000)'], { stdio: 'ignore' })
     const name = `victim-${++names}`
@@ -275,7 +284,7 @@ describe('A process', () => {
     return { name, answer, applied: await value() }
   }
 
-  it('is killed before a request is applied, after that, and after the answer', async () => {
+  it('can be killed before its request is applied, after it is applied, or after the response', async () => {
     only({ killed: 1 })
     const seen: unknown[] = []
     for (let n = 0; n < 3; n++) {
@@ -291,7 +300,7 @@ describe('A process', () => {
     ])
   })
 
-  it('is frozen, and goes on later', async () => {
+  it('resumes after being frozen', async () => {
     only({ frozen: 1 })
     const before = count('frozen')
     const asked = ask()
@@ -300,7 +309,7 @@ describe('A process', () => {
     expect([(await asked).answer, child.exitCode ?? child.signalCode]).toEqual(['answered', null])
   })
 
-  it('is named in the trace of what it touched', async () => {
+  it('appears in the request trace of the row that it tried to update', async () => {
     only({ killed: 1 })
     const { name } = await ask()
     const row = `counter-${names} -`

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { OutboxError } from '../../../../src/base/errors.ts'
 import { isolateSuspects } from '../../../../src/console/dev/dev-function.ts'
 
-it('after a crash, each of its messages runs alone, and other messages do not', async () => {
+it('retries messages in isolation after a process crash, but not after an ordinary error', async () => {
   const steps: string[] = []
   const runner = (run: (id: string) => Promise<void>) => ({
     prepare: async () => (invocation: { event: { Records: readonly { messageId: string }[] } }) =>
@@ -24,7 +24,7 @@ it('after a crash, each of its messages runs alone, and other messages do not', 
   expect(steps).toEqual(['start a', 'end a', 'start b', 'end b'])
 })
 
-it('a message that crashes alone does not stop the next, and one whose time ran out in line does not start', async () => {
+it('continues the isolated retries after another crash, and skips a message that timed out while queued', async () => {
   const started: unknown[] = []
   const crashing = (note: (id: unknown) => unknown) => ({
     prepare: async () => async (invocation: { requestId: string }) => {

@@ -33,7 +33,7 @@ function open(maxRequests?: number) {
   return { ...kit, lines, journal, ledger, claim, invoke }
 }
 
-it('a message that comes back before its invocation has ended gets a line for each, and no crash', async () => {
+it('prints both results, and no crash, if a message is redelivered before its first invocation ends', async () => {
   const { clock, ledger, lines, claim, invoke } = open()
   let next: Promise<unknown> | undefined
   await invoke(async () => {
@@ -47,14 +47,14 @@ it('a message that comes back before its invocation has ended gets a line for ea
   expect(lines).toEqual(['shop/pay (0 ms): waiting, no attempt used up: busy', 'shop/pay (0 ms): done'])
 })
 
-it('a message that comes back runs although the invocation before it crashes', async () => {
+it('processes a redelivered message even if its previous invocation crashes', async () => {
   const { ledger, lines, claim, invoke } = open()
   const crashed = invoke(() => Promise.reject(new Error('SIGKILL'))).catch(() => {})
   await Promise.all([crashed, invoke(async () => ledger.complete(await claim()))])
   expect(lines).toEqual(['shop/pay (0 ms): done'])
 })
 
-it('a row that still runs is a crash only if its invocation did not answer', async () => {
+it('reports a handler left in the running state as crashed only if its invocation failed', async () => {
   const { lines, claim, invoke } = open()
   await invoke(claim)
   expect(lines).toEqual([])
@@ -62,7 +62,7 @@ it('a row that still runs is a crash only if its invocation did not answer', asy
   expect(lines).toEqual(['shop/pay (0 ms): retrying after a minute, its process crashed'])
 })
 
-it('terminal and page give each handler its own time, also beside a crash', async () => {
+it("shows each handler's own duration in the terminal and the console, even if one handler crashes", async () => {
   const { clock, send, sqs, consumerWith, newLedger, journal, key, table, lines, invoke } = open()
   const crashed = Promise.withResolvers<never>()
   const takes = (name: string, ms: number) => on('order.placed', name, () => clock.advance(ms))
@@ -126,7 +126,7 @@ it('drops the oldest invocations, and does not print their results again for a d
   expect([journal.runs(id), lines]).toEqual([[], ['shop/pay (0 ms): done']])
 })
 
-it('says that a handler threw after its commit without reading the log, and hides the log line of a failure', async () => {
+it('reports an error thrown after ctx.commit without relying on logs, and prints a handler failure only once', async () => {
   const { send, sqs, consumerWith, newLedger, journal, lines, invoke } = open()
   const handlers = [
     on('order.placed', 'commit', async (_, ctx) => {

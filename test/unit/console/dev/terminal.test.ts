@@ -15,7 +15,7 @@ function open(folds: boolean) {
   return { clock, terminal, lines: () => printed.join('').trimEnd().split('\n') }
 }
 
-it('a terminal gets five equal results and their number, and a failure among them at once', () => {
+it('on a TTY, collapses identical results after the first five, but prints a failure immediately', () => {
   const { terminal, lines } = open(true)
   for (let n = 0; n < 10_000; n++) terminal.result(`id${n}`, 1, n === 7000 ? failed : done)
   expect(lines().slice(4)).toEqual([
@@ -27,7 +27,7 @@ it('a terminal gets five equal results and their number, and a failure among the
   expect(lines().at(-1)).toBe('9,994 more times: mail/send: done')
 })
 
-it('a script gets a line for each result, but a stack only once, and the waits as a number', () => {
+it('without a TTY, prints every success and failure, but omits repeated stack traces and collapses waits', () => {
   const { terminal, lines } = open(false)
   for (let n = 0; n < 20; n++) for (const result of [turn, failed, done]) terminal.result('id', 1, result)
   terminal.stop()
@@ -35,21 +35,21 @@ it('a script gets a line for each result, but a stack only once, and the waits a
   expect(counts.map((pattern) => lines().filter((line) => pattern.test(line)).length)).toEqual([20, 20, 1, 5, 1])
 })
 
-it('a part of a very long line, and empty lines, are printed as they are', () => {
+it('never collapses empty lines, or repeated chunks of one very long line', () => {
   const { terminal, lines } = open(true)
   const texts = [...Array(7).fill('x'.repeat(500_000)), ...Array(7).fill('\n'), 'end\n']
   for (const text of texts) terminal.print(text)
   expect(lines().map(({ length }) => length)).toEqual([3_500_000, 0, 0, 0, 0, 0, 0, 3])
 })
 
-it('a run that has timed out has the line of earlier releases, for which scripts wait', () => {
+it('keeps the wording of the timeout line from earlier releases, because scripts match it', () => {
   const { terminal, lines } = open(false)
   const row = { name: 'mail/send', status: 'running', token: 't', runs: 1, attempts: 1 }
   terminal.result('id', 1, describeState(row as never, { timedOut: true } as never))
   expect(lines()).toEqual(['id mail/send (1 ms): retrying, the last run timed out'])
 })
 
-it('lines are counted only while they flood the terminal', async () => {
+it('stops collapsing repeated lines once their rate drops', async () => {
   const { clock, terminal, lines } = open(true)
   for (const times of [8, 2, 2]) {
     for (let n = 0; n < times; n++) terminal.print('hi\n')
@@ -60,7 +60,7 @@ it('lines are counted only while they flood the terminal', async () => {
 })
 
 it.each([true, false])(
-  "escapes overrides and control characters in failures, and keeps a logger's colors (folds: %s)",
+  "escapes bidi and control characters in errors, but keeps a logger's colors (collapsing: %s)",
   (folds) => {
     const { terminal, lines } = open(folds)
     terminal.print('\u001b[32mto \u2067ann\n')

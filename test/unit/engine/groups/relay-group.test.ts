@@ -11,8 +11,8 @@ const range = (from: number, to: number) => Array.from({ length: to - from + 1 }
 const states = (world: RelayWorld, sequences: readonly number[]) =>
   sequences.map((n) => stateOf(world.store.get(key(n))))
 
-describe('the relay, for rows of a group,', () => {
-  it('sends in the order of the table, even if the records are shuffled', proves('records-shuffled'), async () => {
+describe('the relay, for rows in an ordered group,', () => {
+  it('sends in sequence order, even if the stream records are shuffled', proves('records-shuffled'), async () => {
     const world = createRelayWorld()
     const rows = range(1, 60).map((n) => orderedRow('g', n))
     const shuffled = [...records(rows)].sort((a, b) => hash(a) - hash(b))
@@ -22,7 +22,7 @@ describe('the relay, for rows of a group,', () => {
     expect(new Set(states(world, range(1, 60)))).toEqual(new Set(['relayed']))
   })
 
-  it('sends and marks 100 groups of ten rows in full requests', async () => {
+  it('uses full batches to send 100 groups of ten rows and mark them as relayed', async () => {
     const world = createRelayWorld()
     const rows = range(1, 100).flatMap((group) => range(1, 10).map((n) => orderedRow(`g${group}`, n)))
     expect(await world.relay(rows)).toEqual([])
@@ -32,7 +32,7 @@ describe('the relay, for rows of a group,', () => {
     for (const group of range(1, 100)) expect(arrivals(world.queue, `shop/g${group}`)).toEqual(range(1, 10))
   })
 
-  it('first sends earlier rows whose records are lost or late', async () => {
+  it('first sends earlier rows whose stream records are lost or late', async () => {
     const world = createRelayWorld()
     for (const n of range(1, 5)) world.store.put(relayedRow(orderedRow('g', n)))
     const rows = range(6, 9).map((n) => orderedRow('g', n))
@@ -56,20 +56,23 @@ describe('the relay, for rows of a group,', () => {
     { title: 'after a relayed row', first: 2, step: 1 },
     { title: 'of a new group', first: 1, step: 1 },
     { title: 'with numbers that lie apart', first: 20, step: 10 },
-  ])('sends a burst $title batch by batch, even if most of its rows come after each batch', async ({ first, step }) => {
-    const world = createRelayWorld()
-    const numbers = range(0, 399).map((n) => first + n * step)
-    if (first > 1) world.store.put(relayedRow(orderedRow('g', first - step)))
-    const rows = numbers.map((n) => orderedRow('g', n))
-    for (const row of rows) world.store.put(row)
-    for (let at = 0; at < 400; at += 100)
-      expect(await world.relayRecords(records(rows.slice(at, at + 100)))).toEqual([])
-    expect(arrivals(world.queue, 'shop/g')).toEqual(numbers)
-    expect(world.counts.get('leftToSweeper')).toBeUndefined()
-    expect(world.store.rowsRead.get('readGroup') ?? 0).toBeLessThanOrEqual(4 * 150)
-  })
+  ])(
+    'sends a 400-row burst $title over four stream batches, leaving nothing to the sweeper',
+    async ({ first, step }) => {
+      const world = createRelayWorld()
+      const numbers = range(0, 399).map((n) => first + n * step)
+      if (first > 1) world.store.put(relayedRow(orderedRow('g', first - step)))
+      const rows = numbers.map((n) => orderedRow('g', n))
+      for (const row of rows) world.store.put(row)
+      for (let at = 0; at < 400; at += 100)
+        expect(await world.relayRecords(records(rows.slice(at, at + 100)))).toEqual([])
+      expect(arrivals(world.queue, 'shop/g')).toEqual(numbers)
+      expect(world.counts.get('leftToSweeper')).toBeUndefined()
+      expect(world.store.rowsRead.get('readGroup') ?? 0).toBeLessThanOrEqual(4 * 150)
+    },
+  )
 
-  it('reads the state of only two rows for a batch, even if the group is long', async () => {
+  it('reads only two rows per stream batch, even if the group is long', async () => {
     const world = createRelayWorld()
     for (const n of range(1, 500)) world.store.put(relayedRow(orderedRow('g', n)))
     await world.relay([orderedRow('g', 501)])
@@ -78,7 +81,7 @@ describe('the relay, for rows of a group,', () => {
     expect(arrivals(world.queue, 'shop/g')).toEqual(range(501, 503))
   })
 
-  it('continues after a row whose record comes again', async () => {
+  it('sends the later rows if a batch starts with a duplicate stream record', async () => {
     const world = createRelayWorld()
     for (const n of range(1, 2)) world.store.put(relayedRow(orderedRow('g', n)))
     for (const n of range(3, 300)) world.store.put(orderedRow('g', n))
@@ -86,7 +89,7 @@ describe('the relay, for rows of a group,', () => {
     expect(arrivals(world.queue, 'shop/g').slice(0, 48)).toEqual(range(3, 50))
   })
 
-  it('stops after the rows of its batch, so that a fast writer cannot keep it busy', async () => {
+  it('stops soon after the last row of its batch, so that a fast producer cannot keep it busy', async () => {
     const world: RelayWorld = createRelayWorld({
       routes: (queue) => [{ to: { ...queue, publish: (messages, signal) => fasterThan(queue, messages, signal) } }],
     })
@@ -104,7 +107,7 @@ describe('the relay, for rows of a group,', () => {
     expect(sent.length).toBeLessThan(60 + 25)
   })
 
-  it('keeps only a few large rows in memory, and sends all of them in order', async () => {
+  it('sends a backlog of large rows in order, with a bounded number of queries', async () => {
     const world = createRelayWorld()
     const body = (n: number, length: number) => JSON.stringify({ of: `G#shop/g ${n}`, data: 'x'.repeat(length) })
     world.store.put(relayedRow(orderedRow('g', 1)))
@@ -113,7 +116,8 @@ describe('the relay, for rows of a group,', () => {
     await world.clock.advance(121_000)
     await world.sweep()
     expect(arrivals(world.queue, 'shop/g')).toEqual(range(2, 25))
-    // Each read shows 1 MB, of which at least two rows are held, or one of more than 256 KB.
+    // Each query returns up to 1 MB. The relay keeps at least two of those rows in memory, or just one if it exceeds
+    // 256 KB.
     expect(world.store.calls.get('readGroup')).toBeLessThanOrEqual(16)
   })
 
@@ -122,13 +126,13 @@ describe('the relay, for rows of a group,', () => {
     world.store.put(orderedRow('g', 1))
     world.store.put(deadRow(orderedRow('g', 2)))
     await world.relay([orderedRow('g', 3)])
-    // Row 1 lies below a settled row: it was redriven, and is the sweeper's.
+    // A pending row that precedes a dead or relayed row counts as redriven, so the relay leaves row 1 to the sweeper.
     expect(arrivals(world.queue, 'shop/g')).toEqual([3])
     expect(states(world, [1, 2, 3])).toEqual(['pending', 'dead', 'relayed'])
   })
 
   it(
-    'does nothing for a record that comes again after its group was relayed',
+    'ignores duplicate stream records of rows that are already relayed',
     proves('records-dropped-or-doubled'),
     async () => {
       const world = createRelayWorld()
@@ -139,20 +143,24 @@ describe('the relay, for rows of a group,', () => {
     },
   )
 
-  it('does not lose a row whose record comes before the row can be read', proves('hint-before-row'), async () => {
-    const world = createRelayWorld()
-    world.store.put(relayedRow(orderedRow('g', 1)))
-    await world.relayRecords(records([orderedRow('g', 2)]))
-    expect(world.queue.requests).toEqual([])
-    world.store.put(orderedRow('g', 2))
-    await world.clock.advance(121_000)
-    await world.sweep()
-    expect(arrivals(world.queue, 'shop/g')).toEqual([2])
-  })
+  it(
+    'leaves a row to the sweeper if its stream record arrives before the row is readable',
+    proves('hint-before-row'),
+    async () => {
+      const world = createRelayWorld()
+      world.store.put(relayedRow(orderedRow('g', 1)))
+      await world.relayRecords(records([orderedRow('g', 2)]))
+      expect(world.queue.requests).toEqual([])
+      world.store.put(orderedRow('g', 2))
+      await world.clock.advance(121_000)
+      await world.sweep()
+      expect(arrivals(world.queue, 'shop/g')).toEqual([2])
+    },
+  )
 })
 
-describe('a read that shows a row, but not the one before it,', () => {
-  it('is repeated, and the rows are sent in order', proves('torn-query'), async () => {
+describe('a query that returns a row but not its predecessor', () => {
+  it('is retried, and the rows are sent in order', proves('torn-query'), async () => {
     const world = createRelayWorld()
     world.store.put(relayedRow(orderedRow('g', 1)))
     const rows = [orderedRow('g', 2), orderedRow('g', 3)]
@@ -163,7 +171,7 @@ describe('a read that shows a row, but not the one before it,', () => {
     expect(arrivals(world.queue, 'shop/g')).toEqual([2, 3])
   })
 
-  it('does not make the missing row count as settled if no destination answers', async () => {
+  it('leaves both rows pending, and Lambda retries the record, if the destination is down', async () => {
     const world = createRelayWorld()
     world.queue.outage = 'AccessDenied'
     const rows = [orderedRow('g', 1), orderedRow('g', 2)]
@@ -174,7 +182,7 @@ describe('a read that shows a row, but not the one before it,', () => {
   })
 
   it(
-    'is repeated for a missing row in the middle, after the rows before it were sent',
+    'is retried if the gap is in the middle of the group, and all rows arrive in order',
     proves('torn-query'),
     async () => {
       const world = createRelayWorld()
@@ -185,7 +193,7 @@ describe('a read that shows a row, but not the one before it,', () => {
     },
   )
 
-  it('is repeated if two rows of one transaction are missing', async () => {
+  it('is retried if two rows of one transaction are missing', async () => {
     const world = createRelayWorld()
     world.store.put(relayedRow(orderedRow('g', 1)))
     for (const n of range(2, 4)) world.store.put(orderedRow('g', n))
@@ -195,7 +203,7 @@ describe('a read that shows a row, but not the one before it,', () => {
     expect(arrivals(world.queue, 'shop/g')).toEqual([2, 3, 4])
   })
 
-  it('leaves the group to the sweeper if the row stays missing', async () => {
+  it('leaves the group to the sweeper if the predecessor stays invisible', async () => {
     const world = createRelayWorld()
     world.store.put(relayedRow(orderedRow('g', 1)))
     for (const n of range(2, 3)) world.store.put(orderedRow('g', n))
@@ -205,7 +213,7 @@ describe('a read that shows a row, but not the one before it,', () => {
     expect(world.counts.get('leftToSweeper')).toBe(1)
   })
 
-  it('is not repeated if the number before the row was never used', async () => {
+  it('does not block the group if the preceding sequence number was never used', async () => {
     const world = createRelayWorld()
     await world.relay([orderedRow('g', 3), orderedRow('g', 7), orderedRow('g', 8)])
     expect(arrivals(world.queue, 'shop/g')).toEqual([3, 7, 8])
@@ -213,8 +221,8 @@ describe('a read that shows a row, but not the one before it,', () => {
   })
 })
 
-describe('a row of a group that is not accepted', () => {
-  it('stops the later rows of its group, but no other group', proves('group-never-overtaken'), async () => {
+describe('a row in an ordered group that cannot be delivered', () => {
+  it('blocks the later rows of its group, but no other group', proves('group-never-overtaken'), async () => {
     const world = createRelayWorld()
     world.queue.fails = ({ body }) => (body.includes('shop/g 0000000000000003') ? 'InternalError' : undefined)
     const rows = [...range(1, 6).map((n) => orderedRow('g', n)), ...range(1, 6).map((n) => orderedRow('h', n))]
@@ -229,7 +237,7 @@ describe('a row of a group that is not accepted', () => {
   })
 
   it(
-    'becomes dead in its turn if its content is refused, and the rest of its group is sent',
+    'becomes a dead letter if the queue rejects its content, and then the rest of its group is sent',
     proves('refused-for-content'),
     async () => {
       const world = createRelayWorld()
@@ -245,17 +253,17 @@ describe('a row of a group that is not accepted', () => {
     },
   )
 
-  it('does not become dead before an earlier row is marked, and no later row is sent before it', async () => {
+  it('stays pending and blocks later rows until the previous row is marked as relayed', async () => {
     const world = createRelayWorld()
     world.queue.refuses = ({ body }) => (body.includes('0000000000000002') ? 'InvalidMessageContents' : undefined)
-    // The first answer is that of the look at row 1.
+    // The read of row 1 consumes the 'ok', so the write that marks the row as relayed fails.
     world.store.disturbMarks('ok', 'failed')
     await world.relay(range(1, 3).map((n) => orderedRow('g', n)))
     expect(states(world, [1, 2, 3])).toEqual(['pending', 'pending', 'pending'])
     expect(arrivals(world.queue, 'shop/g')).toEqual([1])
   })
 
-  it('stops all later rows if it could not be marked as dead', async () => {
+  it('blocks all later rows if marking it as dead fails', async () => {
     const world = createRelayWorld()
     world.queue.refuses = ({ body }) => (body.includes('0000000000000002') ? 'InvalidMessageContents' : undefined)
     world.store.fail('deadLetter')
@@ -264,18 +272,22 @@ describe('a row of a group that is not accepted', () => {
     expect(states(world, [1, 2, 3])).toEqual(['relayed', 'pending', 'pending'])
   })
 
-  it('becomes dead alone and in its turn if it cannot be read', proves('undecodable-row'), async () => {
-    const world = createRelayWorld()
-    await world.relay([orderedRow('g', 1), orderedRow('g', 2, { extra: { body: undefined } }), orderedRow('g', 3)])
-    expect(arrivals(world.queue, 'shop/g')).toEqual([1, 3])
-    expect(states(world, [1, 2, 3])).toEqual(['relayed', 'dead', 'relayed'])
-  })
+  it(
+    'becomes a dead letter if its body is missing, while the other rows are sent',
+    proves('undecodable-row'),
+    async () => {
+      const world = createRelayWorld()
+      await world.relay([orderedRow('g', 1), orderedRow('g', 2, { extra: { body: undefined } }), orderedRow('g', 3)])
+      expect(arrivals(world.queue, 'shop/g')).toEqual([1, 3])
+      expect(states(world, [1, 2, 3])).toEqual(['relayed', 'dead', 'relayed'])
+    },
+  )
 
   it.each([
     ['has no route yet', { type: 'order.unknown' }],
     ['has a newer format', { extra: { v: { N: '2' } } }],
     ['is another Region’s', { region: 'eu-west-1' }],
-  ])('stops its group if it %s', async (_, options) => {
+  ])('blocks its group if it %s', async (_, options) => {
     const world = createRelayWorld({ routes: (queue) => [{ type: 'order.placed', to: queue }] })
     for (const row of [orderedRow('g', 1), orderedRow('g', 2, options), orderedRow('g', 3)]) world.store.put(row)
     expect(await world.relayRecords(records([orderedRow('g', 3)]))).toEqual([])
@@ -283,7 +295,7 @@ describe('a row of a group that is not accepted', () => {
     expect(states(world, [1, 2, 3])).toEqual(['relayed', 'pending', 'pending'])
   })
 
-  it('becomes dead in its turn after an hour without a route, and the rest of its group is sent', async () => {
+  it('becomes a dead letter after an hour without a route, and the rest of its group is sent', async () => {
     const world = createRelayWorld({ routes: (queue) => [{ type: 'order.placed', to: queue }] })
     await world.relay([orderedRow('g', 1), orderedRow('g', 2, { type: 'order.unknown' }), orderedRow('g', 3)])
     await world.clock.advance(3_600_000 + 110_000)
@@ -296,7 +308,7 @@ describe('a row of a group that is not accepted', () => {
     expect(arrivals(world.queue, 'shop/g')).toEqual([1, 3])
   })
 
-  it('does not make its group wait if its `due` comes from a clock that is far ahead', async () => {
+  it('becomes a dead letter immediately if it has no route and clock skew put its `due` far in the future', async () => {
     const world = createRelayWorld({ routes: (queue) => [{ type: 'order.placed', to: queue }] })
     const due = world.clock.now() + 365 * 86_400_000
     await world.relay([orderedRow('g', 1, { type: 'order.unknown', due }), orderedRow('g', 2)])
@@ -318,7 +330,7 @@ describe('a row of a group that is not accepted', () => {
     expect(new Set(states(nowhere, range(1, 60)))).toEqual(new Set(['relayed']))
   })
 
-  it('is marked as relayed in its turn without being sent if its data was deleted', async () => {
+  it('is marked as relayed without being sent if its data was erased, but only after earlier rows', async () => {
     const world = createRelayWorld()
     world.queue.fails = ({ body }) => (body.includes('0000000000000001') ? 'InternalError' : undefined)
     const forgotten = orderedRow('g', 2, { extra: { body: undefined, forgotten: { N: '1' } } })
@@ -332,7 +344,7 @@ describe('a row of a group that is not accepted', () => {
     expect(arrivals(world.queue, 'shop/g')).toEqual([1, 3])
   })
 
-  it('is not sent if it was read more than a minute ago', async () => {
+  it('stays pending if the relay read it more than a minute ago', async () => {
     const world = createRelayWorld()
     world.queue.before = (messages) => world.clock.sleep(messages.length > 0 ? 4_000 : 0)
     await world.relay(range(1, 25).map((n) => orderedRow('g', n)))
@@ -360,28 +372,32 @@ describe('a group with several destinations', () => {
     return { world, two: made.two }
   }
 
-  it('keeps row 5 pending until every destination has accepted row 4', proves('crossed-destinations'), async () => {
-    const { world, two } = crossed()
-    two.outage = 'QueueDoesNotExist'
-    const rows: RowImage[] = [orderedRow('g', 4, { type: 'to.two' }), orderedRow('g', 5, { type: 'to.one' })]
-    expect(await world.relay(rows)).toEqual([])
-    expect(arrivals(world.queue, 'shop/g')).toEqual([5])
-    expect(states(world, [4, 5])).toEqual(['pending', 'pending'])
-    expect(world.store.get(key(5))?.['accepted']?.SS).toEqual(['queue'])
+  it(
+    'keeps a delivered row pending until all destinations have accepted the previous row',
+    proves('crossed-destinations'),
+    async () => {
+      const { world, two } = crossed()
+      two.outage = 'QueueDoesNotExist'
+      const rows: RowImage[] = [orderedRow('g', 4, { type: 'to.two' }), orderedRow('g', 5, { type: 'to.one' })]
+      expect(await world.relay(rows)).toEqual([])
+      expect(arrivals(world.queue, 'shop/g')).toEqual([5])
+      expect(states(world, [4, 5])).toEqual(['pending', 'pending'])
+      expect(world.store.get(key(5))?.['accepted']?.SS).toEqual(['queue'])
 
-    // A later row still goes to neither out of turn.
-    expect(await world.relay([orderedRow('g', 6, { type: 'to.both' })])).toEqual([])
-    expect(arrivals(two, 'shop/g')).toEqual([])
-    two.outage = undefined
-    await world.clock.advance(600_000)
-    await world.sweep()
-    expect(arrivals(two, 'shop/g')).toEqual([4, 6])
-    expect(world.queue.accepted.map(({ body }) => Number(JSON.parse(body).of.split(' ')[1]))).toEqual([5, 6])
-    expect(states(world, [4, 5, 6])).toEqual(['relayed', 'relayed', 'relayed'])
-  })
+      // Row 6 is routed to both queues, and must not overtake an earlier row on either of them.
+      expect(await world.relay([orderedRow('g', 6, { type: 'to.both' })])).toEqual([])
+      expect(arrivals(two, 'shop/g')).toEqual([])
+      two.outage = undefined
+      await world.clock.advance(600_000)
+      await world.sweep()
+      expect(arrivals(two, 'shop/g')).toEqual([4, 6])
+      expect(world.queue.accepted.map(({ body }) => Number(JSON.parse(body).of.split(' ')[1]))).toEqual([5, 6])
+      expect(states(world, [4, 5, 6])).toEqual(['relayed', 'relayed', 'relayed'])
+    },
+  )
 
   it(
-    'marks no row after a pending one, but stores which destinations have accepted it',
+    'keeps rows pending behind an undelivered row, without resending them to destinations that accepted them',
     proves('crossed-destinations'),
     async () => {
       const { world, two } = crossed()
@@ -400,7 +416,7 @@ describe('a group with several destinations', () => {
     },
   )
 
-  it('makes a refused row dead only after its other destination has accepted it, and after all earlier rows', async () => {
+  it('dead-letters a row that one destination rejects only after the other has received it and all earlier rows', async () => {
     const { world, two } = crossed()
     two.outage = 'AccessDenied'
     world.queue.refuses = ({ body }) => (body.includes('0000000000000002') ? 'InvalidMessageContents' : undefined)
@@ -419,7 +435,7 @@ describe('a group with several destinations', () => {
     expect(states(world, [1, 2, 3])).toEqual(['relayed', 'dead', 'relayed'])
   })
 
-  it('does not wait for a destination that does not answer, and tries it every 30 seconds', async () => {
+  it('stops waiting for an unresponsive destination, and probes it every 30 seconds', async () => {
     const { world, two } = crossed()
     two.before = () => new Promise(() => {})
     const took: number[] = []
@@ -435,7 +451,7 @@ describe('a group with several destinations', () => {
     expect(world.queue.delivered).toHaveLength(20 * 99)
   })
 
-  it('does not read rows for a destination that does not answer, and sends them when it answers again', async () => {
+  it('avoids reading rows for a destination that is down, and sends them after it recovers', async () => {
     const { world, two } = crossed()
     two.outage = 'AccessDenied'
     for (const n of range(1, 1000)) world.store.put(unorderedRow(`k${n}`, { type: 'to.two' }))
@@ -450,7 +466,7 @@ describe('a group with several destinations', () => {
     expect(await world.sweep()).toMatchObject({ relayed: 2000 })
   })
 
-  it('is retried by Lambda only if no destination answered', async () => {
+  it('is retried by Lambda only if every destination in the stream batch is down', async () => {
     const { world, two } = crossed()
     two.outage = 'AccessDenied'
     expect(await world.relay([orderedRow('g', 1, { type: 'to.two' })])).toEqual([numbered(1)])

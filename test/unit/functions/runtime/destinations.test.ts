@@ -12,7 +12,7 @@ const queue: DestinationSetting = {
 }
 const bus: DestinationSetting = { kind: 'event-bus', name: 'audit', busName: 'shop' }
 
-it('creates one publisher, with its given name, for a destination that several routes use', () => {
+it('shares one named publisher between routes that have the same destination', () => {
   const [first, second] = connectRoutes([
     { source: 'shop', to: [queue, bus] },
     { type: ['a', 'b'], to: [queue] },
@@ -23,7 +23,7 @@ it('creates one publisher, with its given name, for a destination that several r
   expect(theirs).toBe(ours)
 })
 
-it('says what to do about a destination that the function does not know, or whose options are wrong', () => {
+it('throws a helpful error for an unknown destination kind or invalid options', () => {
   expect(() => connectRoutes([{ to: [{ kind: 'fax', name: 'news' }] }])).toThrow(/"fax" is not .*createFunctions/)
   expect(() => connectRoutes([{ to: [{ kind: 'sqs', name: 'orders' }] }])).toThrow('queueUrl must be the URL')
   expect(() => connectRoutes([{ to: [{ ...bus, queueUrl: 'q' }] }])).toThrow('"queueUrl" is not an option')

@@ -20,7 +20,10 @@ const onDemand = (MaxReadRequestUnits: number, more = {}) =>
     ...more,
   })
 
-/** Each request takes 10 units. A table without a description may not be described. */
+/**
+ * Creates a rate-limited client over a fake DynamoDB in which each request consumes 10 capacity units. `DescribeTable`
+ * is denied for tables that are not in `tables`.
+ */
 async function open(tables: Record<string, object>, until = 600_000) {
   let now = 0
   const sleep = async (ms: number) => {
@@ -52,14 +55,14 @@ it.each<[string, number, Record<string, object>]>([
   ['more, if a pass would last over a day', 500, { outbox: provisioned(40, { TableSizeBytes: 20 * 8192 * 51_840 }) }],
   ['all it can, if it has no limit', 0, { outbox: onDemand(-1), ledger: provisioned(4) }],
   ['all it can, if it may not be described', 0, { ledger: provisioned(4) }],
-])('the verifier takes from a table %s', async (_, waitMs, tables) => {
+])("of a table's read throughput, the verifier uses %s", async (_, waitMs, tables) => {
   const { scan, now } = await open(tables)
   await scan()
   await scan()
   expect(now()).toBe(waitMs)
 })
 
-it('a read waits at most until the end of the run, and the write of the result does not wait', async () => {
+it('rate limiting never delays a read beyond the deadline, and does not delay writes', async () => {
   const { dynamo, scan, now } = await open({ outbox: provisioned(1), ledger: provisioned(4) }, 15_000)
   const lookUp = () => dynamo.send(new BatchGetItemCommand({ RequestItems: { ledger: { Keys: [] } } }))
   await scan()
@@ -75,7 +78,10 @@ it('a read waits at most until the end of the run, and the write of the result d
 it.each([
   [1000, 10],
   [100_000_000, 200],
-])('beside a slow ledger, a scan of %d rows has pages of %d, so that it ends in time', async (ItemCount, limit) => {
-  const { scan } = await open({ outbox: onDemand(-1, { ItemCount }), ledger: provisioned(5) })
-  expect(await scan()).toBe(limit)
-})
+])(
+  'with a low-capacity ledger table, scans %d outbox rows in pages of %d to finish in time',
+  async (ItemCount, limit) => {
+    const { scan } = await open({ outbox: onDemand(-1, { ItemCount }), ledger: provisioned(5) })
+    expect(await scan()).toBe(limit)
+  },
+)

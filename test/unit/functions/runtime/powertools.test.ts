@@ -15,8 +15,8 @@ function createInstruments(service: string, table: string) {
   return { ...powertools, instrument }
 }
 
-describe('Powertools on middy', () => {
-  it('writes the metrics of an invocation in one line, in the namespace and dimensions of the alarms', async () => {
+describe('the Powertools middleware for middy', () => {
+  it('writes one EMF line per invocation, with the namespace and dimensions that the alarms use', async () => {
     const lines = listenToOutput()
     const { telemetry, instrument } = createInstruments('outbox', 'orders-outbox')
     const handler = instrument(async (event: number) => {
@@ -35,14 +35,14 @@ describe('Powertools on middy', () => {
     ]
     const CloudWatchMetrics = [{ Namespace: 'DynamoDBOutbox', Dimensions: [['service', 'Table']], Metrics }]
     const _aws = { Timestamp: expect.any(Number), CloudWatchMetrics }
-    // Counts add up and are left out if 0. Of a gauge the largest value counts, 0 too.
+    // Counters are summed, and omitted if they are 0. A gauge reports its maximum, even if that is 0.
     const values = { Sent: 3, PendingRows: 0, OldestPendingMs: 7 }
     expect(lines()).toEqual([{ _aws, service: 'outbox', Table: 'orders-outbox', ...values }])
     await handler(1, CONTEXT)
     expect(lines().map(({ Sent }) => Sent)).toEqual([3, 2])
   })
 
-  it('writes logs, but no metrics, in a function of an outbox with metrics: false', async () => {
+  it('writes logs but no metrics if the outbox is deployed with metrics: false', async () => {
     vi.stubEnv(NO_METRICS_VARIABLE, 'true')
     onTestFinished(() => void vi.unstubAllEnvs())
     const lines = listenToOutput()
@@ -54,13 +54,13 @@ describe('Powertools on middy', () => {
     expect(lines()).toMatchObject([{ message: 'late' }])
   })
 
-  it('writes nothing for an invocation that counted nothing', async () => {
+  it('writes nothing if an invocation records no metrics', async () => {
     const lines = listenToOutput()
     await createInstruments('outbox', 't').instrument(async () => 1)({}, CONTEXT)
     expect(lines()).toEqual([])
   })
 
-  it('writes the metrics of an invocation that fails, and lets it fail', async () => {
+  it('flushes the metrics of a failed invocation, and rethrows the error', async () => {
     const lines = listenToOutput()
     const { telemetry, instrument } = createInstruments('outbox', 't')
     const handler = instrument(async () => {
@@ -71,7 +71,7 @@ describe('Powertools on middy', () => {
     expect(lines()).toMatchObject([{ MarkFailed: 1 }])
   })
 
-  it('logs with the request’s id', async () => {
+  it('includes the Lambda request id in logs', async () => {
     const lines = listenToOutput()
     const { logger, instrument } = createInstruments('outbox', 't')
     await instrument(async () => logger.warn('destination did not accept events', { entries: 3 }))({}, CONTEXT)

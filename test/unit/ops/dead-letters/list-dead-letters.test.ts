@@ -17,7 +17,7 @@ describe('failureKind', () => {
     expect(failureKind(one)).not.toBe('')
   })
 
-  it('distinguishes causes, also by their HTTP status', () => {
+  it('distinguishes different errors, including those that differ only in HTTP status', () => {
     const reasons = [
       'upstream answered 404',
       'upstream answered 503.',

@@ -10,7 +10,10 @@ import type {
 import { LEDGER_TABLE } from '../../../../src/table/definition.ts'
 import { streamFilters } from '../../../../src/table/stream-filters.ts'
 
-/** In every finding of these tests, a command is whole, and comes last. */
+/**
+ * Runs the deployment check. Also asserts that any suggested shell command has no placeholders and ends its message, so
+ * that users can paste it.
+ */
 function checkDeployment(deployment: Deployment) {
   const findings = check(deployment)
   for (const { command, shell } of findings) {
@@ -122,7 +125,7 @@ const withDead = (more: Partial<QueueFacts>) => withShop({ deadLetterQueue: queu
 const withHandler = (environment: Record<string, string>) => withShop({ handler: fn('shop-handlers', environment) })
 
 describe('checkDeployment', () => {
-  it('has no findings for what the constructs deploy', () => {
+  it('reports nothing for a deployment that matches the CDK constructs', () => {
     expect(checkDeployment(sound)).toEqual([])
   })
 
@@ -167,7 +170,7 @@ describe('checkDeployment', () => {
     ['hidden variables', { relay: { ...fn('relay'), environmentError: 'AccessDenied' } }, /could not be checked/],
     ['a short retention', withQueue({ retentionSeconds: 345_600 }), /4 days, less than its function assumes/],
     ['a missing alarm', { alarms: sound.alarms.toSpliced(3, 1) }, /MessagesVisible of shop-dead.fifo does not exist/],
-  ])('finds %s', (_, drift, wrong) => {
+  ])('reports %s, without an automatic fix', (_, drift, wrong) => {
     expect(findingOf(drift)).toEqual({ text: expect.stringMatching(wrong), fix: undefined })
   })
 
@@ -187,7 +190,7 @@ describe('checkDeployment', () => {
     ['another filter', { filters: ['{"eventName":["INSERT","MODIFY"]}'] }, /a wrong filter/, FILTER],
     ['a filter that is not JSON', { filters: ['no'] }, /a wrong filter/, FILTER],
     ['a filter for another Region', { filters: [OTHER_REGION] }, /a wrong filter/, FILTER],
-  ])('finds and fixes mappings: %s', (_, facts, wrong, change) => {
+  ])('offers a fix for a misconfigured event source mapping: %s', (_, facts, wrong, change) => {
     const fix = { kind: 'mapping', id: 'uuid-1', change }
     expect(findingOf(withMapping(facts))).toEqual({ text: expect.stringMatching(wrong), fix })
   })
@@ -203,12 +206,12 @@ describe('checkDeployment', () => {
     ['few receives', { redrive: { ...redrive, maxReceiveCount: 3 } }, /after only 3 receives/, REDRIVE],
     ['another dead-letter queue', { redrive: { ...redrive, targetArn: 'x' } }, /to another dead-letter queue/, REDRIVE],
     ['no redrive policy', { redrive: undefined }, /no redrive policy/, REDRIVE],
-  ])('finds and fixes queues: %s', (_, facts, wrong, attributes) => {
+  ])('offers a fix for a misconfigured queue: %s', (_, facts, wrong, attributes) => {
     const fix = { kind: 'queue', url: urlOf('shop.fifo'), attributes }
     expect(findingOf(withQueue(facts))).toEqual({ text: expect.stringMatching(wrong), fix })
   })
 
-  it('finds and fixes a dead-letter queue that keeps messages too short, and a table without TTL', () => {
+  it('offers fixes for a DLQ whose retention is too short, and for a table without TTL', () => {
     const days14 = { kind: 'queue', url: urlOf('shop-dead.fifo'), attributes: { MessageRetentionPeriod: '1209600' } }
     const short = findingOf(withDead({ retentionSeconds: 345_600 }))
     expect(short).toEqual({ text: expect.stringMatching(/for 4 days, less than the 14 days/), fix: days14 })
@@ -217,7 +220,7 @@ describe('checkDeployment', () => {
     expect(kept).toEqual({ text: expect.stringMatching(/has no time to live/), fix: ttl })
   })
 
-  it('accepts more than is needed: longer visibility, more Regions, all attributes in the index', () => {
+  it('accepts settings that exceed the requirements, such as a longer visibility timeout or a full GSI projection', () => {
     const filter = relayFilter('us-east-1') as { dynamodb: { NewImage: { region: { S: string[] } } } }
     filter.dynamodb.NewImage.region.S.push('eu-west-1')
     const generous = {
@@ -241,7 +244,7 @@ describe('checkDeployment', () => {
   })
 })
 
-describe('about consumers and the verifier, doctor', () => {
+describe('when checking consumers and the verifier, doctor', () => {
   const OUTBOX_CONSUMER = JSON.stringify({ LEDGER_TABLE: 'ledger' })
   const [NET, TRUSTS] = [{ OUTBOX_CONSUMER }, { OUTBOX_CONSUMER, OUTBOX_BATCH_ITEM_FAILURES: 'true' }]
   const mapped = (more: Partial<MappingFacts>) => ({ ...mapping(), ...shop.mappings[0], ...more })
@@ -282,7 +285,8 @@ describe('about consumers and the verifier, doctor', () => {
         mappings: [mapped({ reportsFailures: false })],
       }),
     ],
-    // The variable would take away what keeps its events.
+    // Doctor must not suggest OUTBOX_BATCH_ITEM_FAILURES here. The mapping lacks ReportBatchItemFailures, so setting
+    // that variable would lose events.
     ['error', /batch failures: No event is lost/, own(NET, { reportsFailures: false }, { state: 'Disabled' })],
     ['error', /batch failures: No event is lost/, own(NET, { reportsFailures: false })],
     ['advice', /lacks OUTBOX_BATCH_ITEM_FAILURES=true/, own(NET, {})],
@@ -302,7 +306,7 @@ describe('about consumers and the verifier, doctor', () => {
       /ledger has 5 read units/,
       verified(0.5, withShop({ ledger: table('ledger', { indexes: [OPEN], ...load(1e6, 5) }) })),
     ],
-  ])('gives the %s %s', (kind, text, drift) => {
+  ])('reports one finding of kind %s that matches %s', (kind, text, drift) => {
     const findings = checkDeployment({ ...sound, ...drift })
     const said = findings.map((one) => [
       one.advice ? 'advice' : one.severity,
@@ -316,18 +320,18 @@ describe('about consumers and the verifier, doctor', () => {
     [/^change it in your own tool.* next deployment: aws /, own(TRUSTS, { state: 'Disabled' })],
     [/^deploy the function again with your own tool/, own({ ...TRUSTS, LEDGER_TABLE: 'other' }, {})],
     [/^deploy the function again with your own tool/, withShop({ ownFunction: true, handler: undefined })],
-  ])('sends you to the tool that deploys the function: %s', (command, drift) => {
+  ])('tells you to fix a self-deployed function in your own deployment tool: %s', (command, drift) => {
     expect(checkDeployment({ ...sound, ...drift })).toMatchObject([
       { ownFunction: true, command: expect.stringMatching(command) },
     ])
   })
 
-  it('never asks for the second variable alone, because a deployment can undo a fix of the mapping', () => {
+  it('recommends OUTBOX_BATCH_ITEM_FAILURES only together with ReportBatchItemFailures', () => {
     const [finding] = checkDeployment({ ...sound, ...own(NET, {}) })
     expect(finding?.command).toContain('set both ReportBatchItemFailures and OUTBOX_BATCH_ITEM_FAILURES=true')
   })
 
-  it('checks the mapping of a second reader, whose variables it has not read', () => {
+  it('warns of lost events if a second mapping on the queue lacks ReportBatchItemFailures', () => {
     const findings = checkDeployment({ ...sound, ...own(NET, {}, { id: 'second', reportsFailures: false }) })
     expect(findings.map(({ effect }) => effect)).toEqual([
       expect.stringMatching(/^Events are lost, unless/),
@@ -336,7 +340,7 @@ describe('about consumers and the verifier, doctor', () => {
   })
 })
 
-describe('with hints and replicas, doctor', () => {
+describe("with the relay's internal queues and a global table, doctor", () => {
   const filtersOf = (wakeUps: boolean, globalTable: boolean) =>
     streamFilters({ regions: ['eu-west-1', 'us-east-1'], wakeUps, globalTable }).map((one) => JSON.stringify(one))
   const variables = { OUTBOX_HAND_OVER_QUEUE_URL: urlOf('over.fifo'), OUTBOX_WAKE_UP_QUEUE_URL: urlOf('wake') }
@@ -355,12 +359,15 @@ describe('with hints and replicas, doctor', () => {
   const filtered = (filters: string[]) => ({ relayMappings: [over, wake, { ...stream, filters }] })
   const ALL = { FilterCriteria: { Filters: stream.filters.map((Pattern) => ({ Pattern })) } }
 
-  it('finds nothing wrong in a whole deployment', () => expect(checkDeployment(whole)).toEqual([]))
+  it('reports nothing for a correct deployment', () => expect(checkDeployment(whole)).toEqual([]))
 
-  it.each([1, 10])('accepts %i hand-overs in a batch if the mapping has a maximum concurrency', (batchSize) => {
-    const relayMappings = [{ ...over, batchSize, maxConcurrency: 2 }, wake, stream]
-    expect(checkDeployment({ ...whole, relayMappings })).toEqual([])
-  })
+  it.each([1, 10])(
+    'accepts a batch size of %i for the hand-over queue if its mapping has a maximum concurrency',
+    (batchSize) => {
+      const relayMappings = [{ ...over, batchSize, maxConcurrency: 2 }, wake, stream]
+      expect(checkDeployment({ ...whole, relayMappings })).toEqual([])
+    },
+  )
 
   it.each<[string, Partial<Deployment>, object?]>([
     ['queue for wake-ups is not set', { relay: fn('relay', { ...variables, OUTBOX_WAKE_UP_QUEUE_URL: '' }) }],
@@ -375,14 +382,14 @@ describe('with hints and replicas, doctor', () => {
     ['no filter for rows that another Region replaces', filtered(filtersOf(true, false)), ALL],
     ['a stream without old images', withTable({ hasReplicas: true })],
     ['alarm on ReplacedRows', { alarms: whole.alarms.slice(0, -1) }],
-  ])('says "%s"', (text, drift, change) => {
+  ])('reports the misconfiguration "%s"', (text, drift, change) => {
     const findings = checkDeployment({ ...whole, ...drift })
     expect(findings.map(({ resource, wrong }) => `${resource} ${wrong}`)).toEqual([expect.stringContaining(text)])
     expect(findings[0]?.fix).toEqual(change && expect.objectContaining({ change }))
   })
 })
 
-it('a stage with its metrics turned off gets one piece of advice, instead of a problem for each alarm', () => {
+it('reports disabled metrics once as advice, instead of reporting each missing alarm', () => {
   const sweeper = fn('sweeper', { ...sound.sweeper?.environment, POWERTOOLS_METRICS_DISABLED: 'true' })
   const problems = (drift: Partial<Deployment>) => checkDeployment({ ...sound, alarms: [], ...drift })
   expect(problems({ sweeper })).toMatchObject([{ advice: true, wrong: 'has its metrics turned off' }])

@@ -23,13 +23,13 @@ it.each([
   `urn:uuid:${ID}`,
   `{${ID.toUpperCase()}}`,
   ID.replaceAll('-', '\u2011'),
-])('%j means the id, unless an event has exactly this text as its id', (text) => {
+])('tries the pasted text %j verbatim first, and the cleaned-up event id last', (text) => {
   const spellings = spellingsOf(text)
   expect([spellings[0], spellings.at(-1)]).toEqual([text, ID])
 })
 
 it.each([ID, '3fa9c1', 'billing/Order 17.', `billing/${ID}`, `${ID}@0123456789abcdef`, `${ID},${OTHER}`])(
-  '%j has no other spelling',
+  'uses %j verbatim, without cleaned-up alternatives',
   (text) => expect(spellingsOf(text)).toEqual([text]),
 )
 
@@ -43,14 +43,14 @@ it.each([
   ['a/order 1\r\na/order 2', ['a/order 1', 'a/order 2']],
   [`${ID},${OTHER}`, [`${ID},${OTHER}`]],
   ['\uFEFF\r', []],
-])('splits %j', (text, ids) => expect(splitIds(text)).toEqual(ids))
+])('splits the pasted text %j into event ids', (text, ids) => expect(splitIds(text)).toEqual(ids))
 
 it.each([
   [ID, OTHER],
   ['a/order 1', 'a/order 2'],
-])('finds %s and %s in a file in UTF-16', (...ids) => {
+])('extracts the ids %s and %s from a UTF-16 file', (...ids) => {
   const little = Buffer.from(`\uFEFF${ids.join('\r\n')}\r\n`, 'utf16le')
-  // A shell drops the zero bytes, and `readFile` keeps them.
+  // Test with and without UTF-16's NUL bytes, because a shell drops them and `readFile` keeps them.
   for (const text of [little.toString(), Buffer.from(little).swap16().toString()])
     for (const read of [text, text.replaceAll('\0', '')])
       expect(splitIds(read).map((part) => spellingsOf(part).at(-1))).toEqual(ids)

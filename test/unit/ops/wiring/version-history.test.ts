@@ -5,7 +5,10 @@ import { type Recipient, whyUnknown } from '../../../../src/ops/wiring/recipient
 
 const NOW = 1_800_000_000_000
 
-/** Counts how often the check of one event reads a property of a manifest, after a first event was checked. */
+/**
+ * Counts the property reads on a consumer's version manifests while one event is verified. A first, uncounted check
+ * warms the caches.
+ */
 function countReads(versions: number): number {
   let reads = 0
   const handlers = Array.from({ length: 80 }, (_, n) => ({ name: `h${n}`, types: [`t${n}`] }))
@@ -35,7 +38,7 @@ function countReads(versions: number): number {
   return reads
 }
 
-it('checks an event with the same work after 300 versions of a consumer as after one', () => {
+it('verifying an event takes no more manifest reads with 300 consumer versions than with one', () => {
   expect(countReads(300)).toBe(countReads(1))
 })
 

@@ -96,7 +96,7 @@ describe('a canceled transaction', () => {
     ['a number that the caller gave and a key that is not reported', { rows: [chosen, unseen] }],
     ['a duplicate and a cancel that is not reported', { rows: [equal, row('None', undefined, 'cancel')] }],
     ['an engine that returns no old item', { rows: [row(FAILED)] }],
-  ])('reads the rows first: %s', (_, given) => {
+  ])('requires reading the outbox rows to determine the outcome: %s', (_, given) => {
     expect(decideCancellation(cancellation(given))).toEqual({ kind: 'look' })
   })
 })

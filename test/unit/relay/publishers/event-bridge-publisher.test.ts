@@ -59,7 +59,7 @@ describe('createEventBridgePublisher', () => {
     expect([buses.size, delivered.length]).toEqual([1, 1])
   })
 
-  it('refuses unknown options, another client, no bus, and a name that is too long', () => {
+  it('rejects unknown options, a non-EventBridge client, an empty bus name, and an overlong name', () => {
     const { config } = createFakeEventBridge()
     const client = new EventBridgeClient(config)
     expect(() => createEventBridgePublisher({ client, busName: 'b', rule: 'r' } as never)).toThrow('"rule"')
@@ -70,7 +70,7 @@ describe('createEventBridgePublisher', () => {
   })
 })
 
-describe('with the data as detail', () => {
+describe('with detail: "data", the publisher', () => {
   const event = {
     specversion: '1.0',
     id: 'e-1',
@@ -82,7 +82,7 @@ describe('with the data as detail', () => {
   }
   const bodyOf = (data: unknown, more = {}) => JSON.stringify({ ...event, ...more, data })
 
-  it('sends the rest of the event in the resources, and counts its size; consumers get the same event', async () => {
+  it("moves the event's metadata to Resources, counts it in the size, and consumers decode the same event", async () => {
     const { bridge, publisher } = given({}, { detail: 'data' })
     const body = bodyOf({ total: 1.5, odd: '\uFFFE' })
     expect(await publisher.publish([message(1, { body })])).toEqual([{ status: 'accepted' }])
@@ -96,14 +96,14 @@ describe('with the data as detail', () => {
     expect(wrapped?.content).toEqual(direct?.content)
   })
 
-  it('uses the whole body of another program as data', async () => {
+  it('sends the whole body as the Detail if it is not a CloudEvent', async () => {
     const { bridge, publisher } = given({}, { detail: 'data' })
     expect(await publisher.publish([message(1)])).toEqual([{ status: 'accepted' }])
     expect(bridge.delivered).toMatchObject([{ detail: { n: 1 }, resources: [] }])
   })
 
   it(
-    'refuses data that is not an object, and attributes that are too long',
+    'rejects a payload that is not an object, and headers that are too long',
     proves('refused-for-content'),
     async () => {
       const { publisher } = given({}, { detail: 'data' })
@@ -117,7 +117,7 @@ describe('with the data as detail', () => {
   )
 })
 
-describe('a row of another program', () => {
+describe('an outbox row written by another program', () => {
   const foreign = (body: string, more: Partial<OutgoingMessage> = {}): OutgoingMessage => ({
     deduplicationId: 'd',
     groupId: 'g',
@@ -125,7 +125,7 @@ describe('a row of another program', () => {
     ...more,
   })
 
-  it('is sent with the source and type in its body, if the body is a CloudEvent', async () => {
+  it('takes a missing source or type from its CloudEvents body', async () => {
     const { bridge, publisher } = given()
     const body = JSON.stringify({ specversion: '1.0', id: '1', source: 'https://crm/x', type: 'lead', data: {} })
     expect(
@@ -140,7 +140,7 @@ describe('a row of another program', () => {
   })
 
   it(
-    'is refused without a source and a type, and the others of its request are sent',
+    'is rejected if it has no source or type, while the rest of the batch is sent',
     proves('refused-for-content'),
     async () => {
       const { bridge, publisher } = given()
@@ -157,24 +157,28 @@ describe('a row of another program', () => {
   )
 })
 
-describe('the answer of a request', () => {
-  it('is read entry by entry: one without an id or a code was not sent', proves('entry-refused-in-200'), async () => {
-    const { publisher } = given({
-      refuseEntry: ({ Detail }) => (Detail === '{"n":2}' ? { code: 'ThrottlingException' } : undefined),
-    })
-    const outcomes = await publisher.publish([message(1), message(2), message(3)])
-    expect(outcomes).toEqual([
-      { status: 'accepted' },
-      { status: 'failed', reason: 'ThrottlingException' },
-      { status: 'accepted' },
-    ])
-    const cut = createEventBridgePublisher({
-      client: { send: async () => ({ FailedEntryCount: 0, Entries: [{ EventId: 'a' }, {}] }) } as never,
-      busName: 'orders',
-    })
-    const three = await cut.publish([message(1), message(2), message(3)])
-    expect(three.map(({ status }) => status)).toEqual(['accepted', 'failed', 'failed'])
-  })
+describe('PutEvents error handling', () => {
+  it(
+    'checks each entry of the response, and treats an entry without an EventId as failed',
+    proves('entry-refused-in-200'),
+    async () => {
+      const { publisher } = given({
+        refuseEntry: ({ Detail }) => (Detail === '{"n":2}' ? { code: 'ThrottlingException' } : undefined),
+      })
+      const outcomes = await publisher.publish([message(1), message(2), message(3)])
+      expect(outcomes).toEqual([
+        { status: 'accepted' },
+        { status: 'failed', reason: 'ThrottlingException' },
+        { status: 'accepted' },
+      ])
+      const cut = createEventBridgePublisher({
+        client: { send: async () => ({ FailedEntryCount: 0, Entries: [{ EventId: 'a' }, {}] }) } as never,
+        busName: 'orders',
+      })
+      const three = await cut.publish([message(1), message(2), message(3)])
+      expect(three.map(({ status }) => status)).toEqual(['accepted', 'failed', 'failed'])
+    },
+  )
 
   it.each<[string, string, string]>([
     ['MalformedDetail', 'Detail is malformed.', 'refused'],
@@ -191,7 +195,7 @@ describe('the answer of a request', () => {
     ['InternalFailure', 'again', 'failed'],
     ['ThrottlingException', 'slow', 'failed'],
     ['SomethingNew', 'Parameter Detail', 'failed'],
-  ])('an entry with %s (%s) is %s', proves('outage-of-permission'), async (code, text, status) => {
+  ])('classifies the entry error %s (%s) as "%s"', proves('outage-of-permission'), async (code, text, status) => {
     const { publisher } = given({ refuseEntry: () => ({ code, message: text }) })
     expect(await publisher.publish([message(1)])).toMatchObject([{ status }])
   })
@@ -201,7 +205,7 @@ describe('the answer of a request', () => {
     ['[1]', 'no object'],
     ['{"n":9223372036854775808}', 'an integer beyond 64 bits'],
     [`{"n":${'['.repeat(1000)}${']'.repeat(1000)}}`, 'over 1,000 levels'],
-  ])('a body that EventBridge cannot read is refused: %s', proves('refused-for-content'), async (body) => {
+  ])('permanently rejects a body that EventBridge cannot parse: %s', proves('refused-for-content'), async (body) => {
     const { publisher } = given()
     expect(await publisher.publish([message(1, { body }), message(2)])).toEqual([
       { status: 'refused', reason: expect.stringMatching(/^MalformedDetail: the detail must be a JSON object/) },
@@ -209,7 +213,7 @@ describe('the answer of a request', () => {
     ])
   })
 
-  it('a source of AWS itself is an outage: the row waits until its route is fixed', async () => {
+  it('treats a reserved aws.* source as a retryable failure, not as a dead letter', async () => {
     const { publisher } = given()
     expect(await publisher.publish([message(1, { source: 'aws.shop' })])).toEqual([
       { status: 'failed', reason: 'NotAuthorizedForSourceException' },
@@ -222,7 +226,7 @@ describe('the answer of a request', () => {
     [{ code: 'ThrottlingException' }, 'ThrottlingException'],
     [{ code: 'ValidationException', message: "Value 'x' at 'entries.1.member.eventBusName'" }, 'ValidationException'],
   ])(
-    '%j for a whole request counts as an outage for all its entries',
+    'treats the request-level error %j as a retryable failure of all entries',
     proves('outage-of-permission'),
     async (fault, reason) => {
       const { publisher } = given({ failRequest: (action) => (action === 'PutEvents' ? fault : undefined) })
@@ -232,7 +236,7 @@ describe('the answer of a request', () => {
   )
 
   it(
-    'the entries of a request that is too large are sent one by one, and only one that is too large itself is refused',
+    'retries an oversized request entry by entry, and rejects only the oversized entry',
     proves('refused-for-content', 'request-limits'),
     async () => {
       const { bridge, publisher, actions } = given()
@@ -257,36 +261,40 @@ describe('the answer of a request', () => {
       { code: 'InvalidArgument', message: "Parameter Source is not valid. Reason: 'secret' is too long." },
       'InvalidArgument: Parameter Source',
     ],
-  ])('a reason contains the name of the field, but not its value: %j', async (fault, reason) => {
+  ])("includes the invalid field's name in the reason, but not its value: %j", async (fault, reason) => {
     const failRequest = (action: string) => (action === 'PutEvents' ? fault : undefined)
     const { publisher } = given(fault.code === 'InvalidArgument' ? { refuseEntry: () => fault } : { failRequest })
     expect(await publisher.publish([message(1)])).toEqual([{ status: 'refused', reason }])
   })
 
-  it('HTTP 413 means that the entry is too large', async () => {
+  it('treats HTTP 413 for a single entry as a permanent rejection', async () => {
     const { publisher } = given({
       failRequest: (action) => (action === 'PutEvents' ? { code: 'Unknown', status: 413 } : undefined),
     })
     expect(await publisher.publish([message(1)])).toMatchObject([{ status: 'refused' }])
   })
 
-  it('that never comes counts as a failure', async () => {
+  it('treats an aborted request as a retryable failure', async () => {
     const { publisher } = given()
     expect(await publisher.publish([message(1)], AbortSignal.abort())).toMatchObject([{ status: 'failed' }])
   })
 })
 
-describe('a bus that does not exist', () => {
-  it('gets no events, because EventBridge would accept and drop them', proves('outage-of-permission'), async () => {
-    const { bridge, publisher, actions } = given()
-    bridge.buses.clear()
-    expect(await publisher.publish([message(1), message(2)])).toEqual(
-      Array(2).fill({ status: 'failed', reason: 'event bus orders could not be checked: ResourceNotFoundException' }),
-    )
-    expect(actions()).toEqual(['DescribeEventBus'])
-  })
+describe('the check that the event bus exists', () => {
+  it(
+    'prevents sending to a missing bus, because EventBridge would silently drop the events',
+    proves('outage-of-permission'),
+    async () => {
+      const { bridge, publisher, actions } = given()
+      bridge.buses.clear()
+      expect(await publisher.publish([message(1), message(2)])).toEqual(
+        Array(2).fill({ status: 'failed', reason: 'event bus orders could not be checked: ResourceNotFoundException' }),
+      )
+      expect(actions()).toEqual(['DescribeEventBus'])
+    },
+  )
 
-  it('is found at once when it is created', async () => {
+  it('passes as soon as a missing bus has been created', async () => {
     const { bridge, publisher } = given()
     bridge.buses.clear()
     await publisher.publish([message(1)])
@@ -295,7 +303,7 @@ describe('a bus that does not exist', () => {
     expect(bridge.delivered).toHaveLength(1)
   })
 
-  it('is noticed within a minute after it was deleted', async () => {
+  it('detects a deleted bus within a minute', async () => {
     const { bridge, publisher, clock, actions } = given()
     await publisher.publish([message(1)])
     await clock.advance(59_999)
@@ -307,7 +315,7 @@ describe('a bus that does not exist', () => {
     expect(bridge.delivered).toHaveLength(2)
   })
 
-  it('is assumed if the check fails, so nothing is sent', async () => {
+  it('prevents sending if DescribeEventBus is denied', async () => {
     const { publisher, actions } = given({ failRequest: () => ({ code: 'AccessDeniedException' }) })
     expect(await publisher.publish([message(1)])).toEqual([
       { status: 'failed', reason: 'event bus orders could not be checked: AccessDeniedException' },
@@ -315,7 +323,7 @@ describe('a bus that does not exist', () => {
     expect(actions()).toEqual(['DescribeEventBus'])
   })
 
-  it('is not assumed if the bus may be in another account that does not allow the check', async () => {
+  it('ignores AccessDeniedException for a bus ARN, which may belong to another account', async () => {
     const failRequest = (action: string) => (action === 'PutEvents' ? undefined : { code: 'AccessDeniedException' })
     const busName = 'arn:aws:events:eu-west-1:444455556666:event-bus/orders'
     const { publisher, actions } = given({ failRequest }, { busName })
@@ -324,7 +332,7 @@ describe('a bus that does not exist', () => {
     expect(actions()).toEqual(['DescribeEventBus', 'PutEvents', 'PutEvents'])
   })
 
-  it('is checked once for requests that start together', async () => {
+  it('runs only once for concurrent requests', async () => {
     const { bridge, publisher, actions } = given()
     const outcomes = await Promise.all([1, 2, 3].map((n) => publisher.publish([message(n)])))
     expect(outcomes.flat()).toEqual(Array(3).fill({ status: 'accepted' }))

@@ -15,7 +15,7 @@ const message = (n: number, body = `{"n":${n}}`): OutgoingMessage => ({
 type Answer = Partial<SendMessageBatchCommandOutput> | Error
 type Input = { QueueUrl: string; Entries: SendMessageBatchRequestEntry[] }
 
-/** A client that answers as it is told, for the answers that no engine gives. */
+/** Creates a publisher on a stubbed SQS client, to test responses that emulators do not produce. */
 function publisherWith(answer: (entries: SendMessageBatchRequestEntry[]) => Answer, queueUrl = FIFO) {
   const inputs: Input[] = []
   const client = {
@@ -75,7 +75,7 @@ describe('createSqsPublisher', () => {
     ['MissingParameter', 'no', 'failed'],
     ['RequestThrottled', 'slow', 'failed'],
     ['SomethingNew', '', 'failed'],
-  ])('treats a failed entry with %s (%s) as %s', proves('outage-of-permission'), async (code, text, status) => {
+  ])('classifies the entry error %s (%s) as "%s"', proves('outage-of-permission'), async (code, text, status) => {
     const { publisher } = publisherWith(() => ({ Failed: [failed('0', code, text)] }))
     expect(await publisher.publish([message(0)])).toMatchObject([{ status }])
   })
@@ -89,7 +89,7 @@ describe('createSqsPublisher', () => {
     'InvalidAddress',
     'ServiceUnavailable',
   ])(
-    'treats %s for a whole request as an outage for all its entries, and does not try again',
+    'reports a request-level %s as a retryable failure of all entries, after a single request',
     proves('outage-of-permission'),
     async (name) => {
       const { publisher, inputs } = publisherWith(() => awsError(name))
@@ -102,7 +102,7 @@ describe('createSqsPublisher', () => {
   )
 
   it.each(['BatchRequestTooLong', 'InvalidParameterValueException', 'InvalidMessageContents'])(
-    'sends the entries one by one after %s, so that only the bad one is refused',
+    'retries the entries individually after %s, so that only the invalid entry is rejected',
     proves('refused-for-content'),
     async (name) => {
       const { publisher, inputs } = publisherWith((entries) => {
@@ -116,13 +116,13 @@ describe('createSqsPublisher', () => {
     },
   )
 
-  it('sends the group to a standard queue, or the source of an event without a group, so that no group delays the others', async () => {
+  it("sets MessageGroupId for fair queuing on a standard queue: the event's group, or else its source", async () => {
     const { publisher, inputs } = publisherWith(
       (entries) => ({ Successful: sent(entries) as never }),
       'https://sqs/1/orders',
     )
     const alone = { ...message(1), groupId: 'd1', deduplicationId: 'd1-r2' }
-    // Another program's row has no source, or one that SQS refuses as a group.
+    // A row written by another program may have no source, or a source that is not a valid MessageGroupId.
     await publisher.publish([message(0), { ...alone, source: 'shop' }, alone, { ...alone, source: 'größe 1' }])
     const groups = inputs[0]?.Entries.map(({ MessageGroupId }) => MessageGroupId)
     expect(groups).toEqual(['g/0#:', 'shop', undefined, undefined])
@@ -130,7 +130,7 @@ describe('createSqsPublisher', () => {
   })
 
   it(
-    'sends the handlers of a replay in its only attribute, and counts its size',
+    'sends replay metadata in one message attribute, and includes it in the message size',
     proves('few-attributes'),
     async () => {
       const { publisher, inputs } = publisherWith((entries) => ({ Successful: sent(entries) as never }))
@@ -144,7 +144,7 @@ describe('createSqsPublisher', () => {
     },
   )
 
-  it('refuses unknown options, and a name that is too long', () => {
+  it('rejects unknown options, and a name that is too long', () => {
     const client = { send: async () => ({}) } as never
     expect(() => createSqsPublisher({ client, queueUrl: FIFO, delay: 5 } as never)).toThrow('"delay"')
     expect(() => createSqsPublisher({ client, queueUrl: FIFO, name: 'n'.repeat(65) })).toThrow('1 to 64')

@@ -36,7 +36,7 @@ describe('a sweep of very many rows', () => {
       for (const n of range(1, LONG)) world.store.put(orderedRow('g', n, { created: dayAgo + n }))
       let sweeps = 0
       for (; pending(world).length > 0 && sweeps < 20; sweeps += 1) {
-        // The queue takes a bit more than half of the group in a minute.
+        // Set the queue's latency so that a one-minute sweep can send a little more than half of the group.
         const ms = 100_000 / LONG
         world.queue.before = () => world.clock.sleep(ms)
         expect(await driven(world.clock, sweep(beginRun(world.deps, MINUTE), REGION, world.store), ms)).toMatchObject({
@@ -51,7 +51,7 @@ describe('a sweep of very many rows', () => {
     },
   )
 
-  it('does not delay other rows because of a long group', async () => {
+  it("does not let one group's long backlog starve other rows", async () => {
     const world = createRelayWorld()
     for (const n of range(1, 2000)) world.store.put(orderedRow('long', n, { created: dayAgo }))
     for (const n of range(1, 3000)) world.store.put(unorderedRow(`k${n}`, { created: dayAgo + 1 }))

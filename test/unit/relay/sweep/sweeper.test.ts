@@ -36,7 +36,7 @@ describe('the sweeper', () => {
   })
 
   it(
-    'sends a row again if the relay crashed before it marked the row, without a second effect',
+    'resends a row that the relay sent but did not mark as relayed, and the queue deduplicates it',
     proves('relay-dies-before-marking'),
     async () => {
       const world = createRelayWorld()
@@ -52,7 +52,7 @@ describe('the sweeper', () => {
     },
   )
 
-  it('sends a row at once if the clock of its writer is hours ahead, even if many others are pending', async () => {
+  it("sends a row immediately if its producer's clock was hours ahead, even among many pending rows", async () => {
     const world = createRelayWorld()
     const far = world.clock.now() + 9 * HOUR
     const one = unorderedRow('far', { due: far, shard: 'p#07' })
@@ -80,7 +80,7 @@ describe('the sweeper', () => {
 describe('events with `deliverAt`', () => {
   const waiting = (key: string, due: number, extra = {}) => unorderedRow(key, { due, shard: 't#3', ...extra })
 
-  it('are sent at their time during the run, and do not count as pending before', async () => {
+  it('are sent on time if they become due during a sweep, and are not counted as pending before that', async () => {
     const world = createRelayWorld()
     const now = world.clock.now()
     const rows = [waiting('missed', now - HOUR), waiting('soon', now + 40_000), waiting('later', now + 2 * MINUTE)]
@@ -94,7 +94,7 @@ describe('events with `deliverAt`', () => {
     expect(rows.map((row) => stateOf(world.store.get(keyOfRow(row))))).toEqual(['relayed', 'relayed', 'pending'])
   })
 
-  it('become pending at their time, even if no destination answers', async () => {
+  it('become pending when they are due, even if the destination is down', async () => {
     const world = createRelayWorld()
     world.queue.outage = 'ServiceUnavailable'
     for (const n of range(1, 20)) world.store.put(waiting(`k${n}`, world.clock.now() + n))
@@ -106,18 +106,19 @@ describe('events with `deliverAt`', () => {
   })
 })
 
-describe('groups in a sweep', () => {
-  it('start at the lowest pending row, even if the index shows only a later one', async () => {
+describe('for an ordered group, the sweeper', () => {
+  it('starts at the lowest pending sequence number, even if a later row comes first in the GSI', async () => {
     const world = createRelayWorld()
     for (const n of range(1, 4)) world.store.put(relayedRow(orderedRow('g', n)))
-    // The clock of the writer of 5 to 7 was ahead: their due comes later than that of row 9. Number 8 was never used.
+    // The producer of rows 5 to 7 had a clock that was ahead, so they are due later than row 9. Sequence number 8 was
+    // never used.
     for (const n of range(5, 7)) world.store.put(orderedRow('g', n, { created: world.clock.now() + HOUR }))
     world.store.put(orderedRow('g', 9, { created: dayAgo }))
     await world.sweep()
     expect(arrivals(world.queue, 'shop/g')).toEqual([5, 6, 7, 9])
   })
 
-  it('start with an early row that was redriven, and skip the relayed rows after it', async () => {
+  it('sends an old redriven row first, without reading all the relayed rows after it', async () => {
     const world = createRelayWorld()
     for (const n of range(1, 3000)) world.store.put(relayedRow(orderedRow('g', n)))
     world.store.put(orderedRow('g', 40, { created: dayAgo, redrives: 1 }))
@@ -171,7 +172,7 @@ describe('the sweeper, with a backlog or an outage,', () => {
     },
   )
 
-  it('continues in the next minute after it was killed', proves('sweeper-killed'), async () => {
+  it('delivers the remaining rows in the next run after it was killed', proves('sweeper-killed'), async () => {
     const world = createRelayWorld()
     for (const n of range(1, 300)) world.store.put(unorderedRow(`k${n}`, { created: dayAgo }))
     for (const n of range(1, 40)) world.store.put(orderedRow('g', n, { created: dayAgo }))
@@ -194,7 +195,7 @@ describe('the sweeper, with a backlog or an outage,', () => {
     expect(arrivals(world.queue, 'shop/g')).toEqual(range(1, 40))
   })
 
-  it('stops near the end of its time and says so; the next run continues', async () => {
+  it('stops before its timeout and reports timeIsUp, and the next run sends the rest', async () => {
     const world = createRelayWorld()
     for (const n of range(1, 2000)) world.store.put(unorderedRow(`k${n}`, { created: dayAgo }))
     world.queue.before = () => world.clock.sleep(2000)
@@ -206,7 +207,7 @@ describe('the sweeper, with a backlog or an outage,', () => {
     expect(pending(world)).toBe(0)
   })
 
-  it('starts with another shard each minute, so that rows that keep failing cannot delay all others', async () => {
+  it('starts at a different shard each minute, so that failing rows cannot starve the others', async () => {
     const world = createRelayWorld()
     const poison = range(1, 30).map((n) => unorderedRow(`bad${n}`, { created: dayAgo, shard: 'p#00', type: 'bad' }))
     for (const row of [
@@ -223,7 +224,7 @@ describe('the sweeper, with a backlog or an outage,', () => {
   })
 
   it(
-    'keeps the order with several relays and sweepers at once, and the queue removes the duplicates',
+    'preserves the order when several relays and sweepers run concurrently',
     proves('many-relays-at-once'),
     async () => {
       const world = createRelayWorld()
@@ -246,9 +247,9 @@ describe('the sweeper, with a backlog or an outage,', () => {
   )
 })
 
-describe('the report of the sweeper', () => {
+describe("the sweeper's report", () => {
   it(
-    'has the number of pending rows and the age of the oldest one, which starts again after a redrive',
+    "includes the pending row count and the oldest row's age, counting a redriven row from its redrive",
     proves('oldest-pending-age'),
     async () => {
       const world = createRelayWorld()
@@ -264,7 +265,7 @@ describe('the report of the sweeper', () => {
     },
   )
 
-  it('has the number of dead rows in the first run, and then every 15 minutes', async () => {
+  it('includes the dead row count in the first run, and then every 15 minutes', async () => {
     const world = createRelayWorld()
     for (const n of range(1, 3)) world.store.put(deadRow(unorderedRow(`k${n}`)))
     expect(await world.sweep()).toMatchObject({ deadTotal: 3 })
@@ -276,7 +277,7 @@ describe('the report of the sweeper', () => {
     expect(await world.sweep()).toMatchObject({ deadTotal: 3 })
   })
 
-  it('is also written as a heartbeat that is in no index and never expires', async () => {
+  it('is stored as a heartbeat item without GSI keys or a TTL', async () => {
     const world = createRelayWorld()
     await world.sweep()
     const beat = world.store.get({ pk: HEARTBEAT_PK, sk: REGION })

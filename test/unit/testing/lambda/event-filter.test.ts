@@ -38,7 +38,7 @@ describe('event filter', () => {
     expect(matchesFilter(record, [])).toBe(true)
   })
 
-  it('refuses a rule that it does not support', () => {
+  it('rejects an unsupported filter operator', () => {
     const pattern = { dynamodb: { NewImage: { due: { N: [{ numeric: ['>', 5] }] } } } }
     expect(() => checkFilter(pattern as unknown as FilterPattern)).toThrow('filter.dynamodb.NewImage.due.N')
   })

@@ -16,8 +16,8 @@ function setup(handler: LambdaHandler<object>, options: FunctionOptions = {}) {
 
 const forever = () => new Promise(() => {})
 
-describe('a local function', () => {
-  it('passes copies of event and response, converted to JSON and back', async () => {
+describe('an emulated Lambda function', () => {
+  it('passes the event and the response through JSON serialization', async () => {
     const event = { n: 1 }
     const { target } = setup((given: { n?: number }) => {
       given.n = 2
@@ -37,7 +37,7 @@ describe('a local function', () => {
     expect(await target.invoke({ Records: [] })).toEqual({ status: 'ok', response: null })
   })
 
-  it('counts down the remaining time by its clock, and ends the invocation at the timeout', async () => {
+  it('counts down getRemainingTimeInMillis on the injected clock, and ends the invocation at the timeout', async () => {
     let left = () => Number.NaN
     const handler = (_: object, { getRemainingTimeInMillis }: LambdaContext) => {
       left = getRemainingTimeInMillis
@@ -55,7 +55,7 @@ describe('a local function', () => {
     expect(clock.sleepers()).toBe(0)
   })
 
-  it('returns the error of a handler, and leaves no timer', async () => {
+  it("returns the handler's error, and clears its timeout timer", async () => {
     const { clock, target } = setup(() => {
       throw new TypeError('bad')
     })

@@ -17,7 +17,10 @@ type Options = QueueSettings & {
   readonly concurrency?: number
 }
 
-/** The first letter of a body is its group, and its message's id is made of it. */
+/**
+ * Starts an emulated queue, function and event source mapping. For each message, `send` uses the body's first character
+ * as the message group, and `id-<body>` as the message id.
+ */
 function start(options: Options, handler: LambdaHandler<SqsEvent> = () => undefined) {
   const { fifo = true, maxReceiveCount = 1000, concurrency = 1000, ...settings } = options
   const clock = createManualClock()
@@ -41,7 +44,7 @@ function start(options: Options, handler: LambdaHandler<SqsEvent> = () => undefi
   const left = () => queue.depth().visible + queue.depth().invisible
   end = async () => {
     const stopping = source.stop()
-    // A handler may still be waiting for its time.
+    // A handler may still be sleeping on the manual clock, so advance it to let `stop` finish.
     await clock.advance(10 * VISIBILITY)
     await stopping
   }
@@ -54,13 +57,15 @@ const failing = (...bodies: string[]) => ({
 const bad = () => {
   throw new Error('bad')
 }
-/** A handler that does these things in turn, and nothing from then on. */
+/**
+ * Creates a handler that delegates each invocation to the next of `handlers`, and does nothing once they are used up.
+ */
 const inTurn = (...handlers: LambdaHandler<SqsEvent>[]): LambdaHandler<SqsEvent> => {
   return (event, context) => handlers.shift()?.(event, context)
 }
 
-describe('a queue event source', () => {
-  it('passes several messages of several groups in order, and deletes them', async () => {
+describe('an emulated SQS event source mapping', () => {
+  it('batches messages from several groups in FIFO order, and deletes them on success', async () => {
     const run = start({})
     run.send('a1', 'b1', 'a2', 'a3')
     await run.clock.advance(0)
@@ -69,7 +74,7 @@ describe('a queue event source', () => {
     expect(run.source.pending()).toEqual([])
   })
 
-  it('passes records in the same form as Lambda', async () => {
+  it("delivers records in Lambda's SQS event format", async () => {
     const events: SqsEvent[] = []
     const run = start({}, (event) => void events.push(event))
     run.send('a1')
@@ -86,7 +91,7 @@ describe('a queue event source', () => {
     expect(events).toMatchObject([{ Records: [record] }])
   })
 
-  it('never has a group in two batches at the same time', async () => {
+  it('never processes a message group in two batches concurrently', async () => {
     const run = start({ batchSize: 1 }, (_, context) => run.clock.sleep(context.getRemainingTimeInMillis() / 2))
     run.send('a1', 'a2', 'b1')
     await run.clock.advance(0)
@@ -104,7 +109,7 @@ describe('a queue event source', () => {
     expect(run.batches).toHaveLength(3)
   })
 
-  it('deletes all messages except those in a partial batch response, which come back after their visibility timeout', async () => {
+  it('redelivers only the batch item failures, after their visibility timeout', async () => {
     const answer = inTurn(() => failing('a2', 'a3'))
     const run = start({ reportBatchItemFailures: true }, answer)
     run.send('a1', 'a2', 'a3', 'b1')
@@ -118,7 +123,7 @@ describe('a queue event source', () => {
     expect(run.left()).toBe(0)
   })
 
-  it('keeps the whole batch if the handler throws an error or times out', async () => {
+  it('redelivers the whole batch if the handler throws or times out', async () => {
     const never = () => new Promise(() => {})
     const run = start({}, inTurn(bad, never))
     run.send('a1', 'a2')
@@ -128,7 +133,7 @@ describe('a queue event source', () => {
     expect(run.left()).toBe(0)
   })
 
-  it('cannot delete a FIFO message if its visibility timeout ended while the handler was running', async () => {
+  it('redelivers a FIFO message whose visibility timeout expires while the handler is running', async () => {
     const outlive = ({ Records: [record] }: SqsEvent) => {
       run.queue.changeVisibility(record?.receiptHandle ?? '', 5000)
       return run.clock.sleep(20_000)
@@ -140,7 +145,7 @@ describe('a queue event source', () => {
     expect(run.left()).toBe(0)
   })
 
-  it('moves a message to the dead-letter queue after its last receive, and continues with the group', async () => {
+  it('moves a message to the DLQ after maxReceiveCount, and continues with its group', async () => {
     const run = start({ batchSize: 1, maxReceiveCount: 2 }, ({ Records }) => {
       if (Records.some(({ body }) => body === 'a1')) throw new Error('bad')
     })
@@ -160,7 +165,7 @@ describe('a queue event source', () => {
     expect(run.dead.depth().visible).toBe(1)
   })
 
-  it('runs a throttled batch as soon as it can, after a single receive', async () => {
+  it('runs a throttled batch once concurrency is available, without raising its receive count', async () => {
     const counts: string[] = []
     const run = start({ concurrency: 0 }, ({ Records }) => {
       counts.push(...Records.map(({ attributes }) => attributes.ApproximateReceiveCount))
@@ -180,7 +185,7 @@ describe('a queue event source', () => {
     expect(run.left()).toBe(0)
   })
 
-  it('handles messages of a standard queue independently, and collects them for its window', async () => {
+  it('batches standard queue messages during the batching window, and keeps only the failed message', async () => {
     const run = start({ fifo: false, windowMs: 2000, reportBatchItemFailures: true }, () => failing('a1'))
     run.send('a1')
     await run.clock.advance(1000)
@@ -191,7 +196,8 @@ describe('a queue event source', () => {
   })
 
   it('misses no message that becomes visible during a receive', async () => {
-    // Time runs by 2,000 ms between two looks of the machine's clock: the moment of showing falls between any two lines.
+    // This clock advances 2,000 ms per real millisecond, so the message can become visible between any two statements
+    // of the poller.
     const clock = scaledClock({ speed: 2000, origin: Date.now() })
     const queue = createQueueRegistry(clock).create('queue.fifo', { VisibilityTimeout: '43200' })
     let calls = 0

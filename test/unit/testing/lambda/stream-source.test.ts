@@ -22,7 +22,7 @@ afterEach(async () => {
 
 type Settings = StreamSettings & { timeoutMs?: number; read?: () => Promise<RawStreamRecord[]> }
 
-/** A source on a stream in memory. Records the keys of each batch. */
+/** Starts an emulated event source mapping on an in-memory stream, and records the item keys of each batch. */
 function start(settings: Settings, handler: LambdaHandler<StreamEvent> = () => undefined) {
   const batches: string[][] = []
   const discarded: DiscardedRecords[] = []
@@ -63,7 +63,7 @@ const keyOf = ({ dynamodb }: StreamRecord) => (dynamodb.Keys['pk'] as { S: strin
 const failing = (...records: readonly (StreamRecord | undefined)[]) => ({
   batchItemFailures: records.map((record) => ({ itemIdentifier: record?.dynamodb.SequenceNumber })),
 })
-/** A handler that answers so the first time, and well from then on. */
+/** Creates a handler that delegates its first invocation to `answer`, and succeeds on all later ones. */
 const firstly = (answer: LambdaHandler<StreamEvent>): LambdaHandler<StreamEvent> => {
   let calls = 0
   return (event, context) => (++calls === 1 ? answer(event, context) : undefined)
@@ -75,7 +75,7 @@ const failsFor =
     if (Records.map(keyOf).includes(key)) throw new Error('cannot')
   }
 
-describe('a stream event source', () => {
+describe('an emulated DynamoDB Streams event source mapping', () => {
   const done = () => undefined
   const faults = (records: StreamRecord[]) => {
     const kept = records.filter((record) => keyOf(record) !== 'b')
@@ -112,7 +112,7 @@ describe('a stream event source', () => {
     for (const { condition } of run.discarded) expect(condition).toBe('RetryAttemptsExhausted')
   })
 
-  it('passes records in the same form as Lambda, with the time of the local clock', async () => {
+  it("delivers records in Lambda's event format, with timestamps from the emulated clock", async () => {
     const records: StreamRecord[] = []
     const run = start({}, ({ Records }) => void records.push(...Records))
     const before = clock.now()
@@ -129,7 +129,7 @@ describe('a stream event source', () => {
     expect((records[0]?.dynamodb.ApproximateCreationDateTime ?? 0) * 1000).toBeGreaterThanOrEqual(before - 1000)
   })
 
-  it('collects a batch for its window', async () => {
+  it('collects records into one batch during the batching window', async () => {
     const run = start({ windowMs: 10_000 })
     run.push('a')
     await waitFor(() => run.source.pending().length > 0)
@@ -138,7 +138,7 @@ describe('a stream event source', () => {
     expect(run.batches).toEqual([['a', 'b']])
   })
 
-  it('retries a throttled batch, and does not count that', async () => {
+  it('retries a throttled batch without counting it against maxRetries', async () => {
     const run = start({ maxRetries: 0 })
     run.source.function.setConcurrency(0)
     run.push('a')
@@ -157,7 +157,7 @@ describe('a stream event source', () => {
     expect(run.batches.length).toBeGreaterThan(1)
   })
 
-  it('with a parallelization factor, keeps the order of each item, and runs other items at the same time', async () => {
+  it('processes all records in concurrent batches with a parallelization factor', async () => {
     let most = 0
     const run = start({ parallelization: 4, batchSize: 5 }, async () => {
       most = Math.max(most, run.source.function.running())
@@ -169,7 +169,7 @@ describe('a stream event source', () => {
     expect(most).toBeGreaterThan(1)
   })
 
-  it('continues after an error of the stream, and reports the error until then', async () => {
+  it('reports a stream read error while it lasts, and then recovers', async () => {
     let broken = true
     const read = async (): Promise<RawStreamRecord[]> => {
       if (broken) throw new Error('stream is away')
@@ -184,7 +184,7 @@ describe('a stream event source', () => {
   })
 })
 
-it('reads less often if the engine is slow', async () => {
+it('polls the stream less often if the DynamoDB emulator is slow', async () => {
   const begun: number[] = []
   const read = async (): Promise<RawStreamRecord[]> => {
     begun.push(performance.now())
@@ -194,6 +194,6 @@ it('reads less often if the engine is slow', async () => {
   start({ read })
   await waitFor(() => begun.length > 3)
   const gaps = begun.slice(1).map((at, n) => at - (begun[n] ?? at))
-  // A timer may fire a millisecond early, twice in a gap.
+  // Allow some tolerance: each interval includes two timers, and each can fire a millisecond early.
   expect(Math.min(...gaps)).toBeGreaterThan(5 * 20 - 10)
 })

@@ -3,7 +3,7 @@ import { GetQueueAttributesCommand } from '@aws-sdk/client-sqs'
 import { describe, expect, it } from 'vitest'
 import { createFakeDynamo, createFakeSqs, createManualClock } from '../../../../src/testing/index.ts'
 
-describe('the counts of a queue', () => {
+describe('the approximate message counts of a fake SQS queue', () => {
   const setUp = () => {
     const clock = createManualClock()
     const { client, queue, queueUrl } = createFakeSqs({ clock })
@@ -22,7 +22,7 @@ describe('the counts of a queue', () => {
     expect(await counts()).toEqual([1, 0])
   })
 
-  it('show each change only after the lag, while messages can be received at once', async () => {
+  it('reflect changes only after the configured lag, although messages can be received immediately', async () => {
     const { clock, queue, counts, send } = setUp()
     queue.setCountLag(60_000)
     send('a')
@@ -35,7 +35,7 @@ describe('the counts of a queue', () => {
     expect(await counts()).toEqual([0, 1])
   })
 
-  it('stay too high after a purge, until the lag is ended', async () => {
+  it('stay stale after a purge, until the lag is set to 0', async () => {
     const { queue, counts, send } = setUp()
     send('a')
     queue.setCountLag(60_000)
@@ -45,12 +45,12 @@ describe('the counts of a queue', () => {
     expect(await counts()).toEqual([0, 0])
   })
 
-  it.each([-1, Number.NaN])('refuse a lag of %d', (ms) => {
+  it.each([-1, Number.NaN])('cannot be configured with the invalid lag %d', (ms) => {
     expect(() => setUp().queue.setCountLag(ms)).toThrow('0 or more')
   })
 })
 
-it('a single statement is refused with code and message, and the others of its batch are applied', async () => {
+it('the fake DynamoDB can fail one PartiQL statement while applying the rest of its batch', async () => {
   const { client, table } = createFakeDynamo({
     failPart: (_action, _part, statement) =>
       statement?.Statement?.includes('"ledger"') ? { code: 'AccessDenied', message: 'not authorized' } : undefined,
@@ -64,7 +64,7 @@ it('a single statement is refused with code and message, and the others of its b
   expect([table('ledger').items().length, table('outbox').items().length]).toEqual([0, 1])
 })
 
-it('an index cannot be read until it is active', async () => {
+it('the fake DynamoDB rejects queries on a GSI until it is active', async () => {
   const { client, table, outboxTable: TableName } = createFakeDynamo()
   const query = () =>
     client.send(

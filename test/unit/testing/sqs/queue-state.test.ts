@@ -3,7 +3,10 @@ import { createManualClock } from '../../../../src/testing/clocks.ts'
 import { createQueueRegistry } from '../../../../src/testing/sqs/local-queue.ts'
 import { createQueueState, type StoredMessage } from '../../../../src/testing/sqs/queue-state.ts'
 
-/** What `queue-source.test.ts` and the contract of SQS do not show of a queue. */
+/**
+ * Creates a fake queue with three messages, to test the behavior that `queue-source.test.ts` and the SQS contract tests
+ * do not cover.
+ */
 function start(name = 'queue.fifo') {
   const clock = createManualClock()
   const queue = createQueueRegistry(clock).create(name, { VisibilityTimeout: '30' })
@@ -12,7 +15,7 @@ function start(name = 'queue.fifo') {
   return { clock, queue, bodies: () => queue.receive(10).map(({ body }) => body) }
 }
 
-it('a group is blocked from its first hidden message on, and the visible messages before it are delivered', async () => {
+it('an in-flight message blocks the later messages of its FIFO group, but not earlier visible ones', async () => {
   const { clock, queue, bodies } = start()
   const [a1, a2] = queue.receive(3)
   queue.accept({ MessageBody: 'a3', MessageGroupId: 'a' })
@@ -26,21 +29,21 @@ it('a group is blocked from its first hidden message on, and the visible message
   expect(bodies()).toEqual(['a1', 'a2', 'a3'])
 })
 
-it('a group that becomes visible again comes after groups that were never received', async () => {
+it('a message group that becomes visible again is delivered after groups that were never received', async () => {
   const { clock, queue, bodies } = start()
   queue.receive(1)
   await clock.advance(30_000)
   expect(bodies()).toEqual(['b1', 'a1', 'a2'])
 })
 
-it('a purge forgets the deduplication ids', () => {
+it('a purge clears the deduplication ids', () => {
   const { queue, bodies } = start()
   queue.purge()
   queue.accept({ MessageBody: 'again', MessageGroupId: 'a', MessageDeduplicationId: 'a1' })
   expect(bodies()).toEqual(['again'])
 })
 
-it('a standard queue hides a message again after its visibility timeout has ended', async () => {
+it("a standard queue allows changing a message's visibility after its visibility timeout has expired", async () => {
   const { clock, queue, bodies } = start('queue')
   const [a1] = queue.receive(1)
   await clock.advance(30_000)
@@ -60,7 +63,7 @@ it('a receipt handle expires with the visibility timeout, and a later receive do
   isExpired()
 })
 
-it('a message can be hidden for at most twelve hours', async () => {
+it('the visibility timeout cannot extend beyond twelve hours after the receive', async () => {
   const { clock, queue } = start()
   const handle = queue.receive(1)[0]?.handle ?? ''
   await clock.advance(1)
@@ -77,7 +80,7 @@ it('a delayed message does not block the messages before it', () => {
   expect(queue.depth()).toEqual({ visible: 0, invisible: 0, delayed: 0 })
 })
 
-it('messages of a standard queue are independent, and an old handle can still delete them', async () => {
+it('a standard queue does not block message groups, and accepts a delete after the visibility timeout', async () => {
   const { clock, queue, bodies } = start('queue')
   const [a1] = queue.receive(1)
   expect(bodies()).toEqual(['b1', 'a2'])
@@ -86,7 +89,7 @@ it('messages of a standard queue are independent, and an old handle can still de
   expect(queue.depth()).toEqual({ visible: 2, invisible: 0, delayed: 0 })
 })
 
-it('messages are deleted when a retention that was set ends, whether they are hidden or visible', async () => {
+it('deletes both visible and in-flight messages after MessageRetentionPeriod', async () => {
   const { clock, queue, bodies } = start()
   queue.setAttributes({ MessageRetentionPeriod: '60' })
   const [a1] = queue.receive(1, 3_600_000)
@@ -99,13 +102,13 @@ it('messages are deleted when a retention that was set ends, whether they are hi
   expect(bodies()).toEqual(['a3'])
 })
 
-it('without a retention that was set, a test can skip weeks', async () => {
+it('messages do not expire unless MessageRetentionPeriod is set explicitly', async () => {
   const { clock, bodies } = start()
   await clock.advance(40 * 86_400_000)
   expect(bodies()).toEqual(['a1', 'a2', 'b1'])
 })
 
-it('a poller learns of a message that became visible after its receive, also if somebody has counted since', async () => {
+it('nextVisibleAt reports a message that became visible since the last receive, even after a call to depth()', async () => {
   const { clock, queue } = start()
   queue.receive(3)
   const since = clock.now()
@@ -118,7 +121,7 @@ it.each([
   ['visible', 0, 1000],
   ['hidden', 5000, 1000],
   ['in one group', 0, 1],
-])('a wake does not look at a backlog that is %s', (_, visibleAt, groups) => {
+])('receiving one message does not scan a backlog that is %s', (_, visibleAt, groups) => {
   const state = createQueueState({ fifo: true })
   const seen = new Set<object>()
   const watched: ProxyHandler<StoredMessage> = {
