@@ -1,5 +1,5 @@
+import { hash } from 'node:crypto'
 import { isText } from '../base/options.ts'
-import { sha256 } from '../event/event.ts'
 import { type ConsumerOutline, handlerNames } from './declaration.ts'
 
 /** Maps each handler name to the event types that it subscribes to or emits: `{ 'shipping/ship': ['order.paid'] }`. */
@@ -39,7 +39,7 @@ export function declaredHash(outline: ConsumerOutline): string | undefined {
 /** A STORED FORMAT: deployed SSM parameters contain it. It does not depend on the order of handlers and types. */
 export function hashOfTypes(outline: ConsumerOutline): string {
   const takes = byHandler(outline, ({ types }) => types)
-  return sha256(JSON.stringify(takes, Object.keys(takes).sort())).slice(0, 10)
+  return hash('sha256', JSON.stringify(takes, Object.keys(takes).sort()), 'hex').slice(0, 10)
 }
 
 /** Like {@link declaredTypes} for `emits`, if there is room left. Undefined if no handler declares a type. */
