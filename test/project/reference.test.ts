@@ -72,7 +72,7 @@ it('every type of this package that appears in a signature or table is documente
 
 it('the API reference omits deprecated functions, constants and properties', () => {
   // Exclude the `note` property of a redrive's outcome, which is the only `note` that is not deprecated.
-  const others = renewed.replace('| `note?` | `string` | Why it was kept. |', '')
+  const others = renewed.replace('| `note?` | `string` | The reason, if `outcome` is `kept`. |', '')
   expect(
     others.match(
       /runPullWorker|redriveMessages|RELAY_FILTER|PlainDestination|Pulling|FormerMembers|^\| `(?:pull|note)\??` /gm,
