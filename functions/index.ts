@@ -9,6 +9,14 @@ export type { Destinations }
  * the file that you pass to `TransactionalOutbox` as `entry`.
  *
  * Throws `INVALID_SETTING` if an environment variable that the construct sets is missing or invalid.
+ *
+ * @example
+ * import { createFunctions } from 'dynamodb-outbox/functions'
+ * import type { Publisher } from 'dynamodb-outbox/relay'
+ *
+ * // Receives the settings that your destination's bind() returns, with kind: 'sns'.
+ * declare function createSnsPublisher(settings: { name: string; topicArn: string }): Publisher
+ * export const { relay, sweeper } = createFunctions({ sns: createSnsPublisher })
  */
 export function createFunctions(destinations: Destinations): { readonly relay: Relay; readonly sweeper: Sweeper } {
   const { options, onMiddy } = relayFromEnvironment(destinations)

@@ -16,6 +16,12 @@ export type Middleware = Readonly<
  * still receives all metrics.
  *
  * @example
+ * import middy from '@middy/core'
+ * import { createConsumer, type Handler } from 'dynamodb-outbox/consumer'
+ * import { instrumentConsumer } from 'dynamodb-outbox/middy'
+ *
+ * declare const handlers: Handler[]
+ * const consumer = createConsumer({ name: 'shipping', handlers })
  * export const handler = middy(consumer, { timeoutEarlyInMillis: 0 }).use(instrumentConsumer())
  */
 export function instrumentConsumer(): Middleware

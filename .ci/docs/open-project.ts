@@ -48,7 +48,8 @@ export function openProject() {
     /** The text of a tag in the comment, such as `@deprecated`. Undefined if there is no such tag. */
     tagOf: (symbol: TypeSymbol, tag: string): string | undefined => {
       const found = symbol.getJsDocTags(checker).find(({ name }) => name === tag)
-      return found && (found.text ?? '').replace(/\s+/g, ' ')
+      const text = found && (found.text ?? '')
+      return tag === 'example' ? text?.trim() : text?.replace(/\s+/g, ' ')
     },
 
     /** The type that `name` means where `place` is declared. */

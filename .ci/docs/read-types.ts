@@ -19,6 +19,8 @@ export type Subject = {
   readonly kind: 'function' | 'type' | 'constant'
   readonly name: string
   readonly about: string
+  /** The code of its `@example` tag. */
+  readonly example: string | undefined
   /** The signatures of a function, the definition of a type without members, or the parameters of a generic type. */
   readonly code: readonly Code[]
   /** The options of a function, or the members of a type. */
@@ -192,7 +194,7 @@ export function readTypes({ checker, exportsOf, declarationsOf, tagOf, resolve, 
   const readSubject = (symbol: TypeSymbol): Subject => {
     const { name } = symbol
     const empty = { code: [], members: [], optionTypes: [], methods: [] }
-    const subject = { id: remember(symbol), name, about: aboutOf(symbol), ...empty }
+    const subject = { id: remember(symbol), name, about: aboutOf(symbol), example: tagOf(symbol, 'example'), ...empty }
     if (symbol.flags & SymbolFlags.Variable && !isFunction(symbol)) return { ...subject, kind: 'constant' }
     if (!isFunction(symbol)) return { ...subject, kind: 'type', ...readType(symbol) }
     const isClass = (symbol.flags & SymbolFlags.Class) !== 0

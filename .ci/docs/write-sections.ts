@@ -10,6 +10,11 @@ const isLink = ({ text, uses }: Code): boolean => uses.length === 1 && !/[({]/.t
 
 const fieldName = ({ name, initial }: Member): string => (initial === 'required' ? name : `${name}?`)
 
+const requiredFirst = (members: readonly Member[]): readonly Member[] => [
+  ...members.filter(({ initial }) => initial === 'required'),
+  ...members.filter(({ initial }) => initial !== 'required'),
+]
+
 /** Writes the section of each subject. */
 export function createWriter({ sections, targets }: Layout) {
   const { common, divide } = findRepeats(sections)
@@ -22,13 +27,18 @@ export function createWriter({ sections, targets }: Layout) {
   const writeOptions = (members: readonly Member[], file: string): string =>
     writeRows(
       ['option', 'type', 'default', 'what it does'],
-      members.map(({ name, type, initial, about }) => [quote(name), writeType(type, file), initial, about]),
+      requiredFirst(members).map(({ name, type, initial, about }) => [
+        quote(name),
+        writeType(type, file),
+        initial,
+        about,
+      ]),
     )
 
   /** Neighbors of one type that need no comment share a row. */
   const writeFields = (members: readonly Member[], file: string): string => {
     const rows: [names: string, type: string, about: string][] = []
-    for (const member of members) {
+    for (const member of requiredFirst(members)) {
       const { initial } = member
       const about =
         initial === '' || initial === 'required' ? member.about : `${member.about} Default: ${initial}.`.trim()
@@ -42,7 +52,9 @@ export function createWriter({ sections, targets }: Layout) {
   const writeSection = (section: Section, note: string): readonly string[] => {
     const { file, kind, code, methods } = section
     const names = (members: readonly Member[]) =>
-      members.map((one) => quote(kind === 'function' ? one.name : fieldName(one))).join(', ')
+      requiredFirst(members)
+        .map((one) => quote(kind === 'function' ? one.name : fieldName(one)))
+        .join(', ')
     const { own, shared, like } = divide(section)
     const unlinked = [...code, ...[...own, ...methods].map(({ type }) => type).filter((type) => !isLink(type))]
     const used = [...new Set(unlinked.flatMap(({ uses }) => uses))]
@@ -53,6 +65,7 @@ export function createWriter({ sections, targets }: Layout) {
       `### ${section.heading}`,
       code.length === 0 ? '' : fence('typescript', code.map(({ text }) => text).join('\n')),
       `${section.about} ${note}`.trim(),
+      section.example === undefined ? '' : fence('typescript', section.example),
       kind === 'function' ? writeOptions(own, file) : writeFields(own, file),
       [
         like === undefined

@@ -163,6 +163,18 @@ const SHARED_LEDGER =
 /**
  * Connects your function to a queue. Creates the queue, its dead-letter queue, a ledger table and alarms. It can be in
  * another stack or account than the outbox. Throws `INVALID_SETTING` if settings do not fit together.
+ *
+ * @example
+ * import type { Stack } from 'aws-cdk-lib'
+ * import type { IFunction } from 'aws-cdk-lib/aws-lambda'
+ * import { OutboxConsumer, SqsDestination, type TransactionalOutbox } from 'dynamodb-outbox/cdk'
+ *
+ * declare const outbox: TransactionalOutbox
+ * declare const shippingStack: Stack
+ * declare const handler: IFunction
+ *
+ * const consumer = new OutboxConsumer(shippingStack, 'Consumer', { handler })
+ * outbox.addRoute({ source: 'shop', to: new SqsDestination(consumer.queue, { name: 'shipping' }) })
  */
 export class OutboxConsumer extends Construct {
   readonly queue: IQueue

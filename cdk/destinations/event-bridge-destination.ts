@@ -18,6 +18,14 @@ const OPTIONS = { name: true, detail: true } satisfies Record<keyof EventBridgeD
 /**
  * Sends events to a classic event bus, which does not keep their order. A bus in another account must allow
  * `events:PutEvents`.
+ *
+ * @example
+ * import type { IEventBus } from 'aws-cdk-lib/aws-events'
+ * import { EventBridgeDestination, type TransactionalOutbox } from 'dynamodb-outbox/cdk'
+ *
+ * declare const outbox: TransactionalOutbox
+ * declare const bus: IEventBus
+ * outbox.addRoute({ source: 'shop', type: ['order.placed'], to: new EventBridgeDestination(bus) })
  */
 export class EventBridgeDestination extends ResourceDestination<IEventBus> {
   private readonly detail: 'event' | 'data'

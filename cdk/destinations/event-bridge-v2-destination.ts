@@ -21,6 +21,13 @@ type EventBusV2 = IConstruct & { readonly attrEventBusArn: string }
  * Sends events to an EventBridge V2 custom event bus, given as a `CfnEventBus` from `aws-eventsv2` or as an ARN. The
  * bus's FIFO subscribers receive each group's events in order. A bus in another account must allow
  * `events:PutRawEvents`.
+ *
+ * @example
+ * import { EventBridgeV2Destination, type TransactionalOutbox } from 'dynamodb-outbox/cdk'
+ *
+ * declare const outbox: TransactionalOutbox
+ * declare const busArn: string
+ * outbox.addRoute({ source: 'shop', to: new EventBridgeV2Destination(busArn) })
  */
 export class EventBridgeV2Destination implements OutboxDestination {
   private readonly busArn: string

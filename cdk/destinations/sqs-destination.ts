@@ -10,6 +10,14 @@ import { type DestinationProps, ResourceDestination } from './routes.ts'
 /**
  * Sends events to an SQS queue. A FIFO queue delivers each group's events in order. A standard queue does not, but
  * there a busy group does not delay other groups.
+ *
+ * @example
+ * import type { IQueue } from 'aws-cdk-lib/aws-sqs'
+ * import { SqsDestination, type TransactionalOutbox } from 'dynamodb-outbox/cdk'
+ *
+ * declare const outbox: TransactionalOutbox
+ * declare const queue: IQueue
+ * outbox.addRoute({ source: 'shop', to: new SqsDestination(queue) })
  */
 export class SqsDestination extends ResourceDestination<IQueue> {
   constructor(queue: IQueue, props?: DestinationProps)

@@ -46,6 +46,20 @@ import { createVerifier } from './verifier.ts'
 /**
  * Creates the outbox table and two functions. The relay sends the events, and the sweeper sends those that the relay
  * has missed. Throws `INVALID_SETTING` if settings do not fit together. Wrong routes are reported at synthesis.
+ *
+ * @example
+ * import type { Stack } from 'aws-cdk-lib'
+ * import type { IFunction } from 'aws-cdk-lib/aws-lambda'
+ * import { type ConsumerDeclaration, TransactionalOutbox } from 'dynamodb-outbox/cdk'
+ *
+ * declare const stack: Stack
+ * declare const placeOrder: IFunction
+ * declare const shipOrder: IFunction
+ * declare const shipping: ConsumerDeclaration // the options that shipOrder passes to createConsumer
+ *
+ * const outbox = new TransactionalOutbox(stack, 'Outbox')
+ * outbox.addProducer(placeOrder)
+ * outbox.addConsumer('Shipping', { handler: shipOrder, consumer: shipping })
  */
 export class TransactionalOutbox extends OutboxBase {
   readonly table: ITable

@@ -110,7 +110,20 @@ export class OutboxError extends Error {
   }
 }
 
-/** Returns whether an error comes from this package, and has this `code` if you give one. */
+/**
+ * Returns whether an error comes from this package, and has this `code` if you give one.
+ *
+ * @example
+ * import { createOutbox, isOutboxError } from 'dynamodb-outbox'
+ *
+ * const Put = { TableName: 'users', Item: { id: 'u-1' }, ConditionExpression: 'attribute_not_exists(id)' }
+ * try {
+ *   await createOutbox().transact({ writes: [{ Put }], events: [{ source: 'users', type: 'user.created', data: {} }] })
+ * } catch (error) {
+ *   if (!isOutboxError(error, 'CONDITION_FAILED')) throw error
+ *   console.log('The user already exists, so no event was written')
+ * }
+ */
 export function isOutboxError(error: unknown, code?: ErrorCode): error is OutboxError {
   return propertyOf(error, 'name') === 'OutboxError' && (code === undefined || propertyOf(error, 'code') === code)
 }
@@ -130,6 +143,13 @@ export function propertyOf(thrown: unknown, member: string): unknown {
  * message is stored with it, so do not include personal data.
  *
  * The message is truncated to 512 bytes.
+ *
+ * @example
+ * import { on, permanentError } from 'dynamodb-outbox/consumer'
+ *
+ * export const ship = on('order.placed', 'ship', ({ key }) => {
+ *   if (key === undefined) throw permanentError('The event has no order id') // a retry cannot fix this
+ * })
  */
 export function permanentError(message: string, cause?: unknown): OutboxError {
   return new OutboxError('PERMANENT', message, { cause })

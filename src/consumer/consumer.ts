@@ -125,6 +125,13 @@ export type Consumer = (event: SqsEvent, context: LambdaContext) => Promise<Batc
  * with an error that names it. The invocation also fails if the event does not come from SQS, or if a message needs a
  * retry while `OUTBOX_CONSUMER` is set without `OUTBOX_BATCH_ITEM_FAILURES`. If the queue or the ledger is down, the
  * messages stay in the queue, and no attempt is used up.
+ *
+ * @example
+ * import { createConsumer, on } from 'dynamodb-outbox/consumer'
+ *
+ * const ship = on('order.placed', 'ship', (_event, ctx) => ctx.logger.info('shipped'))
+ * export const shipping = { name: 'shipping', handlers: [ship] } // also pass this to addConsumer in CDK
+ * export const handler = createConsumer(shipping)
  */
 export function createConsumer(given: ConsumerOptions): Consumer {
   markConsumer()

@@ -38,6 +38,13 @@ const ADVICE = Symbol.for('dynamodb-outbox.advice')
  *
  * The outbox stores the data as you pass it, and warns about properties that the schema strips. The handler receives
  * the schema's output.
+ *
+ * @example
+ * import { createOutbox, defineEvent } from 'dynamodb-outbox'
+ * import { z } from 'zod'
+ *
+ * const OrderPlaced = defineEvent({ type: 'order.placed', schema: z.object({ total: z.number() }) })
+ * await createOutbox().transact({ events: [OrderPlaced.create({ source: 'shop', data: { total: 20 } })] })
  */
 export function defineEvent<const Type extends string, Schema extends StandardSchema>(definition: {
   readonly type: Type

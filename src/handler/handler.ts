@@ -107,6 +107,16 @@ export type HandleFunction<Handling extends Event = Event> = (event: Handling, c
  * Creates a handler for one or more types of events: `on(type, name, handle, options)`. If you pass a definition of
  * `defineEvent` as the type, the data is checked first. Keep the name stable, because the ledger deduplicates by it.
  * After a rename, past events are not sent again, but one that is redelivered runs a second time.
+ *
+ * @example
+ * import { on } from 'dynamodb-outbox/consumer'
+ *
+ * export const ship = on(
+ *   'order.placed',
+ *   'ship',
+ *   (event, ctx) => ctx.commit([{ Put: { TableName: 'shipments', Item: { id: event.id } } }]),
+ *   { maxAttempts: 5, timeoutSeconds: 10 },
+ * )
  */
 export function on<const What extends Handled>(
   events: What | readonly What[],
@@ -231,6 +241,17 @@ export type HandlerContext = {
    * Throws `CONDITION_FAILED` (the handler may commit again, or return), `EVENT_CONFLICT`, `CLAIM_LOST`,
    * `TRANSACTION_BUSY`, `UNAVAILABLE`, `OUTCOME_UNKNOWN`. After the last four, the event is retried later, and no
    * attempt is used up.
+   *
+   * @example
+   * import { on } from 'dynamodb-outbox/consumer'
+   *
+   * const events = [{ source: 'shipping', type: 'order.shipped', data: {} }]
+   * export const ship = on(
+   *   'order.placed',
+   *   'ship',
+   *   ({ id }, ctx) => ctx.commit([{ Put: { TableName: 'shipments', Item: { id } } }], { events }),
+   *   { emits: ['order.shipped'] },
+   * )
    */
   readonly commit: Commit
   /** The `next` value that the previous page of work passed to `ctx.commit`. Undefined on the first page. */

@@ -123,6 +123,15 @@ export type OnceOutcome<Result> =
  *
  * The same event never runs twice at the same time. Throws only for invalid options. If the ledger is unavailable, it
  * returns the status `later`.
+ *
+ * @example
+ * import { createLedger, processOnce } from 'dynamodb-outbox/consumer'
+ *
+ * const options = { consumer: 'webhooks', handler: 'record-payment', eventId: 'evt-17' }
+ * const { status } = await processOnce(createLedger(), options, (ctx) =>
+ *   ctx.commit([{ Put: { TableName: 'payments', Item: { id: 'evt-17' } } }]),
+ * )
+ * export const mayAcknowledge = status === 'handled' || status === 'duplicate'
  */
 export async function processOnce<Result>(
   ledger: Ledger,

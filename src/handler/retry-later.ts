@@ -31,7 +31,13 @@ const UNIX = { seconds: 1e9, ms: 1e12 }
  * event comes back later, and no attempt is used up. Later events of its group wait behind it.
  *
  * @example
- * if (response.status === 503) throw retryLater({ seconds: response.headers.get('Retry-After'), all: true })
+ * import { on, retryLater } from 'dynamodb-outbox/consumer'
+ *
+ * export const notify = on('order.placed', 'notify', async (_event, { signal }) => {
+ *   const response = await fetch('https://api.example.com/notify', { method: 'POST', signal })
+ *   if (response.status === 503) throw retryLater({ seconds: response.headers.get('Retry-After'), all: true })
+ *   if (!response.ok) throw new Error(`The API responded with ${response.status}`)
+ * })
  */
 export function retryLater(options: RetryLaterOptions = {}): Error {
   checkOptions('retryLater', options, OPTIONS)

@@ -68,6 +68,13 @@ const TABLE_NAME = /^[A-Za-z0-9_.-]{3,255}$/
  *
  * The ledger table must be in the account and Region of the tables that your handlers write to. `ctx.commit` takes
  * plain values by default, or AttributeValues if you pass a `client`.
+ *
+ * @example
+ * import { createConsumer, createLedger, type Handler } from 'dynamodb-outbox/consumer'
+ *
+ * declare const handlers: Handler[]
+ * const ledger = createLedger({ tableName: 'shipping-ledger' })
+ * export const handler = createConsumer({ name: 'shipping', handlers, ledger })
  */
 export function createLedger(options: LedgerOptions = {}): Ledger & FormerMembers {
   markConsumer()

@@ -86,7 +86,21 @@ export type PublisherOptions = {
 
 const OPTIONS = { name: true, maxBytes: true, send: true } satisfies Record<keyof PublisherOptions, true>
 
-/** Creates a custom destination, for a service that accepts one event per request. */
+/**
+ * Creates a custom destination, for a service that accepts one event per request.
+ *
+ * @example
+ * import { createPublisher } from 'dynamodb-outbox/relay'
+ *
+ * export const webhook = createPublisher({
+ *   name: 'webhook',
+ *   send: async ({ body }, signal) => {
+ *     const response = await fetch('https://api.example.com/events', { method: 'POST', body, signal })
+ *     if (!response.ok) throw new Error(`The webhook responded with ${response.status}`)
+ *     return { status: 'accepted' }
+ *   },
+ * })
+ */
 export function createPublisher(options: PublisherOptions): Publisher {
   checkOptionsLeniently('createPublisher', options, OPTIONS)
   const { name, maxBytes = Number.POSITIVE_INFINITY, send } = options

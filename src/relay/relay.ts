@@ -29,6 +29,17 @@ export type Relay = (event: StreamEvent, context?: InvocationContext) => Promise
  * Events that it cannot send stay in the table for the sweeper. An invocation runs until the function's timeout, but
  * for at most 2 minutes, and starts no new work in its last 5 s. Invalid options throw immediately, when you create the
  * handler.
+ *
+ * @example
+ * import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
+ * import { createRelay, type Publisher } from 'dynamodb-outbox/relay'
+ *
+ * declare const shippingQueue: Publisher
+ * export const handler = createRelay({
+ *   client: new DynamoDBClient(),
+ *   tableName: 'outbox',
+ *   routes: [{ source: 'shop', to: shippingQueue }],
+ * })
  */
 export function createRelay(options: RelayOptions): Relay {
   return relayOn(wireRelay('createRelay', options))

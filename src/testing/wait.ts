@@ -28,6 +28,12 @@ type Watched = {
 /**
  * Polls `probe` until it returns a value other than false or undefined, and returns that value. Throws `TIMED_OUT`
  * after the timeout. The `describe` option returns what you were waiting for, for the error message.
+ *
+ * @example
+ * import { waitFor } from 'dynamodb-outbox/testing'
+ *
+ * declare const sentMails: string[]
+ * await waitFor(() => sentMails.length === 2)
  */
 export async function waitFor<Value>(
   probe: () => Promise<Value | false | undefined> | Value | false | undefined,

@@ -74,7 +74,21 @@ const TABLE = { option: 'tableName', variable: VARIABLES.outboxTable, example: '
 const CLAIM_OPTIONS = { limit: true } as const
 const LIMIT = { min: 1, max: 100, default: 10, unit: 'events' }
 
-/** Creates a claimer for your own loop. It works like {@link runWorker}. Throws `INVALID_SETTING` for wrong options. */
+/**
+ * Creates a claimer for your own loop. It works like {@link runWorker}. Throws `INVALID_SETTING` for wrong options.
+ *
+ * @example
+ * import { createClaimer } from 'dynamodb-outbox/worker'
+ *
+ * declare function upload(data: unknown): Promise<void>
+ * const claimer = createClaimer({ consumer: 'export', handler: 'upload', source: 'shop' })
+ * for (const { event, acknowledge, fail } of await claimer.claim({ limit: 10 })) {
+ *   await upload(event.data).then(
+ *     () => acknowledge(),
+ *     (error) => fail(String(error)),
+ *   )
+ * }
+ */
 export function createClaimer(options: ClaimerOptions): Claimer {
   checkOptions('createClaimer', options, OPTIONS)
   if (options.tableName == null) return withVariable(TABLE, (tableName) => createClaimer({ ...options, tableName }))

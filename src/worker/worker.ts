@@ -85,6 +85,15 @@ const MAX_DOUBLINGS = 14
  *
  * Attempts, retries and order work as in `createConsumer`. During an outage, it waits and tries again. It only rejects
  * with `INVALID_SETTING`, at the start.
+ *
+ * @example
+ * import { on } from 'dynamodb-outbox/consumer'
+ * import { runWorker } from 'dynamodb-outbox/worker'
+ *
+ * const stop = new AbortController()
+ * process.once('SIGTERM', () => stop.abort())
+ * const sendReceipt = on('order.placed', 'send-receipt', (_event, ctx) => ctx.logger.info('sent'))
+ * await runWorker({ name: 'mail', source: 'shop', handlers: [sendReceipt], signal: stop.signal })
  */
 export async function runWorker(options: WorkerOptions): Promise<void> {
   checkOptions('runWorker', options, OPTIONS)

@@ -55,8 +55,26 @@ it("each entry point's page documents its main exports first, in the order of it
   }
 })
 
+it('every main function and construct has an @example that uses it', () => {
+  const main = ENTRY_PAGES.flatMap(({ first }) => first.map(([name]) => name))
+  const callable = main.filter((name) => /^[a-z]/.test(name) || sources.includes(`export class ${name} `))
+  expect(callable.length).toBeGreaterThan(20)
+  for (const name of callable) expect(sectionOf(name), name).toMatch(new RegExp(`^import .*\\b${name}\\b`, 'm'))
+})
+
+it('the API reference lists required options first', () => {
+  const tables = found(renewed, /^\| option \|.*\n.*\n((?:\|.*\n)+)/gm)
+  expect(tables.length).toBeGreaterThan(20)
+  for (const table of tables) {
+    const isOptional = table.split('\n').map((row) => !row.includes('| required |'))
+    expect(isOptional, table).toEqual(isOptional.toSorted())
+  }
+})
+
 it('every type of this package that appears in a signature or table is documented', () => {
-  const signatures = found(renewed, /^```typescript\n(.*?)^```$/gms).map((code) => code.replace(/\/\/.*/g, ''))
+  const signatures = found(renewed, /^```typescript\n(?!import )(.*?)^```$/gms).map((code) =>
+    code.replace(/\/\/.*/g, ''),
+  )
   const cells = found(renewed, /^\| `[^|]*\| \[?`(.*?)`/gm)
   const named = new Set(found([...signatures, ...cells].join().replace(/'.*?'/g, ''), /\b([A-Z]\w+)\b(?!\??:)/g))
   const declared = new Set(found(sources, /^(?:export )?(?:type|(?:abstract )?class) (\w+)/gm))

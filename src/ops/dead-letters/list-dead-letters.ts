@@ -73,6 +73,12 @@ const DEFAULT_PAGE = 100
  * Without `limit`, it lists everything, and needs two requests for ten messages in a queue. With `limit`, it reads about
  * one page, and the queues only after the last stored dead letter. Throws `INVALID_SETTING`, and errors of the AWS SDK
  * unchanged.
+ *
+ * @example
+ * import { type OutboxSystem, listDeadLetters } from 'dynamodb-outbox/ops'
+ *
+ * declare const system: OutboxSystem
+ * console.log(await listDeadLetters(system, { select: { handler: 'shipping/ship' } }))
  */
 export async function listDeadLetters(system: OutboxSystem, options: DeadLetterOptions = {}): Promise<DeadLetters> {
   const checked = checkSystem('listDeadLetters', system)

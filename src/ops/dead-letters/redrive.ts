@@ -141,6 +141,13 @@ export type RedriveSummary = MaybeUnchecked &
  * dead letters.
  *
  * Throws `INVALID_SETTING`, and AWS SDK errors unchanged. Events sent before an error stay sent.
+ *
+ * @example
+ * import { type OutboxSystem, redrive } from 'dynamodb-outbox/ops'
+ *
+ * declare const system: OutboxSystem
+ * const { done, kept } = await redrive(system, { select: { handler: 'shipping/ship' }, by: 'night-job' })
+ * console.log(`${done} sent again, ${kept} left`)
  */
 export async function redrive(system: OutboxSystem, options: RedriveOptions & RenameOptions): Promise<RedriveSummary> {
   checkOptions('redrive', options, { ...OPTIONS, as: true })

@@ -54,6 +54,12 @@ export type PauseReport = KnownNames & {
  *
  * Throws `INVALID_SETTING` for invalid options, or for an unknown handler if the consumer's `handlers` are declared.
  * Throws AWS SDK errors unchanged.
+ *
+ * @example
+ * import { type OutboxSystem, pause } from 'dynamodb-outbox/ops'
+ *
+ * declare const system: OutboxSystem
+ * await pause(system, { name: 'billing/charge-card', by: 'on-call' })
  */
 export async function pause(system: OutboxSystem, options: PauseOptions): Promise<PauseReport> {
   checkOptions('pause', options, PAUSE)

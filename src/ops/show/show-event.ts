@@ -101,6 +101,13 @@ export type EventView = MaybeUnchecked &
  * cannot receive those messages.
  *
  * Throws `INVALID_SETTING`, and AWS SDK errors unchanged.
+ *
+ * @example
+ * import { type OutboxSystem, showEvent } from 'dynamodb-outbox/ops'
+ *
+ * declare const system: OutboxSystem
+ * const event = await showEvent(system, { source: 'shop', key: 'placed/o-1' })
+ * console.log(event ?? 'No such event')
  */
 export async function showEvent(
   system: OutboxSystem,

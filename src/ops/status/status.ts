@@ -47,6 +47,13 @@ const CONCURRENT_SHARDS = 16
  * drain, it reads up to 100 of its groups. While a standard queue has messages in flight, it also checks one scan page
  * of the outbox table. Throws `INVALID_SETTING`, and passes DynamoDB errors through. A queue that cannot be read is
  * reported in the result, and does not fail the call.
+ *
+ * @example
+ * import { type OutboxSystem, readStatus } from 'dynamodb-outbox/ops'
+ *
+ * declare const system: OutboxSystem
+ * const { concerns } = await readStatus(system)
+ * for (const { text } of concerns) console.log(text)
  */
 export async function readStatus(system: OutboxSystem): Promise<OutboxStatus & Required<Pick<OutboxStatus, 'pull'>>> {
   return asResult(await readNotedStatus(system))

@@ -90,6 +90,13 @@ const NEEDS_SCAN = '`verify` reads the whole table. Set `onEstimate`: it gets th
  *
  * Throws `INVALID_SETTING`, `INVALID_USE` without `onEstimate`, and `UNAVAILABLE` if a queue does not respond. AWS SDK
  * errors are passed through.
+ *
+ * @example
+ * import { type OutboxSystem, verify } from 'dynamodb-outbox/ops'
+ *
+ * declare const system: OutboxSystem
+ * const { ok } = await verify(system, {})
+ * if (!ok) process.exitCode = 1
  */
 export async function verify(outbox: OutboxSystem, options: VerifyOptions): Promise<VerifyResult> {
   const system = checkSystem('verify', outbox)

@@ -103,6 +103,16 @@ export type Outbox<Write = ClientWrite> = Committer & {
    * Conflicts and throttling are retried for about 5 s. After `INVALID_EVENT`, `INVALID_TRANSACTION`,
    * `EVENT_CONFLICT`, `CONDITION_FAILED`, `TRANSACTION_BUSY` and `UNAVAILABLE`, nothing was written. After
    * `OUTCOME_UNKNOWN`, it may have been.
+   *
+   * @example
+   * import { createOutbox } from 'dynamodb-outbox'
+   *
+   * const { duplicate } = await createOutbox().transact({
+   *   writes: [{ Put: { TableName: 'orders', Item: { id: 'o-1' } } }],
+   *   // `key` makes a repeated call write nothing. `group` keeps one customer's events in order.
+   *   events: [{ source: 'shop', type: 'order.placed', key: 'placed/o-1', group: 'c-7', data: {} }],
+   * })
+   * if (duplicate) console.log('This order was already placed')
    */
   transact<Given>(transaction: Transaction<Write | Untyped<Given>> & TransactOptions): Promise<TransactResult>
   /**
@@ -147,6 +157,15 @@ const TABLE = { option: 'tableName', example: 'outbox-table', synchronous: ['pul
  * Creates an outbox, which writes your data and events in one transaction. On Lambda, it needs no options. If the
  * environment variable `OUTBOX_TABLE` is not set yet, the outbox reads it on first use, and fails if it is still
  * missing.
+ *
+ * @example
+ * import { createOutbox } from 'dynamodb-outbox'
+ *
+ * const outbox = createOutbox() // reads the table name from OUTBOX_TABLE
+ * await outbox.transact({
+ *   writes: [{ Put: { TableName: 'orders', Item: { id: 'o-1' } } }],
+ *   events: [{ source: 'shop', type: 'order.placed', data: { orderId: 'o-1' } }],
+ * })
  */
 export function createOutbox(options: OutboxOptions & { readonly client: object }): Outbox<AttributeWrite> & Pulling
 export function createOutbox(options?: OutboxOptions & { readonly client?: never }): Outbox<DocumentWrite> & Pulling

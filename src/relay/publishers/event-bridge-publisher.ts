@@ -66,6 +66,13 @@ const OPTIONS = {
  *
  * A bus can also deliver duplicates, so its consumers need the ledger to drop them. EventBridge accepts and silently
  * drops events for a bus that does not exist, so the publisher checks every minute that the bus exists.
+ *
+ * @example
+ * import { EventBridgeClient } from '@aws-sdk/client-eventbridge'
+ * import { createEventBridgePublisher } from 'dynamodb-outbox/event-bridge'
+ *
+ * const bus = createEventBridgePublisher({ client: new EventBridgeClient(), busName: 'shop' })
+ * export const route = { source: 'shop', type: ['order.placed'], to: bus }
  */
 export function createEventBridgePublisher(options: EventBridgePublisherOptions): Publisher {
   checkOptions('createEventBridgePublisher', options, OPTIONS)

@@ -38,6 +38,13 @@ const OPTIONS = { client: true, queueUrl: true, name: true } satisfies Record<ke
 /**
  * Sends events to an SQS queue. A FIFO queue keeps each group in order. A standard queue does not, but uses SQS fair
  * queuing so that a busy group does not delay other groups.
+ *
+ * @example
+ * import { SQSClient } from '@aws-sdk/client-sqs'
+ * import { createSqsPublisher } from 'dynamodb-outbox/relay'
+ *
+ * const queueUrl = 'https://sqs.us-east-1.amazonaws.com/111111111111/shipping.fifo'
+ * export const route = { source: 'shop', to: createSqsPublisher({ client: new SQSClient(), queueUrl }) }
  */
 export function createSqsPublisher(options: SqsPublisherOptions): Publisher {
   checkOptions('createSqsPublisher', options, OPTIONS)

@@ -40,6 +40,17 @@ export type Sweeper = (event?: unknown, context?: InvocationContext) => Promise<
  * It starts no new work in the last 5 s before the function's timeout. Concurrent invocations are safe. The handler
  * throws `UNAVAILABLE` if it could not read the whole index of pending rows. Invalid options throw immediately, when
  * you create the handler.
+ *
+ * @example
+ * import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
+ * import { createSweeper, type Publisher } from 'dynamodb-outbox/relay'
+ *
+ * declare const shippingQueue: Publisher
+ * export const handler = createSweeper({
+ *   client: new DynamoDBClient(),
+ *   tableName: 'outbox',
+ *   routes: [{ source: 'shop', to: shippingQueue }],
+ * })
  */
 export function createSweeper(options: RelayOptions): Sweeper {
   const wire = wireRelay('createSweeper', options)

@@ -109,6 +109,18 @@ const OPTIONS = {
  * Starts DynamoDB and SQS on free ports of 127.0.0.1, and creates an outbox table and a ledger table. Call `stop` at
  * the end, or use `await using` (Node 24). You can start several at the same time. Throws `ENGINE_MISSING` if no
  * DynamoDB engine is installed.
+ *
+ * @example
+ * import { createOutbox } from 'dynamodb-outbox'
+ * import { on } from 'dynamodb-outbox/consumer'
+ * import { startLocalAws } from 'dynamodb-outbox/testing'
+ *
+ * const aws = await startLocalAws()
+ * Object.assign(process.env, aws.env)
+ * await aws.deliverTo({ name: 'shipping', handlers: [on('order.placed', 'ship', () => console.log('Shipped'))] })
+ * await createOutbox().transact({ events: [{ source: 'shop', type: 'order.placed', data: {} }] })
+ * await aws.idle()
+ * await aws.stop()
  */
 export async function startLocalAws(options: LocalAwsOptions = {}): Promise<LocalAws> {
   checkOptions('startLocalAws', options, OPTIONS)

@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process'
-import { mkdir, mkdtemp, readFile, writeFile } from 'node:fs/promises'
+import { glob, mkdir, mkdtemp, readFile, writeFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { beforeAll, expect, inject, it } from 'vitest'
 import { ENTRIES, readBlocks, readPages } from '../../support/pages.ts'
@@ -13,6 +13,7 @@ const RECIPE = /^```diff\n \/\/ [\w.-]+\n/m
 const PAGES = new Map([...(await readPages())].filter(([, text]) => /^```ts$/m.test(text) || RECIPE.test(text)))
 PAGES.delete('CONTRIBUTING.md')
 
+let examples = 0
 let folder: string
 let errors: readonly string[]
 
@@ -20,6 +21,7 @@ let errors: readonly string[]
 beforeAll(async () => {
   folder = await mkdtemp(join(inject('testFiles'), 'docs-'))
   for (const [page, text] of PAGES) await writeProject(page, text)
+  await writeExamples()
   await writeFile(join(folder, 'tsconfig.json'), JSON.stringify(compilerConfig()))
   const output = await compile()
   // Indented lines belong to the error above them.
@@ -29,6 +31,11 @@ beforeAll(async () => {
 it('the TypeScript on all pages compiles as it is printed', () => {
   expect(PAGES.size).toBeGreaterThan(5)
   expect(errors).toEqual([])
+})
+
+it('every @example in a doc comment compiles', () => {
+  expect(examples).toBeGreaterThan(30)
+  expect(errors.filter((error) => error.startsWith('doc-comments/'))).toEqual([])
 })
 
 it.each([...PAGES])('the test of %s runs every file on the page', async (page, text) => {
@@ -59,6 +66,17 @@ async function writeProject(page: string, text: string): Promise<void> {
     if (block.kind === 'file') await write(`before/${block.name}`, block.text)
 }
 
+/** Writes each `@example` of the source as a module of its own, named after its source file. */
+async function writeExamples(): Promise<void> {
+  await mkdir(join(folder, 'doc-comments'))
+  for await (const file of glob('{src,cdk,functions}/**/*.ts', { cwd: ROOT })) {
+    for (const [, comment = ''] of (await readFile(join(ROOT, file), 'utf8')).matchAll(/@example\b(.*?)\*\//gs)) {
+      const name = `${basename(file, '.ts')}-${++examples}.mts`
+      await writeFile(join(folder, 'doc-comments', name), comment.replace(/^ *\* ?/gm, ''))
+    }
+  }
+}
+
 /** This project's own strict settings. */
 function compilerConfig(): object {
   return {
@@ -69,7 +87,7 @@ function compilerConfig(): object {
       verbatimModuleSyntax: false,
       paths: Object.fromEntries(Object.entries(ENTRIES).map(([name, file]) => [name, [file]])),
     },
-    include: ['**/*.md/**/*'],
+    include: ['**/*.md/**/*', 'doc-comments'],
     // They need the types of Pulumi and SST. The part `tools` of the deployment test installs Pulumi.
     exclude: ['docs/guides/without-cdk.md/index.ts', 'docs/guides/without-cdk.md/sst.config.ts'],
   }
