@@ -95,6 +95,16 @@ export type Starters = {
    * work into pages runs once per page. Rejects with the handler's own error if it fails. Rate limits cause no delay,
    * and by default a handler with `timeoutSeconds` times out after at most two seconds of real time. If the handler's
    * `when` filter skips the event, the result has `declined: true`.
+   *
+   * @example
+   * import type { Handler } from 'dynamodb-outbox/consumer'
+   * import { startLocalAws } from 'dynamodb-outbox/testing'
+   *
+   * declare const ship: Handler
+   * const aws = await startLocalAws({ tables: { shipments: ['id'] } })
+   * const { items, events } = await aws.runHandler(ship, { data: { orderId: 'o-1' } })
+   * console.log('The handler committed', items, events)
+   * await aws.stop()
    */
   readonly runHandler: (
     handler: Handler,
