@@ -1,4 +1,4 @@
-import { types } from 'node:util'
+import { types } from './node-util.ts'
 import { invalidSetting } from './options.ts'
 
 /**

@@ -10,7 +10,7 @@ const ASK_FOR_SYSTEM_ATTRIBUTES = "the poller must receive with MessageSystemAtt
 const ASK_FOR_MESSAGE_ATTRIBUTES =
   "the poller must receive with MessageAttributeNames: ['All'], and pass them in Lambda's format"
 const CONCURRENT_BATCHES =
-  'several batches run in this process at once, so a crash can turn healthy events into dead letters; the poller must pass one batch at a time'
+  'several batches run in this process at once, so a crash can dead-letter healthy events; the poller must pass one batch at a time'
 
 /**
  * The warning for a custom poller that may not request message attributes. Most messages have none, so this mistake

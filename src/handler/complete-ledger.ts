@@ -4,12 +4,13 @@ import type { Pauses } from '../ledger/dynamo-pauses.ts'
 import type { Ledger } from '../ledger/ledger.ts'
 import type { Letters } from '../ledger/letters.ts'
 
-/** A ledger with all its optional parts. */
-export type CompleteLedger = Required<Ledger> & {
-  readonly letters: Required<Letters>
-  readonly pauses: Required<Pauses>
-  readonly limits: Required<Limits>
-}
+/** A ledger with all the optional parts that running a handler needs. */
+export type CompleteLedger = Ledger &
+  Required<Omit<Ledger, 'swapWorkerName'>> & {
+    readonly letters: Required<Letters>
+    readonly pauses: Required<Pauses>
+    readonly limits: Required<Limits>
+  }
 
 const nothing = async (): Promise<undefined> => undefined
 const no = async (): Promise<boolean> => false
@@ -28,7 +29,6 @@ const MISSING = {
   nextPage: refuse('next'),
   noteOutOfTime: async () => ({ status: 'written' }),
   noteManifest: nothing,
-  swapWorkerName: nothing,
   limits: { takeTurn: noLimits, takeSlot: noLimits, isTurnLost: no, fasterTaker: () => undefined, awaitTurn: noLimits },
   pauses: { refresh: nothing, until: () => 0, failure: () => undefined, extend: nothing },
   letters: {

@@ -85,12 +85,12 @@ function withDeadline(result: FailedResult, { isOutOfTime, timeout }: HandlerEnd
 }
 
 const BLOCKED =
-  'the event loop was blocked, and the handler has reached its timeoutSeconds; it runs again alone, and no attempt is used up. The cause is CPU-heavy code, or too little memory: Lambda allocates CPU in proportion to memorySize'
+  'the event loop was blocked, and the handler has reached its timeoutSeconds; it runs again alone, and no attempt is used up. Look for CPU-heavy code, or raise memorySize to get more CPU'
 
 const WRAPPED_RETRY_LATER =
-  'retryLater is only the cause of the thrown error, so an attempt is used up; throw it without wrapping it in another error'
+  'retryLater is only the cause of the thrown error, so an attempt is used up; throw it directly'
 const WRAPPED_PERMANENT =
-  'permanentError is only the cause of the thrown error, so it does not stop the retries; throw it without wrapping it in another error'
+  'permanentError is only the cause of the thrown error, so it does not stop the retries; throw it directly'
 
 /**
  * Warns if a `retryLater` or `permanentError` is wrapped as the `cause` of another error. It has no effect there,

@@ -43,8 +43,7 @@ export function checkRegistry(
   inRange('maxDepth', maxDepth, DEPTH)
   checkHolds(handlers, ledger)
   checkRateLimits(handlers, ledger)
-  if (ledger.decline === undefined && handlers.some(({ when }) => when))
-    throw invalidSetting('ledger', 'must be made by createLedger if a handler has `when`')
+  if (ledger.decline === undefined && handlers.some(({ when }) => when)) throw unsupportedByLedger('`when`')
   const { kind } = ledger.committer
   if (outbox !== undefined && outbox.kind !== kind) {
     const rule = `must use the same kind of client as the ledger; it has ${outbox.kind}, and the ledger has ${kind}`
@@ -54,8 +53,7 @@ export function checkRegistry(
 
 function checkHolds(handlers: readonly Handler[], ledger: Ledger): void {
   const holding = new Set(handlers.filter(({ onDeadLetter }) => onDeadLetter === 'hold').map(({ name }) => name))
-  if (holding.size > 0 && ledger.letters === undefined)
-    throw invalidSetting('ledger', "must be made by createLedger if a handler has onDeadLetter: 'hold'")
+  if (holding.size > 0 && ledger.letters === undefined) throw unsupportedByLedger("onDeadLetter: 'hold'")
   const n = handlers.findIndex(({ name, onDeadLetter }) => holding.has(name) && onDeadLetter !== 'hold')
   if (n >= 0) throw invalidSetting(`handlers[${n}]`, "needs onDeadLetter: 'hold', like the other handler of this name")
 }
@@ -64,8 +62,7 @@ function checkRateLimits(handlers: readonly Handler[], ledger: Ledger): void {
   const rates = new Map<string, string>()
   for (const [n, { name, rateLimit }] of handlers.entries()) {
     if (rateLimit === undefined) continue
-    if (ledger.limits === undefined)
-      throw invalidSetting('ledger', 'must be made by createLedger if a handler has a rateLimit')
+    if (ledger.limits === undefined) throw unsupportedByLedger('a rateLimit')
     const [shared, rate] = [rateLimit.name ?? `/${name}`, `${rateLimit.runs} in ${rateLimit.perSeconds}`]
     if ((rates.get(shared) ?? rate) !== rate)
       throw invalidSetting(
@@ -74,4 +71,9 @@ function checkRateLimits(handlers: readonly Handler[], ledger: Ledger): void {
       )
     rates.set(shared, rate)
   }
+}
+
+/** The error for a handler option that a custom ledger does not support. */
+function unsupportedByLedger(option: string): Error {
+  return invalidSetting('ledger', `must be made by createLedger if a handler has ${option}`)
 }

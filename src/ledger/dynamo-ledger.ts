@@ -3,16 +3,15 @@ import { executeStatements } from '../aws/execute-statements.ts'
 import { marshalItem, plainItem } from '../aws/marshal.ts'
 import { refusalReason } from '../aws/refused-statement.ts'
 import { BUSY, THROTTLING } from '../aws/throttling.ts'
-import { asStatement } from '../aws/update.ts'
+import { asStatement, RETURN_STORED } from '../aws/update.ts'
 import { type Clock, systemClock } from '../base/clock.ts'
 import { errorName } from '../base/errors.ts'
 import { checkOptions, inRange, invalidSetting, omitUndefined, type Range } from '../base/options.ts'
 import { withVariable } from '../deployment/first-use.ts'
 import { expandSettings, markConsumer, optionalNumber, VARIABLES } from '../deployment/settings.ts'
 import { type ChosenClient, chooseClient, createSession, defaultClient } from '../outbox/dynamo-session.ts'
-import { withAdvice } from '../outbox/failures/explain-refusal.ts'
 import type { ClientChoice } from '../outbox/item-forms.ts'
-import { committerOf } from '../outbox/transact/create-outbox.ts'
+import { committerOf, directCommitterOf } from '../outbox/transact/create-outbox.ts'
 import { coalesce } from './coalesce.ts'
 import { completionAction, pageActions } from './commit-actions.ts'
 import { createLimits } from './dynamo-limits.ts'
@@ -82,15 +81,15 @@ export function createLedger(options: LedgerOptions = {}): Ledger & FormerMember
   const { tableName, clock = systemClock } = options
   if (tableName === undefined) return withVariable(TABLE, (name) => createLedger({ ...options, tableName: name }))
   const chosen = chooseClient(options)
-  // Add troubleshooting advice to this committer's outcomes, because users can call it directly.
-  const committer = committerOf(withAdvice(createSession(chosen)), clock)
+  const committer = directCommitterOf(chosen, clock)
+  const swapWorkerName = createWorkerNames({ client: chosen.client, tableName, clock })
   const [ledger, writes] = openLedger(chosen, tableName, clock, options.keepDays)
-  return allowEarlyClaims(withFormerMembers({ ...ledger, committer }), writes)
+  return allowEarlyClaims(withFormerMembers({ ...ledger, committer, swapWorkerName }), writes)
 }
 
 /**
- * Equivalent to `createLedger({ clock })`. It is separate so that bundlers can drop the code for other options and
- * clients.
+ * A consumer's equivalent of `createLedger({ clock })`. It is separate so that bundlers can drop the code for other
+ * options, for other clients and for workers.
  */
 export function defaultLedger(clock: Clock): Ledger {
   return withVariable(TABLE, (tableName) => allowEarlyClaims(...openLedger(defaultClient(), tableName, clock)))
@@ -137,7 +136,6 @@ function openLedger(chosen: ChosenClient, tableName: string, clock: Clock, days?
     letters: createLetters(table, keepSeconds),
     pauses: createPauses(table),
     noteManifest: createManifests(table, keepSeconds),
-    swapWorkerName: createWorkerNames(table),
   }
   return [ledger, { claimNew, withdraw }]
 }
@@ -221,16 +219,15 @@ function keyText({ id, name }: LedgerKey): string {
  */
 function toStatement(tableName: string, { id, name, expect, lacks, set }: LedgerWrite): BatchStatementRequest {
   const key = { pk: id, sk: name }
-  const ReturnValuesOnConditionCheckFailure = 'ALL_OLD'
   if (expect === undefined) {
     const item = marshalItem({ ...key, ...set })
     const fields = Object.keys(item).map((field) => `'${field}': ?`)
     const Statement = `INSERT INTO "${tableName}" VALUE {${fields.join(', ')}}`
-    return { Statement, Parameters: Object.values(item), ReturnValuesOnConditionCheckFailure }
+    return { Statement, Parameters: Object.values(item), ...RETURN_STORED }
   }
   const { token, status } = expect
   const change = marshalChange({ set, expect: { token, status, ...(lacks && { [lacks]: undefined }) } })
-  return { ...asStatement(tableName, marshalItem(key), change), ReturnValuesOnConditionCheckFailure }
+  return { ...asStatement(tableName, marshalItem(key), change), ...RETURN_STORED }
 }
 
 /** Reads a row from DynamoDB, even a withdrawn one. Undefined if this package did not write it. */

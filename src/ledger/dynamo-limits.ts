@@ -1,6 +1,6 @@
 import { type AttributeValue, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { marshalItem, plainItem } from '../aws/marshal.ts'
-import { asUpdate, type Change } from '../aws/update.ts'
+import { asUpdate, type Change, RETURN_STORED } from '../aws/update.ts'
 import { errorName, propertyOf } from '../base/errors.ts'
 import { sha256 } from '../event/event.ts'
 import { coalesce } from './coalesce.ts'
@@ -153,7 +153,7 @@ export function createLimits(table: LedgerTable): Limits {
     const set = { ...change.set, ...marshalItem({ expires: seconds(sentAt) + KEEP_SECONDS }) }
     const input = asUpdate(tableName, marshalItem(schedule.key), { ...change, set })
     try {
-      const returning = { ReturnValues: 'ALL_NEW', ReturnValuesOnConditionCheckFailure: 'ALL_OLD' } as const
+      const returning = { ReturnValues: 'ALL_NEW', ...RETURN_STORED } as const
       const { Attributes = {} } = await client.send(new UpdateItemCommand({ ...input, ...returning })).finally(() => {
         roundTrips = [clock.now() - sentAt, roundTrips[0]]
       })

@@ -1,27 +1,47 @@
 import { hash } from 'node:crypto'
 import type { Clock } from '../base/clock.ts'
-import { OutboxError } from '../base/errors.ts'
-import { checkOptions, checkType, invalidSetting, isText } from '../base/options.ts'
+import { invalidSetting, isText } from '../base/options.ts'
 import { consoleLogger, type Logger } from '../base/telemetry.ts'
 import { convertData, type DataCheck, prepareCheck } from '../event/check-data.ts'
 import type { Cancel, NewEvent } from '../event/event.ts'
-import { headersOf, TRACEPARENT } from '../event/inherited-headers.ts'
+import { headersOf } from '../event/inherited-headers.ts'
 import { canonicalJson } from '../event/json.ts'
-import { checkCancel, invalidEvent, isAttributeText, type ValidEvent, validateEvent } from '../event/validate.ts'
+import { checkCancel, invalidEvent, type ValidEvent, validateEvent } from '../event/validate.ts'
 import { groupKey, rowKey } from '../table/row.ts'
 import type { CallOrder } from './call-order.ts'
-import { checkForm, plainWrite } from './check-transaction.ts'
+import { checkEitherForm, plainWrite } from './check-transaction.ts'
 import type { CommitRequest, Session } from './commit.ts'
+import type { ClientKind, ClientWrite, InternalWrite } from './item-forms.ts'
 import { snapshot } from './snapshot.ts'
 import { type TimerUse, timersOf } from './timer-uses.ts'
 
 /** Who delivers the events: relay and sweeper, or workers. `pull` is the deprecated name of `worker`. */
 export type DeliveryKind = 'relay' | 'worker' | 'pull'
 
+/**
+ * The steps that only an outbox or committer that the user has created needs. A consumer's default committer omits them
+ * to keep its bundle small: it has no options, and all its requests come from `ctx.commit`.
+ */
+export type DirectSteps = {
+  readonly checkWrites: (request: CommitRequest, kind: ClientKind) => void
+  readonly checkOutbox: (request: CommitRequest, outbox: CommitDeps['outbox']) => void
+  readonly checkDelivery: (drafts: readonly Draft[], delivery: DeliveryKind) => void
+  readonly currentTrace: (outbox: CommitDeps['outbox']) => string | undefined
+}
+
+export type CustomSend = (
+  writes: readonly ClientWrite[],
+  own: readonly InternalWrite[],
+  token: string,
+) => Promise<unknown>
+
 /** The dependencies for committing a transaction. Without `outbox`, the transaction cannot include events. */
 export type CommitDeps = {
   readonly session: Session
   readonly clock: Clock
+  readonly direct?: DirectSteps
+  /** Sends the transaction through the request's custom `send` function, instead of through the session. */
+  readonly send?: CustomSend | undefined
   readonly outbox?: {
     readonly tableName: string
     readonly region?: string | undefined
@@ -50,41 +70,25 @@ export type Call = Drafts & {
   readonly tableName: string
 }
 
-const OPTIONS = {
-  writes: true,
-  guards: true,
-  guardsFor: true,
-  handled: true,
-  events: true,
-  cancels: true,
-  onExisting: true,
-  deadline: true,
-  send: true,
-  token: true,
-} satisfies Record<keyof CommitRequest, true>
-
 /**
  * Validates a request, and fixes the values that all its retries share: ids, time and Region. Returns undefined if two
  * of its events have the same key but different content. Throws `INVALID_EVENT`, `INVALID_TRANSACTION`,
  * `INVALID_SETTING` or `INVALID_USE`.
  */
 export async function openCall(
-  { session, clock, outbox }: CommitDeps,
+  { session, clock, outbox, direct }: CommitDeps,
   given: CommitRequest,
 ): Promise<Call | undefined> {
-  checkRequest(given)
+  checkLists(given)
   // Everything is copied before the first await, because the caller may change its objects from then on.
   const request = { ...given, writes: snapshot(given.writes.map(plainWrite)) }
-  // `ctx.commit`, which always passes guards, accepts both plain values and AttributeValues, because its TypeScript
-  // type cannot know which client is in use.
-  const takesBothForms = request.guards !== undefined && request.send === undefined
-  for (const [n, write] of request.writes.entries()) checkForm(write, n, takesBothForms ? undefined : session.kind)
+  if (direct === undefined) for (const [n, write] of request.writes.entries()) checkEitherForm(write, n)
+  else direct.checkWrites(request, session.kind)
   const hasEvents = request.events.length > 0
   const cancels = (request.cancels ?? []).map((one, n) => checkCancel(one, `cancels[${n}]`))
-  if (outbox === undefined && (hasEvents || cancels.length > 0))
-    throw new OutboxError('INVALID_USE', 'Events need an outbox. Create one for this consumer with createOutbox.')
+  direct?.checkOutbox(request, outbox)
   const created = clock.now()
-  const traceparent = hasEvents ? currentTrace(outbox) : undefined
+  const traceparent = hasEvents ? direct?.currentTrace(outbox) : undefined
   const drafted = await draftEvents(request.events, {
     traceparent,
     newId: clock.id,
@@ -95,12 +99,7 @@ export async function openCall(
   checkNumbering(drafted.drafts)
   const timers = timersOf(drafted.drafts, cancels, request.guards !== undefined)
   const delivery = outbox?.delivery ?? 'relay'
-  const later = drafted.drafts.find(({ deliverAt }) => deliverAt !== undefined)
-  if (later !== undefined && delivery === 'worker')
-    throw invalidEvent(
-      `${later.path}.deliverAt`,
-      'cannot be used with workers: they take every event at once. Leave it out, or let the relay deliver the events',
-    )
+  direct?.checkDelivery(drafted.drafts, delivery)
   const region = hasEvents ? (outbox?.region ?? (await session.region().catch(() => ''))) : ''
   if (hasEvents && !isText(region))
     throw invalidSetting('region', 'is missing. Set AWS_REGION, or set it on the client or in createOutbox')
@@ -118,28 +117,11 @@ export async function openCall(
   }
 }
 
-function checkRequest(request: CommitRequest): void {
-  checkOptions('transaction', request, OPTIONS)
-  const { writes, events, cancels = [], onExisting, send, token } = request
+export function checkLists({ writes, events, cancels = [] }: CommitRequest): void {
   if (!Array.isArray(writes)) throw invalidSetting('writes', 'must be an array of actions')
   if (!Array.isArray(events)) throw invalidSetting('events', 'must be an array of events')
   if (!Array.isArray(cancels))
     throw invalidSetting('cancels', 'must be an array of events, each with source, and key or timer')
-  if (onExisting !== 'cancel' && onExisting !== 'commit')
-    throw invalidSetting('onExisting', 'must be "cancel" or "commit"')
-  checkType('send', send, 'function')
-  if (token !== undefined && !(isText(token) && token.length <= 36))
-    throw invalidSetting('token', 'must be text of 1–36 characters')
-}
-
-/** The current `traceparent`. An invalid one is left out, because tracing must never make a write fail. */
-function currentTrace(outbox: CommitDeps['outbox']): string | undefined {
-  try {
-    const text: unknown = outbox?.traceparent?.()
-    return typeof text === 'string' && isAttributeText(text) && TRACEPARENT.test(text) ? text : undefined
-  } catch {
-    return undefined
-  }
 }
 
 /**

@@ -75,21 +75,20 @@ export function splitAdvice(isOfHandler: boolean): string {
 
 function checkSizes({ writes, guards, rows }: TransactionParts): void {
   let total = 0
-  const add = (path: string, bytes: number) => {
-    if (bytes > MAX_ITEM_BYTES)
-      throw refused(`${path} has ${bytes} bytes. An item can have at most ${MAX_ITEM_BYTES}. ${LARGE_DATA} item`, path)
-    total += bytes
-  }
-  for (const [n, write] of writes.entries()) add(`writes[${n}]`, knownSize(write))
-  for (const [n, guard] of guards.entries()) add(`guards[${n}]`, knownSize(guard))
-  for (const { path, write } of rows) {
+  const add = (path: string, write: AttributeWrite, reserve = 0) => {
     const bytes = knownSize(write)
-    if (bytes + ROW_RESERVE_BYTES > MAX_ITEM_BYTES) {
-      const sum = `${bytes} bytes after compression, and ${ROW_RESERVE_BYTES} must stay free`
-      throw refused(`${path} has ${sum}. An item can have at most ${MAX_ITEM_BYTES}. ${LARGE_DATA} item`, path)
+    if (bytes + reserve > MAX_ITEM_BYTES) {
+      const note = reserve === 0 ? '' : ` after compression, and ${reserve} must stay free`
+      throw refused(
+        `${path} has ${bytes} bytes${note}. An item can have at most ${MAX_ITEM_BYTES}. ${LARGE_DATA} item`,
+        path,
+      )
     }
     total += bytes
   }
+  for (const [n, write] of writes.entries()) add(`writes[${n}]`, write)
+  for (const [n, guard] of guards.entries()) add(`guards[${n}]`, guard)
+  for (const { path, write } of rows) add(path, write, ROW_RESERVE_BYTES)
   if (total <= MAX_TRANSACTION_BYTES) return
   throw refused(
     `the items have ${total} bytes together. A transaction can have at most ${MAX_TRANSACTION_BYTES}. ${splitAdvice(guards.length > 0)}`,
@@ -191,35 +190,59 @@ const ACTIONS = ['Put', 'Update', 'Delete', 'ConditionCheck'] as const
  * silently store AttributeValues as maps. If `kind` is omitted, both formats are accepted.
  */
 export function checkForm(write: ClientWrite, index: number, kind?: ClientKind): void {
-  const names = Object.keys(omitUndefined(write ?? {}))
-  const name = ACTIONS.find((action) => names[0] === action)
-  const fail = (path: string, rule: string) => refused(`${path} ${rule}`, path)
-  if (names.length !== 1 || name === undefined)
-    throw fail(`writes[${index}]`, `must have exactly one of ${ACTIONS.join(', ')}`)
-  const path = `writes[${index}].${name}`
-  const body: Record<string, unknown> = { ...write[name] }
-  const main = name === 'Put' ? 'Item' : 'Key'
-  if (typeof body.TableName !== 'string') throw fail(path, 'must have a TableName')
-  if (typeof body[main] !== 'object' || body[main] === null)
-    throw fail(path, main === 'Item' ? 'must have an Item' : 'must have a Key')
-  const values = body.ExpressionAttributeValues ?? {}
-  if (kind === undefined && isAttributeItem(body[main]) && !isAttributeItem(values))
-    throw fail(
-      path,
-      `has AttributeValues in its ${main}, so its ExpressionAttributeValues need this form too: { S: "text" }`,
-    )
-  if (kind === 'client' && !(isAttributeItem(body[main]) && isAttributeItem(values)))
-    throw fail(
+  if (kind === undefined) {
+    checkEitherForm(write, index)
+    return
+  }
+  const { path, item, values } = readAction(write, index)
+  if (kind === 'client' && !(isAttributeItem(item) && isAttributeItem(values)))
+    throw invalidWrite(
       path,
       'must have AttributeValues such as { S: "text" }, because the outbox was created with `client`. For native values, as ElectroDB makes them, create it with `documentClient`',
     )
   // A plain key attribute is a string, a number or binary, never a map. So if every value looks like an AttributeValue,
   // the item must already be marshalled.
-  if (kind === 'documentClient' && isAttributeItem(body[main]))
-    throw fail(
+  if (kind === 'documentClient' && isAttributeItem(item))
+    throw invalidWrite(
       path,
       'must have native values such as "text", not AttributeValues. To use those, create the outbox with `client`',
     )
+}
+
+/** Like `checkForm`, but accepts both plain values and AttributeValues, as long as one write does not mix them. */
+export function checkEitherForm(write: ClientWrite, index: number): void {
+  const { path, main, item, values } = readAction(write, index)
+  if (isAttributeItem(item) && !isAttributeItem(values))
+    throw invalidWrite(
+      path,
+      `has AttributeValues in its ${main}, so its ExpressionAttributeValues need this form too: { S: "text" }`,
+    )
+}
+
+type ActionParts = {
+  readonly path: string
+  readonly main: 'Item' | 'Key'
+  readonly item: unknown
+  readonly values: unknown
+}
+
+/** Returns the parts of a write that hold values. Throws unless the write is exactly one complete action. */
+function readAction(write: ClientWrite, index: number): ActionParts {
+  const names = Object.keys(omitUndefined(write ?? {}))
+  const name = ACTIONS.find((action) => names[0] === action)
+  if (names.length !== 1 || name === undefined)
+    throw invalidWrite(`writes[${index}]`, `must have exactly one of ${ACTIONS.join(', ')}`)
+  const path = `writes[${index}].${name}`
+  const body: Record<string, unknown> = { ...write[name] }
+  const main = name === 'Put' ? 'Item' : 'Key'
+  if (typeof body.TableName !== 'string') throw invalidWrite(path, 'must have a TableName')
+  if (typeof body[main] !== 'object' || body[main] === null)
+    throw invalidWrite(path, main === 'Item' ? 'must have an Item' : 'must have a Key')
+  return { path, main, item: body[main], values: body.ExpressionAttributeValues ?? {} }
+}
+
+function invalidWrite(path: string, rule: string): OutboxError {
+  return refused(`${path} ${rule}`, path)
 }
 
 /**

@@ -172,11 +172,6 @@ export type Session = {
    */
   readonly toAttributes: (write: ClientWrite) => AttributeWrite
   /**
-   * Converts one of this package's internal actions to the format that the user's client expects: plain values or
-   * AttributeValues.
-   */
-  readonly fromOwn: (action: InternalWrite) => ClientWrite
-  /**
    * Converts the item that a failed condition returned (`ALL_OLD`) to the format of the user's client. An item already
    * in that format is returned unchanged.
    */

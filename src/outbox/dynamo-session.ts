@@ -21,7 +21,6 @@ import {
   type ClientWrite,
   type DocumentClient,
   isAttributeWrite,
-  marshalAction,
   marshalNative,
 } from './item-forms.ts'
 
@@ -65,7 +64,6 @@ export function createSession({ kind, client: chosen }: ChosenClient): Session {
   return {
     kind,
     toAttributes,
-    fromOwn: kind === 'client' ? marshalAction : (action) => action as ClientWrite,
     // Even a document client returns the item of a failed condition as AttributeValues, so unmarshal it here.
     toClientForm: (item) =>
       kind === 'documentClient' && isAttributeItem(item) ? unmarshalNative(item, unmarshallOptions) : item,

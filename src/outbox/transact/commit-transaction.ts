@@ -1,7 +1,7 @@
-import { isDeepStrictEqual } from 'node:util'
 import { jitter } from '../../base/backoff.ts'
 import type { Clock } from '../../base/clock.ts'
 import { isOutboxError, OutboxError } from '../../base/errors.ts'
+import { isDeepStrictEqual } from '../../base/node-util.ts'
 import { rowKey } from '../../table/row.ts'
 import { timerRowKey } from '../../table/timer-row.ts'
 import { type Call, type CommitDeps, groupOf, openCall } from '../call.ts'
@@ -91,7 +91,9 @@ async function sendCall(deps: CommitDeps, call: Call, rejoin?: () => Promise<voi
     if (writes.length + own.length === 0)
       return attempt.findings.stored.size === 0 ? committed(call, attempt) : duplicate(call, attempt)
     try {
-      await sendAttempt(session, request, attempt, [...writes, ...own])
+      if (deps.send === undefined)
+        await session.send({ TransactItems: [...writes, ...own], ClientRequestToken: attempt.token })
+      else await deps.send(request.writes, ownWrites(attempt), attempt.token)
       return committed(call, attempt)
     } catch (error) {
       const failed = { call, attempt, maybeApplied, error }
@@ -117,21 +119,6 @@ async function sendCall(deps: CommitDeps, call: Call, rejoin?: () => Promise<voi
 /** Returns the actions that this package appends to the caller's writes: the guards, and then the outbox actions. */
 function ownWrites({ guards, actions }: WriteAttempt): readonly InternalWrite[] {
   return [...guards, ...actions.map(({ write }) => write)]
-}
-
-/**
- * Sends the transaction. The SDK client gets the `marshalled` actions. A custom `send` function instead gets them in
- * the format that the user's client expects.
- */
-function sendAttempt(
-  session: Session,
-  { send, writes }: CommitRequest,
-  attempt: WriteAttempt,
-  marshalled: AttributeWrite[],
-): Promise<unknown> {
-  const ClientRequestToken = attempt.token
-  if (send === undefined) return session.send({ TransactItems: marshalled, ClientRequestToken })
-  return send({ TransactItems: [...writes, ...ownWrites(attempt).map(session.fromOwn)], ClientRequestToken })
 }
 
 /**

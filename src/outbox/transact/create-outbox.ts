@@ -11,7 +11,7 @@ import { createPuller, type Puller, type PullOptions } from '../../old-formats/p
 import type { DeliveryKind } from '../call.ts'
 import { callOrderOf } from '../call-order.ts'
 import type { CommitOutcome, CommitRequest, CommitResult, Committer, OnExisting, Session } from '../commit.ts'
-import { chooseClient, createSession, defaultClient } from '../dynamo-session.ts'
+import { type ChosenClient, chooseClient, createSession, defaultClient } from '../dynamo-session.ts'
 import { withAdvice } from '../failures/explain-refusal.ts'
 import type {
   AttributeWrite,
@@ -22,6 +22,7 @@ import type {
   Untyped,
 } from '../item-forms.ts'
 import { type Collector, gather } from './collect.ts'
+import { commitDirectly } from './commit-directly.ts'
 import { commitTransaction } from './commit-transaction.ts'
 
 export type OutboxOptions = ClientChoice & {
@@ -186,7 +187,7 @@ export function createOutbox(options: OutboxOptions = {}): Outbox {
   const outbox = { tableName, delivery, region, traceparent, logger, inOrder: callOrderOf(clock) }
   const chosen = chooseClient(options)
   const session = withAdvice(createSession(chosen))
-  const commit = (request: CommitRequest) => keepAlive(commitTransaction({ session, clock, outbox }, request))
+  const commit = (request: CommitRequest) => keepAlive(commitDirectly({ session, clock, outbox }, request))
   const transact: Outbox['transact'] = async (transaction) => {
     checkOptions('transact', transaction, TRANSACTION)
     const { writes = [], events = [], onExisting = 'cancel', ...rest } = transaction
@@ -230,9 +231,16 @@ const COMMITTER_OPTIONS = {
  */
 export function createCommitter(options: CommitterOptions): Committer {
   checkOptions('createCommitter', options, COMMITTER_OPTIONS)
-  return committerOf(withAdvice(createSession(chooseClient(options))), options.clock ?? systemClock)
+  return directCommitterOf(chooseClient(options), options.clock ?? systemClock)
 }
 
+/** Returns a committer that users can call directly. It checks all options, and adds advice to its outcomes. */
+export function directCommitterOf(chosen: ChosenClient, clock: Clock): Committer {
+  const session = withAdvice(createSession(chosen))
+  return { kind: session.kind, commit: (request) => commitDirectly({ session, clock }, request) }
+}
+
+/** Returns a committer that only `ctx.commit` may call. */
 export function committerOf(session: Session, clock: Clock): Committer {
   return { kind: session.kind, commit: (request) => commitTransaction({ session, clock }, request) }
 }
