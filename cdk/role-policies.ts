@@ -4,8 +4,9 @@ import type { IConstruct } from 'constructs'
 import { estimatedLength, INLINE_LIMITS, MAX_MANAGED } from './operator-policies.ts'
 
 /*
- * How much of IAM's limits a role uses. IAM adds up the policies of all stacks, but the CDK counts only the default policy
- * of a role that it creates. It has no public way to list a role's policies, or the statements of a document.
+ * Estimates how much of IAM's policy quotas a role uses. IAM counts the policies from all stacks, but the CDK counts
+ * only the default policy of a role that it creates. The CDK has no public API to list a role's policies or a
+ * document's statements, so this file reads private fields.
  */
 
 /** The length of an empty policy document: `{"Statement":[],"Version":"2012-10-17"}` */

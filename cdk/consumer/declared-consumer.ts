@@ -18,7 +18,7 @@ import type { RouteSetting } from '../../src/deployment/settings.ts'
 import { deployedStack, usesStackOf } from '../stacks.ts'
 import { timeoutOf } from './consumer-function.ts'
 
-/* What the constructs check if they know the options of `createConsumer`. */
+/* The checks that the constructs run if their `consumer` prop contains the options of `createConsumer`. */
 
 type DeclaredProps = {
   readonly handler: IFunction

@@ -7,7 +7,10 @@ import { findGaps, type Gap, type KnownConsumer, type OwnParts } from '../../src
 import { deployedStack } from '../stacks.ts'
 import { lacksTimeout, outboxTableOf } from './consumer-function.ts'
 
-/* Passes what the constructs know to `findGaps`. This runs at synthesis, when all routes and grants are there. */
+/*
+ * Reports misconfigurations that would otherwise show only after deployment, using `findGaps`. This runs at synthesis,
+ * after all routes and grants have been added.
+ */
 
 type Consumer = Construct & {
   readonly handler: IFunction

@@ -10,7 +10,7 @@ import { count, shellWord } from '../ops/words.ts'
 import { collect, withoutLineEnd } from './flags.ts'
 import { type Io, usageError } from './io.ts'
 
-/* Flags that select events, if they are repeated or have a comma. `collect` reads one that takes several values. */
+/* Parses the flags that select events, including repeated flags and values that contain a comma. */
 
 type Values = Readonly<Record<string, readonly string[] | undefined>>
 

@@ -10,13 +10,14 @@ import { isExpiring } from './retention.ts'
 import { type ConsumerDependencies, hasTimeFor, type JobOutcome, type Received, taskOf } from './run-job.ts'
 
 /*
- * The jobs of a group run one after the other, and each would wait for two round trips to the ledger. An early claim saves
- * one: the next job is claimed in the request that finishes the current one, or beside its `ctx.commit`.
+ * The jobs of a group run sequentially, and each would wait for two round trips to the ledger: its claim and its
+ * completion. An early claim saves one round trip. The consumer claims the next job in the request that completes the
+ * current job, or concurrently with the current job's `ctx.commit`.
  *
  *     claim 1 ── run 1 ── complete 1 ── run 2 ── complete 2 ── run 3 ── complete 3
  *                         claim 2                claim 3
  *
- * Only the claim moves. A handler still starts after the result of the one before is confirmed.
+ * Only the claim happens earlier. A handler still starts only after the previous job's result is confirmed.
  * docs/internals/ledger.md lists the rules.
  */
 

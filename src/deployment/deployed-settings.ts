@@ -1,4 +1,4 @@
-/* How relay and sweeper are deployed. Constructs, `doctor` and the test kit all take these values from here. */
+/* The deployment settings of the relay and the sweeper, shared by the CDK constructs, `doctor` and the test kit. */
 
 export const RELAY = {
   /** The relay needs no longer timeout, because the sweeper picks up any row that is still unsent after two minutes. */

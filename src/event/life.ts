@@ -1,8 +1,9 @@
 import { type Event, sha256 } from './event.ts'
 
 /*
- * Events with hashed ids, as commit cf28da9 writes them. A key that is used again has the same id. So such an event also
- * has a `life`, the time when it was written, and its rounds begin there.
+ * Supports legacy events whose id is a hash of their source and key (commit cf28da9). Reusing a key produces the same
+ * id. To tell such events apart, each also carries its creation time, `life`, which is the starting value of its
+ * redrive round in the ledger.
  */
 
 /**

@@ -9,7 +9,7 @@ import type { CommitOutcome, CommitResult } from '../outbox/commit.ts'
 import type { ClientWrite } from '../outbox/item-forms.ts'
 import type { CommitOptions } from './commit-request.ts'
 
-/* What the outcome of a transaction means for the handler: the result of its `ctx.commit`, or an error. */
+/* Converts the outcome of a transaction into the result that `ctx.commit` returns, or the error that it throws. */
 
 /** A commit that got no response from DynamoDB, with the result to return if it turns out to have succeeded. */
 export type Unanswered = { readonly result: CommitResult; readonly cursor: string | undefined }

@@ -1,6 +1,6 @@
 import type { SqsAttribute } from '../ledger/letter.ts'
 
-/* The types of `ctx.envelope`. Only a consumer fills them. */
+/* The types of `ctx.envelope`, which is set only when a consumer runs the handler. */
 
 type Members = Readonly<Record<string, unknown>>
 

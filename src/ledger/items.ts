@@ -4,8 +4,8 @@ import { sha256 } from '../event/event.ts'
 import type { LedgerKey, Rate } from './ledger-row.ts'
 
 /*
- * The keys of all items in the ledger table. The name of a handler has no space, so a sort key that starts with "! "
- * never belongs to a row.
+ * Builds the keys of all items in the ledger table. Handler names cannot contain spaces, so a sort key that starts with
+ * "! " never collides with a handler's ledger row.
  */
 
 export type LedgerTable = {

@@ -1,6 +1,6 @@
 import { shellWord } from './words.ts'
 
-/* Every command that is printed to be pasted is built here. This file also runs in the browser. */
+/* Builds the CLI commands that are printed for the user to copy. Also used in the browser. */
 
 /**
  * Flag values, keyed by name without `--`. An array repeats the flag, `true` prints it without a value, and `false` or

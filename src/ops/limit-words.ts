@@ -1,7 +1,7 @@
 import type { Rate } from '../ledger/ledger-row.ts'
 import { count, duration } from './words.ts'
 
-/* How the command and the console write a rate limit and its backlog. This file also runs in the browser. */
+/* Formats rate limits and their backlogs for the CLI and the console. Also used in the browser. */
 
 /** The backlog under a rate limit. Times are in epoch milliseconds. */
 export type Backlog = {

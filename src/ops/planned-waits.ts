@@ -20,8 +20,9 @@ import { type NameInHandler, nameInHandler } from './state-names.ts'
 import { count, time } from './words.ts'
 
 /*
- * To wait for a turn under a rate limit, or for the next page, is not a failure. This file says how operators
- * see such a row. It may have failed before its turn, and that failure comes first. It needs the whole row: the index `open` has neither turns nor pages.
+ * Describes ledger rows that wait for a rate limit or between pages of work. Such a wait is not a failure, but if the
+ * event failed before it, that failure is reported. These functions need the full row, because the GSI `open` does not
+ * project `turn` or `paged`.
  */
 
 /** The progress of a handler that has a rate limit or commits its work in pages. Empty for other handlers. */

@@ -3,8 +3,8 @@ import type { RowState } from '../table/row.ts'
 import type { RowSummary } from './row-summary.ts'
 
 /*
- * The one name of each state, for everything that a person reads. docs/concepts.md explains them. Results and stored
- * rows keep the values that releases had, so text never shows these directly. This file also runs in the browser.
+ * The display names of event states, which docs/concepts.md explains. Results and stored rows keep the values of
+ * earlier releases, so text output must translate them here. Also used in the browser.
  */
 
 const IN_OUTBOX = {

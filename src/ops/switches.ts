@@ -1,6 +1,9 @@
 import { invalidSetting } from '../base/options.ts'
 
-/* Releases took any value for an option that is on or off. Programs pass them from their environment and their arguments. */
+/*
+ * Earlier releases accepted any value for a boolean option, so callers may pass strings from environment variables or
+ * command-line arguments.
+ */
 
 const ON = /^(true|yes|y|on|1)$/
 const OFF = /(^|=)(false|no|n|off|0|disabled?)$|^--no-/

@@ -1,4 +1,4 @@
-/* How results and commands write times, numbers and names. */
+/* Formats times, numbers and names for results and CLI output. */
 
 /** For example `2 d 3 h` or `12 s`. */
 export function duration(ms: number): string {

@@ -6,8 +6,8 @@ import { isOrderedKey, itemKey, type RowKey, rowKey, rowState, rowVersion } from
 import { pendingFrom } from './transitions.ts'
 
 /*
- * On a global table, two Regions can take the same number of a group at once. Both transactions succeed, and then the
- * later write replaces the other:
+ * On a global table, two Regions can concurrently assign the same sequence number in a group. Both transactions
+ * succeed, and replication then overwrites the earlier row (last writer wins):
  *
  *     Region A: writes 7a ─────────────────── 7b arrives: 7a is only in the old image of this stream record
  *     Region B:      writes 7b ── replicates ─┘

@@ -7,8 +7,9 @@ import type { RowImage } from './read-row.ts'
 import { itemKey, type RowKey } from './row.ts'
 
 /*
- * DynamoDB bills each update for the whole item. So the heartbeat has only a hash, and the routes are an item of their
- * own. The hash is its key: two sweepers with different routes never overwrite each other.
+ * Stores the sweeper's routes in a separate item. DynamoDB bills each update by the size of the whole item, so the
+ * frequently updated heartbeat item contains only a hash of the routes. That hash is also the sort key of the routes
+ * item, so two sweepers with different routes never overwrite each other's routes.
  */
 
 /** A route as plain data. If `source` or `type` is missing, the route matches all sources or all types. */

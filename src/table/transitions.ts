@@ -4,7 +4,10 @@ import { type ExpectedRow, guardedStatement } from './guard.ts'
 import { GRACE_MS, KEEP_RELAYED_SECONDS, pendingShard, type RowKey, rowState } from './row.ts'
 import { encodeSent, type Sent } from './sent.ts'
 
-/* What relay, sweeper, workers and operators change in a row, as plain data. `guard.ts` has the condition of all. */
+/*
+ * Describes, as plain data, the changes that the relay, the sweeper, workers and operators make to an outbox row.
+ * `guard.ts` builds the optimistic locking condition that all of these changes use.
+ */
 
 /** The input for marking one row as relayed. `expires` is the row's new TTL, in epoch seconds. */
 export type Mark = ExpectedRow & { readonly expires: number; readonly sent?: Sent }

@@ -1,6 +1,6 @@
 /*
- * A template has JSON texts with values of the deployment in them, such as routes and a dashboard. They are written as
- * `Fn::Join`. To change such a text as data, each value becomes a placeholder inside its string.
+ * The template embeds JSON documents, such as the routes and the dashboard, as `Fn::Join` expressions with deploy-time
+ * values. To parse and edit such a document, each of those values is replaced with a placeholder string.
  */
 
 /** Captures one placeholder. Its delimiters are Unicode private-use characters, which never occur in names. */

@@ -1,9 +1,9 @@
 /*
- * A child process imports this module before it loads a user's file. The query of its URL names that file and the
- * project's tsx.
+ * Registers the tsx loader in a child process, before that process loads a user's file. The query string of this
+ * module's URL identifies the user's file and the project's copy of tsx.
  *
- * tsx reads one `tsconfig.json`, that of the working directory. esbuild, which bundles the deployed function, reads the
- * nearest one of each file. In a monorepo these differ, so this module adds the nearest one.
+ * tsx reads only the `tsconfig.json` in the working directory. esbuild, which bundles the deployed function, reads the
+ * `tsconfig.json` nearest to each file. In a monorepo these differ, so this module also applies the nearest one.
  */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import module, { type ResolveHookSync } from 'node:module'

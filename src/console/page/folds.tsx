@@ -2,7 +2,7 @@ import { useSignal } from '@preact/signals'
 import type { ComponentChildren } from 'preact'
 import { firstAndUrgent } from '../views/fold.ts'
 
-/* The two ways in which the page keeps long things short. */
+/* Components that collapse long content and truncate long lists. */
 
 /** Renders its content only while it is open. */
 export function Folded({
@@ -60,7 +60,7 @@ export function Bounded<Item>({ items, noun, most = 10, isUrgent = () => false, 
       {children(shown)}
       {!isShort && (!isAll || added.value > 0) && (
         <p class="note more">
-          {/* It stays one button, so that it keeps the focus. */}
+          {/* Use one button for both "more" and "fewer", so that it keeps the keyboard focus. */}
           <button type="button" onClick={step}>
             Show {isAll ? 'fewer' : 'more'} {noun}
           </button>{' '}

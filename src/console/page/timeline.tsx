@@ -64,7 +64,7 @@ function HandlerTimeline({ id, handler }: { readonly id: string; readonly handle
           Its next run gets this <code>ctx.cursor</code>: <code>{cursor}</code>
         </p>
       )}
-      {/* Each page is a run, so a job with pages would have a second count. */}
+      {/* Hide the run count for a handler that works in pages, because the page count is already shown. */}
       {runs !== undefined && !steps.some(({ hasPages }) => hasPages) && (
         <p class="note">It has run {count(runs, 'time')}. Not all runs are listed.</p>
       )}

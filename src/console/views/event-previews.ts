@@ -11,7 +11,7 @@ import { isFailed } from './describe-state.ts'
 import { byAttention } from './fold.ts'
 import { localLines, readLocalTables } from './local-events.ts'
 
-/* The states of many events, without a request for each. */
+/* Reads the states of many events in bulk, instead of with one request each. */
 
 type Written = Pick<Effect, 'names' | 'writtenBy'>
 

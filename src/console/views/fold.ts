@@ -5,7 +5,7 @@ import type { Retry } from '../../ops/show/list-retries.ts'
 import { count } from '../../ops/words.ts'
 import type { CountedEvent, EventKind, Step } from './api.ts'
 
-/* Folds what repeats. These functions are pure, and also run in the browser. */
+/* Groups repeated events, steps and lines for display. These functions are pure, and also run in the browser. */
 
 /** The state of an event that was counted, but not read. */
 export const NOT_READ = 'not read'

@@ -15,8 +15,9 @@ import { shellWord } from '../words.ts'
 import { rowKeyOf } from './find-event.ts'
 
 /*
- * Reads all effects of an event, a hundred in a request. `chain.ts` needs a query for each, which is too slow for a
- * fan-out. Only the ledger's lists lead downwards: a header proves nothing, because a writer can set any.
+ * Reads all follow-up events of an event, 100 per request. `chain.ts` needs one query per event, which is too slow for
+ * a fan-out. Children are found only through the lists in the ledger. Headers are not trusted, because any producer can
+ * set them.
  */
 
 export type Effect = StoredEvent & { readonly names: EventNames }

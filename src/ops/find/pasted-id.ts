@@ -1,6 +1,6 @@
 import { stripVTControlCharacters } from 'node:util'
 
-/* How an id looks after its way through a file, a spreadsheet, a chat or a log line. */
+/* Cleans up event ids that were copied from a file, spreadsheet, chat or log. */
 
 /** Line ends, spaces of any kind, a byte order mark, and other characters that you cannot see. */
 const BLANK = /^[\s\p{Cc}\p{Cf}]+|[\s\p{Cc}\p{Cf}]+$/gu

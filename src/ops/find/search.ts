@@ -21,7 +21,7 @@ import { type CheckedSystem, knownWorkerShards, ledgers } from '../system.ts'
 import type { Unchecked } from '../unchecked.ts'
 import { count } from '../words.ts'
 
-/* The places where an event can be searched if no key leads to it. */
+/* Searches the tables and DLQs for events that cannot be looked up by key. */
 
 export type SearchOptions = ProgressOptions &
   ScanConsent & {

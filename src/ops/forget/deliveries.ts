@@ -10,8 +10,9 @@ import { handlersOf, hasHandler, typesIn } from '../wiring/handler-names.ts'
 import { readWiring, type WiredConsumer, type Wiring } from '../wiring/wiring.ts'
 
 /*
- * A consumer that has no ledger row of an event may still have it in its queue, or may never have needed it. These
- * functions say "never" only on a record. Today's routes are none: they may have changed since the event was sent.
+ * If a consumer has no ledger row for an event, the event is either still queued or was never meant for that consumer.
+ * These functions conclude the latter only from stored evidence. Current routes are no proof, because they may have
+ * changed since the event was sent.
  */
 
 /** The deployed consumers and routes, plus `sent`: when and where the relay sent each event, keyed by event id. */

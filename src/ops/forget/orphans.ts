@@ -15,8 +15,8 @@ import { ifAllowed } from '../unchecked.ts'
 import { count, shellWord } from '../words.ts'
 
 /*
- * Only the ledger row of a cause leads to its effects. Timers and dead letters can outlive that row. Then nothing says
- * whose effects they are, and `forget --related` must not claim that it has found all.
+ * Follow-up events can be found only through their parent's ledger row, but timers and dead letters can outlive that
+ * row. `forget --related` must then warn that it may have missed some.
  */
 
 /** An event that a handler wrote. `at` is the latest time at which it can have been written, in epoch milliseconds. */

@@ -17,7 +17,7 @@ import { countMessages, deadLetterQueues } from '../store/sqs-queues.ts'
 import type { CheckedSystem } from '../system.ts'
 import { findReplaced } from './dynamo-replaced.ts'
 
-/* Which events a call of `forget` names, and which are related to them. */
+/* Finds the events that a `forget` call selects, and their causes and follow-up events. */
 
 /**
  * Whether `ref` selects a whole group. An explicit `sequence: undefined` does not, so that a caller's bug cannot erase

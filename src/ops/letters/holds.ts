@@ -12,7 +12,10 @@ import type { CheckedSystem } from '../system.ts'
 import { messageFromLetter } from './send-again.ts'
 import { byHold, type DeadLetter, headOf, storedLetter } from './stored-letters.ts'
 
-/* Parked events have no message. If the dead letter before them is closed, a command must send one. */
+/*
+ * Parked events have no SQS message to trigger them. So a command that removes the dead letter blocking them must send
+ * one.
+ */
 
 /**
  * Returns the first event of each selected held group that is no longer blocked by a dead letter, as after an

@@ -9,7 +9,10 @@ import type { Copy } from './classify-copy.ts'
 import { readDeadLetter } from './read-copy.ts'
 import type { DeadLetter } from './stored-letters.ts'
 
-/* A redrive must not write a page twice. So a dead letter with a cursor is only sent if its message will find that. */
+/*
+ * A redrive must not repeat a committed page of work. So a dead letter with a cursor is redriven only if its handler
+ * can resume from that cursor.
+ */
 
 const NO_OWN_ID =
   'it has written pages, and its message has no id of its own, so a redrive would start at the first page again. Read its cursor with `show` and --data, send a new message that starts there, and discard this one'

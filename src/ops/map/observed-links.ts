@@ -1,7 +1,10 @@
 import type { LedgerRow } from '../../ledger/ledger-row.ts'
 import type { MapHandler, SystemMap } from './system-map.ts'
 
-/* What ledger rows say about the map. Only the code knows what a handler may write, so these are the ways that events have taken. */
+/*
+ * Derives the system map from ledger rows. Handlers do not declare which events they write, so the map shows the paths
+ * that events have actually taken.
+ */
 
 export function distinct<Value>(values: readonly Value[]): Value[] {
   return [...new Map(values.map((value) => [JSON.stringify(value), value])).values()]

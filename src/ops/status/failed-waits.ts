@@ -7,15 +7,16 @@ import { failureKind } from '../failure-kind.ts'
 import { hasFailed, type OpenEvent, OVERDUE_ATTEMPTS, OVERDUE_MS, wasPostponed } from './open-events.ts'
 
 /*
- * Under a rate limit, a retry waits at the end of the backlog. So every call can fail for hours before any event is overdue.
- * Successful calls leave nothing in the index, so this file has four other ways to tell that most calls fail:
+ * Detects that most calls of a rate-limited handler are failing. A retry waits at the end of the backlog, so every call
+ * could fail for hours before any event is overdue. Successful calls leave nothing in the GSI `open`, so the failure
+ * rate is inferred in four ways:
  *
- * 1. Failed attempts are compared with the calls that the limit allowed in the same time.
- * 2. So are deferrals: calls that failed without using up an attempt, as with `retryLater` or a denied commit.
- * 3. A process has stored a long streak of failed calls. This also finds a handler that uses only a small part of its limit.
- * 4. A crash ends that streak, so crashes are compared with the handler's own turns.
+ * 1. Compare the failed attempts with the number of calls that the limit allowed in the same period.
+ * 2. Do the same for calls that failed without using up an attempt, as with `retryLater` or a commit that IAM denied.
+ * 3. Look for a stored streak of consecutive failures. This also covers a handler that uses little of its limit.
+ * 4. Compare the crashes with the handler's own rate-limit turns, because a crash resets the streak.
  *
- * Rules 2 and 3 do not apply to a handler that may only be polling.
+ * Rules 2 and 3 do not apply to a handler that may only be polling with `retryLater`.
  */
 
 /** Summarizes the events whose last handler call failed, and whose retry is now waiting in a rate limit's backlog. */

@@ -8,8 +8,9 @@ import { ifAllowed } from '../unchecked.ts'
 import type { OpenEvent } from './open-events.ts'
 
 /*
- * Handlers with the same limit name share one gate. If their rates differ, the faster one can keep that gate busy. Each
- * event of the slower one then misses its turn and takes a new one, so its backlog looks punctual but never moves.
+ * Detects starvation under a shared rate limit. Handlers with the same limit name share one slot counter. If their
+ * rates differ, the faster handler can take all slots. Each event of the slower handler then misses its turn and is
+ * rescheduled, so its backlog appears to be on time but never drains.
  */
 
 const STARVED_MS = 600_000

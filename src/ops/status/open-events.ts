@@ -10,9 +10,9 @@ import { openEntries } from '../store/open-lists.ts'
 import { ifAllowed, type Unchecked } from '../unchecked.ts'
 
 /*
- * Reads the retrying and waiting events of a ledger at a bounded cost. The index lists them cheaply, but only the full row
- * says whether an event waits for a rate limit or a page, and why it failed before. So a sample of full rows is read, and
- * the other events of the same handler are assumed to be like them.
+ * Reads a ledger's retrying and waiting events at a bounded cost. The GSI `open` lists them cheaply, but only the full
+ * row shows whether an event waits for a rate limit or its next page of work, and why it failed before. So this file
+ * reads a sample of full rows, and extrapolates to the other events of the same handler.
  */
 
 /** Why an event is waiting by design: for the rate limit in `limit`, or otherwise for its next page of work. */

@@ -8,7 +8,10 @@ import type { LimitStatus } from './limits.ts'
 import type { PlannedWaits } from './planned.ts'
 import type { StatusFacts } from './status-facts.ts'
 
-/* A backlog that drains as planned is a note. One that has stopped, fails, or will not end in time, is a concern. */
+/*
+ * Decides how `status` reports a backlog. It is an informational note if the backlog drains on schedule. It is a
+ * concern if the backlog has stalled, most calls fail, or it will not drain in time.
+ */
 
 /**
  * The repair command that messages suggest. It needs `--after-seconds 0`, because `verify` skips the last few hours by

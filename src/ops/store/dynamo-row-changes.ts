@@ -18,13 +18,14 @@ import { historyValue, sendUpdate } from './dynamo-update.ts'
 export type RowChange = 'written' | 'changed'
 
 /*
- * Sends the changes of operators, which `table/transitions.ts` describes. Each succeeds only if the row is still as it was
- * read:
+ * Writes operators' changes to outbox rows, as defined in `table/transitions.ts`. Each write uses optimistic locking,
+ * so it succeeds only if the row is unchanged since it was read:
  *
  *     operator A   reads: dead, round 0 ──▶ pending, round 1
- *     operator B   reads: dead, round 0 ───────────▶ refused, because A has changed the row
+ *     operator B   reads: dead, round 0 ───────────▶ the condition fails, because A has changed the row
  *
- * If only the answer to A is lost, A's SDK tries again. That is refused too, and reported as changed. The row is pending.
+ * If A's write succeeds but its response is lost, the AWS SDK retries, and that retry also fails the condition. A is
+ * then told that the row has changed, although the row is pending as A intended.
  */
 
 export function redriveDeadRow(system: CheckedSystem, row: RowSummary, entry: HistoryEntry): Promise<RowChange> {

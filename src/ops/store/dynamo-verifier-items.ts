@@ -6,7 +6,7 @@ import { VERIFIER_PK } from '../../table/definition.ts'
 import { itemKey } from '../../table/row.ts'
 import type { CheckedSystem } from '../system.ts'
 
-/* Reads the items of the verifier in the outbox table. `ops/verify` writes them, and has their types. */
+/* Reads the verifier's items from the outbox table. `ops/verify` writes these items and defines their types. */
 
 export const VERIFIER_FORMAT = '1'
 /**

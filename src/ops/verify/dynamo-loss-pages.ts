@@ -9,8 +9,9 @@ import { MAX_EVENTS } from './findings.ts'
 import { addCount, type CountedLosses, isSameKind, type KeptLoss, type KeptLosses } from './kept-losses.ts'
 
 /*
- * The verifier's item lists 1,000 losses. Further ones are in pages beside it, which never change, and the item also counts
- * them. So `status` and older versions have the right number without the pages. A lost page loses ids, but no alarm.
+ * The verifier's state item lists up to 1,000 lost events. The rest are listed in immutable overflow items (pages). The
+ * state item still counts those events, so `status` and older releases get the correct total without reading the
+ * overflow items. If an overflow item is missing, event ids are lost, but the alarm still fires.
  */
 
 /**

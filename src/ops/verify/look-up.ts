@@ -25,7 +25,7 @@ import {
 import type { Recipient } from '../wiring/recipients.ts'
 import type { KeptEvent } from './deliveries.ts'
 
-/* The reads of `verify` in a ledger. They reject with the errors of the AWS SDK. */
+/* The ledger lookups of the `verify` command. They reject with the AWS SDK's errors. */
 
 export const CONCURRENT_READS = 8
 

@@ -13,8 +13,9 @@ import type { Check, Loss } from './check.ts'
 import type { OvertakenGroup } from './findings.ts'
 
 /*
- * Which groups a repair can reorder. It does not ask what became of the later events: one that looks lost too may be in the
- * queue, and one that is parked runs first as well. Group names may be personal data, so the verifier stores none of this.
+ * Finds the groups in which a repair can deliver a lost event after later events. The state of the later events is not
+ * checked: an event that also appears lost may still be queued, and a parked event also runs before the resent event.
+ * Group names may be personal data, so the verifier does not store these results.
  */
 
 export type OrderWatch = {

@@ -6,7 +6,7 @@ import { count, duration, groupText, shellWord, time } from '../words.ts'
 import type { Findings, OvertakenGroup, UnaccountedEvent } from './findings.ts'
 import type { RepairCounts, UnrepairedReason } from './repair.ts'
 
-/* How the command and the console say a result of `verify`. This file also runs in the browser. */
+/* Formats the results of `verify` for the CLI and the console. Also used in the browser. */
 
 const UNKNOWN = {
   'other-destination': 'went to a bus, or to no known consumer',

@@ -6,7 +6,10 @@ import { isActive, isBetweenPages, isDone, nextTry, stateOf, turnOf } from '../.
 import { covers } from '../system.ts'
 import { historyOf, subscribedHandlers } from './version-history.ts'
 
-/* Decides whether one event has reached the handlers of one consumer. It reads nothing. docs/internals/verify.md has the reasons. */
+/*
+ * Decides whether one event has reached the handlers of one consumer, without any I/O. docs/internals/verify.md
+ * explains the rules.
+ */
 
 /** What a ledger stores for one event and handler. Times are in epoch milliseconds. */
 export type HandlerRecord = {

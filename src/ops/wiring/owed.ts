@@ -21,8 +21,9 @@ import { consumerPart } from './handler-names.ts'
 import { type Recipients, readRecipients } from './recipients.ts'
 
 /*
- * Says which handlers still have to run one event. `expected-deliveries.ts` finds its consumers and workers, and `classify-delivery.ts` decides for
- * each of them, as in `verify`. Unlike `verify`, this also covers events that are young, not sent yet, or for workers.
+ * Determines which handlers have yet to handle an event. As in `verify`, `expected-deliveries.ts` finds the event's
+ * consumers and workers, and `classify-delivery.ts` classifies each delivery. Unlike `verify`, this also covers events
+ * that are within the grace period, not yet relayed, or meant for workers.
  */
 
 /** One handler's progress on one event. */

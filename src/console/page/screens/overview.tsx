@@ -18,7 +18,8 @@ export function OverviewScreen() {
     <>
       <Verdict />
       {status && <Figures status={status} />}
-      {/* The map of a deployed system can be long, and there the search is one line until you use it. */}
+      {/* For a deployed system, show the event search above the map. The map can be long, and the search takes only
+          one line until it is used. */}
       {!isDev && <Events />}
       <div class="columns">
         <section>
