@@ -95,7 +95,7 @@ const NEEDS_SCAN = '`verify` reads the whole table. Set `onEstimate`: it gets th
  * import { type OutboxSystem, verify } from 'dynamodb-outbox/ops'
  *
  * declare const system: OutboxSystem
- * const { ok } = await verify(system, {})
+ * const { ok } = await verify(system, { onEstimate: ({ readUnits }) => readUnits < 100_000 })
  * if (!ok) process.exitCode = 1
  */
 export async function verify(outbox: OutboxSystem, options: VerifyOptions): Promise<VerifyResult> {
