@@ -11,7 +11,13 @@ import { casesOf, genericsOf, oneLine, typeNamesIn } from './print-code.ts'
 export type Code = { readonly text: string; readonly uses: readonly string[] }
 
 /** An option, a field or a method. `initial`: its default, or `required`. The type of a method is its signature. */
-export type Member = { readonly name: string; readonly type: Code; readonly initial: string; readonly about: string }
+export type Member = {
+  readonly name: string
+  readonly type: Code
+  readonly initial: string
+  readonly about: string
+  readonly example: string | undefined
+}
 
 /** A function, a type or a constant, with the first paragraph of its comment. A class counts as a function. */
 export type Subject = {
@@ -142,6 +148,7 @@ export function readTypes({ checker, exportsOf, declarationsOf, tagOf, resolve, 
       type: method ?? codeOf(shortType(symbol), symbol),
       initial: text.replace(/^- /, '') || (isOptional ? '' : 'required'),
       about: comment.replace(sentence, '').replace(/ +/g, ' ').trim(),
+      example: tagOf(symbol, 'example'),
     }
   }
 

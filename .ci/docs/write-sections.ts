@@ -76,6 +76,9 @@ export function createWriter({ sections, targets }: Layout) {
         .join(' ')
         .trim(),
       writeFields(methods, file),
+      ...[...own, ...methods].flatMap(({ name, example }) =>
+        example === undefined ? [] : [`Example of ${quote(name)}:`, fence('typescript', example)],
+      ),
       used.length === 0 ? '' : `Types: ${used.map(({ name, url }) => link(name, url, file)).join(', ')}.`,
     ]
   }

@@ -160,6 +160,15 @@ export class TransactionalOutbox extends OutboxBase {
    * outbox rows use it to record delivery. The consumer inherits the outbox's encryption key, removal policy and alarm
    * settings, unless you override them. If `handler` is in another stack that is not nested in this one, the consumer
    * is created in that stack.
+   *
+   * @example
+   * import type { IFunction } from 'aws-cdk-lib/aws-lambda'
+   * import type { ConsumerDeclaration, TransactionalOutbox } from 'dynamodb-outbox/cdk'
+   *
+   * declare const outbox: TransactionalOutbox
+   * declare const handler: IFunction
+   * declare const billing: ConsumerDeclaration // the options that the function passes to createConsumer
+   * outbox.addConsumer('Billing', { handler, consumer: billing, source: 'shop' })
    */
   addConsumer(id: string, { source, type, emitsEvents, handler, ...props }: AddConsumerProps): OutboxConsumer {
     const { encryptionKey, removalPolicy, deletionProtection } = this.props

@@ -2,7 +2,7 @@ import { glob, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { beforeAll, expect, it } from 'vitest'
 import { buildReference } from '../../.ci/docs/build-reference.ts'
-import { ENTRY_PAGES } from '../../.ci/docs/entry-pages.ts'
+import { ENTRY_PAGES, importName } from '../../.ci/docs/entry-pages.ts'
 import { ACTIONS } from '../../cdk/grants.ts'
 import { METRICS } from '../../src/base/telemetry.ts'
 import { readPages } from '../support/pages.ts'
@@ -60,6 +60,18 @@ it('every main function and construct has an @example that uses it', () => {
   const callable = main.filter((name) => /^[a-z]/.test(name) || sources.includes(`export class ${name} `))
   expect(callable.length).toBeGreaterThan(20)
   for (const name of callable) expect(sectionOf(name), name).toMatch(new RegExp(`^import .*\\b${name}\\b`, 'm'))
+})
+
+it.each(['transact', 'commit', 'addConsumer', 'runHandler'])(
+  'the method %s has an @example in the API reference',
+  (name) => {
+    expect(found(renewed, /^Example of `(\w+)`:\n\n```typescript$/gm)).toContain(name)
+  },
+)
+
+it('every entry point is imported by an @example', () => {
+  const imported = found(renewed, /^import .* from '(.*)'$/gm)
+  for (const entry of ENTRY_PAGES.flatMap(({ entries }) => entries)) expect(imported).toContain(importName(entry))
 })
 
 it('the API reference lists required options first', () => {

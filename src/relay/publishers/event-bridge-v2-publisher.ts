@@ -38,6 +38,12 @@ const OPTIONS = { busArn: true, client: true, name: true } satisfies Record<keyo
 /**
  * Sends events as CloudEvents JSON to an EventBridge V2 custom event bus. The bus deduplicates events for 5 minutes,
  * and its FIFO subscribers receive each group in order.
+ *
+ * @example
+ * import { createEventBridgeV2Publisher } from 'dynamodb-outbox/event-bridge-v2'
+ *
+ * declare const busArn: string
+ * export const route = { source: 'shop', to: createEventBridgeV2Publisher({ busArn }) }
  */
 export function createEventBridgeV2Publisher(options: EventBridgeV2PublisherOptions): Publisher {
   checkOptions('createEventBridgeV2Publisher', options, OPTIONS)
