@@ -84,8 +84,9 @@ function isMap(value: unknown): value is Readonly<Record<string, unknown>> {
 }
 
 /*
- * Converts values as a document client does, with its own options. @aws-sdk/util-dynamodb does the same, but each of its
- * versions needs a certain version of the client, and your application may have another one.
+ * Converts values as `DynamoDBDocumentClient` does, using that client's marshalling options. This avoids
+ * @aws-sdk/util-dynamodb, because each of its versions requires a specific version of the DynamoDB client, and the
+ * application may have a different one.
  */
 
 export type MarshallOptions = {
