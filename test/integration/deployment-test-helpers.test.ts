@@ -19,22 +19,25 @@ function setUp(keepGoing = false) {
   return { step, stop, statuses: () => results.map(({ title, status }) => `${title} ${status}`) }
 }
 
-describe('the steps of the deployment test', () => {
+describe("the deployment test's step runner", () => {
   it.each([
     [false, 'skipped'],
     [true, 'passed'],
-  ])('go on after a failed part (--keep-going: %s)', async (keepGoing, later) => {
-    const { step, statuses } = setUp(keepGoing)
-    await step(['a', 'b'], 'first', fail, ['a'])
-    await step(['a', 'c'], 'later', pass)
-    await step(['a', 'b'], 'shared', pass)
-    await step(['c'], 'unwanted', fail)
-    expect(statuses()).toEqual(['first failed', `later ${later}`, 'shared passed'])
-  })
+  ])(
+    'still runs other test parts after one fails, and continues the failed part only with --keep-going (%s)',
+    async (keepGoing, later) => {
+      const { step, statuses } = setUp(keepGoing)
+      await step(['a', 'b'], 'first', fail, ['a'])
+      await step(['a', 'c'], 'later', pass)
+      await step(['a', 'b'], 'shared', pass)
+      await step(['c'], 'unwanted', fail)
+      expect(statuses()).toEqual(['first failed', `later ${later}`, 'shared passed'])
+    },
+  )
 
-  it('end their waits and all their programs when they are interrupted', async () => {
+  it('stops polling and kills all child processes when it is interrupted', async () => {
     const { step, stop, statuses } = setUp()
-    // The inner program keeps the output open, so the step ends only if that one ends too.
+    // The background `sleep` keeps stdout open, so the step can only finish if that grandchild process is killed too.
     const running = [
       step(['a'], 'program', () => type('sleep 100 & wait')),
       step(['b'], 'wait', () => eventually('nothing', async () => false)),
@@ -47,7 +50,7 @@ describe('the steps of the deployment test', () => {
   })
 })
 
-it('the clean-up deletes stacks first, goes on after a failure, and names what is left', async () => {
+it('cleanup deletes stacks first, continues after a failure, and lists the resources it could not delete', async () => {
   const removed: string[] = []
   const thing = (name: string, more: Partial<Thing> = {}): Thing => ({
     name,
@@ -59,7 +62,7 @@ it('the clean-up deletes stacks first, goes on after a failure, and names what i
   expect([await removeAll(all), removed]).toEqual([['stuck: Error: no'], ['stack', 'table']])
 })
 
-it('the deployment test waits until a new index can be read, but not after a refusal', async () => {
+it('`untilTableRests` waits for a GSI to finish backfilling, and throws if access is denied', async () => {
   const fake = createFakeDynamo()
   fake.table('ledger').setIndexState('open', 'backfilling')
   const rests = untilTableRests(fake.client, 'ledger')
@@ -70,7 +73,7 @@ it('the deployment test waits until a new index can be read, but not after a ref
   await expect(untilTableRests(client, 'ledger')).rejects.toMatchObject({ name: 'AccessDeniedException' })
 })
 
-it('the report has no account id, credential or name of a person', () => {
+it('the report redacts account ids, credentials and user names', () => {
   const text = [
     'arn:aws:sts::123456789012:assumed-role/Admin/ann@example.com, arn:aws:iam::123456789012:user/team/ann',
     'cdk-hnb659fds-assets-123456789012-eu-central-1 at 1766692800000',
@@ -83,7 +86,7 @@ it('the report has no account id, credential or name of a person', () => {
   expect(report).toContain('stack Shop: in <account>')
 })
 
-it('the limits on AWS outlast a new index, and the credentials of the workflow outlast its steps', () => {
+it("the AWS workflow's timeouts allow for creating a GSI, and its credentials outlast each step", () => {
   const workflow = readFileSync('.github/workflows/aws.yml', 'utf8')
   const numbers = (name: string) =>
     Array.from(workflow.matchAll(new RegExp(`${name}: (\\d+)`, 'g')), ([, n]) => Number(n))
@@ -95,7 +98,7 @@ it('the limits on AWS outlast a new index, and the credentials of the workflow o
   expect([forTest > test * 60, forCleanUp > cleanUp * 60]).toEqual([true, true])
 })
 
-it('the workflow deletes nothing if the test has refused to start, and so has written no report', () => {
+it('the workflow runs its cleanup only if the deployment test started and wrote a report', () => {
   const steps = readFileSync('.github/workflows/aws.yml', 'utf8').split(/^ +- /m)
   const deleting = steps.filter((step) => step.includes('--clean-up'))
   expect(deleting).toEqual([expect.stringContaining("if: always() && hashFiles('deploy-report.md') != ''\n")])
@@ -104,11 +107,12 @@ it('the workflow deletes nothing if the test has refused to start, and so has wr
 it.each([
   ['a name is taken', 200, { Table: { TableStatus: 'ACTIVE' } }, 'these exist already'],
   ['it may not look for the names', 400, { __type: 'AccessDeniedException' }, 'could not run'],
-])('the test changes nothing and writes no report if %s', async (_, status, answer, said) => {
+])('the deployment test changes nothing and writes no report if %s', async (_, status, answer, said) => {
   const actions = new Set<unknown>()
   await using server = createServer(({ headers }, response) => {
     actions.add(headers['x-amz-target'])
-    // A test that goes on must not wait for its tables to go.
+    // If the deployment test wrongly continues, deny its requests so that it fails fast instead of waiting for table
+    // deletion.
     if (actions.size > 1) response.writeHead(400).end('{"__type":"AccessDeniedException"}')
     else response.writeHead(status).end(JSON.stringify(answer))
   }).listen(0, '127.0.0.1')

@@ -23,14 +23,17 @@ import { runs } from './runs.ts'
 const region = 'us-east-1'
 const textOf = (units: readonly string[], maxLength: number) =>
   fc.string({ unit: fc.constantFrom(...units), minLength: 1, maxLength })
-/** Few characters, all with a meaning somewhere, so that similar names meet. */
+/**
+ * A small alphabet of fragments that are special in row keys or URIs, so that generated names are likely to expose
+ * collisions.
+ */
 const SEPARATORS = ['a', '/', '//', ' ', '#', '%', '%2F', ':', '?', '@', '[', 'https://']
 const source = fc.oneof(textOf(SEPARATORS, 5), fc.string({ minLength: 1, maxLength: 256, size: 'max' }))
 const name = fc
   .oneof(textOf([...SEPARATORS, '¦', 'é', 'e\u0301'], 3), fc.string({ unit: 'binary', maxLength: 128, size: 'max' }))
   .filter((text) => isName(text))
 
-it('different names get different rows, and a row gives its names back', () => {
+it('different sources, keys and groups never share a partition key, and can be parsed back from the row key', () => {
   const owners = new Map<string, string>()
   fc.assert(
     fc.property(source, name, (source, key) => {
@@ -50,7 +53,7 @@ it('different names get different rows, and a row gives its names back', () => {
   )
 })
 
-it('any name and JSON value arrives unchanged, through a queue and through a bus', async () => {
+it('any source, key, group and JSON payload passes through SQS and EventBridge unchanged', async () => {
   const sqs = createFakeSqs()
   const queue = createSqsPublisher({ client: sqs.client, queueUrl: sqs.queueUrl })
   const bridge = createFakeEventBridge({ buses: ['b'] })
@@ -81,7 +84,7 @@ it('any name and JSON value arrives unchanged, through a queue and through a bus
       expect(await queue.publish([message])).toEqual([{ status: 'accepted' }])
       const expected = { ok: true, event: expect.objectContaining(JSON.parse(JSON.stringify(event))) }
       expect(readContent(message.body)).toEqual(expected)
-      // EventBridge refuses whole numbers of more than 64 bits.
+      // Skips payloads with very long numbers, because EventBridge rejects integers of more than 64 bits.
       fc.pre(!/\d{19}/.test(JSON.stringify(event.data.data)))
       expect(await bus.publish([message])).toEqual([{ status: 'accepted' }])
       expect(readContent(JSON.stringify(bridge.delivered.at(-1)))).toEqual(expected)
@@ -90,7 +93,7 @@ it('any name and JSON value arrives unchanged, through a queue and through a bus
   )
 })
 
-it('the members of any JSON object are found in its text', () => {
+it('memberTexts extracts the raw JSON of each property from any serialized object', () => {
   fc.assert(
     fc.property(fc.dictionary(anyText, json), fc.nat(2), (value, indent) => {
       const text = JSON.stringify(value, undefined, indent)
@@ -102,7 +105,7 @@ it('the members of any JSON object are found in its text', () => {
   )
 })
 
-it('damage to a body or a row never crashes a reader', () => {
+it('parsing a corrupted message body or outbox row never throws', () => {
   const own = encodeBody({
     id: '1',
     source: '/s',

@@ -3,7 +3,10 @@ import { expect, it } from 'vitest'
 import { coalesce } from '../../src/ledger/coalesce.ts'
 import { runs } from './runs.ts'
 
-/** A job comes some turns of the event loop after the one before, and its request takes some turns. */
+/**
+ * Random jobs. Each job is submitted `after` event loop iterations after the previous job, and its request takes
+ * `lasts` iterations.
+ */
 const jobs = fc.array(
   fc.record({ key: fc.constantFrom('a', 'b', 'c', 'd'), after: fc.nat({ max: 2 }), lasts: fc.nat({ max: 4 }) }),
   { maxLength: 30 },
@@ -14,7 +17,7 @@ const turns = async (count: number): Promise<void> => {
   for (let n = 0; n < count; n++) await new Promise((resolve) => setImmediate(resolve))
 }
 
-it('each job gets the answer of its own request, and jobs with the same key never run at the same time', async () => {
+it('each batched job receives its own result, and jobs with the same key never run concurrently', async () => {
   const property = fc.asyncProperty(jobs, fc.integer({ min: 1, max: 5 }), async (all, maxJobs) => {
     const underWay = new Set<string>()
     const send = async (sent: readonly Job[]): Promise<number[]> => {

@@ -14,17 +14,19 @@ import { openStage, silent } from './stage/stage.ts'
 
 const DAY_MS = 86_400_000
 const FUNCTION_MS = 30_000
-/** Stands for the start of the function among the commands that can be refused. */
+/** A pseudo command name. If `refuses(START)` returns true, the Lambda function fails to start. */
 const START = 'Start'
 
 type Act = (event: Event, context: HandlerContext, process: Process) => unknown
 type Options = {
   readonly act: Act
-  /** Commands that AWS refuses as long as this is true. */
+  /** Returns true for the SDK commands that should currently fail with `AccessDeniedException`. */
   readonly refuses?: (command: string) => boolean
 }
 
-/** A queue as the constructs make it, its consumer in two invocations at once, and virtual time. */
+/**
+ * Simulates, in virtual time, a queue with the CDK construct's settings and a consumer with two concurrent invocations.
+ */
 function openQueue({ act, refuses = () => false }: Options) {
   const stage = openStage({ seed: 0, faults: [], outages: [] })
   const { scheduler, dynamo, sqs, ledger } = stage
@@ -78,10 +80,10 @@ function openQueue({ act, refuses = () => false }: Options) {
     queue,
     deadLetters,
     handledAt,
-    /** Crashes that used up an attempt. */
+    /** Returns the number of crashes that counted as a failed attempt. */
     crashes: () => crashes,
     send,
-    /** Until the queue is empty, or time is over. */
+    /** Runs the simulation until the queue is empty, or for at most `ms` of virtual time. */
     drain: (ms: number) => scheduler.run(isEmpty, scheduler.now() + ms),
     rows: () => ledger.items().flatMap((item) => fromItem(item) ?? []),
   }
@@ -97,7 +99,7 @@ describe('a consumer', () => {
     'a function that can start': (command) => command === START,
   }
   it.each(sweep(Object.entries(outages)))(
-    'handles everything after 13 days without %s, and uses up no attempt',
+    'handles every event after 13 days without %s, and counts no failed attempt',
     proves('outage-of-13-days'),
     async (_, refuses) => {
       let isDown = true
@@ -117,37 +119,42 @@ describe('a consumer', () => {
     },
   )
 
-  it('uses up attempts only for the 20 events that kill the process', proves('crashing-neighbor'), async () => {
-    const GOOD = volume(1000, 200)
-    const [GROUPS, APART] = [GOOD / 4, GOOD / 20]
-    const play = async (killers: number) => {
-      const deaths = new Map<string, number>()
-      const world = openQueue({
-        act: (event, _, process) => {
-          if (!event.group?.startsWith('bad')) return process.clock.sleep(50)
-          deaths.set(event.group, (deaths.get(event.group) ?? 0) + 1)
-          process.kill(event.group)
-          return new Promise(() => {})
-        },
-      })
-      const began = world.scheduler.now()
-      for (let n = 0; n < GOOD; n++) {
-        world.send(`good-${n % GROUPS}`, Math.floor(n / GROUPS) + 1)
-        if (n % APART === 0 && n / APART < killers) world.send(`bad-${n / APART}`, 1)
+  it(
+    'counts failed attempts only for the 20 events that crash the process, not for the others in their batches',
+    proves('crashing-neighbor'),
+    async () => {
+      const GOOD = volume(1000, 200)
+      const [GROUPS, APART] = [GOOD / 4, GOOD / 20]
+      const play = async (killers: number) => {
+        const deaths = new Map<string, number>()
+        const world = openQueue({
+          act: (event, _, process) => {
+            if (!event.group?.startsWith('bad')) return process.clock.sleep(50)
+            deaths.set(event.group, (deaths.get(event.group) ?? 0) + 1)
+            process.kill(event.group)
+            return new Promise(() => {})
+          },
+        })
+        const began = world.scheduler.now()
+        for (let n = 0; n < GOOD; n++) {
+          world.send(`good-${n % GROUPS}`, Math.floor(n / GROUPS) + 1)
+          if (n % APART === 0 && n / APART < killers) world.send(`bad-${n / APART}`, 1)
+        }
+        await world.drain(DAY_MS)
+        const slowest = Math.max(...world.handledAt.values()) - began
+        return { ...world, deaths, slowest }
       }
-      await world.drain(DAY_MS)
-      const slowest = Math.max(...world.handledAt.values()) - began
-      return { ...world, deaths, slowest }
-    }
-    const { slowest: usual } = await play(0)
-    const { slowest, deaths, crashes, handledAt, deadLetters, rows } = await play(20)
-    expect([handledAt.size, deadLetters.depth().visible]).toEqual([GOOD, 20])
-    const bad = rows().filter(({ status }) => status === 'dead')
-    expect(bad.map(({ attempts }) => attempts)).toEqual(Array(20).fill(8))
-    // The first time others ran beside it, so that nobody can know whose crash it was.
-    expect(new Set(deaths.values())).toEqual(new Set([9]))
-    expect(crashes()).toBe(20 * 8)
-    expect(rows().filter(({ status, attempts }) => status === 'done' && attempts === 0)).toHaveLength(GOOD)
-    expect(slowest - usual).toBeLessThan(2 * FUNCTION_MS)
-  })
+      const { slowest: usual } = await play(0)
+      const { slowest, deaths, crashes, handledAt, deadLetters, rows } = await play(20)
+      expect([handledAt.size, deadLetters.depth().visible]).toEqual([GOOD, 20])
+      const bad = rows().filter(({ status }) => status === 'dead')
+      expect(bad.map(({ attempts }) => attempts)).toEqual(Array(20).fill(8))
+      // Each bad event crashes 9 times for 8 attempts. Its first crash does not count, because any of the concurrent
+      // events could have caused it.
+      expect(new Set(deaths.values())).toEqual(new Set([9]))
+      expect(crashes()).toBe(20 * 8)
+      expect(rows().filter(({ status, attempts }) => status === 'done' && attempts === 0)).toHaveLength(GOOD)
+      expect(slowest - usual).toBeLessThan(2 * FUNCTION_MS)
+    },
+  )
 })

@@ -6,16 +6,19 @@ import type { SqsAttribute } from '../../src/consumer/queue.ts'
 import { RERUN_ATTRIBUTE } from '../../src/event/codec.ts'
 import { runs } from './runs.ts'
 
-/** What SQS takes in one message: body, and name, type and value of each attribute. */
+/** The maximum size of an SQS message, which counts the body and each attribute's name, type and value. */
 const MAX_BYTES = 1_048_576
 const MAX_ATTRIBUTES = 10
 
 const text = fc.string({ unit: 'binary', minLength: 1, maxLength: 40 })
 const attributes = fc.dictionary(fc.stringMatching(/^[a-z]{1,10}$/), text, { maxKeys: MAX_ATTRIBUTES })
-/** Mostly somewhere below what fits: what is left over decides what can go along. */
+/**
+ * How many bytes the message stays below the size limit. Small values are favored, because then not all attributes fit
+ * in the DLQ copy.
+ */
 const room = fc.oneof(fc.constantFrom(0, 1), fc.nat({ max: 2000 }), fc.nat({ max: MAX_BYTES }))
 
-it('every message of SQS can be copied to a dead-letter queue, with as many details as fit', () => {
+it("the DLQ copy of any message keeps the body, and drops attributes as needed to stay within SQS's limits", () => {
   const property = fc.property(attributes, room, text, (given, left, failure) => {
     const messageAttributes = Object.fromEntries(
       Object.entries(given).map(([name, stringValue]) => [name, { dataType: 'String', stringValue }]),
@@ -35,7 +38,8 @@ it('every message of SQS can be copied to a dead-letter queue, with as many deta
     expect([copy.body === body, copy.groupId]).toEqual([true, 'g'])
     expect(Buffer.byteLength(copy.body) + bytesOf(copy.attributes)).toBeLessThanOrEqual(MAX_BYTES)
     expect(names.length).toBeLessThanOrEqual(MAX_ATTRIBUTES)
-    // Ours is the last to go, and nothing of a stranger's goes along without it.
+    // The package's own attribute is dropped last. If even that does not fit, the copy has none of the sender's
+    // attributes either.
     if (left >= 2000) expect(names).toContain(RERUN_ATTRIBUTE)
     if (!names.includes(RERUN_ATTRIBUTE)) expect(names).toEqual([])
   })

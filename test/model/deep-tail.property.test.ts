@@ -6,16 +6,25 @@ import { orderedRow, relayedRow } from '../support/outbox-rows.ts'
 import { createRelayWorld, records } from '../support/relay-world.ts'
 import { runs } from './runs.ts'
 
-/** A group whose lower part was sent once: most of it is relayed, some of it waits again. */
+/**
+ * A random group whose oldest rows were already sent. Most of those are marked as relayed, and some are pending again
+ * after a redrive.
+ */
 const plan = fc.record({
   sent: fc.array(fc.constantFrom('relayed', 'relayed', 'redriven'), {
     minLength: 1,
     maxLength: 40,
     size: 'max',
   }),
-  /** Rows above that wait for the first time; many, so that the tail begins deep. */
+  /**
+   * The number of newer rows that were never sent. It is large, so that the oldest pending row is far from the end of
+   * the group.
+   */
   fresh: fc.integer({ min: 90, max: 160 }),
-  /** Where the batch begins: records may come again. */
+  /**
+   * The index of the first row in the stream batch. It can be a row that was already sent, because the stream can
+   * redeliver records.
+   */
   from: fc.nat({ max: 80 }),
   length: fc.integer({ min: 1, max: 40 }),
 })
@@ -25,7 +34,7 @@ function rowOf(sequence: number, state: string): RowImage {
   return orderedRow('g', sequence, state === 'redriven' ? { redrives: 1 } : {})
 }
 
-it('in a group with many rows, no new event is sent before an older new one', async () => {
+it('in a group with a long backlog, the relay never skips an event that has not been sent yet', async () => {
   const property = fc.asyncProperty(plan, async ({ sent, fresh, from, length }) => {
     const world = createRelayWorld()
     const states = [...sent, ...Array.from({ length: fresh }, () => 'fresh')]

@@ -7,16 +7,23 @@ import { proves } from '../support/cases.ts'
 import { runs } from './runs.ts'
 
 describe('an event', () => {
-  it('decodes to what was encoded, in characters that SQS accepts', proves('every-field-survives'), () => {
-    fc.assert(
-      fc.property(event, fc.uuid(), ({ data: value, ...rest }, id) => {
-        const body = encodeBody({ ...rest, id, dataText: jsonText(value, 'data') })
-        expect(body).toMatch(/^[\t\n\r\u0020-\uD7FF\uE000-\uFFFD\u{10000}-\u{10FFFF}]*$/u)
-        expect(decodeBody(body)).toEqual({ ok: true, event: { ...rest, id, data: JSON.parse(JSON.stringify(value)) } })
-      }),
-      runs(500),
-    )
-  })
+  it(
+    'is unchanged by encoding and decoding, and is encoded only with characters that SQS accepts',
+    proves('every-field-survives'),
+    () => {
+      fc.assert(
+        fc.property(event, fc.uuid(), ({ data: value, ...rest }, id) => {
+          const body = encodeBody({ ...rest, id, dataText: jsonText(value, 'data') })
+          expect(body).toMatch(/^[\t\n\r\u0020-\uD7FF\uE000-\uFFFD\u{10000}-\u{10FFFF}]*$/u)
+          expect(decodeBody(body)).toEqual({
+            ok: true,
+            event: { ...rest, id, data: JSON.parse(JSON.stringify(value)) },
+          })
+        }),
+        runs(500),
+      )
+    },
+  )
 })
 
 describe('jsonText', () => {
@@ -29,7 +36,7 @@ describe('jsonText', () => {
 })
 
 describe('canonicalJson', () => {
-  it('does not depend on the order of members, and is different for different values', () => {
+  it('ignores the order of properties, and differs for different values', () => {
     const reverse = (value: unknown): unknown => {
       if (Array.isArray(value)) return value.map(reverse)
       if (typeof value !== 'object' || value === null) return value

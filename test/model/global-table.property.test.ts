@@ -14,7 +14,10 @@ const replacing = (OldImage: RowImage | undefined, NewImage: RowImage | undefine
   dynamodb: { OldImage, NewImage, SequenceNumber: '1' },
 })
 
-/** A replica with its stream and relay. Of two writes to an item, the one with the later stamp wins. */
+/**
+ * Simulates one Region of a global table, with its stream and relay. Conflicts are resolved by last writer wins, using
+ * `nextStamp` as the clock.
+ */
 function openReplica(region: string, nextStamp: () => number) {
   const world = createRelayWorld({ regions: [region] })
   const filters = streamFilters({ regions: [region], wakeUps: true, globalTable: true })
@@ -44,7 +47,7 @@ function openReplica(region: string, nextStamp: () => number) {
 
 const ACTS = ['write', 'write', 'replicate', 'relay', 'replicate while sending'] as const
 
-it('no event is lost if two Regions write to one group at once', async () => {
+it('no event is lost if two Regions write to the same group concurrently', async () => {
   let replaced = 0
   const steps = fc.array(fc.tuple(fc.boolean(), fc.constantFrom(...ACTS)), { minLength: 6, maxLength: 16 })
   const property = fc.asyncProperty(steps, fc.boolean(), async (plan, haveIds) => {
@@ -89,7 +92,7 @@ const ours = orderedRow('g', 7, { extra: { id: { S: 'ours' } } })
 const theirs = orderedRow('g', 7, { region: 'eu-west-1', extra: { id: { S: 'theirs' } } })
 const restored = { pk: 'K#shop/ours', sk: '-' }
 
-it('the record comes again until the event is stored, also if its body is compressed', async () => {
+it('the relay retries the stream record of an overwritten row until its event is restored, even if the body is compressed', async () => {
   const world = createRelayWorld()
   const record = replacing({ ...ours, body: { B: gzipSync('{"large":1}').toString('base64') } }, theirs)
   world.store.fail('restore')
@@ -107,7 +110,7 @@ it.each([
   ['row of workers stays theirs', { ...ours, shard: { S: 'w#shop#1' } }, 'w#shop#1'],
   ['relayed row is not restored', relayedRow(ours), undefined],
   ['forgotten row is not restored', { ...ours, forgotten: { N: '1' } }, undefined],
-])('a replaced %s', async (_, before, shard) => {
+])('when overwritten by another Region, a %s', async (_, before, shard) => {
   const world = createRelayWorld()
   await world.relayRecords([replacing(before, theirs)])
   expect(world.store.get(restored)?.['shard']?.S).toBe(shard)

@@ -10,7 +10,7 @@ import { count, DAY, MINUTE, nameOf, openSite } from './stage/site.ts'
 
 const by = 'me'
 
-/** Each event commits once `before` has returned. */
+/** Simulates a Lambda consumer whose handler awaits `before` and then commits the event. */
 function open(before: (name: string, process: Process) => unknown, options: HandlerOptions = {}, more = {}) {
   const handlers = (process: Process) => {
     const handle = async (event: Event, context: HandlerContext) => {
@@ -28,12 +28,12 @@ const fail = (error: Error): never => {
   throw error
 }
 
-describe('a message whose receives run out', () => {
+describe("a message that is close to SQS's maxReceiveCount", () => {
   it.for([
     ['a rate limit', { rateLimit: { runs: 1, perSeconds: 3 } }, 0],
     ['a slow handler', {}, 16_000],
   ] as const)(
-    'makes the head of its hold a dead letter under %s, and a redrive goes on in order',
+    'dead-letters the next parked event if %s delays its held group, and a redrive resumes in order',
     async ([, options, ms]) => {
       const parked = volume(70, 40)
       let isBroken = true
@@ -58,31 +58,37 @@ describe('a message whose receives run out', () => {
     },
   )
 
-  it.runIf(TRIES_ALL)('leaves none of 1,300 parked events behind at one in 3 s', async () => {
-    let isBroken = true
-    const options = { rateLimit: { runs: 1, perSeconds: 3 }, onDeadLetter: 'hold' } as const
-    const site = open(() => isBroken && fail(permanentError('no')), options)
-    for (const _ of upTo(1300)) site.write('g')
-    await site.pass(30 * MINUTE)
-    isBroken = false
-    await site.redrive()
-    await site.pass(90 * MINUTE)
-    expect(site.dead()).toMatchObject([{ failure: expect.stringContaining('received 950 times') }])
-    await site.redrive()
-    await site.pass(30 * MINUTE)
-    expect([site.effects, site.dead(), site.breaches]).toEqual([upTo(1300).map((n) => `h g${n}`), [], []])
-  })
+  it.runIf(TRIES_ALL)(
+    'loses none of the 1,300 events parked in its group, at a rate limit of one event per 3 seconds',
+    async () => {
+      let isBroken = true
+      const options = { rateLimit: { runs: 1, perSeconds: 3 }, onDeadLetter: 'hold' } as const
+      const site = open(() => isBroken && fail(permanentError('no')), options)
+      for (const _ of upTo(1300)) site.write('g')
+      await site.pass(30 * MINUTE)
+      isBroken = false
+      await site.redrive()
+      await site.pass(90 * MINUTE)
+      expect(site.dead()).toMatchObject([{ failure: expect.stringContaining('received 950 times') }])
+      await site.redrive()
+      await site.pass(30 * MINUTE)
+      expect([site.effects, site.dead(), site.breaches]).toEqual([upTo(1300).map((n) => `h g${n}`), [], []])
+    },
+  )
 
-  it.for([{}, { isStandard: true }])('runs for the last time, and the events behind it survive: %j', async (queue) => {
-    const site = open((name) => name === 'g1' && fail(new Error('broken')), {}, queue)
-    for (const _ of upTo(10)) site.write('g')
-    await site.useUpReceives(949)
-    await site.pass(MINUTE)
-    expect([site.effects.length, site.dead().length, site.dead()[0]?.runs]).toEqual([9, 1, 2])
-    expect(site.deadLetters.depth().visible).toBe(1)
-  })
+  it.for([{}, { isStandard: true }])(
+    'becomes a dead letter if it keeps failing, while the later events of its group are handled: %j',
+    async (queue) => {
+      const site = open((name) => name === 'g1' && fail(new Error('broken')), {}, queue)
+      for (const _ of upTo(10)) site.write('g')
+      await site.useUpReceives(949)
+      await site.pass(MINUTE)
+      expect([site.effects.length, site.dead().length, site.dead()[0]?.runs]).toEqual([9, 1, 2])
+      expect(site.deadLetters.depth().visible).toBe(1)
+    },
+  )
 
-  it('leaves a further receive to an event that fails behind it', async () => {
+  it('is still retried if it fails once and is not the first message of its group', async () => {
     const failing = new Set(['g2'])
     const site = open((name) => failing.delete(name) && fail(new Error('once')))
     for (const _ of upTo(3)) site.write('g')
@@ -94,7 +100,7 @@ describe('a message whose receives run out', () => {
   it.for([
     ['again and again', 0, {}],
     ['at once, after 949 receives', 949, { seconds: 12.9 * 86_400 }],
-  ] as const)('still waits for 13 days if its handler asks %s', async ([, receives, wait]) => {
+  ] as const)('can still wait almost 13 days if its handler calls retryLater %s', async ([, receives, wait]) => {
     const site = open((_, { clock }) => clock.now() < end && fail(retryLater(wait)))
     const end = site.scheduler.now() + 12.7 * DAY
     site.write('g')
@@ -103,7 +109,7 @@ describe('a message whose receives run out', () => {
     expect(site.effects).toEqual(['h g1'])
   })
 
-  it('is stored as a dead letter at the 1,000th, however long its waits are', async () => {
+  it('becomes a dead letter at the 1,000th receive if its handler keeps calling retryLater', async () => {
     const site = open(() => fail(retryLater()))
     site.write('g')
     await site.useUpReceives(990)
@@ -111,7 +117,7 @@ describe('a message whose receives run out', () => {
     expect(site.dead()).toMatchObject([{ failure: expect.stringContaining('received 1000 times') }])
   })
 
-  it('still waits for 13 days while its handler is paused', async () => {
+  it('is still handled after its handler was paused for almost 13 days', async () => {
     const site = open(() => {})
     await site.operate((system) => ops.pause(system, { name: 'c/h', by }))
     site.write('g')
@@ -122,7 +128,7 @@ describe('a message whose receives run out', () => {
     expect(site.effects).toEqual(['h g1'])
   })
 
-  it('runs after a short pause', async () => {
+  it('is still handled after its handler was paused for ten minutes', async () => {
     const site = open(() => {})
     const until = site.scheduler.now() + 10 * MINUTE
     await site.operate((system) => ops.pause(system, { name: 'c/h', by, until }))
@@ -132,7 +138,7 @@ describe('a message whose receives run out', () => {
     expect([site.effects, site.dead()]).toEqual([['h g1'], []])
   })
 
-  it('runs after a pause that begins while it waits for its slot', async () => {
+  it('is still handled if its handler is paused while the message waits for the rate limit', async () => {
     let runs = 0
     const site = open(() => ++runs === 1 && fail(retryLater({ seconds: 60, all: true })), {
       rateLimit: { runs: 3, perSeconds: 1 },
@@ -143,7 +149,7 @@ describe('a message whose receives run out', () => {
     expect([site.effects.toSorted(), site.dead()]).toEqual([['h a1', 'h b1'], []])
   })
 
-  it('is not given up while its handler ignores the time limit, because that frees its group', async () => {
+  it('is not dead-lettered while its timed-out handler is still running, which would unblock its group', async () => {
     const site = open((name) => name === 'g1' && new Promise(() => {}), { timeoutSeconds: 3 })
     for (const _ of upTo(2)) site.write('g')
     await site.useUpReceives(949)
@@ -151,7 +157,7 @@ describe('a message whose receives run out', () => {
     expect([site.rows().map(({ attempts }) => attempts), site.dead()]).toEqual([[1], []])
   })
 
-  it('still waits for 13 days for a parked event', async () => {
+  it('can still wait 13 days while a redriven event of its held group is deferred with retryLater', async () => {
     let isBroken = true
     const site = open(
       (_, { clock }) => (isBroken ? fail(permanentError('no')) : clock.now() < end && fail(retryLater())),

@@ -17,7 +17,10 @@ import type { Process } from './stage/process.ts'
 import { openStage, REGION, silent } from './stage/stage.ts'
 
 const MINUTE = 60_000
-/** In four hours if all are tried, else in a part of them. */
+/**
+ * The number of scheduled events. A full run has 400 over four simulated hours, and a reduced run has fewer over a
+ * shorter time.
+ */
 const EVENTS = Math.max(100, runs(400).numRuns)
 const CANCELED = 0.3 * EVENTS
 const SPAN_MS = 0.6 * EVENTS * MINUTE
@@ -25,7 +28,7 @@ const FUNCTION_MS = 75_000
 const CRASHES: readonly FaultKind[] = ['crash-before', 'crash-after', 'crash-answered']
 const SILENCE: readonly FaultKind[] = ['lost', 'dropped', 'retried']
 
-/** Faults of so many of a role's requests of one kind, spread over all of them. */
+/** Creates one fault per 25 events, each on a randomly chosen request of type `op` that `role` sends. */
 function spread(seed: number, role: Role, op: string, kinds: readonly FaultKind[]): Fault[] {
   return Array.from({ length: EVENTS / 25 }, (_, n) => {
     const luck = (part: string) => chance(seed, role, op, n, part)
@@ -35,7 +38,7 @@ function spread(seed: number, role: Role, op: string, kinds: readonly FaultKind[
 }
 
 it.each(sweep(HINT_PLANS))(
-  'each event with deliverAt is canceled, or handled once and never early, also if sweepers are killed (wake-ups: %s)',
+  'a scheduled event is either canceled, or handled once and never early, even if sweepers crash (wake-up messages: %s)',
   {
     timeout: 300_000,
   },
@@ -63,7 +66,7 @@ it.each(sweep(HINT_PLANS))(
       region: REGION,
       clock: writer.clock,
     })
-    /** As a caller does that hears nothing: again. */
+    /** Retries `transact` until it succeeds, as a caller would after a lost response. */
     const transact = async (
       transaction: Parameters<typeof outboxOf.transact>[0],
     ): ReturnType<typeof outboxOf.transact> => {
@@ -76,10 +79,13 @@ it.each(sweep(HINT_PLANS))(
     }
 
     const due = new Map<string, number>()
-    /** Without a wake-up from the relay, only a timer that a sweep has seen before its time can be punctual. */
+    /**
+     * The keys of the events that are expected on time. Without working wake-up messages, an event must be written over
+     * a minute ahead, so that a sweep sees it before it is due.
+     */
     const foreseen = new Set<string>()
     const handled = new Map<string, number[]>()
-    /** By key: whether the answer said that it was too late. */
+    /** For each event key that the test tried to cancel, whether `transact` reported the cancellation as too late. */
     const canceled = new Map<string, boolean>()
     for (let n = 0; n < EVENTS; n++) {
       const key = `k${n}`
@@ -90,7 +96,8 @@ it.each(sweep(HINT_PLANS))(
       if (hints === 'working' || at - written > MINUTE) foreseen.add(key)
       scheduler.at(written, () => void transact({ events: [event] }))
       if (n >= CANCELED) continue
-      // Every other one in the very second in which it is sent. A few before they are written.
+      // Half of the cancellations race with the sending of the event. The others come earlier, a few even before the
+      // event is written.
       const when =
         n % 2 === 0
           ? at - 500 + luck('cancel', n) * (hints === 'lost' ? MINUTE : 2000)
@@ -98,7 +105,7 @@ it.each(sweep(HINT_PLANS))(
       scheduler.at(when, async () => {
         const { tooLate } = await transact({ cancels: [event] })
         canceled.set(key, tooLate.length > 0)
-        // The call that wrote the event runs again.
+        // Simulates a producer that retries its original write after the cancellation.
         if (n % 3 === 0) await transact({ events: [{ ...event, deliverAt: new Date(scheduler.now() + MINUTE) }] })
       })
     }
@@ -166,13 +173,15 @@ it.each(sweep(HINT_PLANS))(
     expect([...handled].filter(([, times]) => times.length !== 1)).toEqual([])
     const delays = [...handled].map(([key, [at = 0]]) => at - (due.get(key) ?? 0))
     expect(Math.min(...delays)).toBeGreaterThanOrEqual(0)
-    // A minute until a sweep fires it, two of grace, one until the next sweep, and one for each sweep that was killed.
+    // The worst-case delay is four minutes: one until a sweep fires the timer, two in which only the relay may send the
+    // row, and one until the next sweep. Each crashed sweep adds another minute.
     for (const [key, [at = 0]] of handled) {
       const since = due.get(key) ?? 0
       const lost = lostSweeps.filter((time) => time > since && time < at).length
       expect(at - since, key).toBeLessThan((4 + lost) * MINUTE)
     }
-    // In the plan with lossy wake-ups, five sweeps are killed while one timer is due.
+    // The run with lossy wake-up messages is exempt from this limit, because five of its sweeps crash while the same
+    // timer is overdue.
     if (hints !== 'lossy') expect(Math.max(...delays)).toBeLessThan(5 * MINUTE)
     const usual = hints === 'lost' || hints === 'lossy' ? MINUTE : 2000
     const punctual = [...handled.keys()].flatMap((key, n) => (foreseen.has(key) ? [(delays[n] ?? 0) < usual] : []))

@@ -13,18 +13,21 @@ const WORKERS = 4
 const MAX_ATTEMPTS = 3
 const LEASE_MS = 10_000
 
-/** What a worker does next. A worker that pauses or crashes keeps its claim in mind: that is what makes it stale. */
+/**
+ * A random action of one worker. A worker keeps its claim object after the lease has expired, so it can attempt a stale
+ * write.
+ */
 const step = fc.record({
   worker: fc.nat({ max: WORKERS - 1 }),
   action: fc.constantFrom('claim', 'claim-alone', 'claim-alone', 'complete', 'fail', 'fail', 'release', 'forget'),
-  /** Time that passes first, ms. */
+  /** The milliseconds that pass before the action. */
   pause: fc.constantFrom(0, 0, 0, 100, 6000, 11_000, 30_000),
   later: fc.integer({ min: 0, max: 5 }).map((n) => n === 0),
 })
 
-describe('claims in any order', () => {
+describe('ledger claims from randomly interleaved workers', () => {
   it(
-    'have one owner, never run more often than allowed, and refuse every stale write',
+    'have one owner at a time, never exceed maxAttempts, and reject every stale write',
     proves('late-worker'),
     async () => {
       await fc.assert(
@@ -53,22 +56,24 @@ describe('claims in any order', () => {
               }
               const outcome = await ledger.claim(request)
               if (outcome.status === 'claimed') {
-                // One owner: whoever held it before has lapsed or ended.
+                // A claim may succeed only if the previous owner has finished or its lease has expired.
                 const held = before?.status === 'running' || before?.status === 'alone'
                 expect(held && before.lease > clock.now()).toBe(false)
                 expect(outcome.claim.attempts).toBeLessThan(MAX_ATTEMPTS)
-                // A crash at the limit ends its round; a later one begins as any other does.
+                // After an expired lease, the event is normally retried in isolation (`alone`). The exception is a
+                // crash on the last attempt followed by a redrive, which starts as a normal run.
                 const anew = before?.status === 'alone' && before.attempts + 1 >= MAX_ATTEMPTS && round > before.round
                 if (held) expect(outcome.claim.status).toBe(anew ? 'running' : 'alone')
               } else if (outcome.status === 'exhausted' && before?.status === 'alone') {
-                // The last run may only be frozen. It must not be able to finish any more.
+                // The process of the last attempt may be frozen rather than dead. Marking the row as failed keeps it
+                // from completing later.
                 expect(store.row(key)).toMatchObject({ status: 'failed', due: NEVER, attempts: MAX_ATTEMPTS })
               } else {
                 expect(store.row(key)).toEqual(before)
               }
               if (outcome.status === 'claimed') held.set(worker, outcome.claim)
               if (outcome.status === 'exhausted') {
-                // What an earlier round has spent is no reason to dead-letter a message of a later one.
+                // Attempts that were used before a redrive must not make the redriven message a dead letter.
                 expect(outcome.exhausted.round).toBeGreaterThanOrEqual(round)
                 await ledger.markDead(outcome.exhausted)
               }

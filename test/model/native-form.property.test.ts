@@ -61,7 +61,7 @@ const translateConfig = fc.record(
   { requiredKeys: [] },
 )
 
-it('converts native values like the document client of the SDK, with any of its options', async () => {
+it('marshals and unmarshals values exactly like DynamoDBDocumentClient, with any of its options', async () => {
   let sent: unknown
   const client = new DynamoDBClient({
     region: 'eu-west-1',
@@ -74,7 +74,7 @@ it('converts native values like the document client of the SDK, with any of its 
       },
     },
   })
-  /** The body of the request that `send` makes; undefined if it refuses the values. */
+  /** Returns the HTTP request body that `send` produces, or undefined if marshalling throws. */
   const bodyOf = async (send: () => Promise<unknown>) => {
     sent = undefined
     await expect((async () => send())()).rejects.toThrow()
@@ -89,7 +89,8 @@ it('converts native values like the document client of the SDK, with any of its 
       const session = createSession({ kind: 'documentClient', client: documentClient })
       const ours = async () => session.send({ ...request, TransactItems: [session.toAttributes(write)] })
       expect(await bodyOf(ours)).toEqual(theirs)
-      // The SDK refuses to read 1e+21, which DynamoDB itself would return as digits.
+      // Skips unmarshalling if imprecise numbers are allowed. The SDK cannot parse `1e+21`, which real DynamoDB would
+      // return as plain digits.
       if (theirs === undefined || translate.marshallOptions?.allowImpreciseNumbers) return
 
       const { Item = {} } = session.toAttributes(write).Put ?? {}
@@ -101,7 +102,7 @@ it('converts native values like the document client of the SDK, with any of its 
   )
 })
 
-/** As JSON, which has no sets and no bigint. */
+/** Converts an item to plain JSON for comparison, with sets and bigints as tagged objects. */
 function plain(item: unknown): unknown {
   const text = JSON.stringify(item, (_, part) => {
     if (part instanceof Set) return { set: [...part] }

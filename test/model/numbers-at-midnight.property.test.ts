@@ -7,12 +7,12 @@ import { fastClient } from '../support/fast-client.ts'
 import { runs, TRIES_ALL } from './runs.ts'
 import { chance } from './stage/chance.ts'
 
-/** CI lets a hundred write at once. */
+/** The number of concurrent producers. The full run in CI uses 100. */
 const WRITERS = TRIES_ALL ? 100 : 15
 const FOUR_MINUTES = 240_000
 const event = { source: 'shop', type: 'order.placed', group: 'customer-1', data: 1 }
 
-it('around midnight, writers with different clocks number a new group in order', async () => {
+it('producers with skewed clocks assign unique, increasing sequence numbers to a new group around midnight', async () => {
   const plan = fc.record({
     seed: fc.integer({ min: 1 }),
     midnight: fc.integer({ min: 20_000, max: 30_000 }).map((day) => day * 86_400_000),
@@ -31,7 +31,8 @@ it('around midnight, writers with different clocks number a new group in order',
         const skew = Math.round((random() - 0.5) * FOUR_MINUTES)
         const now = () => clock.now() + skew
         const outbox = createOutbox({ client, tableName, region: 'eu-west-1', clock: { ...clock, now, random } })
-        // Some come minutes later, when others are through midnight.
+        // Every fourth producer starts up to four minutes late, when other producers' clocks have already passed
+        // midnight.
         if (writer % 4 === 0) await clock.sleep(random() * FOUR_MINUTES)
         const deadline = now() + 600_000
         return outbox.commit({ writes: [], events: [event], onExisting: 'cancel', deadline })

@@ -27,7 +27,10 @@ type Options = Partial<Parameters<typeof openSite>[0]> & {
 const by = 'me'
 const upTo = (length: number, name = 'g1') => Array.from({ length }, (_, n) => `fan ${name}.${n + 1}`)
 
-/** Each page commits one effect and one event. `handle` runs instead of the plain commit. */
+/**
+ * Simulates a handler that splits its work into pages. Each page commits one table write and one follow-up event. Pass
+ * `handle` to change what a page does.
+ */
 function open(
   handle: (page: Page) => unknown = ({ commit }) => commit(),
   { options, pages = 5, other, ...more }: Options = {},
@@ -72,8 +75,8 @@ const commitFault = (kind: Fault['kind'], nth: number, seconds = 0): Fault => ({
   seconds,
 })
 
-describe.for(RUNNERS)('pages in a %s', (runner) => {
-  it('leave no cursor, and a row that expires. Each has its own idempotency key and item of names', async () => {
+describe.for(RUNNERS)('a handler that checkpoints its work in pages, in a %s', (runner) => {
+  it('gets a distinct idempotency key for each page, and finishes with no cursor and a TTL on every ledger item', async () => {
     const site = open(undefined, { runner })
     await site.settle()
     expect([site.effects, site.events(), new Set(site.runs.map(({ key }) => key)).size]).toEqual([upTo(5), 5, 5])
@@ -84,7 +87,7 @@ describe.for(RUNNERS)('pages in a %s', (runner) => {
   })
 
   it.for(['lost', 'retried', 'cut-off', 'crash-before', 'crash-after', 'crash-answered', 'freeze', 'slow'] as const)(
-    'are each written once if a commit meets the fault %s',
+    'writes each page exactly once when a commit is hit by the fault "%s"',
     async (kind) => {
       for (const nth of [0, 2, 4]) {
         const site = open(undefined, { runner, workers: 2, faults: [commitFault(kind, nth, 70)] })
@@ -94,7 +97,7 @@ describe.for(RUNNERS)('pages in a %s', (runner) => {
     },
   )
 
-  it('go on after a lost answer, although the handler then tries to commit the end', async () => {
+  it("runs the remaining pages if a commit's response is lost, even if it catches the error and tries a final commit", async () => {
     const faults = [commitFault('cut-off', 1, 25)]
     const handle = async ({ commit, process }: Page) =>
       commit().catch(() => process.clock.sleep(1000).then(() => commit(false)))
@@ -103,7 +106,7 @@ describe.for(RUNNERS)('pages in a %s', (runner) => {
     expect(site.effects).toEqual(upTo(5))
   })
 
-  it.for([1, 3])('fail if the handler catches the error of page %d, and returns', async (bad) => {
+  it.for([1, 3])('fails if it swallows the commit error of page %d and returns', async (bad) => {
     const refused = [
       {
         Put: {
@@ -125,13 +128,13 @@ describe.for(RUNNERS)('pages in a %s', (runner) => {
     ])
   })
 
-  it('fail if a later page returns without a commit', async () => {
+  it('fails if a page after the first returns without committing', async () => {
     const site = open(({ page, commit }) => page === 1 && commit(), { runner })
     await site.settle()
     expect(stateOf(site.row())).toBe('dead')
   })
 
-  it('refuse a `next` that equals the cursor, whatever the order of its members', async () => {
+  it('fails if `next` equals the current cursor, even with its properties in a different order', async () => {
     const site = open(({ page, commit }) => commit(page === 1 ? { page: 2, of: 'a' } : { of: 'a', page: 2 }), {
       runner,
     })
@@ -139,7 +142,7 @@ describe.for(RUNNERS)('pages in a %s', (runner) => {
     expect([site.effects, site.row()?.failure]).toEqual([upTo(1), expect.stringContaining('equals ctx.cursor')])
   })
 
-  it('end if a service returns the same token, and the handler follows the advice of the error', async () => {
+  it('fails on a repeated pagination token, and finishes once it applies the fix that the error suggests', async () => {
     const site = open(({ commit }) => commit({ page: 2 }), { runner })
     await site.settle()
     expect(site.row()?.failure).toMatch(/token === ctx.cursor \? undefined : token.*page: page \+ 1 \}`\.$/)
@@ -148,7 +151,7 @@ describe.for(RUNNERS)('pages in a %s', (runner) => {
     expect([cured.effects.length, stateOf(cured.row()), cured.logs]).toEqual([2, 'handled', []])
   })
 
-  it('get a Date back as text, with one warning for all pages and events', async () => {
+  it('receives a Date in its cursor as an ISO string, and causes only one warning across all pages and events', async () => {
     const cursors = new Set<unknown>()
     const handle = ({ page, commit, context }: Page) => {
       cursors.add(context.cursor?.at)
@@ -161,7 +164,7 @@ describe.for(RUNNERS)('pages in a %s', (runner) => {
     expect(site.logs).toEqual([expect.stringMatching(/toJSON.*"class":"Date","place":"next\[…\]"/)])
   })
 
-  it.each(['15555550123', 'alice'])('do not log the property name %s of a cursor', async (name) => {
+  it.each(['15555550123', 'alice'])("does not leak the cursor's property name %s into the log", async (name) => {
     const site = open(
       ({ page, commit }: Page) => commit(page < 2 && { page: page + 1, seen: { [name]: new Date(0) } }),
       { runner },
@@ -172,7 +175,7 @@ describe.for(RUNNERS)('pages in a %s', (runner) => {
     expect(site.logs.join()).not.toContain(name)
   })
 
-  it('get a key of a document client with `wrapNumbers` back with all its digits', async () => {
+  it('keeps the full precision of a DynamoDB NumberValue in its cursor', async () => {
     const digits = '9007199254740993.5'
     const keys: unknown[] = []
     const handle = ({ page, commit, context }: Page) => {
@@ -184,7 +187,7 @@ describe.for(RUNNERS)('pages in a %s', (runner) => {
     expect([keys, site.effects, site.logs]).toEqual([[undefined, { N: digits }], upTo(2), []])
   })
 
-  it('go on if they go round, with one warning, and leave no hash', async () => {
+  it('continues with one warning if its cursor loops, and leaves no cursor hash in the ledger', async () => {
     const site = open(
       ({ page, commit }) => commit(site.runs.length < 10 && { page: page < 3 ? page + 1 : undefined }),
       {
@@ -198,7 +201,7 @@ describe.for(RUNNERS)('pages in a %s', (runner) => {
     expect(JSON.stringify(site.ledger.items())).not.toContain('firstCursor')
   })
 
-  it('leave no hash of their first cursor after `forget`', async () => {
+  it('leaves no hash of its first cursor in the ledger after `forget`', async () => {
     const site = open(({ page, commit }) => (page === 3 ? Promise.reject(permanentError('no')) : commit()), { runner })
     await site.settle()
     expect(site.row()?.firstCursor).toHaveLength(12)
@@ -206,13 +209,13 @@ describe.for(RUNNERS)('pages in a %s', (runner) => {
     expect(JSON.stringify(site.ledger.items())).not.toContain('firstCursor')
   })
 
-  it('go on although `when` has become false', async () => {
+  it('runs the remaining pages even if its `when` filter becomes false after the first page', async () => {
     const site = open(undefined, { runner, options: { when: (): boolean => site.effects.length === 0 } })
     await site.settle()
     expect(site.effects).toEqual(upTo(5))
   })
 
-  it('each get the event as it was written, even if the page before has changed it', async () => {
+  it('receives the original event on each page, even if the previous page mutated it', async () => {
     const seen: unknown[] = []
     const fan = ({ data }: Event, { cursor = 0, commit }: HandlerContext) => {
       seen.push(...(data as string[]).splice(cursor, 2))
@@ -224,7 +227,7 @@ describe.for(RUNNERS)('pages in a %s', (runner) => {
     expect(seen.join('')).toBe('abcdef')
   })
 
-  it('each have all attempts, and waits that begin anew', async () => {
+  it('gets a fresh attempt count and backoff for each page', async () => {
     const tries = new Map<number, number>()
     const handle = ({ page, commit }: Page) => {
       tries.set(page, (tries.get(page) ?? 0) + 1)
@@ -237,7 +240,7 @@ describe.for(RUNNERS)('pages in a %s', (runner) => {
     expect([site.effects, Math.max(...site.runs.map(({ attempt }) => attempt))]).toEqual([upTo(6), 2])
   })
 
-  it('go on from their cursor in a redrive after 40 days', async () => {
+  it('resumes from its cursor when it is redriven after 40 days', async () => {
     let isBroken = true
     const site = open(
       ({ page, commit }) => (page === 3 && isBroken ? Promise.reject(permanentError('no')) : commit()),
@@ -251,7 +254,7 @@ describe.for(RUNNERS)('pages in a %s', (runner) => {
     expect([site.effects, site.events(), site.row()?.expires === FOREVER]).toEqual([upTo(5), 5, false])
   })
 
-  it('go on within seconds after a claim between two of them has failed', async () => {
+  it('resumes within seconds if the ledger claim for the next page fails', async () => {
     const faults = [{ ...commitFault('dropped', 50), op: 'BatchExecuteStatement' }]
     const site = open(undefined, { runner, faults, pages: 30, options: { rateLimit: { runs: 1, perSeconds: 5 } } })
     await site.settle(4 * MINUTE)
@@ -260,7 +263,7 @@ describe.for(RUNNERS)('pages in a %s', (runner) => {
     expect(Math.max(...gaps)).toBeLessThan(15_000)
   })
 
-  it('wait for a pause, and go on after it', async () => {
+  it('stops between pages when paused, and continues when resumed', async () => {
     const site = open(({ commit, process }) => process.clock.sleep(4000).then(() => commit()), {
       runner,
       pages: 10,
@@ -275,7 +278,7 @@ describe.for(RUNNERS)('pages in a %s', (runner) => {
     expect(site.effects).toEqual(upTo(10))
   })
 
-  it('let the other handlers of the event run and retry between them', async () => {
+  it("lets the event's other handlers run and retry between its pages", async () => {
     const pagesAt: number[] = []
     const other = ({ attempt }: HandlerContext) =>
       pagesAt.push(site.effects.length) && attempt === 1 && Promise.reject(new Error('once'))
@@ -288,7 +291,7 @@ describe.for(RUNNERS)('pages in a %s', (runner) => {
     expect(pagesAt).toEqual([1, 4])
   })
 
-  it('each have the time limit, and a slot of the rate limit', async () => {
+  it('has its timeout and rate limit applied to each page separately', async () => {
     const options = { timeoutSeconds: 2, rateLimit: { runs: 1, perSeconds: 10 } }
     const site = open(({ commit, process }) => process.clock.sleep(1500).then(() => commit()), { runner, options })
     await site.settle()
@@ -303,7 +306,7 @@ describe.for(RUNNERS)('pages in a %s', (runner) => {
   })
 })
 
-it('pages give up their places in a worker while other events wait', async () => {
+it('a worker that is busy with long paginated handlers runs a new event between their pages', async () => {
   const site = open(
     ({ name, commit, process }) => process.clock.sleep(500).then(() => commit(name === 'k1' ? false : undefined)),
     {
@@ -319,7 +322,7 @@ it('pages give up their places in a worker while other events wait', async () =>
   expect([site.effects.length, site.runs.length]).toEqual([401, 401])
 })
 
-it('pages of many events in one group all run in a worker, although each waits for its turn', async () => {
+it("a worker runs every page of a group's events in order when each page waits for the rate limit", async () => {
   const [events, pages] = [volume(10, 3), volume(60, 10)]
   const site = open(undefined, { runner: 'worker', pages, options: { rateLimit: { runs: 6, perSeconds: 60 } } })
   for (let n = 1; n < events; n += 1) site.write('g')
@@ -328,7 +331,7 @@ it('pages of many events in one group all run in a worker, although each waits f
   expect([site.effects, site.rows().map(stateOf)]).toEqual([inOrder, Array(events).fill('handled')])
 })
 
-describe('pages behind a queue', () => {
+describe('a handler that checkpoints its work in pages, in an SQS consumer', () => {
   const replay = (site: ReturnType<typeof open>, more = {}) =>
     site.operate((system) =>
       ops.replay(system, {
@@ -342,7 +345,7 @@ describe('pages behind a queue', () => {
       }),
     )
 
-  it('go on in the next invocation before the time ends, without a crash', async () => {
+  it('stops before the Lambda timeout, and resumes in the next invocation', async () => {
     const site = open(({ commit, process }) => process.clock.sleep(7000).then(() => commit()), { pages: 12 })
     await site.settle()
     expect([site.effects, site.runs.length, site.counts.get('takenOver'), site.logs]).toEqual([
@@ -353,7 +356,7 @@ describe('pages behind a queue', () => {
     ])
   })
 
-  it('end in a dead letter at the 950th receive, and a redrive goes on', async () => {
+  it('has its event dead-lettered at the 950th receive, and resumes from its cursor after a redrive', async () => {
     const site = open(({ commit, process }) => process.clock.sleep(1500).then(() => commit()), { functionMs: 3000 })
     site.calm()
     await site.useUpReceives(947)
@@ -364,17 +367,18 @@ describe('pages behind a queue', () => {
     expect(site.effects).toEqual(upTo(5))
   })
 
-  it('of ten events in one group all run, although each of them takes a receive', async () => {
+  it('finishes ten events of one group, although every rate-limited page increases the SQS receive count', async () => {
     const pages = volume(60, 6)
     const site = open(undefined, { pages, options: { rateLimit: { runs: 6, perSeconds: 60 } } })
     for (let n = 1; n < 10; n += 1) site.write('g')
-    // With fewer pages, as many receives are left for each.
+    // A reduced run has fewer pages, so it raises the receive count first. That leaves the same number of receives per
+    // page as in the full run.
     if (pages < 60) await site.useUpReceives(950 * (1 - pages / 60))
     await site.settle(110 * MINUTE)
     expect([site.effects.length, site.rows().map(stateOf)]).toEqual([10 * pages, Array(10).fill('handled')])
   })
 
-  it('come back at once, however often their message was received', async () => {
+  it('resumes without backoff, even if its message has a high receive count', async () => {
     const site = open(({ commit, process }) => process.clock.sleep(5000).then(() => commit()), { pages: 12 })
     await site.until(() => site.queue.depth().visible > 0, MINUTE)
     for (let receives = 0; receives < 200; receives += 1) site.queue.receive(1, 0)
@@ -382,14 +386,14 @@ describe('pages behind a queue', () => {
     expect([site.effects, stateOf(site.row())]).toEqual([upTo(12), 'handled'])
   })
 
-  it('go on to the end of the invocation in which they began, even at the last receive', async () => {
+  it('keeps running pages within the current invocation, even if its message is close to maxReceiveCount', async () => {
     const site = open()
     await site.useUpReceives(960)
     await site.settle()
     expect(site.effects).toEqual(upTo(5))
   })
 
-  it('keep their row until a timer of an early page has fired, so that `forget` finds it', async () => {
+  it('keeps its ledger row until after a timer from an earlier page is due, so that `forget` can find the timer', async () => {
     const site = open(({ page, commit, context, process }) => {
       const events = [{ source: 'mail', type: 'later', data: null, deliverAt: process.clock.now() + 90 * DAY }]
       return page === 1 ? context.commit([], { events, next: { page: 2 } }) : commit()
@@ -400,7 +404,7 @@ describe('pages behind a queue', () => {
     expect([stateOf(site.row()), days]).toEqual(['handled', [120, 120]])
   })
 
-  it('have room for 98 actions', async () => {
+  it("can commit 98 events in one page, but 99 exceed DynamoDB's transaction limit", async () => {
     const site = open(({ page, context }) => {
       const events = Array.from({ length: 97 + page }, () => ({ source: 'mail', type: 'one', data: null }))
       return context.commit([], { events, next: { page: page + 1 } })
@@ -409,13 +413,13 @@ describe('pages behind a queue', () => {
     expect([site.events(), site.row()?.failure]).toEqual([98, expect.stringContaining('101')])
   })
 
-  it('go on in a standard queue', async () => {
+  it('resumes across invocations on a standard queue', async () => {
     const site = open(({ commit, process }) => process.clock.sleep(12_000).then(() => commit()), { isStandard: true })
     await site.settle()
     expect([site.effects, site.runs.length, stateOf(site.row())]).toEqual([upTo(5), 5, 'handled'])
   })
 
-  it('end in a dead letter after 100,000 pages, and a redrive goes on', async () => {
+  it('has its event dead-lettered after 100,000 pages, and resumes from its cursor after a redrive', async () => {
     const site = open(({ commit, process }) => process.clock.sleep(1000).then(() => commit()))
     await site.until(() => site.effects.length === 1, MINUTE)
     const item = site.ledger.items().find(({ cursor }) => cursor)
@@ -427,7 +431,7 @@ describe('pages behind a queue', () => {
     expect(site.effects).toEqual(upTo(5))
   })
 
-  it('start anew in the replay of a handled event, without its events', async () => {
+  it('restarts at the first page when a handled event is replayed, without writing its follow-up events again', async () => {
     const site = open()
     await site.settle()
     await replay(site)
@@ -436,7 +440,7 @@ describe('pages behind a queue', () => {
     expect(site.logs.join()).not.toContain('go round')
   })
 
-  it('start anew in a replay if an older version has finished the row, and left the cursor', async () => {
+  it('restarts at the first page in a replay, even if an older release left a cursor in the finished row', async () => {
     const site = open()
     await site.settle()
     const item = site.ledger.items().find(({ sk }) => sk?.S === 'c/fan')
@@ -449,7 +453,7 @@ describe('pages behind a queue', () => {
     expect(site.effects).toEqual([...upTo(5), ...upTo(5)])
   })
 
-  it('start anew in a replay of a handled event, although the replay before it was discarded halfway', async () => {
+  it('restarts at the first page in a replay, even if the previous replay was discarded halfway', async () => {
     let isBroken = false
     const site = open(({ page, commit }) => (page === 3 && isBroken ? Promise.reject(permanentError('no')) : commit()))
     await site.settle()
@@ -464,7 +468,7 @@ describe('pages behind a queue', () => {
     expect([site.effects, site.events()]).toEqual([[...upTo(5), ...upTo(2), ...upTo(5)], 5])
   })
 
-  it('keep the cursor of a discarded event for a replay, in a row that expires', async () => {
+  it('resumes from its cursor when a discarded event is replayed, and the discarded row has a TTL', async () => {
     let isBroken = true
     const site = open(({ page, commit }) => (page === 3 && isBroken ? Promise.reject(permanentError('no')) : commit()))
     await site.settle()
@@ -477,7 +481,7 @@ describe('pages behind a queue', () => {
     expect([site.effects, site.events(), site.row()?.expires === FOREVER]).toEqual([upTo(5), 5, false])
   })
 
-  it('keep the order of a held group', async () => {
+  it('keeps pages and events in order when a group that is held behind a dead letter is redriven', async () => {
     let isBroken = true
     const handle = ({ name, page, commit }: Page) =>
       name === 'g1' && page === 2 && isBroken ? Promise.reject(permanentError('no')) : commit()

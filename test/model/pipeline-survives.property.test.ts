@@ -26,7 +26,7 @@ afterAll(() => pipeline.aws.stop())
 const events = fc.array(event, { minLength: EVENTS, maxLength: EVENTS })
 
 it(
-  'every field and all of Unicode stay the same in table, queue, handler, dead-letter queue and redrive',
+  'every event field and any Unicode text pass unchanged through the table, queue, handler, DLQ and redrive',
   proves('every-field-survives', 'odd-characters', 'empty-payload', 'ids-on-every-path'),
   async () => {
     const { aws, queue, outbox } = pipeline
@@ -35,7 +35,7 @@ it(
     await fc.assert(
       fc.asyncProperty(events, async (all) => {
         run += 1
-        // Names of their own in this table: any of them could have come twice.
+        // Makes each key and group unique, because all runs share one table and the generator can repeat a name.
         const own = (name: string | undefined, n: number) => name && `${run}-${n}/${name.slice(0, 100)}`
         const mine = all.map(({ key, group, ...rest }, n) => {
           return { ...rest, source: 'shop', ...omitUndefined({ key: own(key, n), group: own(group, n) }) }

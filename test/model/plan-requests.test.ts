@@ -10,9 +10,9 @@ const entries = fc.array(
 )
 const limits = fc.record({ maxEntries: fc.integer({ min: 1, max: 10 }), maxBytes: fc.integer({ min: 50, max: 300 }) })
 
-describe('planning requests', () => {
+describe('planRequests', () => {
   it(
-    'keeps all limits, takes only one event of a group at a time, and loses nothing',
+    'respects the entry and byte limits, batches at most one event per group, and returns all other events as the rest',
     proves('request-limits', 'group-never-overtaken'),
     () => {
       fc.assert(
@@ -37,7 +37,7 @@ describe('planning requests', () => {
     },
   )
 
-  it('sends everything in the end, and each group in order, with any limits', () => {
+  it('eventually batches every event, with each group in order, for any limits', () => {
     fc.assert(
       fc.property(entries, limits, (ready, limit) => {
         const sent: (typeof ready)[number][] = []

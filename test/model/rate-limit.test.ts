@@ -22,7 +22,10 @@ type Options = Partial<Parameters<typeof openSite>[0]> & {
   readonly handle?: (name: string, context: HandlerContext, process: Process) => unknown
 }
 
-/** `limit.now` is what the next process gets. */
+/**
+ * Simulates a rate-limited handler with a backlog of `events` events. Set `limit.now` to change the limit for processes
+ * that start afterward.
+ */
 function open(rateLimit: RateLimit, events: number, { handle, ...more }: Options = {}) {
   const limit: { now: RateLimit | undefined } = { now: rateLimit }
   const runs: { name: string; at: number }[] = []
@@ -60,17 +63,21 @@ describe.for(RUNNERS)('the rate limit in a %s', (runner) => {
   it.for([
     { runs: 5, perSeconds: 1 },
     { runs: 10, perSeconds: 60 },
-  ])('is kept and used by a backlog, and each event runs once: %j', async (limit) => {
-    const site = open(limit, 60, { runner })
-    await site.drain()
-    expect([site.runs.length, peakOf(site.starts(), limit.perSeconds * 1000)]).toEqual([60, limit.runs])
-    expect(useOf(site.starts(), limit)).toBeGreaterThan(0.9)
-    expect(new Set(site.rows().map(({ runs }) => runs))).toEqual(new Set([1]))
-    // The line brings each event back at its own time. With the gate alone, all would come back again and again.
-    expect(site.counts.get('deferred')).toBeLessThan(100)
-  })
+  ])(
+    'lets a backlog use over 90 percent of the rate without exceeding it, and runs each event once: %j',
+    async (limit) => {
+      const site = open(limit, 60, { runner })
+      await site.drain()
+      expect([site.runs.length, peakOf(site.starts(), limit.perSeconds * 1000)]).toEqual([60, limit.runs])
+      expect(useOf(site.starts(), limit)).toBeGreaterThan(0.9)
+      expect(new Set(site.rows().map(({ runs }) => runs))).toEqual(new Set([1]))
+      // Each waiting event is redelivered at its own reserved time. Without those reservations, the whole backlog would
+      // be redelivered and deferred repeatedly.
+      expect(site.counts.get('deferred')).toBeLessThan(100)
+    },
+  )
 
-  it('is kept after a pause and after an outage', async () => {
+  it('is not exceeded when a backlog resumes after a pause or a DynamoDB outage', async () => {
     const site = open({ runs: 2, perSeconds: 1 }, 50, { runner, workers: 2 })
     await site.pass(3000)
     await site.operate((system) => ops.pause(system, { name: 'c/mail', by: 'me' }))
@@ -81,14 +88,14 @@ describe.for(RUNNERS)('the rate limit in a %s', (runner) => {
     expect(peakOf(site.starts(), 1000)).toBe(2)
   })
 
-  it('starts no handler that has paused itself while it waited for its slot', async () => {
+  it('does not start the waiting events once the handler has paused itself with retryLater', async () => {
     const handle = (name: string) => name && Promise.reject(retryLater({ seconds: 600, all: true }))
     const site = open({ runs: 3, perSeconds: 1 }, 3, { runner, handle })
     await site.pass(MINUTE)
     expect(site.runs).toHaveLength(1)
   })
 
-  it('lets a new event wait behind those that have a turn', async () => {
+  it('does not let a new event overtake the events that are already waiting', async () => {
     const site = open({ runs: 1, perSeconds: 10 }, 5, { runner })
     await site.pass(15_000)
     site.writeMany(1)
@@ -96,7 +103,7 @@ describe.for(RUNNERS)('the rate limit in a %s', (runner) => {
     expect(site.runs.at(-1)?.name).toBe('k6')
   })
 
-  it('gives each key the whole limit, and stores the key only as a hash, for two days', async () => {
+  it('applies to each `key` separately, and stores the key only as a hash with a two-day TTL', async () => {
     const site = open({ runs: 1, perSeconds: 60, key: ({ data }) => data as string }, 0, { runner })
     site.writeMany(5, 'ann@example.com')
     await site.pass(10_000)
@@ -118,7 +125,7 @@ describe.for(RUNNERS)('the rate limit in a %s', (runner) => {
   it.for([
     ['throws', () => assertNever()],
     ['returns an object', () => ({}) as never],
-  ] as const)('fails the attempt, and takes no slot, if the key %s', async ([, key]) => {
+  ] as const)('counts a failed attempt and uses no quota if the `key` function %s', async ([, key]) => {
     const site = open({ runs: 1, perSeconds: 1, key }, 1, { runner })
     await site.pass(MINUTE)
     expect([site.runs, site.rows().map(stateOf), site.rows()[0]?.attempts]).toEqual([[], ['dead'], 2])
@@ -126,7 +133,7 @@ describe.for(RUNNERS)('the rate limit in a %s', (runner) => {
   })
 
   it.for([{ runs: 20, perSeconds: 1 }, undefined])(
-    'lets waiting events go within six minutes if it becomes %j',
+    'clears an existing backlog within six minutes after it is raised or removed (new limit: %j)',
     async (higher) => {
       const site = open({ runs: 1, perSeconds: 600 }, 20, { runner })
       await site.pass(higher ? 7 * MINUTE : MINUTE)
@@ -136,7 +143,7 @@ describe.for(RUNNERS)('the rate limit in a %s', (runner) => {
     },
   )
 
-  it('does not fetch a suspect again and again if its line has started anew', async () => {
+  it("does not cause repeated redeliveries of a crashed event after the backlog's schedule is reset", async () => {
     const handle = (_: string, __: HandlerContext, process: Process) =>
       site.runs.length === 1 && (process.kill('once') ?? new Promise(() => {}))
     const site = open({ runs: 1, perSeconds: 540 }, 1, { runner, handle })
@@ -146,13 +153,13 @@ describe.for(RUNNERS)('the rate limit in a %s', (runner) => {
     site.ledger.put({ ...line, began: { N: String(site.now()) } } as never)
     const before = site.counts.get('deferred') ?? 0
     await site.pass(5 * MINUTE)
-    // It has looked again once, and was told to wait.
+    // The event was redelivered and deferred only once in those five minutes.
     expect((site.counts.get('deferred') ?? 0) - before).toBe(1)
     await site.pass(3 * MINUTE)
     expect([site.runs.length, site.rows().map(stateOf)]).toEqual([2, ['handled']])
   })
 
-  it('keeps no turn and no line of a process whose clock was a day ahead', async () => {
+  it('ignores the redelivery times reserved by a process whose clock was a day ahead', async () => {
     let skew = 86_400_000
     const site = open({ runs: 1, perSeconds: 5 }, 10, { runner, skewOf: () => skew })
     await site.until(() => site.rows().filter(turnOf).length === 9, MINUTE)
@@ -162,7 +169,7 @@ describe.for(RUNNERS)('the rate limit in a %s', (runner) => {
     await site.drain(13, 2 * MINUTE)
   })
 
-  it('warns of both limits if a faster handler of the same name takes every slot', async () => {
+  it('logs a warning with both rates if a handler is starved by another that shares the limit at a higher rate', async () => {
     const site = open({ name: 'provider', runs: 10, perSeconds: 1 }, 1, { runner })
     await site.drain()
     site.limit.now = { name: 'provider', runs: 1, perSeconds: 10 }
@@ -184,7 +191,7 @@ describe.for(RUNNERS)('the rate limit in a %s', (runner) => {
     await site.drain(2, MINUTE)
   })
 
-  it('holds at once if it is lowered', async () => {
+  it('applies immediately to an existing backlog when it is lowered', async () => {
     const site = open({ runs: 5, perSeconds: 1 }, 30, { runner })
     await site.pass(2000)
     site.limit.now = { runs: 1, perSeconds: 5 }
@@ -201,18 +208,19 @@ function assertNever(): never {
 
 describe('the rate limit', () => {
   it.for([{ isStandard: true, batch: 30 }, { isStandard: true }, { batch: 1, atOnce: 12 }])(
-    'is kept by a backlog with %j, and each event runs once',
+    'is not exceeded by a backlog with the queue settings %j, and each event runs once',
     async (mapping) => {
       const limit = { runs: 1, perSeconds: 1 }
       const site = open(limit, 30, mapping)
       await site.drain()
       expect([site.runs.length, peakOf(site.starts(), 1000)]).toEqual([30, 1])
-      // The mapping of the stage receives three times a second, and first takes all new messages.
+      // Ignores the first ten runs, which are slower: the simulated event source mapping polls three times a second,
+      // and receives all new messages before any redelivery.
       expect(useOf(site.starts().slice(10), limit)).toBeGreaterThan(0.9)
     },
   )
 
-  it('is shared by the handlers of one name', async () => {
+  it('is shared by handlers with the same `rateLimit.name`', async () => {
     const starts: number[] = []
     const rateLimit = { name: 'provider', runs: 2, perSeconds: 1 }
     const handlers = ({ clock }: Process) =>
@@ -223,7 +231,7 @@ describe('the rate limit', () => {
     expect([starts.length, peakOf(starts, 1000)]).toEqual([20, 2])
   })
 
-  it('is kept if answers of the gate are slow or lost, and a handler that has missed its slot takes another', async () => {
+  it("is not exceeded, and every event runs, if DynamoDB's responses to its reservations are slow or lost", async () => {
     const faults = [
       gate('slow-answer', 2, 3, 0.9),
       gate('lost', 9, 2),
@@ -235,13 +243,13 @@ describe('the rate limit', () => {
     expect([site.runs.length, peakOf(site.starts(), 1000)]).toEqual([150, 14])
   })
 
-  it.for([5, 100])('of %d a second starts events although the table is far away', async (runs) => {
+  it.for([5, 100])('of %d per second still lets events run when DynamoDB has 150 ms of latency', async (runs) => {
     const site = open({ runs, perSeconds: 1 }, 20, { faults: [gate('slow-answer', 0, 1e6, 0.15)] })
     await site.drain(20, MINUTE)
     expect(peakOf(site.starts(), 1000)).toBeLessThanOrEqual(runs)
   })
 
-  it('is kept by clocks that differ by 2 % of the period', async () => {
+  it('is not exceeded when clocks are skewed by 2 percent of its period', async () => {
     let n = 0
     const site = open({ runs: 20, perSeconds: 10 }, 80, { atOnce: 4, batch: 3, skewOf: () => (n++ % 2) * 200 })
     await site.drain()
@@ -256,7 +264,7 @@ describe('the rate limit', () => {
     await site.drain(4, 20_000)
   })
 
-  it('runs no handler while the gate is denied, and uses no attempt', async () => {
+  it('runs no handler and counts no attempt while IAM denies updates of its counter item', async () => {
     const site = open({ runs: 5, perSeconds: 1 }, 1, { faults: [gate('denied', 0, 1e6)] })
     await site.pass(MINUTE)
     expect([site.runs, site.rows()]).toMatchObject([
@@ -267,14 +275,17 @@ describe('the rate limit', () => {
     await site.drain()
   })
 
-  it.for([3, 4, 5])('starts no handler after its lease if write %d is late by less than 3 %% of a day', async (nth) => {
-    const faults = [gate('slow-answer', nth, 1, 150)]
-    const site = open({ runs: 86_400, perSeconds: 86_400 }, 1, { runner: 'worker', workers: 2, faults })
-    await site.pass(5 * MINUTE)
-    expect([site.runs.length, site.rows().map(stateOf)]).toEqual([1, ['handled']])
-  })
+  it.for([3, 4, 5])(
+    'does not run an event twice if the response to UpdateItem number %d arrives after the lease has expired',
+    async (nth) => {
+      const faults = [gate('slow-answer', nth, 1, 150)]
+      const site = open({ runs: 86_400, perSeconds: 86_400 }, 1, { runner: 'worker', workers: 2, faults })
+      await site.pass(5 * MINUTE)
+      expect([site.runs.length, site.rows().map(stateOf)]).toEqual([1, ['handled']])
+    },
+  )
 
-  it('starts no handler before its slot if timers fire early', async () => {
+  it('is not exceeded if the process wakes early from its sleep', async () => {
     const starts: number[] = []
     const handlers = ({ clock }: Process) => {
       const { sleep } = clock
@@ -287,7 +298,7 @@ describe('the rate limit', () => {
     expect([starts.length, peakOf(starts, 1000)]).toEqual([10, 2])
   })
 
-  it('gives no slot beyond the time that a process may sleep, although others have moved the gate', async () => {
+  it('does not make an invocation sleep for long when other processes have reserved the next 15 seconds', async () => {
     const slept: number[] = []
     let gateMoves = true
     const handle = (_: string, __: HandlerContext, { born, clock }: Process) => {
@@ -302,7 +313,7 @@ describe('the rate limit', () => {
     expect(Math.max(...slept)).toBeLessThan(3000)
   })
 
-  it('leaves time for a slot at the end of an invocation, also in a hold', async () => {
+  it('starts no event close to the Lambda timeout, even while a held group is being redriven', async () => {
     const starts: number[] = []
     let isBroken = true
     const options = { rateLimit: { runs: 50, perSeconds: 10 }, onDeadLetter: 'hold' } as const
@@ -319,7 +330,7 @@ describe('the rate limit', () => {
     expect([starts.length, Math.max(...starts) < 4600]).toEqual([30, true])
   })
 
-  it('starts no handler in a worker that was stopped while it waited for its slot', async () => {
+  it('does not start the waiting events after their worker is stopped', async () => {
     const stop = new AbortController()
     const site = open({ runs: 5, perSeconds: 1 }, 3, {
       runner: 'worker',
@@ -333,7 +344,7 @@ describe('the rate limit', () => {
   it.for([
     ['waits for its turn', { runs: 1, perSeconds: 86_400 }, []],
     ['keeps missing its slots', { runs: 5, perSeconds: 1 }, [gate('slow-answer', 0, 1e6, 6)]],
-  ] as const)('does not use up the 1,000 receives of a message that %s', async ([, limit, faults]) => {
+  ] as const)('backs off to stay below maxReceiveCount for a message that %s', async ([, limit, faults]) => {
     const site = open(limit, 0, { faults, batch: 1 })
     if (faults.length === 0) site.writeMany(1)
     await site.pass(5000)
@@ -344,7 +355,7 @@ describe('the rate limit', () => {
     expect(site.counts.get('deferred')).toBe(1)
   })
 
-  it('lets a function sleep for at most a quarter of its time', async () => {
+  it('does not make a function with a 3-second timeout sleep until it times out', async () => {
     const site = open({ runs: 2, perSeconds: 1 }, 20, { functionMs: 3000 })
     await site.drain()
     expect([site.counts.get('takenOver'), site.logs]).toEqual([undefined, []])
@@ -353,19 +364,22 @@ describe('the rate limit', () => {
   it.for([
     ['at once', 5000, 7 * MINUTE],
     ['later', 2 * MINUTE, 30_000],
-  ] as const)('lets no event wait behind the turns of a purged queue that comes %s', async ([, afterMs, withinMs]) => {
-    const site = open({ runs: 1, perSeconds: 5 }, 300)
-    for (let ms = 0; ms < MINUTE && site.rows().filter(turnOf).length <= 280; ms += 250) await site.pass(250)
-    await site.pass(3000)
-    site.queue.purge()
-    await site.pass(afterMs)
-    const names = site.writeMany(3).map(({ name }) => name)
-    expect(await site.until(() => names.every((name) => site.runs.some((run) => run.name === name)), withinMs)).toBe(
-      true,
-    )
-  })
+  ] as const)(
+    'does not make new events wait for the whole backlog of a purged queue if they arrive %s',
+    async ([, afterMs, withinMs]) => {
+      const site = open({ runs: 1, perSeconds: 5 }, 300)
+      for (let ms = 0; ms < MINUTE && site.rows().filter(turnOf).length <= 280; ms += 250) await site.pass(250)
+      await site.pass(3000)
+      site.queue.purge()
+      await site.pass(afterMs)
+      const names = site.writeMany(3).map(({ name }) => name)
+      expect(await site.until(() => names.every((name) => site.runs.some((run) => run.name === name)), withinMs)).toBe(
+        true,
+      )
+    },
+  )
 
-  it('does not make a failure of the ledger wait long after planned receives', async () => {
+  it('does not lengthen the first retryLater backoff by redelivering a waiting message', async () => {
     const site = open({ runs: 1, perSeconds: 2400 }, 2, {
       handle: (name) => site.runs.length === 2 && name && Promise.reject(retryLater()),
     })
@@ -375,7 +389,7 @@ describe('the rate limit', () => {
     expect((waiting?.due ?? 0) - (waiting?.changed ?? 0)).toSatisfy((ms) => ms > 4000 && ms <= 6000)
   })
 
-  it('keeps a suspect a suspect while it waits, so its crashes use up its attempts', async () => {
+  it('still counts the crashes of an event that waits hours between attempts, so that it becomes a dead letter', async () => {
     const handle = (name: string, _: HandlerContext, process: Process) =>
       name === 'k1' && (process.kill('by k1') ?? new Promise(() => {}))
     const site = open({ runs: 1, perSeconds: 7200 }, 1, { handle })
@@ -386,14 +400,14 @@ describe('the rate limit', () => {
     expect([site.rows().map(stateOf), site.runs.length, site.breaches]).toEqual([['dead'], 3, []])
   })
 
-  it('ends a backlog beyond the retention in dead letters, which take no slot', async () => {
+  it("does not delay dead-lettering a backlog that is about to exceed the queue's retention", async () => {
     const site = open({ runs: 1, perSeconds: 100 }, 20, { retentionSeconds: 600 })
     await site.pass(11 * MINUTE)
     const states = site.rows().map(stateOf)
     expect([site.runs.length, states.filter((state) => state === 'dead').length]).toEqual([6, 14])
   })
 
-  it('starts no event that was forgotten while it waited', async () => {
+  it('does not run an event that `forget` erased while it was waiting', async () => {
     const site = open({ runs: 1, perSeconds: 100 }, 2)
     await site.pass(10_000)
     const { id = '' } = site.rows().find(turnOf) ?? {}
@@ -403,7 +417,7 @@ describe('the rate limit', () => {
   })
 })
 
-it('a backlog goes on if the ledger answers 50 invocations one at a time', async () => {
+it('a rate-limited backlog drains even if a slow ledger serves 50 invocations one request at a time', async () => {
   const { calls } = await simulateLimited({ limit: { runs: 50, perSeconds: 1 }, slowLedgerMs: 25 }, ({ send }) => {
     for (let n = 0; n < 500; n += 1) send()
   })
@@ -412,7 +426,7 @@ it('a backlog goes on if the ledger answers 50 invocations one at a time', async
   expect(Math.max(...starts) - Math.min(...starts)).toBeLessThan(2 * MINUTE)
 })
 
-it('a backlog goes on if the ledger answers workers one at a time', async () => {
+it('a rate-limited backlog drains even if a slow ledger serves many workers one request at a time', async () => {
   const [workers, events] = [volume(50, 10), volume(300, 100)]
   const site = open({ runs: 50, perSeconds: 1 }, events, { runner: 'worker', workers, slowLedgerMs: 25 })
   await site.drain(events, 10 * MINUTE)

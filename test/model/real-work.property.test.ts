@@ -41,7 +41,7 @@ const plan = fc.record({
     fc.record({ group: fc.constantFrom('g', 'g', 'h', undefined), pages: fc.integer({ min: 1, max: 4 }) }),
     { minLength: 1, maxLength: 6, size: 'max' },
   ),
-  /** What the handler does in its first runs. After them it commits. */
+  /** The handler's behavior on each successive run. Once the list is used up, the handler commits normally. */
   acts: fc.array(
     fc.constantFrom(
       'ok',
@@ -61,7 +61,7 @@ const plan = fc.record({
     ),
     { maxLength: 14, size: 'max' },
   ),
-  /** What `when` does the first times that it is asked. After them it is true. */
+  /** The behavior of the `when` filter on each successive call. Once the list is used up, the filter returns true. */
   answers: fc.array(fc.constantFrom(true, true, false, false, 'throw', 'die'), { maxLength: 8 }),
   commands: fc.array(
     fc.record({
@@ -127,7 +127,10 @@ async function play({ runner, holds, rateLimit, events, acts, answers, commands,
   if (hasQueue) for (const row of site.outbox.items()) site.outbox.put({ ...row, sent } as never)
   const forgotten = new Set<string>()
   let [mayRepeat, mayReorder, mayWaitLong] = [false, false, false]
-  /** A command may meet an outage. A replay is refused while a group is held. */
+  /**
+   * Runs an operator command and ignores the expected errors: a simulated AWS outage, or a replay that is rejected
+   * because a group is held behind a dead letter.
+   */
   const operate = (command: (system: ops.OutboxSystem) => Promise<unknown>) =>
     site.operate(command).catch((error) => {
       const isHeld = isOutboxError(error, 'INVALID_USE') && /c\/fan holds /.test(error.message)
@@ -151,7 +154,8 @@ async function play({ runner, holds, rateLimit, events, acts, answers, commands,
     }
     if (kind === 'purge and repair' && hasQueue) {
       mayReorder = true
-      // Before its first run, no manifest says which handlers the consumer has.
+      // Waits for the consumer's first run to record its handlers in the ledger. `verify` needs that manifest to detect
+      // lost events.
       await site.until(() => site.ledger.items().some(({ pk }) => pk?.S === 'manifests'), 10 * MINUTE)
       site.queue.purge()
       await repair()
@@ -174,11 +178,12 @@ async function play({ runner, holds, rateLimit, events, acts, answers, commands,
   for (let round = 0; round < 8 && !(isOver() && isQuiet()); round += 1) {
     await redrive()
     for (let minute = 0; minute < 12 && !(isOver() && isQuiet()); minute += 1) await site.pass(MINUTE)
-    // After so many receives, most waits take 12 hours.
+    // Near `maxReceiveCount`, the consumer delays most redeliveries by 12 hours, so the simulation needs another day.
     if (mayWaitLong) await site.pass(DAY)
     if (mayReorder && !isOver()) await repair()
   }
-  // After a crash behind a commit and a purge, only a command empties the letter.
+  // If a process crashed right after its commit and the queue was then purged, the dead letter's message is still
+  // stored in the ledger. A final redrive cleans it up.
   await redrive()
 
   expect(site.breaches).toEqual([])
@@ -198,7 +203,8 @@ async function play({ runner, holds, rateLimit, events, acts, answers, commands,
     const done = site.effects.flatMap((effect) =>
       effect.startsWith(`fan ${name}.`) ? Number(effect.split('.')[1]) : [],
     )
-    // Pages come in order. Only a replay of a handled event begins again, and only `forget` ends in the middle.
+    // An event's pages must run in order. Only a replay may restart at page 1, and only `forget` may stop the event
+    // before its last page.
     expect(done).toEqual(done.map((_, n) => (n % pages) + 1))
     if (!mayRepeat) expect(done.length).toBeLessThanOrEqual(pages)
     if (!forgotten.has(id)) expect([done.length >= pages || declined.has(id), done.length % pages]).toEqual([true, 0])
@@ -212,7 +218,7 @@ async function play({ runner, holds, rateLimit, events, acts, answers, commands,
     }
 }
 
-it('each page is written once, within the rate limit, whatever fails and whatever an operator does', {
+it('a paginated handler commits each page once and stays within its rate limit, under random faults and operator commands', {
   timeout: 600_000,
 }, async () => {
   await fc.assert(fc.asyncProperty(plan, play), runs(60))

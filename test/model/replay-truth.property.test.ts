@@ -10,7 +10,7 @@ import { holds } from './stage/holds.ts'
 import { DAY, nameOf, openSite } from './stage/site.ts'
 
 const discard = { M: { at: { N: '1' }, action: { S: 'discard' }, by: { S: 'me' } } }
-/** Each state of a row, as the attributes that differ from a pending one. */
+/** For each state of an outbox row, the attributes that differ from those of a pending row. */
 const STATES = {
   relayed: { shard: undefined },
   expired: { shard: undefined, expires: { N: '1' } },
@@ -49,11 +49,11 @@ const plans = fc.record({
     }),
     { maxLength: 14, size: 'max' },
   ),
-  /** The calls in which the function throws. */
+  /** The call numbers, counted from 1, at which the replay's `handle` function throws. */
   throwsAt: fc.array(fc.integer({ min: 1, max: 8 }), { maxLength: 2 }),
 })
 
-it('a replay ends in bounded time, and its result says what happened to rows in every state', () =>
+it('a replay finishes, and reports accurate counts of sent and skipped rows for every row state', () =>
   holds(plans, 200, async ({ seed, rows, throwsAt }) => {
     const site = openSite({ seed, runner: 'Lambda consumer', handlers: () => [on('t', 'h', () => {})] })
     const { breach } = site

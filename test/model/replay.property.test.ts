@@ -15,13 +15,16 @@ const plan = fc.record({
     faults: faultsOf(OPERATIONS, [1, 4, 12, 25]),
     outages: outagesOf('dynamo', 'q.fifo'),
   }),
-  /** Events of a group that are relayed, and when others follow, seconds. */
+  /**
+   * The number of events in the group that are relayed before the replay. `followers` lists the times, in seconds, at
+   * which new events are added.
+   */
   stored: fc.integer({ min: 0, max: 15 }).map((n) => (n < 4 ? n : n + 5)),
   followers: fc.array(fc.nat({ max: 12 }), { minLength: 1, maxLength: 4, size: 'max' }),
   perSecond: fc.constantFrom(1, 1, 5, 1000),
 })
 
-it('a replay that is killed and repeated sends every event again, and the newest of each group last', async () => {
+it("a replay that crashes and is rerun resends every event, and a group's newest event arrives last", async () => {
   const property = fc.asyncProperty(plan, async ({ troubles, stored, followers, perSecond }) => {
     const arrived: string[] = []
     const stage = openStage({
@@ -34,7 +37,8 @@ it('a replay that is killed and repeated sends every event again, and the newest
     for (let n = 1; n <= stored; n += 1) outbox.put(relayedRow(row(n)) as never)
     outbox.put(relayedRow(unorderedRow('k', { region: REGION, body: 'k' })) as never)
     const begun = scheduler.now()
-    // Each is sent once by the relay, which marks it a little later.
+    // Simulates the relay for each new event: the row is written, sent after 300 ms, and marked as relayed after 900
+    // ms.
     for (const [index, at] of followers.toSorted((a, b) => a - b).entries()) {
       const n = stored + 1 + index
       scheduler.at(begun + at * 1000 + index, () => outbox.put(row(n) as never))

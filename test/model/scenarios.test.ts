@@ -15,7 +15,7 @@ import { count, DAY, MINUTE, nameOf, OWN_LOOPS, openSite, RUNNERS, type Runner }
 const SECRET = 'ann@example.com'
 const by = 'me'
 
-/** What `mail` does before it commits, until it is fixed. */
+/** Faulty behavior that the `mail` handler runs before its commit, until the test calls `fix()`. */
 type Trouble = (name: string, context: HandlerContext, clock: Clock) => unknown
 
 function open(runner: Runner, trouble: Trouble, { options, ...more }: Pick<Scenario, 'workers' | 'options'>) {
@@ -49,7 +49,10 @@ function open(runner: Runner, trouble: Trouble, { options, ...more }: Pick<Scena
     starts,
     /** The seconds between the runs of `mail`. */
     gaps: () => starts.slice(1).map((start, n) => (start - (starts[n] ?? 0)) / 1000),
-    /** A claimer runs only `mail`. */
+    /**
+     * Returns the writes expected from the `charge` handler. There are none with `createClaimer`, which runs only the
+     * `mail` handler here.
+     */
     charges: (name: string) => (runner === 'claimer' ? [] : [`charge ${name}`]),
     types,
     fix,
@@ -68,7 +71,7 @@ type Scenario = {
   readonly trouble?: Trouble
   readonly workers?: number
   readonly options?: HandlerOptions
-  /** The runners that lack what it needs, and what that is. */
+  /** The runners (ways to run a handler) for which this scenario is skipped, each with the reason. */
   readonly not?: Partial<Record<Runner, string>>
   readonly play: (site: ReturnType<typeof open>) => Promise<void>
 }
@@ -92,7 +95,7 @@ const doubling = (error: () => Error): Scenario => ({
     site.write()
     await site.until(() => site.attempts.length === 6, 10 * MINUTE)
     expect(site.gaps()).toHaveLength(5)
-    // A fifth is random, and an idle worker looks every five seconds.
+    // The upper bound allows for 20 % jitter, and for an idle worker that polls only every five seconds.
     for (const [n, gap] of site.gaps().entries()) expect(gap).toSatisfy((s) => s >= 5 * 2 ** n && s <= 6 * 2 ** n + 6)
   },
 })
@@ -296,7 +299,8 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   'runs no paused handler until it is resumed': {
     play: async (site) => {
       await site.operate((system) => ops.pause(system, { name: 'c/mail', by }))
-      // It reads the pauses whenever it is asked for events, and keeps the answer for ten seconds.
+      // The polling claimer has already cached the pause state for ten seconds, so the test waits for that cache to
+      // expire.
       if (site.runner === 'claimer') await site.pass(11_000)
       site.write()
       await site.pass(10 * MINUTE)
@@ -395,7 +399,7 @@ it.each([
   ['logErrorMessages', { logErrorMessages: 'false' }],
   ['ignore', { ignore: 't' }],
   ['maxDepth', { maxDepth: 0 }],
-])('consumer and worker refuse a wrong %s at once', async (path, wrong) => {
+])('createConsumer and runWorker reject an invalid %s option at startup', async (path, wrong) => {
   const options = { name: 'c', handlers: [on('t', 'mail', () => {})], ...(wrong as object) }
   const refusal = expect.objectContaining({ code: 'INVALID_SETTING', details: { path } })
   expect(() => createConsumer(options)).toThrow(refusal)

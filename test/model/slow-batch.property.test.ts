@@ -6,7 +6,10 @@ import type { Process } from './stage/process.ts'
 import { count, MINUTE, nameOf, openSite, type Site } from './stage/site.ts'
 import { faultsOf } from './stage/troubles.ts'
 
-/** What the handler does in each run of one event, and for how many ms. After that, it commits at once. */
+/**
+ * The duration and outcome of each successive handler run for one event. Once the list is used up, the handler commits
+ * immediately.
+ */
 const script = fc.array(
   fc.record({ ms: fc.constantFrom(0, 0, 1500, 8000), ends: fc.constantFrom('ok', 'ok', 'ok', 'throw', 'die') }),
   { maxLength: 2 },
@@ -25,35 +28,39 @@ const plans = fc.record({
   ),
 })
 
-it('groups that leave a slow batch early lose no event, and keep their order', { timeout: 600_000 }, () =>
-  holds(plans, 80, async ({ events, onDeadLetter, ...troubles }) => {
-    const scripts = new Map<string, (typeof events)[number]['script'][number][]>()
-    const handleIn =
-      (process: Process): HandleFunction =>
-      async (event, context) => {
-        const { ms = 0, ends = 'ok' } = scripts.get(nameOf(event))?.shift() ?? {}
-        site.story.tell(process.name, `runs ${nameOf(event)} for ${ms} ms: ${ends}`)
-        await process.clock.sleep(ms)
-        if (ends === 'throw') throw new Error('no')
-        if (ends === 'die') await new Promise(() => process.kill('by its handler'))
-        await count('h', event, context)
-      }
-    const site: Site = openSite({
-      ...troubles,
-      runner: 'Lambda consumer',
-      handlers: (process) => [on('t', 'h', handleIn(process), { onDeadLetter, maxAttempts: 100 })],
-    })
-    const { scheduler, effects, queue } = site
-    for (const { group, at, script } of events) scheduler.in(at, () => scripts.set(site.write(group).name, [...script]))
-    await site.pass(5 * MINUTE)
-    site.calm()
-    await site.until(() => queue.depth().visible + queue.depth().invisible === 0, 60 * MINUTE)
+it(
+  'no event is lost or reordered when the consumer releases groups early from a batch with a slow handler',
+  { timeout: 600_000 },
+  () =>
+    holds(plans, 80, async ({ events, onDeadLetter, ...troubles }) => {
+      const scripts = new Map<string, (typeof events)[number]['script'][number][]>()
+      const handleIn =
+        (process: Process): HandleFunction =>
+        async (event, context) => {
+          const { ms = 0, ends = 'ok' } = scripts.get(nameOf(event))?.shift() ?? {}
+          site.story.tell(process.name, `runs ${nameOf(event)} for ${ms} ms: ${ends}`)
+          await process.clock.sleep(ms)
+          if (ends === 'throw') throw new Error('no')
+          if (ends === 'die') await new Promise(() => process.kill('by its handler'))
+          await count('h', event, context)
+        }
+      const site: Site = openSite({
+        ...troubles,
+        runner: 'Lambda consumer',
+        handlers: (process) => [on('t', 'h', handleIn(process), { onDeadLetter, maxAttempts: 100 })],
+      })
+      const { scheduler, effects, queue } = site
+      for (const { group, at, script } of events)
+        scheduler.in(at, () => scripts.set(site.write(group).name, [...script]))
+      await site.pass(5 * MINUTE)
+      site.calm()
+      await site.until(() => queue.depth().visible + queue.depth().invisible === 0, 60 * MINUTE)
 
-    for (const group of ['a', 'b', 'c']) {
-      const written = [...scripts.keys()].filter((name) => name.startsWith(group)).map((name) => `h ${name}`)
-      const handled = effects.filter((effect) => effect.startsWith(`h ${group}`))
-      if (handled.join() !== written.join()) site.breach(`lost, doubled or reordered: ${handled} of ${written}`)
-    }
-    return site
-  }),
+      for (const group of ['a', 'b', 'c']) {
+        const written = [...scripts.keys()].filter((name) => name.startsWith(group)).map((name) => `h ${name}`)
+        const handled = effects.filter((effect) => effect.startsWith(`h ${group}`))
+        if (handled.join() !== written.join()) site.breach(`lost, doubled or reordered: ${handled} of ${written}`)
+      }
+      return site
+    }),
 )

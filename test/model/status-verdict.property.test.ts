@@ -34,7 +34,7 @@ const hang: Behavior = ({ shop, ctx }) => {
   return aborted
 }
 
-/** Each way to fail, and what `status` must give as its reason. */
+/** The ways in which the handler can fail, each with the text that `status` must include in its reason. */
 const FAILURES = {
   throws: [() => Promise.reject(new Error(reason)), reason],
   'throws a permanent error': [() => Promise.reject(permanentError(reason)), reason],
@@ -91,7 +91,10 @@ function optionsOf(option: Option, { perSeconds }: Plan): NonNullable<Parameters
   return { rateLimit }
 }
 
-/** Yields what `status` says for a quarter of an hour. `isDown`: ten calls or more have all failed for ten minutes. */
+/**
+ * Runs the handler for 15 simulated minutes. About once a minute, yields a function that reads `status`, and `isDown`.
+ * `isDown` is true after at least ten consecutive failed calls over at least ten minutes.
+ */
 async function* observe(behave: Behavior, option: Option, plan: Plan) {
   const callTimes = new Map<string, readonly number[]>()
   let failedAt: number[] = []
@@ -131,7 +134,10 @@ async function* observe(behave: Behavior, option: Option, plan: Plan) {
   }
 }
 
-/** No sweeper runs here. The reason is in the concern, or in the handler's line above it. */
+/**
+ * Returns the problems that `status` reports, except the missing sweeper, which this test does not run. `reasons` also
+ * includes each handler's failure message, because the cause can appear in either place.
+ */
 async function verdictOf({ direct }: WiredShop) {
   const status = await readStatus(direct)
   const concerns = status.concerns.filter(({ kind }) => kind !== 'no-sweeper').map(({ text }) => text)
@@ -185,8 +191,10 @@ it.each(crossed(FAILURES))('a handler that always %s, with %s, is reported after
   }),
 )
 
-it.each(crossed(SOUND))('a handler that %s, with %s, is no concern', (name, option, n) =>
-  check(n, option, async (plan) => {
-    for await (const { read } of observe(SOUND[name], option, plan)) expect((await read()).concerns).toEqual([])
-  }),
+it.each(crossed(SOUND))(
+  '`status` reports no problem for a healthy handler that %s (configured with %s)',
+  (name, option, n) =>
+    check(n, option, async (plan) => {
+      for await (const { read } of observe(SOUND[name], option, plan)) expect((await read()).concerns).toEqual([])
+    }),
 )

@@ -17,7 +17,7 @@ const MAILS = 20
  * Before the stop, deployments add a handler, give one another type, or roll back.
  */
 it.each(Array.from({ length: numRuns }, (_, n) => first * 1000 + n))(
-  'after a stop, no mail starts, the other campaign is whole, and nothing is lost (seed %i)',
+  'after discardRelated stops one campaign, none of its emails start, and another campaign sends all of its emails (seed %i)',
   async (seed) => {
     let draws = 0
     const luck = (): number => chance(seed, draws++)
@@ -29,7 +29,8 @@ it.each(Array.from({ length: numRuns }, (_, n) => first * 1000 + n))(
     const { shop } = world
     let isRough = true
     const sent = new Set<string>()
-    // Only mails of the stopped campaign fail. Kills are so few that none uses up the attempts of another mail.
+    // Only emails of the stopped campaign may fail. The process crashes at most once, so that crashes cannot use up the
+    // attempts of any other email.
     let kills = 1
     const mayKill = () => isRough && luck() < 0.1 && kills-- > 0 && shop.crash()
     world.beforePage = mayKill
@@ -116,7 +117,7 @@ it.each(Array.from({ length: numRuns }, (_, n) => first * 1000 + n))(
     await shop.run(DAY)
     const { events, unchecked } = await verify(shop.direct, { onEstimate: () => true })
     expect(unchecked).toBeUndefined()
-    // A deployment that removes a handler in the middle of an event does lose that event. Nothing else may.
+    // The only acceptable loss is an event whose handler was removed by a deployment before it had finished the event.
     for (const lost of events) {
       expect((await showEvent(shop.direct, { id: lost.id }))?.event?.key).toMatch(/^b/)
       expect(lost.handlers).toEqual([expect.toBeOneOf([...removed])])

@@ -5,7 +5,9 @@ import { orderedRow } from '../support/outbox-rows.ts'
 import { createRelayWorld, type RelayWorld } from '../support/relay-world.ts'
 import { runs } from './runs.ts'
 
-/** A type names the queues that get it. */
+/**
+ * Each letter of an event type is a queue that receives it. For example, type `ab` is routed to the queues `a` and `b`.
+ */
 const TYPES = ['a', 'b', 'c', 'ab', 'bc', 'abc']
 
 const step = fc.record({
@@ -16,7 +18,7 @@ const step = fc.record({
   sweeps: fc.boolean(),
 })
 
-it('while queues fail and recover in turn, a sweep gives each healthy one all its events, once and in order', async () => {
+it('while three queues randomly fail and recover, a sweep delivers all events to each healthy queue, once and in order', async () => {
   const property = fc.asyncProperty(
     fc.array(step, { minLength: 3, maxLength: 7 }),
     fc.constantFrom(1, 1, 10),

@@ -10,10 +10,13 @@ const GROUPS = ['a', 'b', 'c', 'd', 'e', 'f']
 
 const plan = fc.record({
   seed: fc.nat(),
-  /** The share of marks that the table throttles. */
+  /** The fraction of "mark as relayed" writes that DynamoDB throttles. */
   share: fc.constantFrom(0.3, 0.7, 0.9),
   hintsAtOnce: fc.constantFrom(1, 10),
-  /** For each batch of the stream, how many rows each group has, and whether the hand-overs are received after it. */
+  /**
+   * The stream batches. `rows` is the number of new rows in each group, and `receives` is whether the relay then
+   * processes its queue of handed-over groups.
+   */
   batches: fc.array(
     fc.record({
       rows: fc.array(fc.constantFrom(0, 1, 2, 3, 30), { minLength: GROUPS.length, maxLength: GROUPS.length }),
@@ -23,7 +26,7 @@ const plan = fc.record({
   ),
 })
 
-it('with a throttled table, groups keep their order, and only rows that the stream could not mark are sent again', async () => {
+it('with a throttled table, groups stay in order, and only rows that the relay could not mark as relayed are sent twice', async () => {
   const property = fc.asyncProperty(plan, async ({ seed, share, hintsAtOnce, batches }) => {
     const hints: { body: string }[] = []
     const world = createRelayWorld({ hints: { handOver: async (hint) => hints.push(hint) } })

@@ -11,7 +11,10 @@ type First = (context: HandlerContext, event: Event, process: Process) => unknow
 
 const never = () => new Promise(() => {})
 
-/** `first` handles the event g1. Other events take `othersMs`, and commit. */
+/**
+ * Simulates a handler that calls `first` for the event g1. For every other event, it sleeps for `othersMs` and then
+ * commits.
+ */
 function open(first: First, options: HandlerOptions, more: SiteOptions = {}, othersMs = 0) {
   const runs: { name: string; at: number; process: Process; besideFirst: boolean }[] = []
   const ends: number[] = []
@@ -47,7 +50,7 @@ function open(first: First, options: HandlerOptions, more: SiteOptions = {}, oth
   }
 }
 
-describe.for(RUNNERS)('at its time limit in a %s', (runner) => {
+describe.for(RUNNERS)('when a handler exceeds timeoutSeconds in a %s', (runner) => {
   const limited = (first: First, more: SiteOptions = {}) => {
     const site = open(first, { timeoutSeconds: 3, maxAttempts: 1 }, { runner, ...more })
     site.write('g')
@@ -64,14 +67,14 @@ describe.for(RUNNERS)('at its time limit in a %s', (runner) => {
       'catches the refusal of its commit',
       (context, event) => once(context.signal, 'abort').then(() => count('h', event, context).catch(() => {})),
     ],
-  ])('a handler has failed that %s', async (_, first) => {
+  ])('the attempt fails with a TimeoutError even if the handler then %s', async (_, first) => {
     const site = limited(first)
     await site.pass(MINUTE)
     expect([stateOf(site.row()), site.effects, site.ends]).toEqual(['dead', [], []])
     expect(site.row()?.failure).toMatch(/^TimeoutError: the handler has not ended after 3 s \(timeoutSeconds\)/)
   })
 
-  it('a handler that has kept its process busy cannot commit, although no timer has fired', async () => {
+  it("its commit is rejected, even if a blocked event loop has kept the timeout's timer from firing", async () => {
     const site = limited((context, event, { clock }) => {
       const { now } = clock
       Object.assign(clock, { now: () => now() + 3001 })
@@ -81,14 +84,14 @@ describe.for(RUNNERS)('at its time limit in a %s', (runner) => {
     expect([stateOf(site.row()), site.effects]).toEqual(['dead', []])
   })
 
-  it('a commit that is in flight is awaited, and counts', async () => {
+  it('a commit that is already in flight is awaited, and the event counts as handled', async () => {
     const faults = [{ role: 'consumer', op: 'TransactWriteItems', nth: 0, times: 1, kind: 'slow', seconds: 8 }] as const
     const site = limited((context, event) => count('h', event, context), { faults })
     await site.pass(MINUTE)
     expect([stateOf(site.row()), site.effects, site.ends, site.runs.length]).toEqual(['handled', ['h g1'], [], 1])
   })
 
-  it('a commit that is throttled is not sent again', async () => {
+  it('a throttled commit is no longer retried', async () => {
     const faults = [
       { role: 'consumer', op: 'TransactWriteItems', nth: 0, times: 1e6, kind: 'throttled', seconds: 0 },
     ] as const
@@ -97,7 +100,7 @@ describe.for(RUNNERS)('at its time limit in a %s', (runner) => {
     expect((site.row()?.changed ?? 0) - (site.run('g1')?.at ?? 0)).toSatisfy((ms) => ms > 0 && ms < 3200)
   })
 
-  it('a permanentError that the abort has caused is retried', async () => {
+  it('the event is retried even if the handler reacts to the abort with a permanentError', async () => {
     const first: First = ({ signal }) => once(signal, 'abort').then(() => Promise.reject(permanentError('no answer')))
     const site = open(first, { timeoutSeconds: 3, maxAttempts: 2 }, { runner })
     site.write('g')
@@ -105,17 +108,17 @@ describe.for(RUNNERS)('at its time limit in a %s', (runner) => {
     expect([stateOf(site.row()), site.runs.length]).toEqual(['dead', 2])
   })
 
-  it('retryLater uses no attempt', async () => {
+  it('no attempt is counted if the handler reacts to the abort with retryLater', async () => {
     const site = limited(({ signal }) => once(signal, 'abort').then(() => Promise.reject(retryLater({ seconds: 600 }))))
     await site.pass(MINUTE)
     expect([stateOf(site.row()), site.row()?.attempts]).toEqual(['waiting', 0])
   })
 })
 
-describe('a handler that ignores its signal', () => {
+describe('a timed-out handler that ignores its abort signal', () => {
   const options = { timeoutSeconds: 3, maxAttempts: 2, backoff: { firstSeconds: 0 } }
 
-  it('ends the process of a function two seconds later, and never runs beside the next event of its group', async () => {
+  it('makes the Lambda process exit two seconds later, and never overlaps with the next event of its group', async () => {
     const site = open(never, options)
     for (const group of ['g', 'g']) site.write(group)
     await site.pass(MINUTE)
@@ -126,13 +129,13 @@ describe('a handler that ignores its signal', () => {
     ])
     const [first, second] = site.runs
     expect((site.ends[0] ?? 0) - (first?.at ?? 0)).toSatisfy((ms) => ms >= 5000 && ms < 5500)
-    // The message is hidden until the process has ended, although its retry was due at once.
+    // Although the backoff is zero, the message stays invisible until after the process has exited.
     expect((second?.at ?? 0) - (site.ends[0] ?? 0)).toBeGreaterThan(4900)
     expect([stateOf(site.row()), site.row()?.attempts, site.counts.get('crashed')]).toEqual(['dead', 2, undefined])
     expect(site.deadLetters.depth().visible).toBe(1)
   })
 
-  it('keeps its message even after its commit', async () => {
+  it('blocks its group until the process exits, even if it has already committed', async () => {
     const site = open((context, event) => count('h', event, context).then(never), options)
     for (const group of ['g', 'g']) site.write(group)
     await site.pass(MINUTE)
@@ -140,7 +143,7 @@ describe('a handler that ignores its signal', () => {
     expect((site.ends[0] ?? 0) - (site.run('g1')?.at ?? 0)).toBeLessThan(5500)
   })
 
-  it('lets running handlers finish, starts no other, and deletes what is done', async () => {
+  it('makes the consumer finish running handlers, start no new ones, and delete finished messages before it exits', async () => {
     const site = open((context, event) => count('h', event, context).then(never), options, { atOnce: 1 }, 2700)
     site.calm()
     site.write('g')
@@ -154,11 +157,11 @@ describe('a handler that ignores its signal', () => {
         .sort(),
     ).toEqual(['a1', 'a2', 'g1', 'k1'])
     expect([site.effects.length, site.runs.length]).toEqual([6, 6])
-    // Only the message of g1 comes again.
+    // Only the message of g1 is redelivered, and the ledger suppresses it as a duplicate.
     expect([site.counts.get('duplicatesSuppressed'), site.counts.get('takenOver')]).toEqual([1, undefined])
   })
 
-  it('keeps its group locked while a slow batch frees others', async () => {
+  it('is not retried while its process is still alive, waiting for a slow handler in the same batch', async () => {
     const hang = (process: Process) => {
       runs.push(first?.isAlive())
       first ??= process
@@ -168,7 +171,7 @@ describe('a handler that ignores its signal', () => {
       on('t', 'h', () => hang(process), options),
       on('slow', 'slow', () => process.clock.sleep(15_000)),
     ]
-    /** For each run: whether the process of the first one was still alive. */
+    /** For each run of the hanging handler, whether the process of its first run was still alive. */
     const runs: (boolean | undefined)[] = []
     let first: Process | undefined
     const site = openSite({ runner: 'Lambda consumer', handlers })
@@ -178,7 +181,7 @@ describe('a handler that ignores its signal', () => {
     expect(runs).toEqual([undefined, false])
   })
 
-  it('does not start a handler whose claim was under way', async () => {
+  it('keeps the process from starting another event whose ledger claim was already in flight', async () => {
     const faults = [
       { role: 'consumer', op: 'BatchExecuteStatement', nth: 1, times: 1, kind: 'slow-answer', seconds: 8 },
     ] as const
@@ -190,7 +193,7 @@ describe('a handler that ignores its signal', () => {
   })
 
   it.for([{ runner: 'worker' }, { canExit: false }] as const)(
-    'ends no other process, and its group waits for it: %j',
+    'blocks its group until it returns, in a process that is not allowed to exit: %j',
     async (more) => {
       const site = open(
         (_, __, { clock }) => clock.sleep(20_000),
@@ -209,28 +212,31 @@ describe('a handler that ignores its signal', () => {
   )
 })
 
-describe.for([{}, { timeoutSeconds: 60 }])("a handler that still runs when its function's time ends: %j", (limit) => {
-  it.each<[string, First]>([
-    ['ignores its signal', never],
-    ['throws at its signal', ({ signal }) => once(signal, 'abort').then(() => Promise.reject(new Error('aborted')))],
-  ])('is logged, and its dead letter says so, if it %s', async (_, first) => {
-    const site = open(first, { maxAttempts: 1, ...limit })
-    site.write('g')
-    await site.pass(3 * MINUTE)
-    expect([stateOf(site.row()), site.row()?.failure]).toEqual([
-      'dead',
-      expect.stringContaining("the function's time ran out"),
-    ])
-    expect(site.logged('time is running out')).toHaveLength(site.runs.length)
-  })
-})
+describe.for([{}, { timeoutSeconds: 60 }])(
+  'a handler with the options %j that is still running at the Lambda timeout',
+  (limit) => {
+    it.each<[string, First]>([
+      ['ignores its signal', never],
+      ['throws at its signal', ({ signal }) => once(signal, 'abort').then(() => Promise.reject(new Error('aborted')))],
+    ])('is logged, and dead-lettered with the Lambda timeout as the reason, if it %s', async (_, first) => {
+      const site = open(first, { maxAttempts: 1, ...limit })
+      site.write('g')
+      await site.pass(3 * MINUTE)
+      expect([stateOf(site.row()), site.row()?.failure]).toEqual([
+        'dead',
+        expect.stringContaining("the function's time ran out"),
+      ])
+      expect(site.logged('time is running out')).toHaveLength(site.runs.length)
+    })
+  },
+)
 
-describe.for(RUNNERS)('in a %s whose own time ends before timeoutSeconds', (runner) => {
+describe.for(RUNNERS)("in a %s whose own deadline comes before the handler's timeoutSeconds", (runner) => {
   it.each<[string, First]>([
     ['returns', ({ signal }) => once(signal, 'abort')],
     ['commits', (context, event) => once(context.signal, 'abort').then(() => count('h', event, context))],
     ['gives up', ({ signal }) => once(signal, 'abort').then(() => permanentError('no answer'))],
-  ])('a first run uses up an attempt if it %s after the abort', async (_, first) => {
+  ])('a handler that had the full time counts a failed attempt if it %s after the abort', async (_, first) => {
     const site = open(first, { timeoutSeconds: 60, maxAttempts: 2 }, { runner })
     site.write('g')
     await site.pass(3 * MINUTE)
@@ -240,7 +246,7 @@ describe.for(RUNNERS)('in a %s whose own time ends before timeoutSeconds', (runn
   })
 })
 
-it('a run that began late, and catches the abort of its function, waits without using an attempt', async () => {
+it('a handler that starts late in a batch and is aborted by the Lambda deadline is retried without counting an attempt', async () => {
   const attempts: number[] = []
   const handlers = ({ clock }: Process) => {
     const handle = async (event: Event, context: HandlerContext) => {
@@ -260,7 +266,7 @@ describe.for(RUNNERS)('a handler that blocks the event loop of a %s', (runner) =
   const blocks: First = (_, __, process) => process.clock.sleep(100).then(() => blockEventLoop(process, 6000))
   const options = { timeoutSeconds: 5, maxAttempts: 2 }
 
-  it('becomes a dead letter, and its nine neighbors use no attempt', async () => {
+  it('has its event dead-lettered, while the nine concurrent events count no failed attempt', async () => {
     const site = open(blocks, options, { runner }, 1000)
     for (const group of 'abcdgefhij') site.write(group)
     await site.pass(5 * MINUTE)
@@ -272,14 +278,14 @@ describe.for(RUNNERS)('a handler that blocks the event loop of a %s', (runner) =
     expect(site.logged('the event loop was blocked').length).toBeGreaterThan(8)
   })
 
-  it('fails as usual if it runs alone', async () => {
+  it('fails with a normal timeout if no other handler is running', async () => {
     const site = open(blocks, options, { runner })
     site.write('g')
     await site.pass(MINUTE)
     expect([stateOf(site.row()), site.runs.length, site.logged('blocked')]).toEqual(['dead', 2, []])
   })
 
-  it('is not suspected if a handler only hangs beside others', async () => {
+  it('is not reported when a handler merely hangs asynchronously while others run', async () => {
     const site = open(({ signal }) => once(signal, 'abort'), options, { runner }, 1000)
     for (const group of 'agb') site.write(group)
     await site.pass(MINUTE)
@@ -287,7 +293,7 @@ describe.for(RUNNERS)('a handler that blocks the event loop of a %s', (runner) =
   })
 })
 
-it('a crash after an earlier run has run out of time is still called a crash', async () => {
+it('a crash is recorded as a crash, even if an earlier attempt hit the Lambda timeout', async () => {
   const site = open(({ attempt }, _, process) => (attempt === 2 && process.kill('out of memory')) || never(), {
     maxAttempts: 2,
   })

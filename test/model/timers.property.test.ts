@@ -13,7 +13,7 @@ import { openStage, REGION, silent } from './stage/stage.ts'
 const MINUTE = 60_000
 const CALLS = Math.max(300, runs(1200).numRuns)
 const TIMERS = 10
-/** Calls and deadlines fall on the same few moments, so that they race. */
+/** Producer calls and timer due times are aligned to multiples of this interval, so that they race. */
 const TICK_MS = 30_000
 const TICKS = CALLS / 6
 const KINDS: readonly FaultKind[] = ['lost', 'dropped', 'retried', 'throttled', 'slow', 'cut-off', 'crash-after']
@@ -25,7 +25,7 @@ function faultsOf(seed: number, role: Role): Fault[] {
   })
 }
 
-it('a timer has one waiting event, and every caller is told the truth, whoever races or dies', {
+it('a named timer has at most one scheduled event, and every caller gets an accurate result, despite races and crashes', {
   timeout: 300_000,
 }, async () => {
   const { seed } = runs(1)
@@ -42,7 +42,10 @@ it('a timer has one waiting event, and every caller is told the truth, whoever r
   })
   const whole = (below: number, ...about: (string | number)[]) => Math.floor(luck(...about) * below)
 
-  /** Each change of a pointer: by whom, and from which event to which. */
+  /**
+   * Every update of the row that points to a named timer's current event: the writing process, and the old and new
+   * event ids.
+   */
   const moves: { by: Process | undefined; from: string | undefined; to: string | undefined; at: number }[] = []
   const firedAt = new Map<string | undefined, number>()
   const bodies = new Map<string | undefined, string>()
@@ -110,7 +113,7 @@ it('a timer has one waiting event, and every caller is told the truth, whoever r
     const end = process.clock.now() + 75_000
     const routes = [{ to: createSqsPublisher({ client: sqs.clientFor(process), queueUrl: queue.url }) }]
     const sweeper = createSweeper({ ...wiring(process), logger: silent, routes })
-    // A sweeper that is cut off fails, and the next one does its work.
+    // Ignores a sweep that fails because of an injected fault. The next sweep picks up its work.
     sweeper(undefined, { getRemainingTimeInMillis: () => end - process.clock.now() }).catch(() => {})
     scheduler.in(MINUTE, sweep)
   }
@@ -130,7 +133,7 @@ it('a timer has one waiting event, and every caller is told the truth, whoever r
     )
     if (replaced === undefined) expect(canceled, 'nobody has replaced it').not.toContain(id)
     else expect(firedAt.get(id) ?? 0, 'fired after it was replaced').toBeLessThanOrEqual(replaced.at)
-    // A handler replaces only the event that it handles.
+    // When a handler reschedules a timer, it may replace only the event that it is handling, never a newer event.
     expect(moves.filter(({ to }) => to === id)).toMatchObject([cause === null ? {} : { from: cause }])
   }
   for (const [writer, answer] of told) {

@@ -26,17 +26,17 @@ const plan = fc.record({
     outages: outagesOf('dynamo'),
   }),
   workers: fc.integer({ min: 1, max: 3 }),
-  /** Seconds at which an event is written, and its group. */
+  /** The events to write, each with its group and its write time in seconds from the start. */
   events: fc.array(fc.record({ group: fc.constantFrom('g', 'g', 'h', undefined), at: fc.constantFrom(0, 0, 5, 40) }), {
     minLength: 1,
     maxLength: 12,
     size: 'max',
   }),
-  /** What a handler does in its first runs; after them it does what it should. */
+  /** The handlers' behavior on each successive run. Once the list is used up, they commit normally. */
   acts: fc.array(fc.constantFrom('ok', 'ok', 'throw', 'die', 'slow', 'commit-throw', 'commit-die'), { maxLength: 12 }),
 })
 
-/** Adds one to the count of this event and handler, with its claim. */
+/** Increments a counter for this event and handler, in the same transaction that records the event as handled. */
 function count(name: string, event: Event, { commit }: HandlerContext): Promise<unknown> {
   const Update = {
     TableName: 'data',
@@ -56,7 +56,7 @@ async function act(process: Process, what: string | undefined, commit: () => Pro
   if (what === 'commit-die') process.kill('by its handler, afterwards')
 }
 
-it('workers handle every event once and each group in order, also if workers crash and answers are lost', {
+it('workers handle every event once and each group in order, even if workers crash and responses are lost', {
   timeout: 600_000,
 }, async () => {
   const property = fc.asyncProperty(plan, async ({ troubles, workers, events, acts }) => {
@@ -79,7 +79,7 @@ it('workers handle every event once and each group in order, also if workers cra
         )
         return { id: eventId(names), group, sequence }
       })
-    /** Groups and their events, in the order in which the first handler was done with them. */
+    /** Event ids, in the order in which the handler `one` committed them. */
     const done: string[] = []
     data.onChange(({ after }) => {
       if (after?.pk?.S?.endsWith(' one')) done.push(after.pk.S.split(' ')[0] ?? '')
@@ -109,7 +109,7 @@ it('workers handle every event once and each group in order, also if workers cra
       scheduler.now() > begun + 41_000 &&
       outbox.items().every(({ shard }) => shard === undefined)
     await scheduler.run(() => isOver() || stage.breaches.length > 0, begun + 6 * 3_600_000)
-    // A transaction shows its items one by one.
+    // Runs five more seconds, because the simulated DynamoDB makes a transaction's items visible one at a time.
     await scheduler.run(() => false, scheduler.now() + 5000)
     expect(stage.breaches, story.text()).toEqual([])
     expect(

@@ -14,7 +14,10 @@ function createHandlers() {
   const runs: string[] = []
   const handler = (name: string, type: Handled = 'order.placed', options: HandlerOptions = {}): Handler =>
     on(type, name, ({ key }) => void runs.push(`${name} ${key}`), options)
-  /** Gives up the event `dead`, and fails the event `retrying`. */
+  /**
+   * Creates a handler that throws a permanent error for the event with the key `dead`, and a retryable error for the
+   * key `retrying`.
+   */
   const failing = (name: string, type = 'order.placed'): Handler => {
     const handle = ({ key }: { readonly key?: string }): void => {
       if (key === 'dead') throw permanentError('refused')
@@ -37,7 +40,7 @@ async function open(section: string, handlers: readonly Handler[], names: Record
   return { ...drill, release, expectCalm, next: await drill.read(`guides/changes.md#${section}`, names) }
 }
 
-it('a type is added', async () => {
+it('redrive delivers the events of a new type that were written long before its route or handler was deployed', async () => {
   const { runs, handler } = createHandlers()
   const before = [handler('pay')]
   const after = { handlers: [...before, handler('track', 'parcel.lost')] }
@@ -64,7 +67,7 @@ it('a type is added', async () => {
   await drill.expectCalm()
 })
 
-it('a handler is added, and filled with past events', async () => {
+it('a newly added handler receives queued events, and replay backfills it with past events', async () => {
   const { runs, handler } = createHandlers()
   const drill = await open('add-a-handler', [handler('pay')], { 'shipping/prepare-parcel': 'shop/index' })
   for (const key of ['1', '2']) await drill.write({ key, group: 'g' })
@@ -80,7 +83,7 @@ it('a handler is added, and filled with past events', async () => {
   expect(runs).toEqual(['index 1', 'index 2', 'index 3'])
 })
 
-it('a handler is renamed', async () => {
+it('a renamed handler receives the retrying event and the redriven dead letter of its old name', async () => {
   const { runs, handler, failing } = createHandlers()
   const drill = await open('rename-a-handler', [failing('confirm')])
   for (const key of ['done', 'dead', 'retrying']) await drill.write({ key })
@@ -93,7 +96,7 @@ it('a handler is renamed', async () => {
   await drill.expectCalm()
 })
 
-it('a handler is removed', async () => {
+it('after a handler is removed, its events become dead letters unless their type is listed in `ignore`', async () => {
   const { runs, handler, failing } = createHandlers()
   const drill = await open('remove-a-handler', [handler('pay'), failing('confirm', 'mail')])
   for (const key of ['dead', 'retrying']) await drill.write({ type: 'mail', key })
@@ -115,7 +118,7 @@ it('a handler is removed', async () => {
   expect((await drill.type('dead-letters', 1)).words).toContain('no route takes')
 })
 
-it('a schema is changed', async () => {
+it('an old event that fails a stricter schema becomes a dead letter, and can be redriven after the schema is fixed', async () => {
   const { runs, handler } = createHandlers()
   const version = (schema: z.ZodType) => ({
     handlers: [handler('send-confirmation', defineEvent({ type: 'order.placed', schema }))],
@@ -135,7 +138,7 @@ it('a schema is changed', async () => {
   await drill.expectCalm()
 })
 
-it('a deployment is rolled back, and deployed again', async () => {
+it('redrive and `replay --missing` recover the events that new handlers missed during a rollback', async () => {
   const { runs, handler } = createHandlers()
   const older = [handler('pay')]
   const newer = [...older, handler('send-confirmation'), handler('track', 'parcel.lost')]

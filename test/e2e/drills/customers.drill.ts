@@ -9,7 +9,7 @@ import { createProvider } from './provider.ts'
 
 const ADDRESS = 'zoe@example.org'
 
-it('an event is forgotten by the first characters of its id', async () => {
+it("`forget` erases an event's data when given only a prefix of its id", async () => {
   const drill = await openDrill({ shop: { handlers: [on('order.placed', 'mail', () => {})] } })
   const id = await drill.write({ key: 'order/17', data: ADDRESS })
   await drill.run()
@@ -18,7 +18,7 @@ it('an event is forgotten by the first characters of its id', async () => {
   expect(await drill.search(ADDRESS)).toEqual([])
 })
 
-it('an event is forgotten between two attempts', async () => {
+it('`forget --undelivered` stops the retries of an event, and warns that its data may still be in the queue', async () => {
   const provider = createProvider()
   const drill = await openDrill({ shop: { handlers: [provider.handler('pay', {})] } })
   await drill.write({ key: 'order/17', data: ADDRESS })
@@ -34,7 +34,10 @@ it('an event is forgotten between two attempts', async () => {
   expect([provider.calls, await drill.search(ADDRESS)]).toEqual([calls, []])
 })
 
-/** Order, payment, shipment and mail in three services. No parcel can be booked. */
+/**
+ * Starts three consumers (payments, shipping, mail) in which each order causes a chain of follow-up events, and places
+ * three orders. The handler that books the parcel always fails.
+ */
 async function openChain() {
   const step = (type: string, name: string, ...effects: string[]) =>
     on(type, name, ({ data }, ctx) =>
@@ -60,7 +63,7 @@ async function openChain() {
   return drill
 }
 
-it('where is order 17?', async () => {
+it('`show` traces an order and its follow-up events across three consumers, without a table scan', async () => {
   const drill = await openChain()
   const { words } = await (await drill.read('operate/status.md#follow-an-event'))('show')
   expect(words).toMatch(
@@ -74,7 +77,7 @@ it('where is order 17?', async () => {
   expect(requests.calls).not.toContain('ScanCommand')
 })
 
-it('forget this customer', async () => {
+it("`forget --related` erases one customer's events and their follow-up events, and keeps another customer's data", async () => {
   const drill = await openChain()
   const next = await drill.read('operate/forget.md')
   expect((await next('forget')).words).toMatch(
@@ -90,7 +93,7 @@ it('forget this customer', async () => {
   expect(await drill.search('max@example.org')).toEqual(['outbox', 'ledger of shipping'])
 })
 
-it('a handler has written its own type 1,000 times', async () => {
+it('`show` paginates a chain of 1,000 events in which each event caused the next', async () => {
   const again = on('order.placed', 'loop', ({ key }, ctx) =>
     ctx.commit([], {
       events: key === '1000' ? [] : [{ source: 'shop', type: 'order.placed', key: `${Number(key) + 1}`, data: {} }],

@@ -13,7 +13,7 @@ import { createProvider } from './provider.ts'
 const DEAD_LETTERS = 'operate/runbook.md#newdeadletters-deadletters'
 const PAY = { 'shop/send-confirmation': 'shop/pay' }
 
-it('the payment provider answers 503 for five minutes', async () => {
+it('the CLI shows the retrying events while a payment provider returns 503, and no problems after it recovers', async () => {
   const provider = createProvider()
   const drill = await openDrill({ shop: { handlers: [provider.handler('pay', {})] } })
   const ids = []
@@ -32,7 +32,7 @@ it('the payment provider answers 503 for five minutes', async () => {
   expect((await drill.type('status')).words).toContain('Nothing needs attention.')
 })
 
-it('events are pending for three days', async () => {
+it('`status` reports pending, scheduled and worker events as overdue after three days without delivery', async () => {
   const drill = await openDrill({ shop: { handlers: [createProvider().handler('pay')] } })
   const [first, second] = [await drill.write({ group: 'g' }), await drill.write({ group: 'g' })]
   await drill.write({ deliverAt: new Date(drill.clock.now() + DAY) })
@@ -47,7 +47,7 @@ it('events are pending for three days', async () => {
   expect((await drill.type(`show ${second}`)).words).toContain(`waits behind ${first}`)
 })
 
-it('a dead letter stands behind ten others of its group', async () => {
+it('redrives a dead letter whose DLQ copy is behind ten other messages of the same group', async () => {
   const provider = createProvider()
   const drill = await openDrill({
     shop: { handlers: [provider.handler('pay'), provider.handler('mail', { maxAttempts: 1 }, 'mail')] },
@@ -65,7 +65,7 @@ it('a dead letter stands behind ten others of its group', async () => {
   expect(drill.deadLetters.depth()).toMatchObject({ visible: 0, invisible: 0 })
 })
 
-it('the dead-letter queue was purged 60 days ago, with a foreign message of 1 MiB in it', async () => {
+it('redrives dead letters from the ledger 60 days after the DLQ was purged, including a 1 MiB third-party message', async () => {
   const provider = createProvider()
   const large = randomBytes(786_432).toString('base64')
   const decode = (body: string) => ({
@@ -93,7 +93,7 @@ it('the dead-letter queue was purged 60 days ago, with a foreign message of 1 Mi
   await drill.type('dead-letters')
 })
 
-it('handlers have a bug, cannot connect, and throw a plain object', async () => {
+it('`show` prints the error details of handlers that throw a TypeError, a connection error or a plain object', async () => {
   const port = await freePort()
   const once = { maxAttempts: 1 }
   const handlers = [
@@ -113,7 +113,7 @@ it('handlers have a bug, cannot connect, and throw a plain object', async () => 
   expect(JSON.stringify(drill.logs)).not.toContain('zip')
 })
 
-it('the log has the ids of foreign messages and rows', async () => {
+it('the CLI accepts the event ids that are logged for messages and rows written by other programs', async () => {
   const provider = createProvider()
   const decode = (body: string) =>
     body.startsWith('csv')
@@ -151,7 +151,7 @@ it('the log has the ids of foreign messages and rows', async () => {
   expect(await drill.search('secret')).toEqual([])
 })
 
-it('a key looks like a place in a group', async () => {
+it('the CLI asks for --key when a name matches both an event key and a group with a sequence number', async () => {
   const drill = await openDrill({ shop: { handlers: [createProvider().handler('pay')] } })
   const source = 'https://example.org/shop'
   const ids = [

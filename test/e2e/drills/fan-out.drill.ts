@@ -3,7 +3,7 @@ import { on, permanentError, retryLater } from '../../../src/consumer/index.ts'
 import { MINUTE } from '../../support/on-call.ts'
 import { openDrill } from './drill.ts'
 
-it('a mistaken campaign is stopped, and the password reset is still sent', async () => {
+it('`discard --related` stops all emails of a campaign, while an unrelated password reset is still sent', async () => {
   const sent: string[] = []
   let isSlow = true
   const fanOut = on('campaign.started', 'fan-out', async (_, ctx) => {
@@ -42,7 +42,7 @@ it('a mistaken campaign is stopped, and the password reset is still sent', async
   await drill.type('verify')
 })
 
-it('the alarm OldestMessage goes off for a healthy backlog, and a higher limit ends it', async () => {
+it('`status` shows a backlog that a rate limit causes, and raising the limit clears the backlog', async () => {
   const sent: unknown[] = []
   const limitedTo = (runs: number) => ({
     handlers: [on('order.placed', 'send', ({ key }) => void sent.push(key), { rateLimit: { runs, perSeconds: 3600 } })],

@@ -27,7 +27,7 @@ async function open(handlers: readonly Handler[], runs: string[]) {
   return { ...drill, send, repair, expectOk }
 }
 
-it('a queue is purged', async () => {
+it('`verify` finds and resends the events that were lost when a queue was purged', async () => {
   const { handler, runs } = createRecorder()
   const drill = await open([handler('reserve-stock'), handler('send-confirmation')], runs)
   await drill.send('1')
@@ -40,7 +40,7 @@ it('a queue is purged', async () => {
   await drill.expectOk()
 })
 
-it('a dead letter is redriven, and the queue is then purged', async () => {
+it('`verify` finds and resends a redriven dead letter that was lost in a queue purge', async () => {
   const { handler, runs, refusing } = createRecorder()
   const drill = await open([handler('pay'), handler('mail')], runs)
   refusing.add('mail 1')
@@ -54,7 +54,7 @@ it('a dead letter is redriven, and the queue is then purged', async () => {
   await drill.expectOk()
 })
 
-it('a handler is renamed, and later one event is purged', async () => {
+it('after a handler is renamed, `verify` resends only the purged event, not the events handled under the old name', async () => {
   const { handler, runs } = createRecorder()
   const drill = await open([handler('confirm')], runs)
   for (const key of '12345') await drill.send(key)
@@ -69,7 +69,7 @@ it('a handler is renamed, and later one event is purged', async () => {
   await drill.expectOk()
 })
 
-it('a rollback for ten minutes, to a version without a handler that was paused', async () => {
+it('`verify` resends the events that a paused handler missed while a rollback had removed it', async () => {
   const { handler, runs } = createRecorder()
   const drill = await open([handler('pay'), handler('mail')], runs)
   await drill.send('before')
@@ -92,7 +92,7 @@ it('a rollback for ten minutes, to a version without a handler that was paused',
   await drill.expectOk()
 })
 
-it('a rollback while a new handler retries an event', async () => {
+it('`verify` resends an event whose retry was lost because a rollback removed its handler', async () => {
   const { handler, runs, retrying } = createRecorder()
   const drill = await open([handler('pay'), handler('mail')], runs)
   retrying.add('mail 1')
@@ -109,7 +109,7 @@ it('a rollback while a new handler retries an event', async () => {
   await drill.expectOk()
 })
 
-it('a function cannot start for 15 days', async () => {
+it('`verify` resends the events that expired from SQS while the consumer was down for 15 days', async () => {
   const { handler, runs } = createRecorder()
   const drill = await open([handler('pay')], runs)
   const ids: string[] = []
@@ -117,14 +117,15 @@ it('a function cannot start for 15 days', async () => {
     if (day > 0) drill.skip(DAY)
     ids.push(await drill.send(String(day)))
   }
-  // The local engine deletes no expired rows, as if `keepRelayed` were longer than the outage.
+  // The DynamoDB emulator does not apply TTL, so the outbox keeps its rows as if `keepRelayed` were longer than the
+  // outage.
   await drill.run(LATER)
   expect(runs).toHaveLength(14)
   await drill.repair(ids.slice(0, 2), ['pay 0', 'pay 1'])
   await drill.expectOk()
 })
 
-it('a handler was removed on purpose, and its open event is accepted', async () => {
+it('`verify --accept` stops reporting an unfinished event whose handler was deliberately removed', async () => {
   const { handler, runs, retrying } = createRecorder()
   const drill = await open([handler('pay'), handler('mail')], runs)
   retrying.add('mail 1')

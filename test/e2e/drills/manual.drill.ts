@@ -8,11 +8,11 @@ import { openPrinted, PRINTED } from './printed.ts'
 
 /* The output that the manual shows is that of the command. Each page has a scene in one small shop. */
 
-/** The id that the pages print. */
+/** The event id that appears in the documentation's sample output. */
 const ID = '3fa9c1d2-5b0e-4c47-9a53-0d1f6c2e8b74'
 
 const REFUSAL = 'The mail service answered 503'
-/** As in a deployed function. */
+/** A fixed stack trace with the file path of a deployed Lambda function. */
 const STACK = `Error: ${REFUSAL}\n    at sendConfirmation (/var/task/index.js:18:11)`
 
 async function openShop() {
@@ -102,9 +102,12 @@ const SCENES: Record<string, Scene> = {
 
 const PAGES = [...(await readPages())].filter(([, text]) => text.search(PRINTED) >= 0).map(([page]) => page)
 
-it.each([...new Set([...PAGES, ...Object.keys(SCENES)])])('%s shows what the commands print', async (page) => {
-  const shop = await openShop()
-  const { next, left } = await openPrinted(page, shop.type)
-  await SCENES[page]?.(shop, next)
-  expect(left()).toEqual([])
-})
+it.each([...new Set([...PAGES, ...Object.keys(SCENES)])])(
+  'the sample output in %s matches what the CLI prints',
+  async (page) => {
+    const shop = await openShop()
+    const { next, left } = await openPrinted(page, shop.type)
+    await SCENES[page]?.(shop, next)
+    expect(left()).toEqual([])
+  },
+)

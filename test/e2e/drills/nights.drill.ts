@@ -10,7 +10,7 @@ import { upTo } from '../../support/up-to.ts'
 import { openDrill } from './drill.ts'
 import { createProvider } from './provider.ts'
 
-it('the payment provider is down for three hours', async () => {
+it('a handler that is paused for a three-hour outage makes no calls, and handles its events in order after `resume`', async () => {
   const provider = createProvider()
   const drill = await openDrill({ shop: { handlers: [provider.handler('pay', {})] } })
   const start = drill.clock.now()
@@ -39,7 +39,10 @@ it('the payment provider is down for three hours', async () => {
 
 const GROUP = "Zoë's $(tea)"
 
-/** Prices 1, 2 and 3 are in one group. 2 dies, and then its cause is fixed. */
+/**
+ * Delivers price events 1, 2 and 3 in one group. Event 2 becomes a dead letter, and the handler is then fixed so that a
+ * redrive will succeed.
+ */
 async function openPrices(onDeadLetter: 'hold' | 'continue') {
   const prices: unknown[] = []
   let refused = 2
@@ -58,7 +61,7 @@ async function openPrices(onDeadLetter: 'hold' | 'continue') {
   return { drill, prices, ids, next }
 }
 
-it('a price dies, and later ones have passed it', async () => {
+it('`redrive` warns that later events have overtaken a dead letter, and suggests a replay that restores the latest value', async () => {
   const { drill, prices, next } = await openPrices('continue')
   const { out, words } = await next('redrive')
   expect(words).toMatch(/Later events of group .* were handled/)
@@ -72,7 +75,7 @@ it('a price dies, and later ones have passed it', async () => {
   expect(prices.at(-1)).toBe(3)
 })
 
-it('a price dies, and its group is held', async () => {
+it('the CLI shows the event that is parked behind a dead letter, and a redrive delivers both in order', async () => {
   const { drill, prices, ids, next } = await openPrices('hold')
   for (const { words } of [await drill.type('status', 1), await next('dead-letters', 1)])
     expect(words).toContain(`shop/price holds group ${shellWord(GROUP)} of shop: 1 parked event behind ${ids[1]}`)
@@ -85,12 +88,12 @@ it('a price dies, and its group is held', async () => {
   await drill.type('status')
 })
 
-it('a deployment throws at import, and is rolled back', async () => {
+it('after a crashing deployment is rolled back, `status` explains that messages wait for the visibility timeout', async () => {
   const provider = Object.assign(createProvider(), { isDown: false })
   const drill = await openDrill({ shop: { handlers: [provider.handler('pay')] } })
   await drill.write({ key: '1', group: 'g' })
   await drill.relayPending()
-  // Lambda has taken the batch, and no code of the consumer ran.
+  // Simulates a crash at import: Lambda receives the batch, but none of the consumer's code runs.
   const sentAt = drill.queue.receive(10)[0]?.sentAt ?? 0
   await drill.write({ key: '2', group: 'g' })
   await drill.run(10 * MINUTE)

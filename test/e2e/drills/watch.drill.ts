@@ -9,7 +9,7 @@ import { through } from '../../support/through.ts'
 import { createRecorder, LATER } from '../../support/verified.ts'
 import { openDrill } from './drill.ts'
 
-it('on a standard queue, the consumer may not use its ledger', async () => {
+it('the MessagesStuck alarm fires while the consumer of a standard queue is denied access to its ledger', async () => {
   const { handler, runs } = createRecorder()
   const drill = await openDrill({ shop: { handlers: [handler('pay')] } }, { fifo: false })
   const client = through(drill.system.dynamo, () => Promise.reject(awsError('AccessDeniedException')))
@@ -39,7 +39,7 @@ it('on a standard queue, the consumer may not use its ledger', async () => {
   await drill.type('status')
 })
 
-it('the verifier finds a purged queue, and the loss stays in `status` until it is accepted', async () => {
+it('the verifier detects an event lost in a queue purge, and `status` reports it until an operator accepts the loss', async () => {
   const drill = await openDrill({ shop: { handlers: [createRecorder().handler('pay')] } })
   await drill.write({ key: 'handled' })
   await drill.run()

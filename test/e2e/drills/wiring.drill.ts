@@ -25,7 +25,7 @@ async function open(others: Record<string, Service> = {}) {
   return { ...drill, runs, broken, handler, order }
 }
 
-it('a replay has a typo in its handler', async () => {
+it('`replay` suggests the correct name and sends nothing when the handler name is misspelled', async () => {
   const drill = await open()
   await drill.order(['1', '2'], 'customer-9')
   for (const flags of ['', '--scan'])
@@ -41,7 +41,7 @@ it('a replay has a typo in its handler', async () => {
   expect((await drill.type('status')).words).toContain('Nothing needs attention.')
 })
 
-it('a replay stops in the middle of a group', async () => {
+it('`status` reports an interrupted replay, and prints the command that resumes it', async () => {
   const drill = await open()
   await drill.order(['1', '2', '3'], 'customer-9')
   const stop = new AbortController()
@@ -62,7 +62,7 @@ it('a replay stops in the middle of a group', async () => {
   expect((await drill.json('status')).notes).toEqual([])
 })
 
-it('an event of five days ago is forgotten while an unrelated one is in flight', async () => {
+it("`forget` does not warn that an old event's data may remain just because another queue has a message in flight", async () => {
   const track = on('parcel.lost', 'track', () => Promise.reject(retryLater({ seconds: 3600 })))
   const drill = await open({ parcels: { handlers: [track] } })
   await drill.write({ key: '1', data: { name: 'Carla Diaz' } })
@@ -73,7 +73,7 @@ it('an event of five days ago is forgotten while an unrelated one is in flight',
   expect(await drill.search('Carla Diaz')).toEqual([])
 })
 
-it('`replay --missing` follows a redrive whose message was purged', async () => {
+it('`replay --missing` skips a redriven dead letter whose message was purged, and advises another redrive', async () => {
   const drill = await open()
   drill.broken.add('1')
   await drill.order(['1'])
@@ -87,7 +87,7 @@ it('`replay --missing` follows a redrive whose message was purged', async () => 
   expect(drill.runs).toEqual(['pay 1'])
 })
 
-it('`replay --missing` follows a rename', async () => {
+it('`replay --missing` warns that a renamed handler may already have handled the events under its old name', async () => {
   const drill = await open()
   await drill.order(['1', '2', '3', '4', '5'])
   await drill.run(DAY)
@@ -105,7 +105,7 @@ it('`replay --missing` follows a rename', async () => {
   expect(drill.runs.slice(5)).toEqual(['charge 6', 'charge 7'])
 })
 
-it('`replay --missing` follows 15 days in which the function could not start', async () => {
+it('`replay --missing` warns that it cannot check events that expired from the outbox during a 15-day outage', async () => {
   const drill = await open()
   await drill.order(['before'])
   for (let day = 0; day < 16; day++) {
@@ -116,7 +116,7 @@ it('`replay --missing` follows 15 days in which the function could not start', a
   await drill.run(MINUTE)
   expect(drill.runs).toHaveLength(1 + 14)
   const { dynamo, outboxTable: TableName } = drill.system
-  // As DynamoDB's time to live does.
+  // Deletes the expired rows, as DynamoDB's TTL would.
   for (const { pk, sk, expires } of await drill.scan(TableName))
     if (pk && sk && Number(expires?.N) * 1000 < drill.clock.now())
       await dynamo.send(new DeleteItemCommand({ TableName, Key: { pk, sk } }))

@@ -10,7 +10,7 @@ import { waitFor } from '../../../src/testing/wait.ts'
 import { bundleFunctions, openDeployment, SHIPPED, type Variant } from './deployment.ts'
 import { listen, type RuntimeFunction } from './runtime-api.ts'
 
-/** Any two of Node version, module format and log format occur together. */
+/** Four variants that give pairwise coverage of Node version, module format and log format. */
 const VARIANTS: readonly Variant[] = [
   { node: 22, format: 'cjs', logFormat: 'Text' },
   { node: 22, format: 'esm', logFormat: 'JSON' },
@@ -22,7 +22,7 @@ beforeAll(async () => {
   await Promise.all([bundleFunctions('cjs'), bundleFunctions('esm')])
 })
 
-/** What was pending at the responses of a function, without repetitions. */
+/** Returns the distinct log reports of how many timers and requests were still pending when the function responded. */
 async function leftoversOf({ logs, outcomes }: RuntimeFunction): Promise<readonly string[]> {
   const reports = () => logs.flatMap((line) => /^LEFTOVERS (.*)/.exec(line)?.[1] ?? [])
   await waitFor(() => reports().length >= outcomes.filter(({ status }) => status === 'response').length)
@@ -36,7 +36,7 @@ async function lineWith({ logs }: RuntimeFunction, text: string): Promise<string
 
 describe.concurrent.for(VARIANTS)('Node $node, $format, $logFormat logs', (variant) => {
   it.for(['hangsInHandler', 'hangsBehindMiddy5', 'hangsInAround', 'hangsInSchema'])(
-    '%s: the event becomes a dead letter, and the nine others are handled once, in order',
+    '%s: the event that hangs becomes a dead letter, and the other nine are handled once, in order',
     async (name, test) => {
       const { aws, queue, names, deploy, consume, write } = await openDeployment(variant, test)
       await write(1, 2, 3, 4, 5, 6, 7, 8, 9, 10)
@@ -72,7 +72,7 @@ describe.concurrent.for(VARIANTS)('Node $node, $format, $logFormat logs', (varia
     expect(await leftoversOf(relay)).toEqual(NOTHING)
   })
 
-  it("the shipped functions deliver README's events across freezes, and leave no timer or request", async (test) => {
+  it("the built functions deliver the README's events across Lambda freezes, and leave no timer or request pending", async (test) => {
     const { aws, queue, names, deploy, consume } = await openDeployment(variant, test)
     const { outboxTable } = aws
     const Parameters = [
@@ -112,13 +112,13 @@ describe.concurrent.for(VARIANTS)('Node $node, $format, $logFormat logs', (varia
     ])
   })
 
-  it('the check for leftovers finds a timer and a request', async (test) => {
+  it("the test's leak check detects a timer and a request that are still pending after an invocation", async (test) => {
     const leaking = (await openDeployment(variant, test)).deploy('faulty.leavesWork')
     await leaking.invoke({})
     expect(await leftoversOf(leaking)).toEqual(['timers=1 requests=1'])
   })
 
-  it('an unhandled rejection at the thaw fails the invocation, and its batch stays in the queue', async (test) => {
+  it('an unhandled rejection after Lambda unfreezes the process fails the invocation, and the batch stays in the queue', async (test) => {
     const { aws, queue, deploy, consume, write } = await openDeployment(variant, test)
     const consumer = deploy('faulty.rejectsAtThaw')
     const mapping = consume(consumer)
@@ -132,7 +132,7 @@ describe.concurrent.for(VARIANTS)('Node $node, $format, $logFormat logs', (varia
     expect(aws.queue(queue.url).depth()).toMatchObject({ visible: 0, invisible: 1 })
   })
 
-  it("a handler reads Lambda's context, and the default logger's line is the runtime's message", async (test) => {
+  it("a handler can read the Lambda context, and the default logger's JSON appears as the message of Lambda's log record", async (test) => {
     const { aws, queue, deploy, consume, write } = await openDeployment(variant, test)
     const consumer = deploy('faulty.logsRequestId')
     consume(consumer)
@@ -145,7 +145,7 @@ describe.concurrent.for(VARIANTS)('Node $node, $format, $logFormat logs', (varia
     expect(JSON.parse(message)).toMatchObject({ message: 'shipped', eventId: events[0]?.id, fromContext: requestId })
   })
 
-  it("the manual's Powertools logger writes eventId as a top-level field", async (test) => {
+  it('the Powertools logger from the documentation writes eventId as a top-level field', async (test) => {
     const { aws, queue, deploy, consume, write } = await openDeployment(variant, test)
     const consumer = deploy('powertools.handler')
     consume(consumer)

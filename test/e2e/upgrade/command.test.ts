@@ -32,7 +32,7 @@ function fieldsOf(value: unknown, path = ''): string[] {
   )
 }
 
-it.each(RELEASES)('--json prints every field that %s prints', async (release) => {
+it.each(RELEASES)('--json still prints every field that release %s printed', async (release) => {
   const isSince = (first: Release): boolean => since(first).includes(release)
   await using aws = await startLocalAws()
   const { dynamo, sqs, outboxTable, ledgerTable } = aws
@@ -53,7 +53,7 @@ it.each(RELEASES)('--json prints every field that %s prints', async (release) =>
   await aws.idle({ timeoutMs: 60_000 })
 
   onTestFinished(() => void vi.unstubAllEnvs())
-  // Requests to other services stay on this machine too.
+  // Sets a local default endpoint, so that requests to other AWS services do not leave this machine either.
   vi.stubEnv('AWS_ENDPOINT_URL', aws.address.sqsEndpoint)
   const flags = await connectCommand({ dynamo, sqs, outboxTable, consumers: [{ name: 'shop', ledgerTable, ...urls }] })
   const print = async (version: Release | 'main', line: string): Promise<string[]> => {
@@ -63,7 +63,8 @@ it.each(RELEASES)('--json prints every field that %s prints', async (release) =>
     const code = await runCli([...line.split(' '), '--json', ...flags], io, '0')
     expect(code, err.mock.calls.join('')).toBeLessThan(2)
     const fields = fieldsOf(JSON.parse(out.mock.calls.join('')))
-    // After `--yes`, the second run finds another system than the first.
+    // With `--yes`, the old release's run changes the data before the current version runs, so their exit codes are not
+    // compared.
     return isSince('1dce0ea') && !line.endsWith('--yes') ? [...fields, `exit code ${code}`] : fields
   }
   for (const line of [
@@ -81,7 +82,7 @@ it.each(RELEASES)('--json prints every field that %s prints', async (release) =>
   }
 })
 
-it.each(since('a141603'))('the console has every route of %s', async (release) => {
+it.each(since('a141603'))('the console still has every HTTP route of release %s', async (release) => {
   const routesOf = async (version: Release | 'main'): Promise<string[]> => {
     const { createConsoleApp } = await load(version, 'src/console/app.ts')
     const system = { dynamo: createFakeDynamo().client, sqs: createFakeSqs().client, consumers: [] }

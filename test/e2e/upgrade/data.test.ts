@@ -10,13 +10,13 @@ const DEAD = expect.stringMatching(/shop\/mail: .*no such address/)
 const UPGRADES = RELEASES.map((release) => [release, 'main'] as const)
 const ROLLBACKS = since('a141603').map((release) => ['main', release] as const)
 
-describe.each([...UPGRADES, ...ROLLBACKS])('data of %s, opened by %s', (from, to) => {
+describe.each([...UPGRADES, ...ROLLBACKS])('data written by version %s and read by version %s', (from, to) => {
   const start = async () => {
     const world = await createWorld(from)
     return { ...world, old: await world.deploy(from), now: await world.deploy(to) }
   }
 
-  it('pending, queued and failed events arrive in order, and no finished handler runs again', async () => {
+  it('pending, queued and retrying events arrive in order, and no finished handler runs again', async () => {
     const { old, now, troubles, sqs, runs, finished } = await start()
     troubles.set('g2', 'retry')
     await old.write(order('done'), inGroup('g1'), inGroup('g2'))
@@ -45,7 +45,7 @@ describe.each([...UPGRADES, ...ROLLBACKS])('data of %s, opened by %s', (from, to
     expect(sqs.queue.depth()).toMatchObject({ visible: 0, invisible: 0 })
   })
 
-  it('a repeated key is a duplicate with the same id, and other data is a conflict', async () => {
+  it('reusing a key with the same data is a duplicate with the same id, and with different data is a conflict', async () => {
     const { old, now } = await start()
     const events = [order('a'), order('b', { key: 'b', data: { name: 'b', list: [1, { z: 1, a: 2 }] } })]
     const first = await old.write(...events)
@@ -59,7 +59,7 @@ describe.each([...UPGRADES, ...ROLLBACKS])('data of %s, opened by %s', (from, to
     expect(mixed.events).toMatchObject([{ inserted: false }, { inserted: true }])
   })
 
-  it('every dead letter is listed, and a redrive runs only the handler that failed, also a second time', async () => {
+  it('all dead letters are listed, and both a first and a second redrive run only the handler that failed', async () => {
     const { old, now, troubles, finished } = await start()
     troubles.set('key', 'dead').set('group', 'dead').set('row', 'refused')
     await old.write(order('key'), inGroup('group'), order('row'))
@@ -78,7 +78,7 @@ describe.each([...UPGRADES, ...ROLLBACKS])('data of %s, opened by %s', (from, to
     expect(await now.deadLetters()).toEqual([])
   })
 
-  it.runIf(to === 'main')('a discard of all takes the dead letters, but not one that was redriven', async () => {
+  it.runIf(to === 'main')('discarding all dead letters skips a dead letter that was already redriven', async () => {
     const { old, now, troubles, system, finished } = await start()
     troubles.set('good', 'dead').set('bad', 'dead')
     const [good] = (await old.write(order('good'), order('bad'))).events
@@ -91,7 +91,7 @@ describe.each([...UPGRADES, ...ROLLBACKS])('data of %s, opened by %s', (from, to
     expect([finished('mail'), await now.deadLetters()]).toEqual([['good'], []])
   })
 
-  it('a dead letter that the AWS console moves back runs only the handler that failed', async () => {
+  it('a DLQ redrive from the AWS console runs only the handler that failed', async () => {
     const { old, now, troubles, sqs, finished } = await start()
     troubles.set('a', 'dead')
     await old.write(order('a'))
@@ -103,7 +103,7 @@ describe.each([...UPGRADES, ...ROLLBACKS])('data of %s, opened by %s', (from, to
     expect([finished('ship'), finished('mail')]).toEqual([['a'], ['a']])
   })
 
-  it('a claim of a process that has crashed is respected, and then taken over with its attempts', async () => {
+  it('the claim of a crashed process is taken over only after its lease expires, and keeps its attempt count', async () => {
     const { old, now, clock } = await start()
     const options = { consumer: 'shop', handler: 'own', eventId: 'e-1', clock, logger: old.app.logger }
     await old.api.processOnce(old.ledger, options, () => Promise.reject(new Error('no answer')))
@@ -116,7 +116,7 @@ describe.each([...UPGRADES, ...ROLLBACKS])('data of %s, opened by %s', (from, to
     expect(await run()).toEqual({ status: 'duplicate' })
   })
 
-  it('workers get the rows that wait for them, and their dead rows after a redrive', async () => {
+  it('workers handle their pending outbox rows, and their dead rows after a redrive', async () => {
     const { old, now, troubles, finished, sqs } = await start()
     troubles.set('dead', 'dead')
     await old.forWorkers.transact({ events: [order('dead'), inGroup('g1')] })
@@ -135,7 +135,7 @@ describe.each([...UPGRADES, ...ROLLBACKS])('data of %s, opened by %s', (from, to
     expect(sqs.queue.depth().visible).toBe(0)
   })
 
-  it('events are found by id and key, with what handlers and operators have done', async () => {
+  it('showEvent finds events by id or key, with their handler states and operator history', async () => {
     const { old, now, troubles, system, finished } = await start()
     troubles.set('discarded', 'refused')
     const [done] = (await old.write(order('done'), order('discarded'), order('forgotten'))).events
@@ -162,7 +162,7 @@ describe.each([...UPGRADES, ...ROLLBACKS])('data of %s, opened by %s', (from, to
     expect(finished('ship').sort()).toEqual(['done', 'g', 'new', 'old'])
   })
 
-  it('a replay that has begun ends, and a new one reaches the old events', async () => {
+  it("a replay started by the first version completes, and a new replay resends that version's events", async () => {
     const { old, now, system, finished } = await start()
     await old.write(order('a'))
     await old.deliver()
@@ -195,7 +195,7 @@ describe.each([...UPGRADES, ...ROLLBACKS])('data of %s, opened by %s', (from, to
   })
 
   it.runIf(from !== 'cf28da9')(
-    'events for later arrive at their time, unless either version cancels them',
+    'scheduled events are delivered when due, unless either version has canceled them',
     async () => {
       const { old, now, clock, finished } = await start()
       const later = (key: string) => order(key, { key, deliverAt: new Date(clock.now() + 60 * MINUTE) })
@@ -215,8 +215,8 @@ describe.each([...UPGRADES, ...ROLLBACKS])('data of %s, opened by %s', (from, to
   )
 })
 
-describe('events of cf28da9', () => {
-  it('are duplicates by their own sequence, but never hide a new event of the same call', async () => {
+describe('events written by release cf28da9', () => {
+  it('are recognized as duplicates by their sequence number, and conflict if the data differs or the call adds a new event', async () => {
     const { deploy } = await createWorld('cf28da9')
     const [old, now] = [await deploy('cf28da9'), await deploy('main')]
     const version = (sequence: number, name = 'a') => order(name, { group: 'ann', sequence })
@@ -226,7 +226,7 @@ describe('events of cf28da9', () => {
     await expect(now.write(version(1), version(2))).rejects.toMatchObject({ code: 'EVENT_CONFLICT' })
   })
 
-  it('that wait for workers in a replay reach the handlers of that replay', async () => {
+  it('reach only the selected handler when a current worker picks up a replay that the old release started', async () => {
     const { deploy, system, clock, finished } = await createWorld('cf28da9')
     const [old, now] = [await deploy('cf28da9'), await deploy('main')]
     await old.forWorkers.transact({ events: [order('a')] })
@@ -237,7 +237,7 @@ describe('events of cf28da9', () => {
     expect([finished('ship'), finished('mail')]).toEqual([['a'], ['a', 'a']])
   })
 
-  it('keep what a141603 has done with them', async () => {
+  it('keep the handler results and idempotency keys from an intermediate upgrade to release a141603', async () => {
     const { deploy, troubles, finished, runs } = await createWorld('cf28da9')
     const [first, second, now] = [await deploy('cf28da9'), await deploy('a141603'), await deploy('main')]
     troubles.set('failed', 'retry').set('dead', 'dead').set('twice', 'dead')

@@ -2,18 +2,21 @@ import { describe, expect, it } from 'vitest'
 import { bothWaysSince, since, type Untyped } from '../../support/released.ts'
 import { createWorld, MINUTE, order } from './world.ts'
 
-/** Letters, holds and pauses, which 1dce0ea was the first to store. */
+/**
+ * These tests cover stored dead letters, held groups and pauses. Release 1dce0ea was the first to store them in the
+ * ledger.
+ */
 
 const inGroup = (name: string) => order(name, { group: 'ann' })
 const HOLD = { onDeadLetter: 'hold' }
 const BY = { by: 'bob', reason: 'a test order' }
 
-describe.each(bothWaysSince('1dce0ea'))('stored by %s, opened by %s', (from, to) => {
+describe.each(bothWaysSince('1dce0ea'))('ledger data written by version %s and read by version %s', (from, to) => {
   const start = async (mailOptions = {}) => {
     const world = await createWorld(from)
     return { ...world, first: await world.deploy(from, mailOptions), next: await world.deploy(to, mailOptions) }
   }
-  /** `g1` is dead, and two events are parked behind it. */
+  /** Sets up a held group: event `g1` is a dead letter, and `g2` and `g3` are parked behind it. */
   const startHeld = async () => {
     const world = await start(HOLD)
     world.troubles.set('g1', 'dead')
@@ -23,7 +26,7 @@ describe.each(bothWaysSince('1dce0ea'))('stored by %s, opened by %s', (from, to)
     return { ...world, ids: events.map(({ id }: Untyped) => id) }
   }
 
-  it('a large letter is whole without its copy, with its errors', async () => {
+  it('a large dead letter keeps its full payload and error details after the DLQ is purged', async () => {
     const { first, next, troubles, sqs, system, clock, consumed } = await start()
     const data = { name: 'a', text: Array.from({ length: 5000 }, () => clock.id()).join('ü') }
     troubles.set('a', first.api.permanentError('no such address', new RangeError('no street')))
@@ -46,7 +49,7 @@ describe.each(bothWaysSince('1dce0ea'))('stored by %s, opened by %s', (from, to)
   })
 
   it.each(['first', 'next'] as const)(
-    'a redriven letter whose message is lost can be redriven again (%s)',
+    "a dead letter can be redriven again if the first redrive's message is lost (consumer: %s version)",
     async (which) => {
       const world = await start()
       const { first, next, troubles, sqs, finished } = world
@@ -65,7 +68,7 @@ describe.each(bothWaysSince('1dce0ea'))('stored by %s, opened by %s', (from, to)
   )
 
   it.each(['first', 'next'] as const)(
-    'a discarded letter does not run when its copy comes back (%s)',
+    'a discarded dead letter does not run when its DLQ copy is moved back to the queue (discarded by the %s version)',
     async (which) => {
       const world = await start()
       const { first, troubles, sqs, system, finished } = world
@@ -83,7 +86,7 @@ describe.each(bothWaysSince('1dce0ea'))('stored by %s, opened by %s', (from, to)
     },
   )
 
-  it('a hold is listed, parks more events, and goes on in order after a redrive', async () => {
+  it('a group held behind a dead letter is listed, parks new events, and resumes in order after a redrive', async () => {
     const { next, system, ids, finished } = await startHeld()
     await next.write(inGroup('g4'))
     await next.deliver()
@@ -96,16 +99,19 @@ describe.each(bothWaysSince('1dce0ea'))('stored by %s, opened by %s', (from, to)
     expect(await next.deadLetters()).toEqual([])
   })
 
-  it.each(['first', 'next'] as const)('a hold goes on after a discard (%s)', async (which) => {
-    const world = await startHeld()
-    const { next, system, ids, finished } = world
-    expect(await next.api.discard(system, { select: { ids: [ids[0]] }, ...BY })).toMatchObject({ done: 1 })
-    await world[which].deliver()
-    expect([finished('mail'), await next.deadLetters()]).toEqual([['g2', 'g3'], []])
-  })
+  it.each(['first', 'next'] as const)(
+    'a held group resumes after its dead letter is discarded (consumer: %s version)',
+    async (which) => {
+      const world = await startHeld()
+      const { next, system, ids, finished } = world
+      expect(await next.api.discard(system, { select: { ids: [ids[0]] }, ...BY })).toMatchObject({ done: 1 })
+      await world[which].deliver()
+      expect([finished('mail'), await next.deadLetters()]).toEqual([['g2', 'g3'], []])
+    },
+  )
 
   it.each(['first', 'next'] as const)(
-    'a parked event is forgotten, and the others keep their order (%s)',
+    'the rest of a held group runs in order after `forget` erases a parked event (erased by the %s version)',
     async (which) => {
       const world = await startHeld()
       const { next, system, ids, finished } = world
@@ -116,22 +122,25 @@ describe.each(bothWaysSince('1dce0ea'))('stored by %s, opened by %s', (from, to)
     },
   )
 
-  it.each(['first', 'next'] as const)('a letter reaches a renamed handler (%s)', async (which) => {
-    const world = await start()
-    const { first, next, troubles, system } = world
-    troubles.set('a', 'dead')
-    await first.write(order('a'))
-    await first.deliver()
-    const { api, app, queue, consume } = next
-    const got: string[] = []
-    const handlers = [app.handlers[0], api.on('order.placed', 'post', ({ data }: Untyped) => got.push(data.name))]
-    const rename = { select: { handler: 'shop/mail' }, as: 'shop/post', by: 'bob' }
-    expect(await world[which].api.redrive(system, rename)).toMatchObject({ done: 1 })
-    await consume(api.createConsumer({ ...app, queue, handlers }))
-    expect([got, await first.deadLetters(), await next.deadLetters()]).toEqual([['a'], [], []])
-  })
+  it.each(['first', 'next'] as const)(
+    'a dead letter can be redriven to a renamed handler (redriven by the %s version)',
+    async (which) => {
+      const world = await start()
+      const { first, next, troubles, system } = world
+      troubles.set('a', 'dead')
+      await first.write(order('a'))
+      await first.deliver()
+      const { api, app, queue, consume } = next
+      const got: string[] = []
+      const handlers = [app.handlers[0], api.on('order.placed', 'post', ({ data }: Untyped) => got.push(data.name))]
+      const rename = { select: { handler: 'shop/mail' }, as: 'shop/post', by: 'bob' }
+      expect(await world[which].api.redrive(system, rename)).toMatchObject({ done: 1 })
+      await consume(api.createConsumer({ ...app, queue, handlers }))
+      expect([got, await first.deadLetters(), await next.deadLetters()]).toEqual([['a'], [], []])
+    },
+  )
 
-  it('a pause of an operator holds until it is resumed', async () => {
+  it('a handler that an operator has paused stays paused until it is resumed', async () => {
     const { first, next, system, finished } = await start()
     await first.api.pause(system, { name: 'shop/mail', ...BY })
     await first.write(order('a'))
@@ -143,7 +152,7 @@ describe.each(bothWaysSince('1dce0ea'))('stored by %s, opened by %s', (from, to)
     expect([finished('ship'), finished('mail')]).toEqual([['a'], ['a']])
   })
 
-  it('a wait and the pause of a handler last as long as it has asked, and use up no attempt', async () => {
+  it('retryLater with `all: true` pauses the handler for the requested time, and uses up no attempt', async () => {
     const { first, next, troubles, system, clock, finished } = await start({ maxAttempts: 1 })
     troubles.set('a', first.api.retryLater({ seconds: 3600, all: true, reason: 'no provider' }))
     await first.write(order('a'))
@@ -161,27 +170,30 @@ describe.each(bothWaysSince('1dce0ea'))('stored by %s, opened by %s', (from, to)
   })
 })
 
-describe.each(since('1dce0ea'))('with %s', (release) => {
-  it.each([release, 'main'] as const)('a hold moves to a new name, and %s redrives and runs it', async (version) => {
-    const { deploy, troubles, system, sqs, clock } = await createWorld(release)
-    const [old, now, last] = [await deploy(release, HOLD), await deploy('main', HOLD), await deploy(version, HOLD)]
-    troubles.set('g1', 'dead')
-    const [{ id }] = (await old.write(...['g1', 'g2', 'g3'].map(inGroup))).events
-    await old.deliver()
-    const rename = { select: { ids: [id], handler: 'shop/mail' }, as: 'shop/post', by: 'bob' }
-    expect(await now.api.redrive(system, rename)).toMatchObject({ done: 3 })
-    sqs.queue.purge()
-    expect(await old.deadLetters()).toEqual(Array(3).fill('shop/post: moved from shop/mail'))
-    clock.skip(6 * MINUTE)
-    await last.redrive()
-    const { api, app, queue, consume } = last
-    const got: string[] = []
-    const handlers = [api.on('order.placed', 'post', ({ data }: Untyped) => got.push(data.name), HOLD)]
-    await consume(api.createConsumer({ ...app, queue, handlers }))
-    expect([got, await old.deadLetters(), await now.deadLetters()]).toEqual([['g1', 'g2', 'g3'], [], []])
-  })
+describe.each(since('1dce0ea'))('the current version together with release %s', (release) => {
+  it.each([release, 'main'] as const)(
+    'after a held group is moved to a new handler name, version %s can redrive and handle its events',
+    async (version) => {
+      const { deploy, troubles, system, sqs, clock } = await createWorld(release)
+      const [old, now, last] = [await deploy(release, HOLD), await deploy('main', HOLD), await deploy(version, HOLD)]
+      troubles.set('g1', 'dead')
+      const [{ id }] = (await old.write(...['g1', 'g2', 'g3'].map(inGroup))).events
+      await old.deliver()
+      const rename = { select: { ids: [id], handler: 'shop/mail' }, as: 'shop/post', by: 'bob' }
+      expect(await now.api.redrive(system, rename)).toMatchObject({ done: 3 })
+      sqs.queue.purge()
+      expect(await old.deadLetters()).toEqual(Array(3).fill('shop/post: moved from shop/mail'))
+      clock.skip(6 * MINUTE)
+      await last.redrive()
+      const { api, app, queue, consume } = last
+      const got: string[] = []
+      const handlers = [api.on('order.placed', 'post', ({ data }: Untyped) => got.push(data.name), HOLD)]
+      await consume(api.createConsumer({ ...app, queue, handlers }))
+      expect([got, await old.deadLetters(), await now.deadLetters()]).toEqual([['g1', 'g2', 'g3'], [], []])
+    },
+  )
 
-  it('in a held group, each step can be taken by it or by this version', async () => {
+  it('a held group stays in order whichever version dead-letters, parks, redrives or handles its events', async () => {
     const { deploy, troubles, finished } = await createWorld(release)
     const [old, now] = [await deploy(release, HOLD), await deploy('main', HOLD)]
     const names: string[] = []
@@ -204,7 +216,7 @@ describe.each(since('1dce0ea'))('with %s', (release) => {
   })
 
   it.each([release, 'main'] as const)(
-    'a hold follows a renamed handler in order, in a consumer of %s',
+    'a held group that is redriven to a renamed handler runs in order in a consumer of version %s',
     async (version) => {
       const { deploy, troubles, system } = await createWorld(release)
       const [old, now] = [await deploy(release, HOLD), await deploy('main', HOLD)]

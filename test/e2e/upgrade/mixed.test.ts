@@ -2,7 +2,10 @@ import { describe, expect, it } from 'vitest'
 import { type Release, since } from '../../support/released.ts'
 import { createWorld, MINUTE, order } from './world.ts'
 
-/** Releases beside this version, and a141603 after a rollback, with everything that it does not know. */
+/**
+ * The older releases that are tested side by side with the current version. This file also tests a rollback to release
+ * a141603, with data from features that it lacks.
+ */
 
 const BESIDE = since('a141603')
 
@@ -14,7 +17,7 @@ async function start(mailOptions = {}, release: Release = 'a141603') {
 }
 
 it.each(BESIDE)(
-  'writer, sweeper, consumer, operator and the consumer after a redrive can each be of %s',
+  'delivery and redrive work with any mix of the current version and %s as producer, sweeper, consumer and operator',
   async (release) => {
     const { old, now, troubles, finished, system } = await start({}, release)
     const names: string[] = []
@@ -38,16 +41,19 @@ it.each(BESIDE)(
   },
 )
 
-it.each(BESIDE)('workers share the events with those of %s, and keep their order', async (release) => {
-  const { old, now, finished } = await start({}, release)
-  const names = Array.from({ length: 12 }, (_, n) => `g${n}`)
-  for (const [n, name] of names.entries()) await (n % 2 ? old : now).forWorkers.transact({ events: [inGroup(name)] })
-  await Promise.all([old.work(), now.work()])
-  expect([finished('ship'), finished('mail')]).toEqual([names, names])
-})
+it.each(BESIDE)(
+  'current workers and workers of release %s together handle each event of a group once, in order',
+  async (release) => {
+    const { old, now, finished } = await start({}, release)
+    const names = Array.from({ length: 12 }, (_, n) => `g${n}`)
+    for (const [n, name] of names.entries()) await (n % 2 ? old : now).forWorkers.transact({ events: [inGroup(name)] })
+    await Promise.all([old.work(), now.work()])
+    expect([finished('ship'), finished('mail')]).toEqual([names, names])
+  },
+)
 
-describe('a stored letter', () => {
-  it('can be redriven after it has died again in a141603, and its copies have expired', async () => {
+describe('a dead letter stored by the current version', () => {
+  it('can be redriven after it has failed again in release a141603 and its DLQ copies are gone', async () => {
     const { old, now, troubles, sqs, finished } = await start()
     troubles.set('a', 'dead')
     await now.write(order('a'))
@@ -61,7 +67,7 @@ describe('a stored letter', () => {
     expect([finished('ship'), finished('mail'), await now.deadLetters()]).toEqual([['a'], ['a'], []])
   })
 
-  it('that was discarded does not run in a141603, even if its copy comes back', async () => {
+  it('does not run in release a141603 once discarded, even if its DLQ copy is moved back to the queue', async () => {
     const { old, now, troubles, sqs, system, finished } = await start()
     troubles.set('a', 'dead')
     await now.write(order('a'))
@@ -76,7 +82,7 @@ describe('a stored letter', () => {
     expect(finished('mail')).toEqual([])
   })
 
-  it('outlives the forget of a141603, but not that of this version', async () => {
+  it('is not erased by `forget` in release a141603, but is erased by the current `forget`', async () => {
     const { old, now, troubles, system } = await start()
     troubles.set('a', 'dead')
     await now.write(order('a'))
@@ -91,7 +97,7 @@ describe('a stored letter', () => {
 })
 
 describe('after a rollback to a141603', () => {
-  it('events of a pause and of retryLater are handled once', async () => {
+  it('events that were deferred by a pause or by retryLater are handled once', async () => {
     const { old, now, troubles, system, finished } = await start()
     troubles.set('waits', now.api.retryLater({ seconds: 600 }))
     await now.write(order('waits'))
@@ -106,7 +112,7 @@ describe('after a rollback to a141603', () => {
   })
 
   it.each(['old', 'now'] as const)(
-    'parked events stay stored, and a redrive brings them to the consumer (%s)',
+    'events parked behind a dead letter stay stored, and a redrive delivers them (consumer version: %s)',
     async (which) => {
       const world = await start({ onDeadLetter: 'hold' })
       const { old, now, troubles, finished } = world
@@ -125,7 +131,7 @@ describe('after a rollback to a141603', () => {
     },
   )
 
-  it('events with names that it refuses stay pending, and its consumer can handle them', async () => {
+  it('events whose key, group or source the old release does not support stay pending, but its consumer handles them once sent', async () => {
     const { old, now, finished } = await start()
     await now.write(
       order('key', { key: 'Müller & Söhne' }),
@@ -140,7 +146,7 @@ describe('after a rollback to a141603', () => {
     expect(finished('mail').sort()).toEqual(['group', 'key', 'plain', 'source'])
   })
 
-  it('a named timer fires with its last setting, and a cleared one does not', async () => {
+  it('a rescheduled named timer fires only its latest event, and a canceled timer does not fire', async () => {
     const { old, now, clock, finished } = await start()
     const timer = (name: string, timer: string) => order(name, { timer, deliverAt: new Date(clock.now() + 3 * MINUTE) })
     await now.write(timer('replaced', 'unpaid/1'), timer('cleared', 'unpaid/2'))

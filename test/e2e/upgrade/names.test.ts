@@ -11,12 +11,13 @@ const FILES = ['src/index.ts', 'src/relay/index.ts']
 const [released, main] = [await load('a141603', ...FILES), await load('main', ...FILES)]
 const where = { tableName: 'outbox', region: 'us-east-1' }
 
-it('every name that a141603 accepts is stored exactly as it stores it', async () => {
+it('writes the same rows as release a141603 for every source, key and group that the release accepts', async () => {
   const rowsOf = async ({ createOutbox }: Untyped, given: object, delivery: string) => {
     const dynamo = createFakeDynamo()
     const clock = { ...createManualClock(1_800_000_000_000), id: () => 'the-id' }
     await createOutbox({ client: dynamo.client, ...where, clock, delivery }).transact({ events: [given] })
-    // Which bodies are compressed depends on the room that a version leaves for the relay's mark. Both read either form.
+    // Compares the decompressed bodies. Versions compress different bodies, because they reserve different amounts of
+    // space for the attributes that the relay adds. Both versions read either form.
     return dynamo
       .table('outbox')
       .items()
@@ -30,7 +31,7 @@ it('every name that a141603 accepts is stored exactly as it stores it', async ()
   )
 })
 
-it('the relay and sweeper of a141603 leave rows with new names pending, and the new sweeper sends them', async () => {
+it('release a141603 leaves rows pending if it does not support their source, key or group, and the current sweeper sends them', async () => {
   const dynamo = createFakeDynamo()
   const names = [{ key: 'zoë' }, { key: 'a b' }, { group: 'g'.repeat(129) }, { source: '/billing' }, { source: 'A B' }]
   const events = [{ key: 'zoë 2', group: 'plain' }, ...names].map((more, data) => ({
@@ -44,7 +45,7 @@ it('the relay and sweeper of a141603 leave rows with new names pending, and the 
 
   const sent: Untyped[] = []
   const send = async ({ body }: Untyped) => {
-    // A released consumer reads the new names.
+    // Decodes with the old release, to show that its consumer can read the newly allowed sources, keys and groups.
     sent.push(released.decodeBody(body).event)
     return { status: 'accepted' }
   }

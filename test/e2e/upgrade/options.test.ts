@@ -6,25 +6,31 @@ import { createApp, someFunction } from '../../support/cdk.ts'
 import { load } from '../../support/released.ts'
 import { createWorld, order } from './world.ts'
 
-/** Each program also runs on the release itself. That shows that the release accepted the further member. */
+/**
+ * An unknown property that the tests add to options objects. Each test also runs on the old release, to prove that the
+ * release accepted it.
+ */
 
 const config = { stage: 'blue' }
 
 beforeEach(() => void vi.spyOn(console, 'warn').mockReturnValue())
 afterEach(() => void vi.restoreAllMocks())
 
-it.each(['cf28da9', 'main'] as const)('constructs take props with a further member, on %s', async (version) => {
-  const { TransactionalOutbox } = await load(version, 'cdk/index.ts')
-  const stack = new Stack(createApp(), 'Stack')
-  const to = { ...config, name: 'orders', queue: new Queue(stack, 'Queue', { fifo: true }) }
-  const outbox = new TransactionalOutbox(stack, 'Outbox', { ...config, alarms: config, routes: [{ ...config, to }] })
-  outbox.addConsumer('Ship', { ...config, alarms: config, handler: someFunction(stack) })
-  TransactionalOutbox.fromOutboxAttributes(stack, 'Imported', { ...config, table: outbox.table })
-  expect(JSON.stringify(Template.fromStack(stack).toJSON())).not.toContain('blue')
-})
+it.each(['cf28da9', 'main'] as const)(
+  'constructs ignore an unknown property in their props, in version %s',
+  async (version) => {
+    const { TransactionalOutbox } = await load(version, 'cdk/index.ts')
+    const stack = new Stack(createApp(), 'Stack')
+    const to = { ...config, name: 'orders', queue: new Queue(stack, 'Queue', { fifo: true }) }
+    const outbox = new TransactionalOutbox(stack, 'Outbox', { ...config, alarms: config, routes: [{ ...config, to }] })
+    outbox.addConsumer('Ship', { ...config, alarms: config, handler: someFunction(stack) })
+    TransactionalOutbox.fromOutboxAttributes(stack, 'Imported', { ...config, table: outbox.table })
+    expect(JSON.stringify(Template.fromStack(stack).toJSON())).not.toContain('blue')
+  },
+)
 
-describe.each(['a141603', 'main'] as const)('options with a further member, on %s', (version) => {
-  it('work in a publisher, a listing and the test kit, but not in a redrive', async () => {
+describe.each(['a141603', 'main'] as const)('options with an unknown property, in version %s', (version) => {
+  it('are accepted by createPublisher, listDeadLetters and the test kit, but rejected by redrive', async () => {
     const { deploy, system } = await createWorld(version)
     const { api } = await deploy(version)
     const { waitFor, sqsRecord } = await load(version, 'src/testing/index.ts')
@@ -35,19 +41,22 @@ describe.each(['a141603', 'main'] as const)('options with a further member, on %
   })
 })
 
-it.each(['4fcef0a', 'main'] as const)('a switch takes an argument or an object, on %s', async (version) => {
-  const { deploy, system, troubles } = await createWorld(version)
-  const { api, write, deliver, deadLetters } = await deploy(version)
-  troubles.set('a', 'dead')
-  await write(order('a'))
-  await deliver()
-  const argv = ['--dry-run', '--retrying']
-  const [dryRun, retrying] = argv.map((flag) => argv.find((one) => one === flag))
-  const all = { select: { all: true }, by: 'bob', reason: 'test' }
-  expect(await api.redrive(system, { ...all, dryRun })).toMatchObject({ planned: 1, done: 0 })
-  expect(await api.discard(system, { ...all, dryRun, retrying })).toMatchObject({ planned: 1, done: 0 })
-  expect(await deadLetters()).toHaveLength(1)
-  const show = (data: unknown) => api.showEvent(system, { source: 'shop', key: 'a' }, { data })
-  expect(await show({ role: 'admin' })).toEqual(await show(true))
-  expect(await show(true)).not.toEqual(await show(false))
-})
+it.each(['4fcef0a', 'main'] as const)(
+  'boolean options treat a non-empty string or an object as true, in version %s',
+  async (version) => {
+    const { deploy, system, troubles } = await createWorld(version)
+    const { api, write, deliver, deadLetters } = await deploy(version)
+    troubles.set('a', 'dead')
+    await write(order('a'))
+    await deliver()
+    const argv = ['--dry-run', '--retrying']
+    const [dryRun, retrying] = argv.map((flag) => argv.find((one) => one === flag))
+    const all = { select: { all: true }, by: 'bob', reason: 'test' }
+    expect(await api.redrive(system, { ...all, dryRun })).toMatchObject({ planned: 1, done: 0 })
+    expect(await api.discard(system, { ...all, dryRun, retrying })).toMatchObject({ planned: 1, done: 0 })
+    expect(await deadLetters()).toHaveLength(1)
+    const show = (data: unknown) => api.showEvent(system, { source: 'shop', key: 'a' }, { data })
+    expect(await show({ role: 'admin' })).toEqual(await show(true))
+    expect(await show(true)).not.toEqual(await show(false))
+  },
+)

@@ -11,8 +11,8 @@ import { createWorld, logger, MINUTE, order } from './world.ts'
 const inGroup = (name: string) => order(name, { group: 'ann', sequence: 'auto' })
 const namesOf = (claimed: Untyped[]) => claimed.map(({ event }) => event.data.name).sort()
 
-/** Each program also runs on the release itself. That shows that it is a program for this release. */
-describe.each(['cf28da9', 'main'] as const)('a program for cf28da9, on %s', (version) => {
+/** Each test also runs on the old release, to prove that the test uses that release's API correctly. */
+describe.each(['cf28da9', 'main'] as const)('code written for release cf28da9, running on version %s', (version) => {
   const start = async () => {
     const world = await createWorld('cf28da9')
     const deployed = await world.deploy(version)
@@ -21,7 +21,7 @@ describe.each(['cf28da9', 'main'] as const)('a program for cf28da9, on %s', (ver
     return { ...world, ...deployed, pulled, pull }
   }
 
-  it('pulls events without a ledger: in order, each by one worker, until its lease ends', async () => {
+  it('pulls events in order without a ledger, and each event belongs to one worker until its lease expires', async () => {
     const { pulled, pull, clock } = await start()
     await pulled.transact({ events: [...['g1', 'g2', 'g3', 'g4'].map(inGroup), order('a')] })
     const [one, other] = [pull(), pull()]
@@ -66,7 +66,7 @@ describe.each(['cf28da9', 'main'] as const)('a program for cf28da9, on %s', (ver
     expect(await next()).toMatchObject({ claims: 1, note })
   })
 
-  it('sees the rows of pull workers, and handles them with runPullWorker', async () => {
+  it('lists the rows that are pending for pull workers, and handles them with runPullWorker', async () => {
     const { api, system, engine, pulled, pull, work, finished } = await start()
     await pulled.transact({ events: [inGroup('g1'), inGroup('g2')] })
     const named = { ...system, pullSources: ['shop'] }
@@ -112,7 +112,7 @@ describe.each(['cf28da9', 'main'] as const)('a program for cf28da9, on %s', (ver
     expect(await deadLetters()).toEqual([])
   })
 
-  it('repeats a transaction with its own token', async () => {
+  it('applies a transaction only once when it is repeated with the same `token`', async () => {
     const { outbox, system } = await start()
     const item = { TableName: system.outboxTable, Key: { pk: { S: 'counter' }, sk: { S: '-' } } }
     const Update = { ...item, UpdateExpression: 'ADD n :one', ExpressionAttributeValues: { ':one': { N: '1' } } }
@@ -120,7 +120,7 @@ describe.each(['cf28da9', 'main'] as const)('a program for cf28da9, on %s', (ver
     expect((await system.dynamo.send(new GetItemCommand(item))).Item?.['n']).toEqual({ N: '2' })
   })
 
-  it('uses processOnce with life and bury, and reads the result of a commit as a list', async () => {
+  it('can use processOnce with the `life` option and `bury()`, and read the result of `commit` as an array', async () => {
     const { api, ledger, outbox, clock } = await start()
     const once = (life: number, run: (context: Untyped) => unknown) =>
       api.processOnce(ledger, { consumer: 'shop', handler: 'own', eventId: 'e', life, outbox, clock, logger }, run)
@@ -132,7 +132,7 @@ describe.each(['cf28da9', 'main'] as const)('a program for cf28da9, on %s', (ver
     expect([first.inserted, result.length, result.map(({ id }: Untyped) => id)]).toEqual([true, 1, [result[0].id]])
   })
 
-  it('gives a consumer its own ledger and handlers', async () => {
+  it('can pass a custom ledger and plain handler objects to createConsumer', async () => {
     const { api, app, queue, deploy, troubles, write, sweep, consume, finished, sqs, clock } = await start()
     const { ledger } = await deploy('cf28da9')
     const handlers = app.handlers.map(({ type, name, maxAttempts, backoff, run }) => ({
@@ -159,7 +159,7 @@ describe.each(['cf28da9', 'main'] as const)('a program for cf28da9, on %s', (ver
     expect([finished('mail').at(-1), finished('ship').length]).toEqual(['dead', 3])
   })
 
-  it('routes to plain destinations in CDK', async () => {
+  it('can pass plain objects as route destinations in CDK', async () => {
     const { TransactionalOutbox } = await load(version, 'cdk/index.ts')
     const stack = new Stack(createApp(), 'Stack')
     const to = [
@@ -178,21 +178,24 @@ describe.each(['cf28da9', 'main'] as const)('a program for cf28da9, on %s', (ver
   })
 })
 
-it.each(since('a141603'))('a consumer works with a ledger that has only the functions of %s', async (release) => {
-  const { deploy, troubles, finished } = await createWorld(release)
-  const [old, now] = [await deploy(release), await deploy('main')]
-  const consumer = now.api.createConsumer({
-    ...now.app,
-    queue: old.queue,
-    ledger: old.ledger,
-    handlers: old.app.handlers,
-  })
-  troubles.set('a', 'dead')
-  await now.write(order('a'))
-  await now.sweep()
-  await now.consume(consumer)
-  troubles.clear()
-  expect(await now.redrive()).toMatchObject({ done: 1 })
-  await now.consume(consumer)
-  expect([finished('ship'), finished('mail'), await now.deadLetters()]).toEqual([['a'], ['a'], []])
-})
+it.each(since('a141603'))(
+  'a consumer works with a ledger object that has only the methods of release %s',
+  async (release) => {
+    const { deploy, troubles, finished } = await createWorld(release)
+    const [old, now] = [await deploy(release), await deploy('main')]
+    const consumer = now.api.createConsumer({
+      ...now.app,
+      queue: old.queue,
+      ledger: old.ledger,
+      handlers: old.app.handlers,
+    })
+    troubles.set('a', 'dead')
+    await now.write(order('a'))
+    await now.sweep()
+    await now.consume(consumer)
+    troubles.clear()
+    expect(await now.redrive()).toMatchObject({ done: 1 })
+    await now.consume(consumer)
+    expect([finished('ship'), finished('mail'), await now.deadLetters()]).toEqual([['a'], ['a'], []])
+  },
+)

@@ -47,7 +47,7 @@ function storesIn(stack: Stack) {
   )
 }
 
-it.each(RELEASES)('cdk deploy replaces no table, index, stream or queue of %s', async (release) => {
+it.each(RELEASES)('upgrading a stack from release %s replaces no table, index, stream or queue', async (release) => {
   const context = { 'dynamodb-outbox:indexWithoutId': release === 'cf28da9' }
   const [old, now] = [storesIn(await stackOf(release)), storesIn(await stackOf('main', context))]
   expect(Object.keys(old).length).toBeGreaterThanOrEqual(7)
@@ -57,7 +57,7 @@ it.each(RELEASES)('cdk deploy replaces no table, index, stream or queue of %s', 
     expect(Object.keys(now[id]?.indexes ?? {}).length - Object.keys(indexes).length, id).toBeLessThanOrEqual(1)
 })
 
-it.each(since('1dce0ea'))('every resource of a stack of %s keeps its logical id', async (release) => {
+it.each(since('1dce0ea'))('every resource keeps its logical id in an upgrade from release %s', async (release) => {
   const idsOf = async (version: Release | 'main'): Promise<string[]> => {
     const stack = await stackOf(version)
     return [stack, stack.node.findChild('Inner') as Stack].flatMap(idsIn)
@@ -67,17 +67,20 @@ it.each(since('1dce0ea'))('every resource of a stack of %s keeps its logical id'
   expect(old.filter((id) => !now.includes(id))).toEqual([])
 })
 
-it.each(since('4fcef0a'))('the verifier of %s and its alarms keep their logical ids', async (release) => {
-  const idsOf = async (version: Release | 'main'): Promise<string[]> => {
-    const stack = new Stack(createApp(), 'Stack')
-    const { TransactionalOutbox } = await load(version, 'cdk/index.ts')
-    new TransactionalOutbox(stack, 'Outbox', { verify: true }).addConsumer('Orders', { handler: someFunction(stack) })
-    return idsIn(stack)
-  }
-  const old = await idsOf(release)
-  expect(old).toContainEqual(expect.stringContaining('Verifier'))
-  expect(await idsOf('main')).toEqual(expect.arrayContaining(old))
-})
+it.each(since('4fcef0a'))(
+  'the verifier and its alarms keep their logical ids in an upgrade from release %s',
+  async (release) => {
+    const idsOf = async (version: Release | 'main'): Promise<string[]> => {
+      const stack = new Stack(createApp(), 'Stack')
+      const { TransactionalOutbox } = await load(version, 'cdk/index.ts')
+      new TransactionalOutbox(stack, 'Outbox', { verify: true }).addConsumer('Orders', { handler: someFunction(stack) })
+      return idsIn(stack)
+    }
+    const old = await idsOf(release)
+    expect(old).toContainEqual(expect.stringContaining('Verifier'))
+    expect(await idsOf('main')).toEqual(expect.arrayContaining(old))
+  },
+)
 
 it.each([
   ['a141603', 'cdk/template-stack.ts'],
@@ -86,7 +89,7 @@ it.each([
   ['fdd27bdf', 'cdk/template/template-stack.ts'],
   ['4c754112', 'cdk/template/template-stack.ts'],
 ] as const)(
-  'the template for other tools keeps the tables, queues, parameters and outputs of %s',
+  'the standalone CloudFormation template keeps the tables, queues, parameters and outputs of release %s',
   async (release, file) => {
     const old = new (await load(release, file)).TemplateStack(createApp(), 'Outbox')
     const now = new (await load('main', 'cdk/template/template-stack.ts')).TemplateStack(createApp(), 'Outbox')
@@ -98,7 +101,7 @@ it.each([
   },
 )
 
-it.each(WATCHED_ALARMS)('%s can be deployed, as with 4fcef0a', async (_, synthesize) => {
+it.each(WATCHED_ALARMS)('%s still synthesizes, as it did in release 4fcef0a', async (_, synthesize) => {
   for (const version of ['4fcef0a', 'main'] as const) {
     const { TransactionalOutbox } = await load(version, 'cdk/index.ts')
     expect(() => synthesize(TransactionalOutbox), version).not.toThrow()

@@ -9,7 +9,10 @@ async function sourcesOf(version: Release | 'main'): Promise<Sources> {
   return { folder: folderOf(version), entries: builds[0].entry }
 }
 
-/** Everything that can be typed, also if the help hides it: `list`, `list --state <>`, `list --state dead`. */
+/**
+ * Lists every command, flag and argument that a version's CLI accepts, including those hidden from the help. Examples:
+ * `list`, `list --state <>`, `list --state dead`.
+ */
 async function commandLinesOf(version: Release | 'main'): Promise<string[]> {
   const { runCli } = await load(version, 'src/cli/run-cli.ts')
   const parse = vi.spyOn(Command.prototype, 'parseAsync')
@@ -32,12 +35,12 @@ async function commandLinesOf(version: Release | 'main'): Promise<string[]> {
   })
 }
 
-describe.each(RELEASES)('a program for %s', (release) => {
-  it('finds every export, option and result field in the types', async () => {
+describe.each(RELEASES)('code written for release %s', (release) => {
+  it('still finds every export, option and result field in the current types, apart from the listed differences', async () => {
     expect(compareTypes(await sourcesOf(release), await sourcesOf('main'))).toEqual(DIFFERENCES[release].toSorted())
   })
 
-  it('can import every value', async () => {
+  it('can still import every runtime export', async () => {
     const { entries } = await sourcesOf('main')
     for (const [entry, file] of Object.entries((await sourcesOf(release)).entries)) {
       const [old, now] = [await load(release, file), await load('main', entries[entry] ?? '')]
@@ -50,7 +53,7 @@ describe.each(RELEASES)('a program for %s', (release) => {
     }
   })
 
-  it('can use every command and flag', async () => {
+  it('can still use every CLI command and flag', async () => {
     const [old, now] = [await commandLinesOf(release), await commandLinesOf('main')]
     expect(old).toContain('redrive --yes')
     expect(old.filter((line) => !now.includes(line))).toEqual([])

@@ -3,9 +3,9 @@ import { describe, expect, it } from 'vitest'
 import { bothWaysSince, type Untyped } from '../../support/released.ts'
 import { context, createWorld, logger, MINUTE, order } from './world.ts'
 
-/** Named timers and hints, which 1dce0ea was the first to write. */
+/** Tests named timers and the SQS messages that the relay sends to itself. Release 1dce0ea introduced both. */
 
-describe.each(bothWaysSince('1dce0ea'))('written by %s, read by %s', (from, to) => {
+describe.each(bothWaysSince('1dce0ea'))('written by version %s and read by version %s', (from, to) => {
   const start = async () => {
     const world = await createWorld(from)
     const { clock, system } = world
@@ -26,7 +26,7 @@ describe.each(bothWaysSince('1dce0ea'))('written by %s, read by %s', (from, to) 
     return { ...world, first, next, timer, sent, relay, inserts }
   }
 
-  it('named timers fire once, and can be moved and cleared', async () => {
+  it('named timers fire once, and can be rescheduled and canceled', async () => {
     const { first, next, timer, clock, system, finished } = await start()
     await first.write(timer('kept', 'a'), timer('replaced', 'b'), timer('cleared', 'c'), timer('old', 'd'))
     await first.write(timer('moved before', 'd'))
@@ -40,7 +40,7 @@ describe.each(bothWaysSince('1dce0ea'))('written by %s, read by %s', (from, to) 
     expect(finished('mail').sort()).toEqual(['kept', 'moved', 'moved before'])
   })
 
-  it('a canceled event is shown, and its key stays used', async () => {
+  it('showEvent reports a canceled event, and its key cannot be reused', async () => {
     const { first, next, clock, system, finished } = await start()
     const later = order('a', { key: 'a', deliverAt: clock.now() + MINUTE })
     await first.write(later)
@@ -52,7 +52,7 @@ describe.each(bothWaysSince('1dce0ea'))('written by %s, read by %s', (from, to) 
     expect(finished('mail')).toEqual([])
   })
 
-  it('a timer that sets itself goes on while the versions take turns', async () => {
+  it('a timer that its handler reschedules keeps firing while the two versions alternate', async () => {
     const { first, next, timer, sqs } = await start()
     const ticks: string[] = []
     await first.write(timer('0', 'tick', MINUTE))
@@ -67,7 +67,7 @@ describe.each(bothWaysSince('1dce0ea'))('written by %s, read by %s', (from, to) 
     expect([ticks, sqs.deadLetters.depth().visible]).toEqual([['0', '1', '2', '3'], 0])
   })
 
-  it('a wake-up fires its timer without a sweeper', async () => {
+  it('a delayed wake-up message makes the relay fire a timer, without the sweeper', async () => {
     const { first, next, timer, sent, relay, inserts, clock, finished } = await start()
     await first.write(timer('near', 'a', 20_000))
     await relay(first, await inserts())
@@ -78,7 +78,7 @@ describe.each(bothWaysSince('1dce0ea'))('written by %s, read by %s', (from, to) 
     expect(finished('mail')).toEqual(['near'])
   })
 
-  it('a hand-over sends its group in order without a sweeper', async () => {
+  it('a group that one relay hands over to the other is sent in order, without the sweeper', async () => {
     const { first, next, sent, relay, inserts, finished } = await start()
     for (const name of ['g1', 'g2', 'g3']) await first.write(order(name, { group: 'Zürich 7' }))
     await relay(first, (await inserts()).slice(-1))

@@ -5,7 +5,7 @@ import { bothWaysSince, load, type Release } from '../../support/released.ts'
 import { through } from '../../support/through.ts'
 import { createWorld, MINUTE, order } from './world.ts'
 
-/** Three events of one group are lost. */
+/** Sets up a system on release 4fcef0a in which three events of one group were lost in a queue purge. */
 async function open() {
   const world = await createWorld('4fcef0a')
   const old = await world.deploy('4fcef0a')
@@ -15,7 +15,7 @@ async function open() {
   await old.sweep()
   world.sqs.queue.purge()
   world.clock.skip(7 * 60 * MINUTE)
-  // Each row takes a minute.
+  // Makes each Scan return one row and take a minute, so that a short invocation cannot check the whole table.
   const dynamo = through(world.system.dynamo, ({ name }, send) => {
     if (name === 'Scan') world.clock.skip(MINUTE + 1)
     return send(name === 'Scan' ? { Limit: 1 } : {})
@@ -27,14 +27,17 @@ async function open() {
   return { ...world, invoke }
 }
 
-it.for(bothWaysSince('4fcef0a'))('the verifiers of %s and %s take turns in one pass', async (versions) => {
-  const { invoke } = await open()
-  let [report, turns] = [await invoke(versions[0], MINUTE), 1]
-  while (report.seen !== undefined) report = await invoke(versions[turns++ % 2] ?? 'main', MINUTE)
-  expect([report, turns > 3]).toMatchObject([{ unaccounted: 3, unchecked: [] }, true])
-})
+it.for(bothWaysSince('4fcef0a'))(
+  "the verifiers of versions %s and %s complete one scan by resuming from each other's checkpoints",
+  async (versions) => {
+    const { invoke } = await open()
+    let [report, turns] = [await invoke(versions[0], MINUTE), 1]
+    while (report.seen !== undefined) report = await invoke(versions[turns++ % 2] ?? 'main', MINUTE)
+    expect([report, turns > 3]).toMatchObject([{ unaccounted: 3, unchecked: [] }, true])
+  },
+)
 
-it('the verifier of 4fcef0a counts the losses in further pages, also after its own pass', async () => {
+it('the verifier of release 4fcef0a counts lost events stored across several items, even after it has run a new scan', async () => {
   const { invoke, system, clock } = await open()
   await invoke('main')
   const checked = checkSystem('test', system)

@@ -20,14 +20,14 @@ async function open() {
   return { ...world, old, now, check }
 }
 
-it('verify says that it cannot follow what the relay of 1dce0ea has sent', async () => {
+it('verify reports events sent by release 1dce0ea as unknown, because their destinations were not recorded', async () => {
   const { old, check } = await open()
   await old.write(order('a'), order('b', { group: 'g' }))
   await old.deliver()
   expect(await check()).toMatchObject({ checked: 0, unaccounted: 0, unknownBecause: { 'not-recorded': 2 } })
 })
 
-it('verify is not ok for a consumer of 1dce0ea, and its repair reaches that consumer', async () => {
+it('verify reports a consumer of release 1dce0ea as not fully checked, but can still resend a lost event to it', async () => {
   const { old, now, check, sqs, finished } = await open()
   await old.write(order('a'))
   await now.sweep()
@@ -50,7 +50,7 @@ it('verify is not ok for a consumer of 1dce0ea, and its repair reaches that cons
   expect(await check()).toMatchObject({ ok: true, checked: 3 })
 })
 
-it('verify names the ledger that a role may not read', async () => {
+it('verify reports the name of the ledger table when access to it is denied', async () => {
   const { now, check, system, ledgerTable } = await open()
   await now.write(order('a'))
   await now.deliver()
@@ -65,7 +65,7 @@ it('verify names the ledger that a role may not read', async () => {
   })
 })
 
-it('with the roles that 1dce0ea synthesizes, a loss is found, repaired and accepted, and nothing is denied', async () => {
+it('the IAM roles of release 1dce0ea allow verify to find, resend and accept lost events', async () => {
   const { now, check, system, sqs, ledgerTable, finished } = await open()
   const stack = new Stack(createApp(), 'Stack')
   const outbox = new (await load('1dce0ea', 'cdk/index.ts')).TransactionalOutbox(stack, 'Outbox')
@@ -113,9 +113,12 @@ it('with the roles that 1dce0ea synthesizes, a loss is found, repaired and accep
   expect([finished('ship'), denied]).toEqual([['a', 'b'], []])
 })
 
-/** Manifests, the mark of a sent row, repairs, accepted losses and the verifier's state: 4fcef0a was the first to store them. */
-describe.each(bothWaysSince('4fcef0a'))('stored by %s, checked by %s', (from, to) => {
-  /** `a` is handled, and `b` is lost. */
+/**
+ * Tests the records that `verify` relies on, which release 4fcef0a introduced: each consumer's handler list, where each
+ * row was sent, repairs, accepted losses and the verifier's state.
+ */
+describe.each(bothWaysSince('4fcef0a'))('data written by version %s and verified by version %s', (from, to) => {
+  /** Sets up two events: `a` was handled, and `b` was lost in a queue purge. */
   const start = async () => {
     const world = await createWorld(from)
     const [first, next] = [await world.deploy(from), await world.deploy(to)]
@@ -131,7 +134,7 @@ describe.each(bothWaysSince('4fcef0a'))('stored by %s, checked by %s', (from, to
     return { ...world, first, next, check }
   }
 
-  it('a loss is found and repaired, and the first version sees that', async () => {
+  it('a lost event is found and resent, after which both versions report no loss', async () => {
     const { first, next, check, finished } = await start()
     expect(await check(next, { repair: { by: 'bob' } })).toMatchObject({
       checked: 2,
@@ -144,13 +147,13 @@ describe.each(bothWaysSince('4fcef0a'))('stored by %s, checked by %s', (from, to
     for (const version of [first, next]) expect(await check(version)).toMatchObject({ ok: true, checked: 2 })
   })
 
-  it('an accepted loss stays accepted', async () => {
+  it('a lost event that an operator accepted in one version is not reported by the other', async () => {
     const { first, next, check } = await start()
     expect(await check(first, { accept: { by: 'bob', reason: 'a test order' } })).toMatchObject({ accepted: 1 })
     expect(await check(next)).toMatchObject({ ok: true, unaccounted: 0 })
   })
 
-  it('status shows what the verifier has found, and the verifier goes on from there', async () => {
+  it('status shows the lost event that the first verifier found, and the second verifier reports it until it is repaired', async () => {
     const { next, system, clock, queues, check } = await start()
     const invoke = async (version: Release | 'main') => {
       const { runVerifier } = await load(version, 'src/ops/verify/verifier.ts')

@@ -8,11 +8,14 @@ import { createSqsClient } from '../../../src/aws/sqs-client.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { createSqsPublisher } from '../../../src/relay/index.ts'
 
-// Sockets are real. Only the ticks of the time limit are moved by hand.
+// The sockets are real. Only `Date` and the interval timer that drives the request timeout are faked.
 beforeEach(() => void vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval', 'Date'] }))
 afterEach(() => vi.useRealTimers().unstubAllEnvs())
 
-/** An endpoint that answers only when told, and can forget its connections without closing them, as Lambda does. */
+/**
+ * Starts an HTTP server that responds only when the test calls `answer`. `drop` invalidates its connections without
+ * closing them, as Lambda does with idle connections.
+ */
 async function startEndpoint() {
   const [known, dropped] = [new Set<Socket>(), new Set<Socket>()]
   const waiting: { response: ServerResponse; body: string }[] = []
@@ -52,7 +55,7 @@ const CLIENTS = [
   ['your own client', () => ({ client: new DynamoDBClient({ maxAttempts: 2 }) })],
 ] as const
 
-it.each(CLIENTS)('with %s, an event of a group is written after idle connections were dropped', async (_, own) => {
+it.each(CLIENTS)('with %s, writes a grouped event after idle connections were dropped', async (_, own) => {
   const { answer, drop, seen } = await startEndpoint()
   const outbox = createOutbox({ tableName: 'outbox', ...own() })
   await Promise.all([times(4, () => outbox.transact({ events: [EVENT] })), answer(4)])
@@ -64,7 +67,7 @@ it.each(CLIENTS)('with %s, an event of a group is written after idle connections
 it.each([
   [1, 1],
   [60, 0],
-])('a queue accepts an event when 20 connections were dropped in a pause of %i s', async (seconds, resets) => {
+])('publishes to SQS after 20 connections were dropped during %i s of idle time', async (seconds, resets) => {
   const { url, answer, drop, seen } = await startEndpoint()
   const { publish } = createSqsPublisher({ client: createSqsClient(), queueUrl: `${url}/1/q.fifo` })
   const send = () => publish([{ body: '{}', groupId: 'g', deduplicationId: 'd' }])
@@ -77,34 +80,40 @@ it.each([
   expect(seen.resets).toBe(resets)
 })
 
-it.each(CLIENTS)('with %s, the wait for a free socket does not count as a timeout', async (_, own) => {
-  const { answer, arrived } = await startEndpoint()
-  const outbox = createOutbox({ tableName: 'outbox', ...own() })
-  const calls = times(250, () => outbox.transact({ events: [EVENT] }))
-  const requests = []
-  for (let round = 0; round < 5; round++) {
-    await arrived(50)
+it.each(CLIENTS)(
+  'with %s, time spent waiting for a free socket does not count toward the request timeout',
+  async (_, own) => {
+    const { answer, arrived } = await startEndpoint()
+    const outbox = createOutbox({ tableName: 'outbox', ...own() })
+    const calls = times(250, () => outbox.transact({ events: [EVENT] }))
+    const requests = []
+    for (let round = 0; round < 5; round++) {
+      await arrived(50)
+      vi.advanceTimersByTime(1500)
+      requests.push(...(await answer(50)))
+    }
+    await calls
+    expect(new Set(requests.map(({ body }) => body)).size).toBe(250)
+    expect(new Set(requests.map(({ response }) => response.req.socket)).size).toBe(50)
+  },
+)
+
+it.each(CLIENTS)(
+  'with %s, retries a request that gets no response, even while later requests succeed',
+  async (_, own) => {
+    const { answer, take } = await startEndpoint()
+    const outbox = createOutbox({ tableName: 'outbox', ...own() })
+    const call = outbox.transact({ events: [EVENT] })
+    const [lost] = await take()
     vi.advanceTimersByTime(1500)
-    requests.push(...(await answer(50)))
-  }
-  await calls
-  expect(new Set(requests.map(({ body }) => body)).size).toBe(250)
-  expect(new Set(requests.map(({ response }) => response.req.socket)).size).toBe(50)
-})
+    await Promise.all([outbox.transact({ events: [EVENT] }), answer()])
+    vi.advanceTimersByTime(4000)
+    const [[again]] = await Promise.all([answer(), call])
+    expect(again?.body).toBe(lost?.body)
+  },
+)
 
-it.each(CLIENTS)('with %s, an unanswered request is sent again, although later ones get answers', async (_, own) => {
-  const { answer, take } = await startEndpoint()
-  const outbox = createOutbox({ tableName: 'outbox', ...own() })
-  const call = outbox.transact({ events: [EVENT] })
-  const [lost] = await take()
-  vi.advanceTimersByTime(1500)
-  await Promise.all([outbox.transact({ events: [EVENT] }), answer()])
-  vi.advanceTimersByTime(4000)
-  const [[again]] = await Promise.all([answer(), call])
-  expect(again?.body).toBe(lost?.body)
-})
-
-it('a call that gets no answer ends by itself, after one more try', async () => {
+it('a request that gets no response is retried once, then fails with TimeoutError', async () => {
   const { take } = await startEndpoint()
   const call = createDynamoClient().send(new ListTablesCommand())
   for (const _try of [1, 2]) {

@@ -32,7 +32,7 @@ async function check(fake: FakeDynamo): Promise<readonly CaseResult[]> {
 const problemsWith = async (options: FakeDynamoOptions) =>
   (await check(createFakeDynamo(options))).filter(({ problem }) => problem !== undefined)
 
-/** One example for each shape that the product has sent. */
+/** Maps each shape of PartiQL statement that the library has sent to one example statement. */
 const sent = new Map<string, string | undefined>()
 let hasNullParameter = false
 
@@ -77,7 +77,7 @@ async function walkLedger(): Promise<void> {
       if (outcome.status === 'claimed') own = outcome.claim
       return outcome.status === 'exhausted' && any(false, true) && ledger.markDead(outcome.exhausted)
     }
-    // This does not compile if the ledger gets another function.
+    // `satisfies` makes compilation fail if a ledger method is missing from this list.
     const calls = {
       claim,
       markDead: claim,
@@ -108,7 +108,7 @@ async function walkLedger(): Promise<void> {
   }
 }
 
-/** Relays and sweeps every kind of row, also those of other programs. */
+/** Runs the sweeper over every kind of outbox row, including rows written by other programs. */
 async function relayAllRows(): Promise<void> {
   const world = createRelayWorld()
   const fake = createFakeDynamo({ clock: world.clock })
@@ -125,7 +125,7 @@ async function relayAllRows(): Promise<void> {
   await world.sweep()
 }
 
-/** A whole consumer, with a dead letter and a held group. */
+/** Runs a consumer through a dead letter and a held group, and records the PartiQL statements sent. */
 async function handleEvents(): Promise<void> {
   const shop = openWiredShop({ handler: { maxAttempts: 2, onDeadLetter: 'hold' } })
   await shop.order([1, 2], 'ann')
@@ -134,20 +134,20 @@ async function handleEvents(): Promise<void> {
   for (const { input } of [...shop.relay.requests, ...shop.consumer.requests]) record(input)
 }
 
-describe('the first part of the deployment test', () => {
-  it('passes, and has a case for each shape of statement that the product sends', async () => {
+describe("the deployment test's PartiQL check", () => {
+  it('passes on the fake DynamoDB, and covers every statement shape that the library sends', async () => {
     const results = await check(createFakeDynamo())
     expect(results.filter(({ problem }) => problem !== undefined)).toEqual([])
     for (const use of [walkLedger, relayAllRows, handleEvents]) await use()
     const covered = results.map(({ shape }) => shape)
     expect(Object.fromEntries([...sent].filter(([shape]) => !covered.includes(shape))), HOW_TO_ADD).toEqual({})
     expect(new Set(sent.keys()), 'This test no longer makes the product send all shapes').toEqual(new Set(covered))
-    // Nothing shows that DynamoDB takes these forms, and each has an equivalent.
+    // DynamoDB is not known to accept this syntax or NULL parameters, so the library must use equivalent forms.
     expect([...sent.values()].join('\n')).not.toMatch(/IS MISSING| OR |, .* REMOVE |REMOVE .* REMOVE /)
     expect(hasNullParameter).toBe(false)
   })
 
-  it('knows every place that sends PartiQL', () => {
+  it('accounts for every call site that sends PartiQL', () => {
     const sends = /\b(executeStatements|guardedStatement)\(|new \w*Execute(Statement|Transaction)Command/g
     const places = globSync('{src,functions}/**/*.ts', { exclude: ['src/testing/**'] }).flatMap((file) =>
       Array.from(readFileSync(file, 'utf8').matchAll(sends), () => file),
@@ -161,7 +161,7 @@ describe('the first part of the deployment test', () => {
     ])
   })
 
-  it('names a statement that DynamoDB refuses, and goes on', async () => {
+  it('reports a statement that DynamoDB rejects, and continues with the other cases', async () => {
     const problems = await problemsWith({
       failPart: (_action, _part, statement) =>
         statement?.Parameters?.some(({ BOOL }) => BOOL) && statement.Statement?.includes('"finished" = ?')
@@ -173,7 +173,7 @@ describe('the first part of the deployment test', () => {
       expect(problem).toMatch(/^UPDATE "ledger" SET .*"finished" = \?.*\nValidationError: not today$/)
   })
 
-  it('names a statement that works only in its local form', async () => {
+  it('reports a rejected statement even if the fallback syntax for local emulators works', async () => {
     const [first] = await problemsWith({
       failPart: (_action, _part, statement) =>
         statement?.Statement?.includes('attribute_not_exists') ? { code: 'ValidationError' } : undefined,
@@ -188,7 +188,7 @@ describe('the first part of the deployment test', () => {
       'although its condition fails',
     ],
     ['a REMOVE', (text) => text.replace(' REMOVE "openShard"', ''), '"openShard" is not as it says'],
-  ])('notices an engine that ignores %s', async (_, change, problem) => {
+  ])('detects a DynamoDB implementation that ignores %s', async (_, change, problem) => {
     const problems = await problemsWith({
       failRequest: (_action, input) => {
         for (const one of (input as Partial<BatchExecuteStatementInput>).Statements ?? [])

@@ -35,7 +35,10 @@ const metricOf = (metric: Readonly<Record<string, unknown>>) => {
   return `${metric['Namespace']} ${metric['MetricName']}{${dimensions.join(' ')}}`
 }
 
-/** `metric{dimensions} statistic comparison threshold, datapoints of periods of seconds, missing data`. */
+/**
+ * Formats an alarm's condition as one line: metric and dimensions, statistic, threshold, datapoints, period, and how
+ * missing data is treated.
+ */
 function conditionOf({ Properties: p }: Resource): string {
   const queries = p['Metrics'] as readonly Query[] | undefined
   const of = queries?.map(({ Expression, MetricStat }) => Expression ?? metricOf(MetricStat?.Metric ?? {})).join(', ')
@@ -51,7 +54,7 @@ const conditions = (of: Readonly<Record<string, Resource>>) =>
   Object.entries(of).map(([id, alarm]) => `${id.replace('Alarms', ' ')}: ${conditionOf(alarm)}\n`)
 
 describe('alarms', () => {
-  it('are on by default only for events that are late or dead', proves('oldest-pending-age'), async () => {
+  it('cover only late events and dead letters, unless `causes` is set', proves('oldest-pending-age'), async () => {
     const effects = conditions(byDefault)
     const causes = conditions(alarms).filter((condition) => !effects.includes(condition))
     expect(effects.length + causes.length).toBe(Object.keys(alarms).length)
@@ -59,11 +62,11 @@ describe('alarms', () => {
     await expect(text).toMatchFileSnapshot('alarms.txt')
   })
 
-  it.each(WATCHED_ALARMS)('cause no cycle and no error in %s', (_, synthesize) => {
+  it.each(WATCHED_ALARMS)('synthesize without a dependency cycle or other error in %s', (_, synthesize) => {
     expect(() => synthesize(TransactionalOutbox)).not.toThrow()
   })
 
-  it('notify you when they go off, and when they are over', () => {
+  it('notify the SNS topic on both ALARM and OK', () => {
     for (const { Properties } of Object.values(alarms)) {
       expect(textOf(Properties['AlarmActions'])).toBe('Pager')
       expect(Properties['OKActions']).toEqual(Properties['AlarmActions'])
@@ -74,12 +77,13 @@ describe('alarms', () => {
     for (const { Properties } of Object.values(alarms)) {
       const text = textOf(Properties['AlarmDescription'])
       expect(text).toMatch(/^[A-Z].+\. Next: (dynamodb-outbox [a-z-]+|aws [a-z]+ [a-z-]+)/)
-      // Names that are known only at deployment may be 100 characters longer than these.
+      // Leaves a margin below CloudWatch's limit of 1,024, because names resolved at deploy time may be 100 characters
+      // longer than their placeholders.
       expect(text.length).toBeLessThan(800)
     }
   })
 
-  it('name their outbox and their Region in each command', () => {
+  it('include the outbox and the Region in the commands that their descriptions suggest', () => {
     for (const { Properties } of Object.values(alarms))
       for (const command of textOf(Properties['AlarmDescription']).split(' Next: ')[1]?.split('; ') ?? [''])
         expect(command).toMatch(
@@ -104,7 +108,7 @@ describe('alarms', () => {
     expect([...new Set(notified)].sort()).toEqual(expected)
   })
 
-  it('notify nobody by default, and take your limits', () => {
+  it('have no alarm action by default, and use custom thresholds', () => {
     const other = synthesise((stack) => {
       const outbox = new TransactionalOutbox(stack, 'Outbox', { alarms: { oldestPending: Duration.minutes(30) } })
       outbox.addConsumer('Orders', { handler: someFunction(stack), alarms: { oldestMessage: Duration.hours(1) } })
@@ -129,7 +133,7 @@ describe('the dashboard', () => {
     return JSON.parse(textOf(dashboard?.Properties['DashboardBody'])).widgets
   }
 
-  it('shows the way of the events from left to right', () => {
+  it('arranges its widgets from left to right in the order in which events flow', () => {
     const columns = [0, 6, 12, 18].map((x) => widgets().filter((widget) => widget.x === x))
     expect(columns.map((column) => column.map(({ properties }) => properties.title))).toEqual([
       ['1 Rows: pending', '1 Rows: dead', '1 Table: throttled'],

@@ -28,7 +28,7 @@ const CASES: readonly (readonly [string, Periods, boolean])[] = [
 describe('stuck messages of a standard queue', () => {
   const alarm = consumerAlarm('MessagesStuck', { fifo: false })
 
-  it.each(CASES)('the alarm and `status` agree about %s', async (_, periods, isStuck) => {
+  it.each(CASES)('the MessagesStuck alarm and `status` reach the same result for %s', async (_, periods, isStuck) => {
     expect(goesOff(alarm, periods)).toBe(isStuck)
     let now = Math.floor(Date.now() / 1000)
     const cloudWatch = createServer(async (request, response) => {
@@ -50,13 +50,13 @@ describe('stuck messages of a standard queue', () => {
     expect(await readAge(), 'metrics that ended an hour ago').toBeUndefined()
   })
 
-  it('the alarm follows `oldestMessage`, up to the day that CloudWatch allows', () => {
+  it("the alarm's evaluation window grows with `oldestMessage`, up to CloudWatch's maximum of one day", () => {
     const periodsFor = (oldestMessage: Duration) =>
       consumerAlarm('MessagesStuck', { fifo: false, alarms: { oldestMessage } }).EvaluationPeriods
     expect([Duration.hours(1), Duration.days(3)].map(periodsFor)).toEqual([13, 288])
   })
 
-  it('`status` has a concern for an event that was never finished, and none for a consumer that keeps up', async () => {
+  it('`status` reports an event that is in flight for 21 minutes as stuck, but not a newly received event', async () => {
     const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } }, { fifo: false })
     const read = async () => {
       const { concerns, unchecked } = await readStatus({ ...world.system, readOldestMessage: async () => 0 })
@@ -73,13 +73,13 @@ describe('stuck messages of a standard queue', () => {
   })
 })
 
-describe('a queue that fills up', () => {
-  it.each([true, false])('raises an alarm at half of the limit. FIFO: %s', (fifo) => {
+describe('a queue that approaches the SQS limit of in-flight messages', () => {
+  it.each([true, false])('raises the QueueFilling alarm at 60,000 messages, half of the limit (FIFO: %s)', (fifo) => {
     const alarm = consumerAlarm('QueueFilling', { fifo })
     expect([59_999, 60_000].map((held) => goesOff(alarm, series([held], [held])))).toEqual([false, true])
   })
 
-  it('is a concern of `status`, and a warning of `pause`, which also counts the visible messages', async () => {
+  it('is reported by `status` at 60,000 in-flight messages, and by `pause` at 60,000 in-flight plus visible messages', async () => {
     const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
     await world.deliver({})
     const counting = (visible: number, inFlight: number) => {

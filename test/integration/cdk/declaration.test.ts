@@ -33,7 +33,7 @@ const warningsOf = (stack: Stack): string[] =>
     .map(({ entry }) => String(entry.data))
 
 describe('addConsumer with `consumer`', () => {
-  it('routes each handled type, also one that another route takes, and sends ignored types nowhere', () => {
+  it('routes each handled type to the consumer even if another route matches it, and gives ignored types no destination', () => {
     const { stack, outbox, add } = openStack()
     outbox.addRoute({ to: new SqsDestination(new Queue(stack, 'Archive')) })
     add('Shipping', { consumer: { ...shipping, ignore: ['order.viewed', 'order.paid'] }, source: 'shop' })
@@ -45,7 +45,7 @@ describe('addConsumer with `consumer`', () => {
     expect(warningsOf(stack)).toEqual([])
   })
 
-  it('warns if the function ends before the time limit of a handler, and stores only the longest limit', () => {
+  it("warns if the Lambda timeout does not exceed a handler's timeout, and stores only the longest handler timeout in SSM", () => {
     const { stack, add } = openStack()
     const limited = (name: string, ...limits: number[]) => ({
       name,
@@ -62,7 +62,7 @@ describe('addConsumer with `consumer`', () => {
     expect(JSON.stringify(outline)).not.toMatch(/seconds/i)
   })
 
-  it('derives no types with decodeFirst', () => {
+  it("does not filter the route by the handlers' event types when `decodeFirst` is set", () => {
     const { stack, add } = openStack()
     const consumer = { ...shipping, decodeFirst: true, ignore: ['order.viewed'] }
     expect(() => add('All', { consumer }).handledTypes()).toThrow('without `decodeFirst`')
@@ -70,7 +70,7 @@ describe('addConsumer with `consumer`', () => {
     expect(deployedRoutes(resourcesIn(stack))).toEqual([{ to: ['All'] }, { type: 'legacy', to: ['Some'] }])
   })
 
-  it('gives the consumer one name, stores its handlers, and keeps all logical ids', () => {
+  it('uses the declared name in metrics and SSM, lists the handlers in SSM, and changes no logical id', () => {
     const [declared, plain] = [openStack(), openStack()]
     const consumer = declared.add('Billing', { consumer: shipping })
     plain.add('Billing', {})
@@ -99,12 +99,12 @@ describe('addConsumer with `consumer`', () => {
     ['a plain function as handler', { consumer: { name: 'a', handlers: [handle] } }, 'handlers[0] must be made by on'],
     ['a wrong name', { consumer: { ...shipping, name: 'a/b' } }, 'consumer.name must be 1–64 letters'],
     ['one type to ignore', { consumer: { ...shipping, ignore: 'a' } }, 'ignore must be an array'],
-  ])('refuses %s', (_, props, message) => {
+  ])('rejects %s', (_, props, message) => {
     const refusal = expect.objectContaining({ code: 'INVALID_SETTING', message: expect.stringContaining(message) })
     expect(() => openStack().add('Shipping', props)).toThrow(refusal)
   })
 
-  it('refuses a hold on an existing standard queue, and allows it on a FIFO queue', () => {
+  it("rejects `onDeadLetter: 'hold'` on an existing standard queue, and allows it on a FIFO queue", () => {
     const { stack, add } = openStack()
     const queues = (id: string, fifo: boolean) => ({
       queue: new Queue(stack, id, { fifo }),
@@ -118,14 +118,14 @@ describe('addConsumer with `consumer`', () => {
   it.each<[string, object]>([
     ['both declared', { consumer: shipping }],
     ['one by consumerName', { consumerName: 'shipping' }],
-  ])('refuses two consumers with one name, also in two stacks: %s', (_, props) => {
+  ])('rejects two consumers with the same name, even in different stacks: %s', (_, props) => {
     const { app, add } = openStack()
     add('First', props)
     add('Second', { consumer: shipping }, new Stack(app, 'Other'))
     expect(() => app.synth()).toThrow(/First and .*Second have the same name, "shipping"/)
   })
 
-  it('allows one name in two outboxes', () => {
+  it('allows the same consumer name in two outboxes', () => {
     const { app, stack, add } = openStack()
     add('Shipping', { consumer: shipping })
     new TransactionalOutbox(stack, 'Second').addConsumer('Shipping', {
@@ -135,7 +135,7 @@ describe('addConsumer with `consumer`', () => {
     expect(() => app.synth()).not.toThrow()
   })
 
-  it('allows one name and one fixed queue name in each copy of an app', () => {
+  it('allows the test and live copies of an app to use the same consumer name and queue name', () => {
     const app = createApp()
     for (const copy of ['Test', 'Live']) {
       const outbox = new TransactionalOutbox(new Stack(app, `${copy}Shop`), 'Outbox', { alarms: false })
@@ -145,7 +145,7 @@ describe('addConsumer with `consumer`', () => {
     expect(() => app.synth()).not.toThrow()
   })
 
-  it('refuses more handlers than its SSM parameter can list', () => {
+  it('rejects a consumer whose handler names do not fit in its SSM parameter', () => {
     const { app, add } = openStack()
     const handlers = Array.from({ length: 60 }, (_, n) => on('a', String(n).padEnd(60, 'x'), handle))
     add('Many', { consumer: { name: 'many', handlers } })
@@ -172,19 +172,19 @@ describe('synthesis warns of', () => {
     expect(warningsOf(stack)).toEqual(expected.map((text) => expect.stringContaining(text)))
   })
 
-  it('patterns in handlers, also without a route', () => {
+  it("wildcard patterns in a consumer's event types, even if the consumer has no route", () => {
     const stack = new Stack(createApp(), 'Stack')
     new OutboxConsumer(stack, 'Alone', { handler: someFunction(stack), consumer: star, alarms: false })
     expect(warningsOf(stack).join()).toMatch(/"parcel\.\*" looks like a pattern.*"order\.#" looks like/)
   })
 
-  it('two consumers with one consumerName, which it has never refused', () => {
+  it('two consumers with the same `consumerName`, without failing', () => {
     const { stack, add } = openStack()
     for (const id of ['First', 'Second']) add(id, { consumerName: 'shipping' })
     expect(warningsOf(stack)).toEqual([expect.stringContaining('have the same name')])
   })
 
-  it('a handled type that a route of your own leaves out', () => {
+  it('a handled event type that is missing from a custom route', () => {
     const warningsWith = (type: (consumer: OutboxConsumer) => string[]): string[] => {
       const { stack, outbox } = openStack()
       const props = { handler: someFunction(stack), consumer: shipping, alarms: false as const }
@@ -204,24 +204,27 @@ describe('the order of a deployment', () => {
   it.each([
     [{ consumer: shipping }, ['Relay', 'Sweeper']],
     [{}, []],
-  ])('with %o, each writer waits for %j, whenever it was added', (props, expected) => {
-    const { stack, outbox, add } = openStack()
-    outbox.addProducer(someFunction(stack, 'Earlier'))
-    add('Emitting', { emitsEvents: true })
-    add('Shipping', props)
-    outbox.grantEnqueue(someFunction(stack, 'Later').addAlias('live'))
-    outbox.addProducer(someFunction(new NestedStack(stack, 'Inner')))
-    outbox.grantEnqueue(someFunction(stack, 'ByRole').grantPrincipal)
-    const code = { runtime: Runtime.NODEJS_24_X, handler: 'index.handler', code: Code.fromInline(' ') }
-    outbox.addProducer(new SingletonFunction(stack, 'Shared', { ...code, lambdaPurpose: 'Single', uuid: 'ton' }))
-    const resources = resourcesIn(stack)
-    const nested = 'InnerNestedStackInnerNestedStackResource'
-    for (const name of ['ByRole', 'Earlier', 'EmittingFunction', 'Later', 'Singleton', nested])
-      expect(waitsFor(resources, name), name).toEqual(expected)
-    expect(waitsFor(resources, 'ShippingFunction')).toEqual([])
-  })
+  ])(
+    'with the props %o, every producer depends on %j, whether it was added before or after the consumer',
+    (props, expected) => {
+      const { stack, outbox, add } = openStack()
+      outbox.addProducer(someFunction(stack, 'Earlier'))
+      add('Emitting', { emitsEvents: true })
+      add('Shipping', props)
+      outbox.grantEnqueue(someFunction(stack, 'Later').addAlias('live'))
+      outbox.addProducer(someFunction(new NestedStack(stack, 'Inner')))
+      outbox.grantEnqueue(someFunction(stack, 'ByRole').grantPrincipal)
+      const code = { runtime: Runtime.NODEJS_24_X, handler: 'index.handler', code: Code.fromInline(' ') }
+      outbox.addProducer(new SingletonFunction(stack, 'Shared', { ...code, lambdaPurpose: 'Single', uuid: 'ton' }))
+      const resources = resourcesIn(stack)
+      const nested = 'InnerNestedStackInnerNestedStackResource'
+      for (const name of ['ByRole', 'Earlier', 'EmittingFunction', 'Later', 'Singleton', nested])
+        expect(waitsFor(resources, name), name).toEqual(expected)
+      expect(waitsFor(resources, 'ShippingFunction')).toEqual([])
+    },
+  )
 
-  it('a consumer in a second stack gets its types, and is deployed after them', () => {
+  it("a consumer in a second stack gets a route for its event types, and its stack depends on the outbox's stack", () => {
     const { app, stack, add } = openStack()
     const other = new Stack(app, 'Other')
     add('Shipping', { consumer: shipping, emitsEvents: true }, other)
@@ -246,18 +249,18 @@ describe('the order of a deployment', () => {
     return { writers, outbox, before }
   }
 
-  it('a stack of writers waits for the routes, although it refers only to the table', () => {
+  it("a producer's stack depends on the relay's stack, even if it only references a table in a third stack", () => {
     expect(withTableElsewhere().before()).toContain('Stack')
   })
 
-  it('warns instead of closing a cycle of stacks', () => {
+  it('warns instead of adding a circular dependency between stacks', () => {
     const { writers, outbox, before } = withTableElsewhere()
     outbox.addRoute({ to: new SqsDestination(new Queue(writers, 'Audit')) })
     expect(before()).not.toContain('Stack')
     expect(warningsOf(writers)).toEqual([expect.stringContaining('cannot be deployed after the routes')])
   })
 
-  it('warns of a writer in another stage, which cannot depend on the outbox', () => {
+  it('warns about a producer in another CDK stage, which cannot depend on the outbox', () => {
     const app = createApp()
     const [stack, writers] = [new Stack(app, 'Stack'), new Stack(new Stage(app, 'Stage'), 'Writers')]
     const tableArn = 'arn:aws:dynamodb:eu-central-1:111111111111:table/outbox'
@@ -268,18 +271,21 @@ describe('the order of a deployment', () => {
     expect(warningsOf(writers)).toEqual([expect.stringContaining('cannot be deployed after the routes')])
   })
 
-  it.each(['a permission to call it', 'a queue in its nested stack'])('warns instead of a cycle through %s', (way) => {
-    const { stack, outbox, add } = openStack()
-    add('Shipping', { consumer: shipping })
-    const scope = way.includes('nested') ? new NestedStack(stack, 'Inner') : stack
-    const writer = someFunction(scope, 'Writer')
-    if (scope === stack) writer.grantInvoke(outbox.sweeper)
-    else outbox.addRoute({ to: new SqsDestination(new Queue(scope, 'Audit')) })
-    outbox.addProducer(writer)
-    // This throws for a template with a cycle.
-    Template.fromStack(stack)
-    expect(warningsOf(stack)).toEqual([expect.stringContaining('cannot be deployed after the routes')])
-  })
+  it.each(['a permission to call it', 'a queue in its nested stack'])(
+    "warns instead of making a producer's dependency circular through %s",
+    (way) => {
+      const { stack, outbox, add } = openStack()
+      add('Shipping', { consumer: shipping })
+      const scope = way.includes('nested') ? new NestedStack(stack, 'Inner') : stack
+      const writer = someFunction(scope, 'Writer')
+      if (scope === stack) writer.grantInvoke(outbox.sweeper)
+      else outbox.addRoute({ to: new SqsDestination(new Queue(scope, 'Audit')) })
+      outbox.addProducer(writer)
+      // `Template.fromStack` throws if the template has a dependency cycle.
+      Template.fromStack(stack)
+      expect(warningsOf(stack)).toEqual([expect.stringContaining('cannot be deployed after the routes')])
+    },
+  )
 })
 
 it('declares `decodeFirst`, and a hash if the types of 100 handlers do not fit into the SSM parameter', () => {

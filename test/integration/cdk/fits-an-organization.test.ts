@@ -23,7 +23,7 @@ const B = { account: '222222222222', region: 'eu-central-1' }
 const FUNCTIONS = ['OutboxRelay', 'OutboxSweeper']
 const ROW_KEY = 'kms:Decrypt, kms:DescribeKey, kms:Encrypt, kms:GenerateDataKey, kms:ReEncryptFrom, kms:ReEncryptTo'
 
-describe('in your organization', () => {
+describe("the constructs under an organization's policies", () => {
   it('every role has your permissions boundary, and every resource has your tags', () => {
     const template = synthesise((stack) => {
       new TransactionalOutbox(stack, 'Outbox').addConsumer('Orders', { handler: someFunction(stack) })
@@ -42,7 +42,7 @@ describe('in your organization', () => {
       expect(Properties['Replicas']).toMatchObject([{ Tags: [Tag] }])
   })
 
-  it('an app needs no feature flags', () => {
+  it('an app synthesizes without any CDK feature flags', () => {
     const stack = new Stack(createApp({ context: false }), 'Stack')
     new TransactionalOutbox(stack, 'Outbox').addConsumer('Orders', { handler: someFunction(stack), emitsEvents: true })
     expect(permissionsOf(Template.fromStack(stack), 'HandlerServiceRoleDefaultPolicy')).toHaveLength(4)
@@ -55,7 +55,7 @@ describe('in your organization', () => {
     })
     for (const name of FUNCTIONS) {
       expect(resourceOf(template, 'AWS::Lambda::Function', name).Properties['VpcConfig']).toBeDefined()
-      // AWS has no narrower resource for an interface that does not exist yet.
+      // The resource must be `*`, because IAM cannot refer to a network interface that does not exist yet.
       expect(permissionsOf(template, `${name}RoleDefaultPolicy`)).toContain(
         'Allow ec2:AssignPrivateIpAddresses, ec2:CreateNetworkInterface, ec2:DeleteNetworkInterface, ' +
           'ec2:DescribeNetworkInterfaces, ec2:DescribeSubnets, ec2:UnassignPrivateIpAddresses on *',
@@ -63,7 +63,7 @@ describe('in your organization', () => {
     }
   })
 
-  it('both functions can use a role of your own', () => {
+  it('the relay and the sweeper can use a custom IAM role', () => {
     const template = synthesise((stack) => {
       const role = new Role(stack, 'Given', { assumedBy: new ServicePrincipal('lambda.amazonaws.com') })
       new TransactionalOutbox(stack, 'Outbox', { role }).addConsumer('Orders', { handler: someFunction(stack) })
@@ -74,7 +74,7 @@ describe('in your organization', () => {
   })
 })
 
-it('your own key encrypts tables, queues and logs, and every role that needs the key can use it', () => {
+it('a customer managed KMS key encrypts tables, queues and logs, and is granted to every role that needs it', () => {
   const build = (stack: Stack) => {
     const outbox = new TransactionalOutbox(stack, 'Outbox', { encryptionKey: new Key(stack, 'Key') })
     outbox.addConsumer('Orders', { handler: someFunction(stack), emitsEvents: true })
@@ -103,7 +103,7 @@ it('your own key encrypts tables, queues and logs, and every role that needs the
   const logs = statements.filter(({ Principal }) => Principal.Service !== undefined)
   expect(logs.length).toBeGreaterThan(0)
   for (const { Principal, Action, Condition } of logs) {
-    // In China, the suffix is another one.
+    // The principal uses `AWS::URLSuffix`, because the China Regions have a different domain.
     expect(textOf(Principal.Service)).toBe('logs.eu-central-1.AWS::URLSuffix')
     expect(Action.filter((action) => action.includes('*'))).toEqual([])
     const { ArnLike } = Condition as { ArnLike: Record<string, unknown> }
@@ -113,21 +113,22 @@ it('your own key encrypts tables, queues and logs, and every role that needs the
 })
 
 describe('with several stacks', () => {
-  it('the same app can be deployed twice, with the outbox deep in a nested stack', () => {
+  it("SSM parameter names include the root stack's name, even for an outbox deep in a nested stack", () => {
     const stack = new Stack(createApp(), 'Shop')
     const nested = new NestedStack(stack, 'Data')
     const levels = Array.from({ length: 14 }, (_, level) => `${level}`)
     const scope = levels.reduce((parent: Construct, level) => new Construct(parent, level), nested)
     new TransactionalOutbox(scope, 'Outbox').addConsumer('Orders', { handler: someFunction(nested) })
     const parameters = Object.values(resourcesOf(Template.fromStack(nested), 'AWS::SSM::Parameter'))
-    // The name of the outer stack at deployment. SSM allows 15 levels.
+    // The path contains the root stack's name, resolved at deploy time. Construct ids are joined with dots, because SSM
+    // allows only 15 path levels.
     const path = `/dynamodb-outbox/referencetoShopAWSStackName/Data.${levels.join('.')}.Outbox`
     expect(parameters.map(({ Properties }) => textOf(Properties['Name']))).toEqual([path, `${path}.Orders`])
     const [outer] = Object.values(resourcesOf(Template.fromStack(stack), 'AWS::CloudFormation::Stack'))
     expect(outer?.Properties['Parameters']).toEqual({ referencetoShopAWSStackName: { Ref: 'AWS::StackName' } })
   })
 
-  it('an outbox can use the key of a queue in another account', () => {
+  it('the relay and the sweeper can use the KMS key of a queue in another account', () => {
     const relay = 'arn:aws:iam::111111111111:role/relay'
     const build = (stack: Stack) => {
       const props = { handler: someFunction(stack), queueName: 'stock.fifo', encryptionKey: new Key(stack, 'Key') }
@@ -157,7 +158,7 @@ describe('with several stacks', () => {
       )
   })
 
-  it('writers can use the key of an imported table', () => {
+  it('producers can use the KMS key of an imported outbox table', () => {
     const keyArn = 'arn:aws:kms:eu-central-1:111111111111:key/k'
     const template = synthesise((stack) => {
       const tableArn = 'arn:aws:dynamodb:eu-central-1:111111111111:table/outbox'

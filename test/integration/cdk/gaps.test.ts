@@ -30,7 +30,7 @@ function openStack(scope: Construct = createApp(), id = 'Stack') {
   return { stack, outbox, timed, add, said }
 }
 
-it('`emits` grants the outbox, also if it is empty or comes as plain data, and nothing else does', () => {
+it('gives a consumer the outbox table only if it sets `emitsEvents` or declares `emits`, even as an empty list or plain JSON', () => {
   const { stack, add, said } = openStack()
   const emits = ['placed']
   const consumers = [
@@ -59,7 +59,7 @@ it('`emits` grants the outbox, also if it is empty or comes as plain data, and n
   expect(() => add('Wrong', { consumer: wrong })).toThrow('handlers[0].emits must be an array of types')
 })
 
-it('names a consumer with `emits` that may not write to the outbox', () => {
+it('reports a consumer that declares `emits` but has no write access to the outbox', () => {
   const { stack, outbox, timed, add, said } = openStack()
   const emits = ['placed']
   const denied = add('Denied', { consumer: declare('denied', { emits }), emitsEvents: false })
@@ -74,7 +74,7 @@ it('names a consumer with `emits` that may not write to the outbox', () => {
   ])
 })
 
-it('warns of a declared type that no route takes, also one of another stack, and counts routes that come later', () => {
+it('warns about a type in `emits` that matches no route, taking other stacks and later addRoute calls into account', () => {
   const { stack, outbox, add, said } = openStack()
   const emits = ['placed', 'ignored', 'routed', 'lost']
   add('Shop', { consumer: declare('shop', { emits }, { ignore: ['ignored'] }) })
@@ -90,14 +90,17 @@ it('warns of a declared type that no route takes, also one of another stack, and
   ])
 })
 
-it.each(['all types', 'a parameter'])('a route for %s may take each declared type', (kind) => {
-  const { stack, outbox, add, said } = openStack()
-  add('Shop', { consumer: declare('shop', { emits: ['shipped'] }) })
-  outbox.addRoute({ ...(kind === 'a parameter' && { type: new CfnParameter(stack, 'Type').valueAsString }), to: [] })
-  expect(said()).toEqual([])
-})
+it.each(['all types', 'a parameter'])(
+  'does not report a type in `emits` as unrouted if there is a route for %s',
+  (kind) => {
+    const { stack, outbox, add, said } = openStack()
+    add('Shop', { consumer: declare('shop', { emits: ['shipped'] }) })
+    outbox.addRoute({ ...(kind === 'a parameter' && { type: new CfnParameter(stack, 'Type').valueAsString }), to: [] })
+    expect(said()).toEqual([])
+  },
+)
 
-it('a program without `emits` gets only info, so `--strict` passes', () => {
+it('reports misconfigurations only as info if no handler declares `emits`, so that `cdk synth --strict` passes', () => {
   const { stack, add, said } = openStack()
   add('Alias', { handler: someFunction(stack).addAlias('live') as never, consumer: declare('alias', LIMITED) })
   add('Ledger', { consumer: declare('ledger', LIMITED, { ledger: {} }), emitsEvents: true })
@@ -111,7 +114,7 @@ it('a program without `emits` gets only info, so `--strict` passes', () => {
   ])
 })
 
-it('says nothing of a queue for all types that is alone, or has a source of its own', () => {
+it('does not report a queue without a type filter if it is the only queue, or the only queue for its source', () => {
   const [alone, apart] = [openStack(), openStack()]
   alone.add('Only', {})
   apart.add('Shop', { source: 'shop' })
@@ -119,7 +122,7 @@ it('says nothing of a queue for all types that is alone, or has a source of its 
   expect([alone.said(), apart.said()]).toEqual([[], []])
 })
 
-it('knows a shared ledger by its name or ARN, and finds a consumer that no route names', () => {
+it('reports a rate limit that spans two ledgers, and treats a table imported by name or ARN as the same ledger', () => {
   const { stack, timed, add, said } = openStack()
   const { ledgerTable } = add('A', { consumer: declare('a', LIMITED) })
   add('B', {
@@ -132,7 +135,7 @@ it('knows a shared ledger by its name or ARN, and finds a consumer that no route
   expect(said()).toEqual([expect.stringMatching(/twice as often .* returns for a to the addConsumer of d\.$/)])
 })
 
-it('names the different rates of one rate limit as info', () => {
+it('prints an info message when handlers share a named rate limit but configure different rates', () => {
   const { add, said } = openStack()
   const { ledgerTable } = add('A', { consumer: declare('a', LIMITED) })
   add('B', { consumer: declare('b', { rateLimit: { name: 'provider', runs: 100, perSeconds: 3600 } }), ledgerTable })
@@ -141,7 +144,7 @@ it('names the different rates of one rate limit as info', () => {
   ])
 })
 
-it('does not compare the copies of a system in other stacks and stages', () => {
+it('does not report a rate limit as shared between copies of an app in different stacks or stages', () => {
   const app = createApp()
   const copies = [openStack(app, 'Dev'), openStack(app, 'Prod'), openStack(new Stage(app, 'Stage'))]
   for (const { add } of copies)

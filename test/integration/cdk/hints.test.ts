@@ -22,7 +22,7 @@ function outboxWith(props: (stack: Stack) => TransactionalOutboxProps = () => ({
   }
 }
 
-it('an outbox has both queues, passes timers to its relay, and gives the sweeper a whole core', () => {
+it('by default, an outbox has hand-over and wake-up queues, a stream filter that includes timers, and a 1,769 MB sweeper', () => {
   expect(outboxWith()).toMatchObject({
     batches: [10, 1, 1000],
     filters: expect.stringContaining('t#'),
@@ -39,21 +39,24 @@ it.each([
     'a role that takes no permissions',
     (stack: Stack) => ({ role: Role.fromRoleName(stack, 'Role', 'relay', { mutable: false }) }),
   ],
-])('with %s, it has none of this', (_, props) => {
-  expect(outboxWith(props)).toMatchObject({
-    batches: [1000],
-    filters: expect.not.stringContaining('t#'),
-    memory: 512,
-    urls: [],
-  })
-})
+])(
+  'with %s, an outbox has no hand-over or wake-up queue, no stream filter for timers, and a 512 MB sweeper',
+  (_, props) => {
+    expect(outboxWith(props)).toMatchObject({
+      batches: [1000],
+      filters: expect.not.stringContaining('t#'),
+      memory: 512,
+      urls: [],
+    })
+  },
+)
 
-it('routes that would fill the environment leave room for the URLs', () => {
+it("keeps the URLs of the relay's own queues in the environment variables when the routes are very large", () => {
   const types = Array.from({ length: 35 }, (_, n) => String(n).padEnd(100, 'x'))
   expect(outboxWith(undefined, types).urls).toEqual(['OUTBOX_HAND_OVER_QUEUE_URL', 'OUTBOX_WAKE_UP_QUEUE_URL'])
 })
 
-it('a global table gets a filter and an alarm for replaced rows', () => {
+it('a global table gets a stream filter and an alarm that detect overwritten outbox rows', () => {
   const { filters, alarms } = outboxWith(() => ({ globalTable: true }))
   expect(filters).toMatch(/MODIFY.*OldImage.*anything-but/)
   expect(alarms).toContain('ReplacedRows')

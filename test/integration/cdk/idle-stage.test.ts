@@ -31,13 +31,13 @@ it('a stage without metrics, alarms and dashboard costs $1.31 a month, instead o
   expect(usual.total).toBeCloseTo(6.11, 1)
 })
 
-it("turns off only the package's metrics, and no count that a consumer's alarm may watch", () => {
+it("`metrics: false` affects only the package's functions, and keeps the EventCount metrics that a consumer's alarms need", () => {
   const silent = ['OutboxRelay', 'OutboxSweeper']
   expect(settings(stage({ ...IDLE, verify: true }))).toEqual({ silent: [...silent, 'OutboxVerifier'], counting: 0 })
   expect(settings(stage(IDLE, { alarms: { causes: true } }))).toEqual({ silent, counting: 1 })
   expect(settings(stage({ alarms: false, dashboard: false }))).toEqual({ silent: [], counting: 2 })
 })
 
-it('refuses alarms on metrics that are not written', () => {
+it('rejects `metrics: false` unless alarms are disabled too', () => {
   expect(() => stage({ metrics: false })).toThrow('metrics: false needs alarms: false')
 })

@@ -10,7 +10,7 @@ export function environmentOf(template: Template, name: string): Record<string, 
 
 export const relayMay = (template: Template) => permissionsOf(template, 'OutboxRelayRoleDefaultPolicy')
 
-/** What invokes which function, such as `OutboxTable.StreamArn → OutboxRelay`. */
+/** Lists the template's event source mappings as `source → function`, such as `OutboxTable.StreamArn → OutboxRelay`. */
 export function triggersOf(template: Template): readonly string[] {
   const mappings = Object.values(resourcesOf(template, 'AWS::Lambda::EventSourceMapping'))
   return mappings.map(({ Properties: { EventSourceArn, FunctionName } }) =>

@@ -18,7 +18,7 @@ import { upTo } from '../../support/up-to.ts'
 
 const HINTS = ['OUTBOX_HAND_OVER_QUEUE_URL', 'OUTBOX_WAKE_UP_QUEUE_URL']
 const SENDERS = ['OutboxRelay', 'OutboxSweeper']
-/** Each has 23 characters. */
+/** Returns `count` event types for team `n`, each 23 characters long. */
 const typesOf = (n: number, count: number): string[] => upTo(count).map((t) => `team-${n}.event-${t}`.padEnd(23, 'x'))
 
 function openStack() {
@@ -42,7 +42,10 @@ function withConsumers(count: number, types: number, declared = true) {
   return opened
 }
 
-/** As Lambda measures it, with the longest names that AWS could generate. */
+/**
+ * Asserts that the relay's and sweeper's environment variables fit in Lambda's 4,096 bytes, even with the longest queue
+ * URLs that AWS could generate.
+ */
 function expectToFit(resources: Resources): void {
   const longest = (id: string): string =>
     `https://sqs.cn-northwest-1.amazonaws.com.cn/111111111111/${id.padEnd(80, 'x')}`
@@ -57,15 +60,20 @@ it.each([
   [9, false],
   [11, true],
   [12, true],
-])('%i consumers with 5 types keep the queues for hints. With a layer: %s', (count, hasLayer) => {
-  const { resources, layer } = withConsumers(count, 5, false).synthesize()
-  expectToFit(resources)
-  expect(layer !== undefined).toBe(hasLayer)
-  expect(variablesOf(resources, 'OutboxRelay')['OUTBOX_ROUTES']?.startsWith('[')).toBe(!hasLayer)
-  expect(deployedRoutes(resources, layer)).toEqual(upTo(count).map((n) => ({ type: typesOf(n, 5), to: [`Team${n}`] })))
-})
+])(
+  'with %i consumers of 5 types each, the relay keeps its queue URLs and stays within 4 KB of environment variables (routes in a layer: %s)',
+  (count, hasLayer) => {
+    const { resources, layer } = withConsumers(count, 5, false).synthesize()
+    expectToFit(resources)
+    expect(layer !== undefined).toBe(hasLayer)
+    expect(variablesOf(resources, 'OutboxRelay')['OUTBOX_ROUTES']?.startsWith('[')).toBe(!hasLayer)
+    expect(deployedRoutes(resources, layer)).toEqual(
+      upTo(count).map((n) => ({ type: typesOf(n, 5), to: [`Team${n}`] })),
+    )
+  },
+)
 
-it('imported queues are counted as JSON, with their quotes', () => {
+it("moves the routes to 16 imported queues into a layer, because JSON escaping counts toward Lambda's 4 KB limit", () => {
   const { stack, outbox, synthesize } = openStack()
   for (const n of upTo(16)) {
     const queue = Queue.fromQueueArn(stack, `Team${n}`, `arn:aws:sqs:eu-central-1:111111111111:team-${n}.fifo`)
@@ -77,13 +85,13 @@ it('imported queues are counted as JSON, with their quotes', () => {
   expect(deployedRoutes(resources, layer)).toHaveLength(16)
 })
 
-it('variables that you add count too', () => {
+it("counts user-added environment variables toward Lambda's 4 KB limit", () => {
   const { outbox, synthesize } = withConsumers(5, 5)
   outbox.sweeper.addEnvironment('NOTES', 'x'.repeat(2500))
   expectToFit(synthesize().resources)
 })
 
-it('names the limit of SSM for the queues of an outbox', () => {
+it("fails validation when an outbox has too many queues for its SSM parameter or for Lambda's environment", () => {
   const queues = (count: number): string[] => {
     const { stack, outbox } = openStack()
     outbox.addRoute({ to: upTo(count).map((n) => new SqsDestination(new Queue(stack, `Queue${n}`))) })
@@ -94,13 +102,13 @@ it('names the limit of SSM for the queues of an outbox', () => {
   expect(queues(45).join()).toMatch(/bytes of environment variables, but Lambda allows 4096\. .*Use fewer destinations/)
 })
 
-it('only warns if other variables may be too large, because their size is an estimate', () => {
+it("warns instead of failing when user-added environment variables are estimated to exceed Lambda's limit", () => {
   const { stack, outbox } = withConsumers(1, 1, false)
   for (const n of upTo(30)) outbox.relay.addEnvironment(`TABLE_${n}`, outbox.table.tableName)
   Annotations.fromStack(stack).hasWarning('*', Match.stringLikeRegexp('Lambda allows 4096'))
 })
 
-it('refuses a route that comes too late for the layer', () => {
+it('rejects a route that an Aspect adds after the routes were written to the Lambda layer', () => {
   const { outbox, synthesize } = withConsumers(1, 200)
   Aspects.of(outbox.sweeper).add({
     visit: (node) => void (node === outbox.sweeper && outbox.addRoute({ type: 'late', to: [] })),
@@ -108,7 +116,7 @@ it('refuses a route that comes too late for the layer', () => {
   expect(synthesize).toThrow('A route was added during synthesis')
 })
 
-it('functions that cannot read all routes do not start', () => {
+it('the relay fails at startup if the routes file in its layer is missing or invalid', () => {
   const { resources, layer = '' } = withConsumers(2, 100).synthesize()
   const variables = variablesOf(resources, 'OutboxRelay')
   expect(() => readRelaySettings(variables)).toThrow('names a file in a layer')
@@ -122,7 +130,7 @@ it('functions that cannot read all routes do not start', () => {
     expect(() => readRelaySettings(fewer, () => text)).toThrow('does not fit its values')
 })
 
-it('relay and sweeper of 25 consumers deliver all 250 types', async () => {
+it('the relay and the sweeper deliver 250 event types to 25 consumers, using routes from a Lambda layer', async () => {
   const { resources, layer = '' } = withConsumers(25, 10).synthesize()
   expectToFit(resources)
   const code = await mkdtemp(join(inject('testFiles'), 'functions-'))
@@ -166,7 +174,10 @@ it('relay and sweeper of 25 consumers deliver all 250 types', async () => {
 
   const handler = deployed('OutboxSweeper', 'sweeper')
   const sweeper = aws.schedule({ name: 'sweeper', everyMs: 3_600_000, timeoutMs: 75_000, handler })
-  /** One sweep at a time, because each further one would start a process. */
+  /**
+   * Runs sweeps one after another until `isDone` returns true. Concurrent sweeps would each start another child
+   * process.
+   */
   const sweepUntil = (isDone: () => boolean) => waitFor(async () => isDone() || (await sweeper.run().then(isDone)))
   await deliverAll({ ...aws.clock, now: () => aws.clock.now() - 121_000 }, sweepUntil)
   const deliverAt = new Date(aws.clock.now() + 30_000)

@@ -45,7 +45,7 @@ describe('the queue of a consumer in another stack', () => {
   it.each<[string, Place]>([
     ['moves into a stage', { inStage: true, stackName: 'Billing' }],
     ['gets another id', { id: 'Payments', stackName: 'Billing' }],
-  ])('is named in a warning if its stack keeps its name and %s', (_, place) => {
+  ])('causes a warning with its old and new generated names if the stack keeps its `stackName` but %s', (_, place) => {
     const [before, moved] = [deploy({}), deploy(place)]
     expect(before.warnings).toEqual([])
     expect(moved.warnings).toEqual([expect.stringContaining(`'${before.name}' if it was deployed as Billing`)])
@@ -53,12 +53,12 @@ describe('the queue of a consumer in another stack', () => {
     expect(deploy({ ...place, queueName: before.name })).toEqual(before)
   })
 
-  it('keeps the name that it is deployed with in a stage', () => {
+  it('has a stable generated name inside a CDK stage, and causes no warning', () => {
     expect(deploy({ inStage: true })).toEqual({ name: 'Prod-Billing-Billing-89123e0a.fifo', warnings: [] })
   })
 })
 
-describe('an outbox that moves into a construct', () => {
+describe('an outbox that is moved into a parent construct', () => {
   function deploy(create: (stack: Stack) => TransactionalOutbox) {
     const stack = new Stack(createApp(), 'Shop')
     const outbox = create(stack)
@@ -69,7 +69,10 @@ describe('an outbox that moves into a construct', () => {
     Stack.of(node.defaultChild as CfnElement).getLogicalId(node.defaultChild as CfnElement)
   type Parts = (deployed: ReturnType<typeof deploy>) => readonly Construct[]
 
-  /** Returns the paths of the mappings that synthesis warns of. */
+  /**
+   * Moves the outbox into a parent construct, and keeps the old logical ids of `parts`. Returns the event source
+   * mappings that synthesis warns about.
+   */
   function moveKeeping(parts: Parts): readonly string[] {
     const moved = deploy((stack) => new TransactionalOutbox(new Construct(stack, 'Events'), 'Outbox'))
     const old = parts(atFirst()).map(idOf)
@@ -78,14 +81,14 @@ describe('an outbox that moves into a construct', () => {
   }
   const data: Parts = ({ outbox, consumer }) => [outbox.table, consumer.queue, consumer.ledgerTable]
 
-  it('keeps all logical ids under the id Default', () => {
+  it('keeps all logical ids if the parent takes its id and the outbox is named `Default`', () => {
     const moved = deploy((stack) => new TransactionalOutbox(new Construct(stack, 'Outbox'), 'Default'))
     const ids = (stack: Stack) => Object.keys(Template.fromStack(stack).toJSON()['Resources'])
     expect(ids(moved.stack)).toEqual(ids(atFirst().stack))
     expect(warningsOf(moved.stack, 'moved-mapping')).toEqual([])
   })
 
-  it('gets a warning for each mapping that Lambda would refuse', () => {
+  it('causes a warning for each event source mapping that Lambda would reject as a duplicate', () => {
     expect(moveKeeping(data)).toEqual(['EventsOutboxOrdersMapping'])
     const withMapping: Parts = (deployed) => [...data(deployed), deployed.consumer.mapping]
     expect(moveKeeping(withMapping)).toEqual([])
@@ -98,7 +101,7 @@ describe('an outbox that moves into a construct', () => {
   })
 })
 
-describe('the exports of the outbox', () => {
+describe("the outbox's CloudFormation exports", () => {
   const env = { account: '111111111111', region: 'eu-central-1' }
   function deploy({ references = 'strong', consumer = false, stacks = 2, nested = false }) {
     const app = createApp({ context: { '@aws-cdk/core:defaultCrossStackReferences': references } })
@@ -133,14 +136,14 @@ describe('the exports of the outbox', () => {
     return Object.keys(Template.fromStack(shop).findOutputs('*'))
   }
 
-  it('can be made for the alias of a key, whose ARN is not a reference', () => {
+  it('can be created when `encryptionKey` is a KMS alias, whose ARN is not a resource attribute', () => {
     const outputs = outputsBesideAnotherStack(
       (shop) => new TransactionalOutbox(shop, 'Outbox', { encryptionKey: new Key(shop, 'Key').addAlias('events') }),
     )
     expect(outputs).toHaveLength(3)
   })
 
-  it.each([false, true])('are not made for an outbox that has a condition (nested: %s)', (nested) => {
+  it.each([false, true])('are not created for an outbox with a CloudFormation condition (nested: %s)', (nested) => {
     const outputs = outputsBesideAnotherStack((shop) => {
       const condition = new CfnCondition(shop, 'IsOn', { expression: Fn.conditionEquals(Aws.REGION, 'us-east-1') })
       const inner = nested ? new NestedStack(shop, 'Events') : undefined
@@ -157,12 +160,12 @@ describe('the exports of the outbox', () => {
     expect(outputs).toEqual([])
   })
 
-  it('are not made with weak references, or for an app of one stack', () => {
+  it('are not created with weak cross-stack references, or in a single-stack app', () => {
     expect([deploy({ references: 'weak' }).exported, deploy({ stacks: 1 }).exported]).toEqual([[], []])
   })
 })
 
-describe('a table is protected only if its removal policy never deletes it', () => {
+describe('a table has deletion protection only if its removal policy always retains it', () => {
   type Change = (outbox: TransactionalOutbox) => void
   const { DESTROY, RETAIN_ON_UPDATE_OR_DELETE } = RemovalPolicy
   const [KEPT, DELETED] = ['Retain, protected', 'Delete']
@@ -214,7 +217,7 @@ describe('a table is protected only if its removal policy never deletes it', () 
     [RETAIN_ON_UPDATE_OR_DELETE, { deletionProtection: true }, 0],
     [RemovalPolicy.RETAIN, {}, 0],
     [DESTROY, {}, 0],
-  ])('synthesis warns of each table that is kept but not protected: %s, %j', (policy, props, count) => {
+  ])('synthesis warns only about retained tables that lack deletion protection: %s, %j', (policy, props, count) => {
     const stack = new Stack(createApp(), 'Shop')
     new TransactionalOutbox(stack, 'Outbox', props).addConsumer('Orders', { handler: someFunction(stack) })
     RemovalPolicies.of(stack).apply(policy)
@@ -230,22 +233,22 @@ describe('a producer and an OutboxConsumer in a nested stack', () => {
     outbox.addProducer(someFunction(producerStack, 'Producer'))
     const { queue } = new OutboxConsumer(consumerStack, 'Orders', { handler: someFunction(consumerStack), ...props })
     outbox.addRoute({ to: new SqsDestination(queue) })
-    // `fromStack` throws if resources depend on each other.
+    // `Template.fromStack` throws if the template has a dependency cycle.
     return environmentOf(Template.fromStack(outboxStack), 'OutboxRelay')['OUTBOX_ROUTES']
   }
   const parent = () => new Stack(createApp(), 'Shop')
 
-  it('work with the outbox of the parent', () => {
+  it('can use an outbox in the parent stack without a dependency cycle', () => {
     const shop = parent()
     expect(connect(shop, new NestedStack(shop, 'Inner'))).toMatch(/InnerNestedStack.*Outputs.*OrdersQueue/)
   })
 
-  it('are still reached by the name of their queue, if it has one', () => {
+  it('get a route that refers to the queue by name if `queueName` is set', () => {
     const shop = parent()
     expect(connect(shop, new NestedStack(shop, 'Inner'), { queueName: 'orders.fifo' })).toContain('/orders.fifo')
   })
 
-  it('need a name beside a nested outbox, or in another stack, because these cannot refer to each other', () => {
+  it('require `queueName` if the outbox is in a sibling nested stack or another top-level stack', () => {
     const [shop, other] = [parent(), parent()]
     expect(() => connect(new NestedStack(shop, 'Events'), new NestedStack(shop, 'Inner'))).toThrow('set queueName')
     const billing = new Stack(other.node.root, 'Billing')

@@ -7,7 +7,9 @@ import { createApp, someFunction } from '../../support/cdk.ts'
 
 type Props = { readonly outbox?: object; readonly consumer?: object; readonly route?: object }
 
-/** Returns the props that the warnings of CDK suggest. */
+/**
+ * Creates the constructs with the given props, and returns the prop names that their "Did you mean" warnings suggest.
+ */
 function suggestions(propsIn: (stack: Stack) => Props): readonly string[] {
   const warn = vi.spyOn(console, 'warn').mockReturnValue()
   onTestFinished(() => warn.mockRestore())
@@ -31,11 +33,11 @@ it.each<[string, (stack: Stack) => Props]>([
   ['source', () => ({ route: { sources: ['shop'] } })],
   ['topic', (stack) => ({ outbox: { alarms: { topics: [new Topic(stack, 'Topic')] } } })],
   ['oldestMessage', () => ({ consumer: { alarms: { oldestMessages: Duration.minutes(5) } } })],
-])('a mistyped %s gets a warning that fails a strict synthesis', (meant, props) => {
+])('a misspelling of the prop %s causes a CDK warning that suggests the correct name', (meant, props) => {
   expect(suggestions(props)).toEqual([meant])
 })
 
-it('other members get none, and neither does a similar name beside the right one', () => {
+it('does not warn about unrelated extra props, or about a similar name when the correct prop is also set', () => {
   const config = { stage: 'blue', region: 'eu-west-1' }
   const consumer = { ...config, handlers: [], type: 'a', types: ['a'] }
   expect(suggestions(() => ({ outbox: config, consumer, route: config }))).toEqual([])

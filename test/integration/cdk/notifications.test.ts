@@ -23,7 +23,7 @@ const policiesOf = (stack: Stack) =>
 const warnings = (stack: Stack, text: string) =>
   Annotations.fromStack(stack).findWarning('*', Match.stringLikeRegexp(text))
 
-it('a topic without a policy keeps its default policy', () => {
+it('adds no topic policy to an alarm topic that uses the default SNS policy', () => {
   expect(policiesOf(createShop().shop)).toEqual([])
 })
 
@@ -31,7 +31,7 @@ it.each<[string, TopicProps, (topic: ITopic) => unknown]>([
   ['enforceSSL', { enforceSSL: true }, () => {}],
   ['a later grant', {}, (topic) => topic.grantPublish(new ServicePrincipal('budgets.amazonaws.com'))],
   ['a policy of its own', {}, (topic) => new TopicPolicy(topic.stack, 'Own', { topics: [topic], enforceSSL: true })],
-])('alarms of this account may publish to a topic with %s, which keeps its statement', (_, props, later) => {
+])('allows CloudWatch to publish to a topic with %s, and keeps the existing policy statement', (_, props, later) => {
   const { shop, topic } = createShop(() => props)
   later(topic)
   const Condition = { StringEquals: { 'aws:SourceAccount': { Ref: 'AWS::AccountId' } } }
@@ -40,7 +40,7 @@ it.each<[string, TopicProps, (topic: ITopic) => unknown]>([
   ])
 })
 
-it('alarms may use the key of their topic', () => {
+it('allows CloudWatch to use the KMS key of the alarm topic', () => {
   const { shop } = createShop((stack) => ({ masterKey: new Key(stack, 'Key') }))
   const allowed = Match.objectLike({ Principal: CLOUDWATCH, Action: ['kms:Decrypt', 'kms:GenerateDataKey*'] })
   Template.fromStack(shop).hasResourceProperties('AWS::KMS::Key', {
@@ -49,12 +49,12 @@ it('alarms may use the key of their topic', () => {
   expect(warnings(shop, 'may not reach')).toEqual([])
 })
 
-it('a key that cannot be changed gives a warning', () => {
+it('warns if the alarm topic uses the AWS managed KMS key, whose policy cannot be changed', () => {
   const { shop } = createShop((stack) => ({ masterKey: Alias.fromAliasName(stack, 'Key', 'alias/aws/sns') }))
   expect(warnings(shop, 'alias/aws/sns never does')).not.toEqual([])
 })
 
-it('a consumer in another stack gets the topic of the outbox, or a warning if that would be a cycle', () => {
+it("a consumer in another stack inherits the outbox's alarm topic, or gets a warning if that would create a dependency cycle", () => {
   const { app, outbox } = createShop()
   const [added, writing, routed] = [new Stack(app, 'Added'), new Stack(app, 'Writing'), new Stack(app, 'Routed')]
   outbox.addConsumer('Added', { handler: someFunction(added) })

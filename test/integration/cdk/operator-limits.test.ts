@@ -9,7 +9,10 @@ import { createApp, type Resource, someFunction, statementsIn, textOf } from '..
 const env = { account: '111111111111', region: 'ap-southeast-2' }
 const FULL = Match.stringLikeRegexp('Divide the consumers among several roles')
 
-/** Without the flags of a new app, so that the CDK does not merge statements. */
+/**
+ * Creates an outbox with the given number of consumers. The app has no CDK feature flags, so the CDK does not merge IAM
+ * statements.
+ */
 function createShop(consumers: number, ownKeys = 0) {
   const stack = new Stack(createApp({ context: false }), 'Shop', { env })
   const outbox = new TransactionalOutbox(stack, 'Outbox', { alarms: false, dashboard: false })
@@ -25,7 +28,7 @@ function createShop(consumers: number, ownKeys = 0) {
   return { stack, operate }
 }
 
-/** The policies whose logical id begins like this. */
+/** Returns the inline and managed policies whose logical id starts with `id`. */
 function policiesOf(template: Template, id: string) {
   const of = (type: string) =>
     Object.entries(template.findResources(type)).flatMap(([name, policy]) =>
@@ -34,7 +37,10 @@ function policiesOf(template: Template, id: string) {
   return { inline: of('AWS::IAM::Policy'), managed: of('AWS::IAM::ManagedPolicy') }
 }
 
-/** A reference counts as 150 characters, as in the CDK's own estimate. */
+/**
+ * Estimates the deployed length of a policy document. Each `Ref` or `Fn::GetAtt` counts as 150 characters, as in the
+ * CDK's own estimate.
+ */
 function lengthOf({ Properties }: Resource): number {
   const deployed = (_: string, value: unknown): unknown => {
     const { Ref, 'Fn::GetAtt': attribute, 'Fn::Join': join } = Object(value)
@@ -75,7 +81,7 @@ describe('grantOperate for 25 consumers', () => {
     ['OtherTeam', 5120, 'Groups'],
     ['OnCall', 10_240, 'Roles'],
     ['Ann', 2048, 'Users'],
-  ])('stays within the limits of IAM, and leaves out nothing: %s', (id, inlineLimit, attachedTo) => {
+  ])("grants every permission without exceeding IAM's policy size limits: %s", (id, inlineLimit, attachedTo) => {
     const { template } = get()
     const { inline, managed } = policiesOf(template, id)
     expect(inline.map(lengthOf).reduce((sum, length) => sum + length)).toBeLessThan(inlineLimit)
@@ -91,19 +97,19 @@ describe('grantOperate for 25 consumers', () => {
   })
 })
 
-it('a small system uses up no managed policy of an imported role', () => {
+it('grantOperate for a single consumer attaches no managed policy to an imported role', () => {
   const { stack, operate } = createShop(1)
   operate(Role.fromRoleName(stack, 'OnCall', 'on-call'))
   expect(policiesOf(Template.fromStack(stack), 'OnCall').managed).toEqual([])
 })
 
-it('counts all imports of a role together, and warns if IAM has no room left', () => {
+it("warns when the grants to several imports of the same role together exceed IAM's policy limits", () => {
   const { stack, operate } = createShop(4)
   for (let n = 0; n < 7; n++) operate(Role.fromRoleName(stack, `OnCall${n}`, 'on-call'))
   Annotations.fromStack(stack).hasWarning('*', FULL)
 })
 
-it('a function with an imported role can operate its own consumer without a cycle', () => {
+it("grantOperate to the consumer's own function creates no dependency cycle if its role is imported", () => {
   const stack = new Stack(createApp(), 'Shop')
   const handler = someFunction(stack, 'Handler', { role: Role.fromRoleName(stack, 'Shared', 'shared') })
   new TransactionalOutbox(stack, 'Outbox').addConsumer('Orders', { handler }).grantOperate(handler)
@@ -112,7 +118,7 @@ it('a function with an imported role can operate its own consumer without a cycl
   )
 })
 
-it('keys that were imported by their alias are granted only under that alias', () => {
+it('permissions on a KMS key that was imported by alias have a condition on that alias', () => {
   const stack = new Stack(createApp(), 'Shop', { env })
   const outbox = new TransactionalOutbox(stack, 'Outbox', { alarms: false, dashboard: false })
   const team = new Group(stack, 'Team')

@@ -15,7 +15,10 @@ const withConsumer = (props: Partial<OutboxConsumerProps> = {}, timeout = Durati
 const queueOf = (of: Template, name = 'StockQueue') => resourceOf(of, 'AWS::SQS::Queue', name)
 const mappingOf = (of: Template) => resourceOf(of, 'AWS::Lambda::EventSourceMapping', 'StockMapping')
 const KEPT = { DeletionPolicy: 'Retain', UpdateReplacePolicy: 'Retain' }
-/** Kept, but not after a failed creation: the next one would need their names. */
+/**
+ * Retains a resource unless its creation is rolled back. A leftover resource would block its name for the next
+ * deployment.
+ */
 const KEPT_ONCE_CREATED = { DeletionPolicy: 'RetainExceptOnCreate', UpdateReplacePolicy: 'Retain' }
 
 let template: Template
@@ -36,7 +39,7 @@ describe('OutboxConsumer', () => {
     },
   )
 
-  it('hides messages for six times the timeout of the function, at least 30 minutes, and allows 1000 receives', () => {
+  it("sets the visibility timeout to six times the function's timeout, at least 30 minutes, and maxReceiveCount to 1000", () => {
     const { Properties } = queueOf(template)
     expect(Properties).toMatchObject({ VisibilityTimeout: 1800, RedrivePolicy: { maxReceiveCount: 1000 } })
     const { deadLetterTargetArn } = Properties['RedrivePolicy'] as { deadLetterTargetArn: unknown }
@@ -65,7 +68,7 @@ describe('OutboxConsumer', () => {
     expect(DependsOn).toContainEqual(expect.stringMatching(/^HandlerServiceRoleDefaultPolicy/))
   })
 
-  it('sets the environment of the function, and takes your settings', () => {
+  it("sets the function's environment variables, and applies custom retention, concurrency and batch size", () => {
     const queues = { QUEUE_URL: 'StockQueue', DEAD_LETTER_QUEUE_URL: 'StockDeadLetterQueue' }
     expect(environmentOf(template, 'Handler')).toEqual({ ...queues, LEDGER_TABLE: 'StockLedger' })
     const set = synthesise((stack) => {
@@ -77,7 +80,7 @@ describe('OutboxConsumer', () => {
     expect(mappingOf(set).Properties).toMatchObject({ BatchSize: 5, ScalingConfig: { MaximumConcurrency: 20 } })
   })
 
-  it('cannot set the environment of an alias, and warns you', () => {
+  it('warns that it cannot set environment variables on a Lambda alias', () => {
     const stack = new Stack(createApp(), 'Stack')
     const alias = someFunction(stack).addAlias('live') as IFunction
     const consumer = new OutboxConsumer(stack, 'Stock', { handler: alias })
@@ -85,23 +88,26 @@ describe('OutboxConsumer', () => {
     const warning = Match.stringLikeRegexp(`Set its environment variables yourself.*: ${names.join(', ')}`)
     Annotations.fromStack(stack).hasWarning('/Stack/Stock', warning)
     expect(Object.keys(consumer.environment)).toEqual(names)
-    // The timeout of the function is unknown here, so the longest possible one counts.
+    // An alias does not expose its function's timeout, so the construct assumes Lambda's maximum: 6 × 900 seconds.
     expect(queueOf(Template.fromStack(stack)).Properties['VisibilityTimeout']).toBe(5400)
   })
 
-  it.each([undefined, 1])('needs a separate process for each invocation: %j at the same time', (most) => {
-    const stack = new Stack(createApp(), 'Stack')
-    const handler = someFunction(stack)
-    new OutboxConsumer(stack, 'Stock', { handler })
-    const instances = { capacityProviderArn: 'arn', ...(most && { perExecutionEnvironmentMaxConcurrency: most }) }
-    const config = { lambdaManagedInstancesCapacityProviderConfig: instances }
-    Object.assign(handler.node.defaultChild as object, { capacityProviderConfig: config })
-    const synthesis = () => Annotations.fromStack(stack)
-    if (most === 1) synthesis().hasInfo('/Stack/Stock', Match.stringLikeRegexp('Managed Instances.*ctx.signal'))
-    else expect(synthesis).toThrow('Set perExecutionEnvironmentMaxConcurrency to 1')
-  })
+  it.each([undefined, 1])(
+    'accepts Lambda Managed Instances only if perExecutionEnvironmentMaxConcurrency is 1 (given: %j)',
+    (most) => {
+      const stack = new Stack(createApp(), 'Stack')
+      const handler = someFunction(stack)
+      new OutboxConsumer(stack, 'Stock', { handler })
+      const instances = { capacityProviderArn: 'arn', ...(most && { perExecutionEnvironmentMaxConcurrency: most }) }
+      const config = { lambdaManagedInstancesCapacityProviderConfig: instances }
+      Object.assign(handler.node.defaultChild as object, { capacityProviderConfig: config })
+      const synthesis = () => Annotations.fromStack(stack)
+      if (most === 1) synthesis().hasInfo('/Stack/Stock', Match.stringLikeRegexp('Managed Instances.*ctx.signal'))
+      else expect(synthesis).toThrow('Set perExecutionEnvironmentMaxConcurrency to 1')
+    },
+  )
 
-  // replaced-properties.json has the keys.
+  // The key schema is checked in upgrade-replaces-nothing.test.ts.
   it('creates a ledger table with a time to live, deletion protection and point-in-time recovery', () => {
     const ledger = resourceOf(template, 'AWS::DynamoDB::GlobalTable', 'StockLedger')
     const recovery = { PointInTimeRecoverySpecification: { PointInTimeRecoveryEnabled: true } }
@@ -116,7 +122,7 @@ describe('OutboxConsumer', () => {
     expect(ledger.Properties).not.toHaveProperty('StreamSpecification')
   })
 
-  it('says that the alarm counts other reads of a ledger that you give it, without failing --strict', () => {
+  it('prints an info message, not a warning, that other TransactGetItems calls on a user-supplied ledger count toward an alarm', () => {
     const stack = new Stack(createApp(), 'Stack')
     const ledgerTable = TableV2.fromTableName(stack, 'Shared', 'shared') as OutboxConsumerProps['ledgerTable'] & object
     new OutboxConsumer(stack, 'Given', { handler: someFunction(stack, 'A'), ledgerTable })
@@ -127,7 +133,7 @@ describe('OutboxConsumer', () => {
     annotations.hasNoWarning('*', about)
   })
 
-  it('keeps tables, queues and logs with SNAPSHOT, which none of them takes', () => {
+  it('retains tables, queues and log groups with RemovalPolicy.SNAPSHOT, which they do not support', () => {
     const template = synthesise((stack) => {
       const outbox = new TransactionalOutbox(stack, 'Outbox', { removalPolicy: RemovalPolicy.SNAPSHOT, verify: true })
       outbox.addConsumer('Orders', { handler: someFunction(stack) })
@@ -137,7 +143,7 @@ describe('OutboxConsumer', () => {
     expect(resourceOf(template, 'AWS::Logs::LogGroup', 'RelayLogs').DeletionPolicy).toBe('RetainExceptOnCreate')
   })
 
-  it('uses your own queues and ledger as they are', () => {
+  it('creates no queue or table when given existing queues and a ledger table', () => {
     const given = synthesise((stack) => {
       const queue = (name: string) => Queue.fromQueueArn(stack, name, `arn:aws:sqs:eu-west-1:111122223333:${name}.fifo`)
       const functionArn = 'arn:aws:lambda:eu-west-1:111122223333:function:handler'

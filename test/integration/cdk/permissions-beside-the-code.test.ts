@@ -19,7 +19,7 @@ afterAll(() => vi.restoreAllMocks().unstubAllEnvs())
 
 const each = (actions: string, resource: string) => actions.split(' ').map((action) => `${action} on ${resource}`)
 
-/** What Lambda itself does with the role of a function, to read its event sources. */
+/** Returns the permissions that Lambda needs in a function's role to poll that function's event sources. */
 function polling(name: string): readonly string[] {
   const mappings = Object.values(resourcesOf(template, 'AWS::Lambda::EventSourceMapping'))
   return mappings
@@ -37,7 +37,7 @@ function polling(name: string): readonly string[] {
 
 const logging = (name: string) => each('logs:CreateLogStream logs:PutLogEvents', `${name}Logs`)
 
-/** The commands of the AWS CLI that alarms tell an operator to type. */
+/** Returns the permissions needed to run the AWS CLI commands that the alarm descriptions suggest. */
 function followingAlarms(): readonly string[] {
   const alarms = Object.values(resourcesOf(template, 'AWS::CloudWatch::Alarm'))
   const text = alarms.map(({ Properties }) => textOf(Properties['AlarmDescription'])).join('\n')
@@ -58,26 +58,27 @@ it.each<[string, readonly string[]]>([
   ['Reader', []],
   ['HandlerServiceRole', polling('Handler')],
   ['OutboxSweeperRole', logging('OutboxSweeper')],
-  // Relay and sweeper share their grant on the table, but only the sweeper reads the index.
+  // The relay never queries the index. It has this permission because it shares its table grant with the sweeper.
   [
     'OutboxRelayRole',
     ['dynamodb:Query on OutboxTable/index/pending', ...logging('OutboxRelay'), ...polling('OutboxRelay')],
   ],
-  // No alarm names the mappings of the relay's queues, but an operator may read what `doctor --fix` changes.
+  // The operator may also read the event source mappings of the relay's queues. No alarm suggests that command, but
+  // `doctor --fix` changes those mappings.
   [
     'Operator',
     [
       ...followingAlarms(),
-      // docs/operate/runbook.md asks for the account's concurrency.
+      // docs/operate/runbook.md tells the operator to check the account's Lambda concurrency limit.
       'lambda:GetAccountSettings on *',
       ...['HandOvers', 'WakeUps'].map((id) => `lambda:GetEventSourceMapping on OutboxRelay${id}Mapping`),
     ],
   ],
-])('%s has the permissions for its requests, and no others', (role, besides) => {
+])('%s is granted exactly the permissions that its AWS requests need', (role, besides) => {
   expect(grantedTo(template, role)).toEqual([...new Set([...(needed.get(role) ?? []), ...besides])].sort())
 })
 
-it('who receives from an encrypted queue may decrypt, and who sends may also create a data key', () => {
+it('grants kms:Decrypt to receive from an encrypted queue, and also kms:GenerateDataKey to send to it', () => {
   const withKeys = synthesise((stack) => {
     const queueWith = (key: string) => new Queue(stack, `${key}Queue`, { encryptionMasterKey: new Key(stack, key) })
     const props = { handler: someFunction(stack), queue: queueWith('Live'), deadLetterQueue: queueWith('Dead') }

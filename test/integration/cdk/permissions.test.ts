@@ -32,7 +32,7 @@ const READING = 'dynamodb:BatchGetItem, dynamodb:DescribeTable, dynamodb:GetItem
 const CONSUME = 'sqs:ChangeMessageVisibility, sqs:DeleteMessage, sqs:GetQueueAttributes, sqs:ReceiveMessage'
 
 describe('permissions', () => {
-  it('relay and sweeper can read and mark rows, send events and write logs, and only the relay can read the stream', () => {
+  it('the relay and the sweeper can read and update rows, send events and write logs, but only the relay can read the stream', () => {
     const stream = [
       'Allow dynamodb:DescribeStream, dynamodb:GetRecords, dynamodb:GetShardIterator on OutboxTable.StreamArn',
       'Allow dynamodb:ListStreams on OutboxTable.Arn/stream/*',
@@ -47,14 +47,14 @@ describe('permissions', () => {
     )
   })
 
-  it('only the schedule of this account starts the sweeper', () => {
+  it("the schedule's role can only invoke the sweeper, and only EventBridge Scheduler in this account can assume it", () => {
     expect(may('OutboxSweeperScheduleRole')).toEqual(['Allow lambda:InvokeFunction on OutboxSweeper.Arn'])
     const Condition = { StringEquals: { 'aws:SourceAccount': { Ref: 'AWS::AccountId' } } }
     const Statement = [{ Principal: { Service: 'scheduler.amazonaws.com' }, Condition }]
     template.hasResourceProperties('AWS::IAM::Role', { AssumeRolePolicyDocument: { Statement } })
   })
 
-  it('a consumer uses its queues and its ledger, and the outbox only if it emits events', () => {
+  it('a consumer can access its queues and ledger, and the outbox table only if it emits events', () => {
     expect(may('OrdersHandlerServiceRole')).toEqual([
       `Allow ${LEDGER} on OutboxOrdersLedger.Arn`,
       'Allow dynamodb:ConditionCheckItem, dynamodb:GetItem, dynamodb:PutItem, dynamodb:Query, dynamodb:UpdateItem on OutboxTable.Arn',
@@ -68,7 +68,7 @@ describe('permissions', () => {
     ])
   })
 
-  it('writers, readers and senders get the permissions of their grant', () => {
+  it('grantEnqueue, grantRead and grantSend each grant exactly the expected actions', () => {
     expect(may('Writer')).toEqual([
       'Allow dynamodb:ConditionCheckItem, dynamodb:GetItem, dynamodb:PutItem, dynamodb:Query, dynamodb:UpdateItem on OutboxTable.Arn',
     ])
@@ -79,7 +79,7 @@ describe('permissions', () => {
     expect(may('Sender')).toEqual(['Allow sqs:SendMessage on OutboxOrdersQueue.Arn'])
   })
 
-  it('no permission has a wildcard, except for listing the streams of the table, as AWS documents it', () => {
+  it('no policy contains a wildcard, except in the resource of dynamodb:ListStreams', () => {
     const statements = Object.values(resourcesOf(template, 'AWS::IAM::Policy')).flatMap(statementsIn)
     expect(statements.flatMap(({ Action }) => Action).filter((action) => action.includes('*'))).toEqual([])
     const wild = statements.filter(({ Resource }) => JSON.stringify(Resource).includes('*'))

@@ -16,7 +16,10 @@ import { asRole, recordRequests } from './record-requests.ts'
 
 const EVENT = { source: 'shop', type: 'order.placed', data: {} }
 
-/** Runs the code of each role of `synthesizeRoles` on local engines. Returns the permissions that each one needed. */
+/**
+ * Runs the code that uses each IAM role from `synthesizeRoles` against local emulators. Returns, by role, the
+ * permissions that its requests needed.
+ */
 export async function playRoles(aws: LocalAws): Promise<ReadonlyMap<string, ReadonlySet<string>>> {
   const world = await createWorld(aws)
   await deliverEvents(world)
@@ -104,7 +107,9 @@ async function deliverEvents({ aws, queue, deadLetterQueueUrl, hints }: World): 
   const soon = (key: string) => ({ ...EVENT, key, deliverAt: new Date(Date.now() + 45_000) })
   const busyGroup = (group: string) => Array.from({ length: 30 }, () => ({ ...EVENT, group }))
 
-  // At midnight, a writer also checks a number of the other day. These events are old enough for the sweeper.
+  // Writes with the clock set to yesterday's midnight. Near midnight, a producer adds a `ConditionCheck` on the
+  // adjacent day's sequence number, which needs another permission. The events are also old enough for the sweeper to
+  // send.
   const midnight = new Date().setUTCHours(-24, 0, 0, 0)
   await writerAt(midnight).transact({ events: [EVENT, ...busyGroup('old'), soon('swept')] })
   await createSweeper(sendingAs('OutboxSweeperRole'))()
@@ -112,9 +117,10 @@ async function deliverEvents({ aws, queue, deadLetterQueueUrl, hints }: World): 
   const writer = writerAt(Date.now())
   const dying = ['a', 'b', 'c'].map((key) => ({ ...EVENT, type: 'dies', key, group: key }))
   await writer.transact({ events: [...dying, ...busyGroup('busy'), { ...EVENT, type: 'refused' }, soon('timer')] })
-  // The relay must ask whether the numbers in between exist.
+  // A gap in the sequence numbers makes the relay check whether the rows in between exist.
   for (const sequence of [1, 5]) await writer.transact({ events: [{ ...EVENT, group: 'gap', sequence }] })
-  // A transaction whose outcome only its rows can tell.
+  // This error leaves the transaction's outcome unknown, so the producer has to read its rows to see whether they were
+  // written.
   const send = () => Promise.reject(awsError('IdempotentParameterMismatchException'))
   await expect(writer.transact({ events: [EVENT], send })).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
 
@@ -150,7 +156,7 @@ async function operate({ aws, queue, deadLetterQueueUrl, command }: World): Prom
   command.role = 'Reader'
   for (const line of looks) await type(`${line} --outbox-table ${aws.outboxTable}`)
 
-  // Work for `doctor --fix`.
+  // Misconfigures the tables' TTL and the DLQ's retention, so that `doctor --fix` has something to repair.
   const TimeToLiveSpecification = { Enabled: false, AttributeName: 'expires' }
   for (const TableName of [aws.outboxTable, aws.ledgerTable])
     await aws.dynamo.send(new UpdateTimeToLiveCommand({ TableName, TimeToLiveSpecification }))

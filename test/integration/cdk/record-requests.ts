@@ -21,12 +21,15 @@ const CLIENTS = {
 type Sender = { role?: string; send: (command: { input: object }, ...more: unknown[]) => Promise<unknown> }
 type Answers = Readonly<Record<string, (input: Record<string, string>) => object>>
 
-/** Marks a client. All others belong to the command, which creates its own. */
+/**
+ * Tags an SDK client with the IAM role that its requests are recorded under. Untagged clients are attributed to the
+ * CLI, which creates its own clients.
+ */
 export const asRole = <Client extends object>(role: string, client: Client): Client => Object.assign(client, { role })
 
 /**
- * Notes the permissions that each role needs for its requests, until `vi.restoreAllMocks()`. `answers` stands in for the
- * services that have no local engine.
+ * Spies on the SDK clients and records the permissions that each role's requests need, until `vi.restoreAllMocks()` is
+ * called. `answers` supplies the responses of services that have no local emulator.
  */
 export function recordRequests(idOf: (name: string) => string, answers: Answers) {
   const needed = new Map<string, Set<string>>()

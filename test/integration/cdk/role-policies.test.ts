@@ -11,7 +11,10 @@ import { createApp, type Resource, someFunction } from '../../support/cdk.ts'
 const env = { account: '111111111111', region: 'ap-southeast-2' }
 const PSEUDO: Record<string, string> = { 'AWS::Partition': 'aws', 'AWS::URLSuffix': 'amazonaws.com' }
 
-/** A policy as IAM gets it, with the names that CloudFormation generates. */
+/**
+ * Returns a policy document as IAM would receive it, with references replaced by names like those that CloudFormation
+ * generates.
+ */
 function deployed(stackName: string, document: unknown): string {
   return JSON.stringify(document, function text(_: string, value: unknown): unknown {
     const { Ref, 'Fn::GetAtt': attribute, 'Fn::Join': join, ...others } = Object(value)
@@ -25,7 +28,7 @@ function deployed(stackName: string, document: unknown): string {
 }
 
 type Plan = {
-  /** So many consumers have a stack of their own, and so many are in that of the outbox. */
+  /** The number of consumers that have their own stack. `near` is the number of consumers in the outbox's stack. */
   readonly apart?: number
   readonly near?: number
   readonly keys?: 'own' | 'shared'
@@ -80,7 +83,7 @@ it.each(
     { apart: 25, role: 'created' },
     { near: 25, role: 'imported', keys: 'shared' },
   ]),
-)('the role of the verifier fits the limits of IAM with %j', (plan) => {
+)("the verifier's role stays within IAM's policy limits with %j", (plan) => {
   const { names, inline, managed, warnings } = synthesize(plan)
   expect(warnings).toEqual([])
   expect(inline.length).toBeLessThanOrEqual(10_240)
@@ -90,20 +93,20 @@ it.each(
   if (plan.keys === 'own') expect(`${inline}${managed}`.match(/:key\//g)).toHaveLength(names.length)
 })
 
-it('keeps room in the inline policies for a new consumer whose stack is deployed first', () => {
+it("leaves space in the verifier's inline policies for a new consumer whose stack is deployed before the outbox's", () => {
   const { estimated, managed } = synthesize({ apart: 23 })
   expect(managed).not.toEqual([])
   expect(estimated).toBeLessThanOrEqual(10_240 - 600)
 })
 
-it('warns past these limits, and gives an immutable role no policy', () => {
+it('warns if a role needs more than 10 managed policies, and attaches no policy to an immutable role', () => {
   const crowded = synthesize({ apart: 22, keys: 'own', role: 'imported' })
   expect(crowded.managed.length).toBeGreaterThan(10)
   expect(crowded.warnings).toEqual([expect.stringMatching(/needs \d+ managed policies.*Raise that quota/)])
   expect(synthesize({ apart: 1, near: 1, role: 'immutable' })).toMatchObject({ inline: '', managed: [], warnings: [] })
 })
 
-it('warns of a shared role whose own statements fill it, in whatever form they are', () => {
+it("warns if a user's statements exceed a shared role's inline policy limit, even if they contain intrinsic functions", () => {
   const app = createApp()
   const stack = new Stack(app, 'shop', { env })
   Object.assign(new Construct(stack, 'Other'), { document: 'terms.pdf', roles: { admin: 'root' } })

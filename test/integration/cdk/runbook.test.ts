@@ -18,7 +18,7 @@ it('docs/operate/runbook.md has one entry for each alarm of the constructs', () 
     outbox.addConsumer('Orders', { handler: someFunction(stack), consumerName: 'orders', fifo: false })
   })
   const alarms = Object.keys(resourcesOf(template, 'AWS::CloudWatch::Alarm')).map((id) => id.replace(/^.*Alarms/, ''))
-  // A title names one alarm, or several with a comma between them.
+  // A runbook heading is one alarm name, or a comma-separated list of alarm names.
   const titles = entries.flatMap(([title]) => title.split(', '))
   expect(titles.toSorted()).toEqual(alarms.toSorted())
 })

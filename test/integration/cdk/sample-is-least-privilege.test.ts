@@ -15,19 +15,20 @@ import { gapsOf } from '../../support/gaps.ts'
 let app: App
 let template: Template
 beforeAll(() => {
-  // The deployment test bundles the functions of the sample. With `MODEL_RUNS=1`, CloudFormation's own rules check the template.
+  // Skips bundling, which the deployment test covers. With `MODEL_RUNS=1`, the template is also validated against
+  // CloudFormation's rules.
   app = createApp({ context: { 'aws:cdk:bundling-stacks': [] }, validate: TRIES_ALL })
   template = Template.fromStack(new ShopStack(app, 'Sample'))
 })
 
-it('synthesis finds nothing in the sample that would fail when deployed', () => {
+it('synthesis reports no misconfiguration in the sample app', () => {
   expect(gapsOf(app)).toEqual([])
 })
 
 describe('the AwsSolutions checks of cdk-nag', () => {
   const violationsOf = (of: App) => new AwsSolutionsChecks(of).validateScope(of).violations
 
-  it('find nothing in the sample, except for findings that are acknowledged with their reason', () => {
+  it('report no violations in the sample app, apart from those acknowledged with a reason', () => {
     expect(violationsOf(app)).toEqual([])
     const metadata = app.node.findAll().flatMap(({ node }) => node.metadata)
     const acknowledged = metadata.filter(({ type }) => type === Validations.ACKNOWLEDGED_RULES_METADATA_KEY)
@@ -38,7 +39,7 @@ describe('the AwsSolutions checks of cdk-nag', () => {
   })
 
   it.each([{ account: '111111111111', region: 'eu-west-1' }, {}])(
-    'find nothing in an outbox with an imported table: %j',
+    'report no violations for an outbox with an imported table: %j',
     (env) => {
       const other = createApp()
       const stack = new Stack(other, 'Stack', { env })
@@ -51,7 +52,7 @@ describe('the AwsSolutions checks of cdk-nag', () => {
     },
   )
 
-  it('find nothing in an outbox with a network and traces', () => {
+  it('report no violations for an outbox with a VPC and X-Ray tracing', () => {
     const other = createApp()
     const stack = new Stack(other, 'Stack')
     const vpc = Vpc.fromVpcAttributes(stack, 'Vpc', { vpcId: 'v', availabilityZones: ['a'], privateSubnetIds: ['s'] })
@@ -61,7 +62,7 @@ describe('the AwsSolutions checks of cdk-nag', () => {
     expect(violationsOf(other)).toEqual([])
   })
 
-  it('find a queue without TLS and dead letters', () => {
+  it('do report a plain queue that has no DLQ and does not enforce TLS', () => {
     const bare = createApp()
     new Queue(new Stack(bare, 'Stack'), 'Queue')
     const rules = violationsOf(bare).map(({ ruleName }) => ruleName)

@@ -16,7 +16,7 @@ function createStacks() {
   return { app, shop, shipping, outbox: new TransactionalOutbox(shop, 'Outbox') }
 }
 
-it('a consumer in another stack can write events, have its own key, and be shown and operated', () => {
+it('a consumer in another stack supports `emitsEvents`, its own KMS key, a dashboard and grantOperate', () => {
   const { shop, shipping, outbox } = createStacks()
   const [handler, encryptionKey] = [someFunction(shipping, 'Parcels'), new Key(shipping, 'Key')]
   const consumer = outbox.addConsumer('Parcels', {
@@ -32,7 +32,7 @@ it('a consumer in another stack can write events, have its own key, and be shown
   const [there, here] = [Template.fromStack(shop), Template.fromStack(shipping)]
   expect(shop.dependencies).toEqual([])
   const { QueueName } = resourceOf(here, 'AWS::SQS::Queue', 'ParcelsQueue').Properties
-  // Another name would replace deployed queues.
+  // The generated name must never change, or CloudFormation would replace queues that are already deployed.
   expect(QueueName).toBe('Shipping-Parcels-95f278bd.fifo')
   expect(relayMay(there).join()).toContain(`arn:aws:sqs:eu-central-1:111111111111:${QueueName}`)
   expect(environmentOf(there, 'OutboxRelay')['OUTBOX_ROUTES']).toContain(`/111111111111/${QueueName}"`)
@@ -46,7 +46,7 @@ it('a consumer in another stack can write events, have its own key, and be shown
   here.resourceCountIs('AWS::CloudWatch::Dashboard', 1)
 })
 
-it('two services with an outbox each can handle the events of each other', () => {
+it("two stacks that each have an outbox can consume each other's events without depending on each other", () => {
   const { app, shop, shipping, outbox } = createStacks()
   const other = new TransactionalOutbox(shipping, 'Outbox')
   const [ship, close] = [someFunction(shipping), someFunction(shop)]
@@ -58,7 +58,7 @@ it('two services with an outbox each can handle the events of each other', () =>
   expect([shop.dependencies, shipping.dependencies]).toEqual([[], []])
 })
 
-it('says what to do instead of a dependency cycle, or of a function in another account', () => {
+it('throws an error that explains the fix for a circular stack dependency, or for a function in another account', () => {
   const { app, shipping, outbox } = createStacks()
   const { queue } = new OutboxConsumer(shipping, 'Consumer', { handler: someFunction(shipping), outbox })
   expect(() => outbox.addRoute({ to: new SqsDestination(queue) })).toThrow(/addConsumer, or set queueName/)

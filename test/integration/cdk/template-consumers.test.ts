@@ -41,7 +41,7 @@ async function write(args: readonly string[], out?: string) {
   const ran = await runCommand(['template', ...args, '--out', target, '--yes'])
   expect(ran.code, ran.err).toBe(0)
   const template = JSON.parse(await readFile(join(target, 'template.json'), 'utf8'))
-  // This throws for a cycle.
+  // `Template.fromJSON` throws if the template has a dependency cycle.
   Template.fromJSON(template)
   const resources: Resources = template.Resources
   const named = JSON.stringify(template).match(/(?<="Ref":"|"Fn::GetAtt":\[")[\w]+(?=")/g) ?? []
@@ -49,7 +49,7 @@ async function write(args: readonly string[], out?: string) {
   return { ...ran, target, resources, outputs: template.Outputs as Record<string, object> }
 }
 
-it('writes the whole part of a consumer for each file, with the routes of its handlers', async () => {
+it('generates a full set of consumer resources for each input file, with routes derived from its handlers', async () => {
   const { resources, outputs, err } = await write(SERVICES)
   expect(deployedRoutes(resources)).toEqual([
     { type: ['order.placed'], to: ['Payment'] },
@@ -86,7 +86,7 @@ it('writes the whole part of a consumer for each file, with the routes of its ha
   expect(err).toMatch(/only from S3.*\n.*payment\.zip, .*shipping\.zip, .*mail\.zip\n$/)
 })
 
-it('25 consumers with 10 types get a layer, and operator policies that IAM accepts', async () => {
+it("for 25 consumers with 10 types each, puts the routes in a Lambda layer and keeps the operator policies within IAM's limits", async () => {
   const typesOf = (n: number): string[] =>
     upTo(10)
       .map((t) => `team-${n}.event-${t}`)
@@ -108,7 +108,7 @@ it('25 consumers with 10 types get a layer, and operator policies that IAM accep
 
   const policies = Object.entries(resources).flatMap(([id, one]) => (id.startsWith('OperatorPolicy') ? [one] : []))
   expect(Object.keys(outputs).filter((key) => key.startsWith('OperatorPolicy'))).toHaveLength(policies.length)
-  // A role takes ten managed policies by default.
+  // IAM's default quota is ten managed policies per role.
   expect(policies.length).toBeLessThanOrEqual(10)
   const generated = (id: string): string => `shop-outbox-production-${id}-ABCDEFGHIJKL`
   const arnOf = (arn: unknown): string =>
@@ -123,7 +123,7 @@ it('25 consumers with 10 types get a layer, and operator policies that IAM accep
   for (const n of upTo(25)) expect(texts.join()).toContain(`OutboxTeam${n}Ledger`)
 })
 
-it('a second consumer can join a deployed template, whose consumer keeps its queue and ledger', async () => {
+it("--keep preserves the existing consumer's queue and ledger when a second consumer is added to the template", async () => {
   const { target, resources: before } = await write([])
   const files = [
     await source('payment.mjs', `export default ${options('payment')}`),
@@ -166,12 +166,12 @@ it('ends even if the file has started a process that keeps its standard error op
   expect(deployedRoutes((await write([file])).resources)).toEqual([{ type: ['a'], to: ['Mail'] }])
 })
 
-it('names the path if it cannot write there', async () => {
+it('reports the output path in the error if it is not writable', async () => {
   const { err } = await runCommand(['template', '--out', await source('not-a-folder', '')])
   expect(err).toMatch(/EEXIST.*not-a-folder.*Check this path/)
 })
 
-it('says what would fail when deployed, and nothing once its lines are followed', async () => {
+it('warns about misconfigured consumers, and stops warning once the suggested fixes are applied', async () => {
   const linesOf = async (file: string, limits: readonly string[], more: object) => {
     const [mail, news] = limits.map((name) => ({ name: 'send', types: ['a'], rateLimit: { name } }))
     const code = `export const mail = ${options('mail', [], { handlers: [{ ...mail, emits: ['sent'] }], ledger: {}, ...more })}
@@ -186,7 +186,7 @@ it('says what would fail when deployed, and nothing once its lines are followed'
   expect(await linesOf('sound.mjs', ['mail', 'news'], { outbox: {}, ignore: ['sent'] })).toEqual([])
 })
 
-it('reads CommonJS, ignored types and decodeFirst, warns of patterns, and gives a file no credentials', async () => {
+it('loads CommonJS and ESM files without AWS credentials, honors `ignore` and `decodeFirst`, and warns about wildcard types', async () => {
   vi.stubEnv('AWS_SECRET_ACCESS_KEY', 'test')
   const files = [
     await source('old.cjs', `module.exports = { old: ${options('relay', ['parcel.*'], { ignore: ['b'] })} }`),
@@ -241,7 +241,7 @@ it.each<[string, string | Buffer | undefined, string, ...string[]]>([
       .join('\n'),
     'SSM allows 4096',
   ],
-])('refuses %s, and writes nothing', async (title, code, message, ...flags) => {
+])('rejects %s, and writes no files', async (title, code, message, ...flags) => {
   const name = `${title.replace(/\W/g, '')}.mjs`
   const [file, out] = [code === undefined ? name : await source(name, code), join(folder, 'refused')]
   const ran = await runCommand(['template', file, '--out', out, ...flags])
@@ -249,7 +249,7 @@ it.each<[string, string | Buffer | undefined, string, ...string[]]>([
   expect(existsSync(out)).toBe(false)
 })
 
-it('with --own-functions, has outputs instead of functions, and keeps every table and queue', async () => {
+it('--own-functions replaces the consumer functions with stack outputs, and keeps every table and queue', async () => {
   const declare = (name: string) => source(`${name}.mjs`, `export default ${options(name)}`)
   const files = await Promise.all(['shipping', 'mail', 'writer'].map(declare))
   const { target, resources: before } = await write(files)
@@ -279,7 +279,7 @@ it('with --own-functions, has outputs instead of functions, and keeps every tabl
   expect((await write(files, target)).err).toContain('add --own-functions')
 })
 
-it('with --own-functions and --verify, each consumer gets only its own queue and ledger, whatever its name', async () => {
+it('with --own-functions and --verify, a consumer\'s policy covers only its own queues and ledger, even if it is named "operator" or "outbox"', async () => {
   const names = ['operator', 'outbox', 'verifier', ...upTo(22).map((n) => `team${n}`)]
   const file = await source('own.mjs', names.map((name, n) => `export const c${n} = ${options(name)}`).join('\n'))
   const { resources, outputs } = await write([file, '--own-functions', '--verify', '--keep', 'verifier'])
@@ -295,7 +295,7 @@ it('with --own-functions and --verify, each consumer gets only its own queue and
   expect(JSON.stringify(AlarmDescription)).toMatch(/dynamodb-outbox status.*; dynamodb-outbox doctor/)
 })
 
-it('--json has a hash that changes only with the files, and a time limit beyond the function is named', async () => {
+it("prints a stable content hash with --json, and warns if a handler's timeout is not shorter than its function's", async () => {
   const slow = JSON.stringify({ name: 'slow', handlers: [{ name: 'all', types: ['a'], timeoutSeconds: 30 }] })
   const file = await source('slow.mjs', `export default ${slow}`)
   const runs = []
@@ -309,7 +309,7 @@ it('--json has a hash that changes only with the files, and a time limit beyond 
   expect(parameterOf(resources, 'OutboxSlow')).toMatchObject({ timeLimit: { handler: 'slow/all', seconds: 30 } })
 })
 
-it('with --verify, has a verifier that may read each ledger, and warns if a later template lacks it', async () => {
+it('--verify adds a verifier that can read every ledger, and regenerating without the flag prints a warning', async () => {
   const file = await source('two.mjs', `export const a = ${options('payment')}, b = ${options('mail')}`)
   const { resources, target } = await write([file, '--verify'])
   const policy = JSON.stringify(resourceNamed(resources, 'OutboxVerifierRoleDefaultPolicy'))

@@ -24,7 +24,7 @@ it('`template` writes a template and the code of its functions, and replaces the
   const written = { code: 0, out: `${files.join('\n')}\n`, err: '' }
   expect(await runCommand(['template', '--out', out])).toEqual(written)
   const template = await readFile(join(out, 'template.json'), 'utf8')
-  // CloudFormation takes no more without a bucket.
+  // CloudFormation accepts a template larger than 51,200 bytes only from S3.
   expect(template.length).toBeLessThan(51_200)
   const { Parameters, Outputs } = JSON.parse(template)
   expect(Object.keys(Parameters)).toEqual(['CodeBucket', 'CodeFolder'])
@@ -39,7 +39,7 @@ it('`template` writes a template and the code of its functions, and replaces the
   expect(await runCommand(['template', '--out', out, '--yes'])).toEqual(written)
 })
 
-it('the manual describes all variables of the functions, and its routes are valid', async () => {
+it('the documentation lists every environment variable of the functions, and its example routes are valid', async () => {
   const rules = await readFile('docs/reference/deployment.md', 'utf8')
   for (const variable of Object.values(VARIABLES)) expect(rules).toContain(`\`${variable}\``)
   const OUTBOX_ROUTES = JSON.stringify((await readJson('docs/guides/without-cdk.md'))[0])

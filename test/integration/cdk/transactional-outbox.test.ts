@@ -28,7 +28,7 @@ function filterOf(of: Template): unknown {
 }
 
 describe('TransactionalOutbox', () => {
-  // replaced-properties.json has the keys, the index and the stream.
+  // The key schema, index and stream are checked in upgrade-replaces-nothing.test.ts.
   it('creates a table with a time to live, deletion protection and point-in-time recovery', () => {
     const table = resourceOf(template, 'AWS::DynamoDB::GlobalTable', 'OutboxTable')
     const recovery = { PointInTimeRecoverySpecification: { PointInTimeRecoveryEnabled: true } }
@@ -62,7 +62,7 @@ describe('TransactionalOutbox', () => {
     })
   })
 
-  it('takes your settings for relay and sweeper', () => {
+  it('applies custom memory, tracing, log level and concurrency settings to the relay and the sweeper', () => {
     const set = synthesise((stack) => {
       const settings = { memorySize: 1024, tracing: Tracing.ACTIVE, logLevel: 'WARN', reservedConcurrency: 20 } as const
       const outbox = new TransactionalOutbox(stack, 'Outbox', { ...settings, maxBatchingWindow: Duration.seconds(5) })
@@ -110,7 +110,8 @@ describe('TransactionalOutbox', () => {
   it('deletes table, queues, ledger and logs with the stack if you set `removalPolicy`', () => {
     const thrownAway = synthesise((stack) => {
       const outbox = new TransactionalOutbox(stack, 'Outbox', { removalPolicy: RemovalPolicy.DESTROY })
-      // Without `exactOptionalPropertyTypes`, an app may pass undefined. It does not overrule the outbox.
+      // Without `exactOptionalPropertyTypes`, an app can pass an explicit `undefined`. That must not override the
+      // removal policy inherited from the outbox.
       const nothing = { removalPolicy: undefined } as object
       outbox.addConsumer('Orders', { handler: someFunction(stack), ...nothing })
     })
@@ -123,7 +124,7 @@ describe('TransactionalOutbox', () => {
       expect(Properties['Replicas']).toMatchObject([{ DeletionProtectionEnabled: false }])
   })
 
-  it('passes your settings to the functions and the filter', () => {
+  it('applies `takeOverRegions`, `keepRelayed` and `logRetention` to the stream filter, functions and log groups', () => {
     const build: Parameters<typeof synthesise>[0] = (stack) => {
       const queue = new Queue(stack, 'Queue', { fifo: true })
       new TransactionalOutbox(stack, 'Outbox', {

@@ -62,15 +62,15 @@ const CONSUMER: ConsumerFacts = {
   elsewhere: [],
 }
 
-it('settings that work together break no rule', () => {
+it('valid settings pass every validation rule', () => {
   expect(brokenRules(OUTBOX, OUTBOX_RULES)).toEqual([])
   expect(brokenRules(ROUTES, ROUTES_RULES)).toEqual([])
   for (const facts of [{}, { ledgerDays: 28, maxConcurrency: 2 }, { visibilitySeconds: 150 }])
     expect(brokenRules({ ...CONSUMER, ...facts }, CONSUMER_RULES)).toEqual([])
 })
 
-/** Each breaks one rule. Its message says what to do. */
-describe('settings that cannot work are refused', () => {
+/** Each case violates exactly one validation rule, whose error message must explain the fix. */
+describe('invalid settings are rejected', () => {
   it.each<[string, Partial<OutboxFacts>, RegExp]>([
     ['a table without its stream', { tableGiven: true }, /Import the table with `TableV2.fromTableAttributes/],
     ['a key without a Region', { keyGiven: true, region: undefined }, /Set `env: \{ region \}` on the stack.*`table`/],
@@ -127,8 +127,11 @@ const ENV = { account: '111111111111', region: 'eu-west-1' }
 const newStack = (env = {}) => new Stack(createApp(), 'Stack', { env })
 const newQueue = (stack: Stack, id: string) => new Queue(stack, id, { fifo: true })
 
-/** These show that the constructs check the rules with the right facts. */
-describe('OutboxConsumer refuses', () => {
+/**
+ * The tests above call the validation rules directly. These tests check that the constructs pass the right values to
+ * those rules.
+ */
+describe('OutboxConsumer rejects', () => {
   const construct = (props: Partial<OutboxConsumerProps>, stack = newStack()) => {
     new OutboxConsumer(stack, 'Stock', { handler: someFunction(stack), ...props })
   }
@@ -149,11 +152,15 @@ describe('OutboxConsumer refuses', () => {
     expect(() => construct(props(stack), stack)).toThrow(refused)
   })
 
-  it('a ledger that forgets events before both queues do', proves('ledger-retention'), () => {
-    const short = { ledgerRetention: Duration.days(27) }
-    expect(() => construct(short)).toThrow(/is 27 days, but .* for 28 days/)
-    construct({ ledgerRetention: Duration.days(18), retentionPeriod: Duration.days(4) })
-  })
+  it(
+    'a ledger retention that is shorter than the retention of the queue and the DLQ combined',
+    proves('ledger-retention'),
+    () => {
+      const short = { ledgerRetention: Duration.days(27) }
+      expect(() => construct(short)).toThrow(/is 27 days, but .* for 28 days/)
+      construct({ ledgerRetention: Duration.days(18), retentionPeriod: Duration.days(4) })
+    },
+  )
 
   it('a function that serves another consumer', () => {
     const stack = newStack()
@@ -184,19 +191,19 @@ describe('OutboxConsumer refuses', () => {
   })
 })
 
-describe('TransactionalOutbox refuses', () => {
-  /** What is wrong with its routes, which is checked when the app is synthesized. */
+describe('TransactionalOutbox rejects', () => {
+  /** Creates an outbox with these routes, and returns the validation errors that synthesis would report. */
   const problemsOf = (stack: Stack, ...routes: readonly OutboxRoute[]) =>
     new TransactionalOutbox(stack, 'Outbox', { routes }).node.validate()
 
-  it('an imported table without its stream, or with a name', () => {
+  it('an imported table that has no stream ARN, or is combined with `tableName`', () => {
     const stack = newStack()
     const props = { table: TableV2.fromTableName(stack, 'Table', 'outbox'), tableName: 'x' }
     const wrong = /stream of the existing table is not known.*tableName cannot change/s
     expect(() => new TransactionalOutbox(stack, 'Outbox', props)).toThrow(wrong)
   })
 
-  it('the table of another Region, and a replica whose stream is not known', () => {
+  it('a table in another Region, and a replica whose stream ARN is unknown', () => {
     const primary = newStack(ENV)
     const partitionKey = { name: 'pk', type: AttributeType.STRING }
     const table = new TableV2(primary, 'Table', { partitionKey, replicas: [{ region: 'us-east-1' }] })
@@ -211,13 +218,13 @@ describe('TransactionalOutbox refuses', () => {
     expect(() => new SqsDestination(queue, { named: 'n' } as object)).toThrow('"named" is not an option; allowed are')
   })
 
-  it('to be synthesized without a route', () => {
+  it('an app that defines no route, at synthesis', () => {
     const stack = newStack()
     new TransactionalOutbox(stack, 'Outbox')
     expect(() => Template.fromStack(stack)).toThrow(/\[Stack\/Outbox\] The outbox has no route/)
   })
 
-  it('two destinations with one name, and a queue in another Region', () => {
+  it('two destinations with the same name, and a queue in another Region', () => {
     const to = (queue: IQueue, name?: string) => ({ to: new SqsDestination(queue, omitUndefined({ name })) })
     const stack = newStack(ENV)
     const [a, b] = [newQueue(stack, 'A'), newQueue(stack, 'B')]
@@ -228,7 +235,7 @@ describe('TransactionalOutbox refuses', () => {
     )
   })
 
-  it('twelve imported queues fit', () => {
+  it('nothing in a valid route to twelve imported queues', () => {
     const stack = newStack()
     const to = Array.from({ length: 12 }, (_, n) => {
       const queueArn = Arn.format({ service: 'sqs', resource: `team-${n}.fifo` }, stack)
@@ -238,7 +245,7 @@ describe('TransactionalOutbox refuses', () => {
   })
 })
 
-it('an environment-agnostic stack can use encryptionKey with tables of its own, as the error advises', () => {
+it('an environment-agnostic stack can use `encryptionKey` if it supplies its own outbox and ledger tables', () => {
   const stack = new Stack(createApp(), 'Anywhere')
   const encryptionKey = new Key(stack, 'Key')
   const key = (name: string) => ({ name, type: AttributeType.STRING })

@@ -6,14 +6,16 @@ import { TransactionalOutbox } from '../../../cdk/index.ts'
 import { createApp, type Resource, someFunction } from '../../support/cdk.ts'
 
 /**
- * CloudFormation replaces a resource if one of these properties changes. A new table or queue is empty. A new stream or
- * mapping reads a day of records again. `[]` stands for every element of a list.
+ * The properties whose change makes CloudFormation replace a resource. A replaced table or queue would be empty, and a
+ * replaced event source mapping would reread a day of stream records. In a path, `[]` stands for every element of a
+ * list.
  */
 const REPLACED: Readonly<Record<string, readonly string[]>> = {
   'AWS::DynamoDB::GlobalTable': [
     'TableName',
     'KeySchema',
-    // Not the table, but its index or stream: the pending rows are indexed anew, the mapping follows the new stream.
+    // Changing these properties replaces only the index or the stream. A new index must be backfilled with the pending
+    // rows, and a new stream needs a new event source mapping.
     'GlobalSecondaryIndexes.[].IndexName',
     'GlobalSecondaryIndexes.[].KeySchema',
     'GlobalSecondaryIndexes.[].Projection',
@@ -36,7 +38,10 @@ function valueAt(value: unknown, path: readonly string[]): unknown {
   return valueAt((value as Record<string, unknown>)[head], rest)
 }
 
-/** What must not change of a resource. */
+/**
+ * Returns a resource's type and the properties whose change would replace it. Returns an empty list for a type that is
+ * not in `REPLACED`.
+ */
 function identityOf({ Type, Properties }: Resource): object[] {
   const values = REPLACED[Type]?.map((path) => [path, valueAt(Properties, path.split('.'))] as const)
   return values === undefined

@@ -33,7 +33,7 @@ const withVerify = (verify: boolean): Template =>
 const template = withVerify(true)
 afterEach(() => vi.restoreAllMocks())
 
-describe('the construct', () => {
+describe('TransactionalOutbox with `verify: true`', () => {
   it('adds a function, its schedule and three alarms, and changes no other resource', () => {
     const [before, after] = [withVerify(false), template].map((one) => one.toJSON()['Resources'])
     expect(after).toMatchObject(before)
@@ -56,7 +56,7 @@ describe('the construct', () => {
     template.hasResourceProperties('AWS::CloudWatch::Alarm', late)
   })
 
-  it('creates a schedule only after all that its first run needs', () => {
+  it('makes each schedule depend on the resources that its first invocation needs', () => {
     const needs = (name: string): string => `${resourceOf(template, 'AWS::Scheduler::Schedule', name).DependsOn}`
     for (const name of ['Sweeper', 'Verifier'])
       for (const part of ['ScheduleRoleDefaultPolicy', 'EventInvokeConfig'])
@@ -64,7 +64,7 @@ describe('the construct', () => {
     expect(needs('VerifierSchedule')).toContain('OutboxParameter')
   })
 
-  it('needs rows that are kept for four days', () => {
+  it('requires `keepRelayed` to be at least four days', () => {
     const create = (props: object) => () => new TransactionalOutbox(new Stack(createApp(), 'Stack'), 'Outbox', props)
     expect(create({ verify: true, keepRelayed: Duration.hours(95) })).toThrow(/keepRelayed of at least 4 days/)
     expect(create({ verify: 'false' })).toThrow(/verify must be true or false/)
@@ -72,7 +72,7 @@ describe('the construct', () => {
     expect(create({ keepRelayed: Duration.days(1) })).not.toThrow()
   })
 
-  it('may read the ledgers that it sends to in any stack, without a cycle', () => {
+  it("lets the verifier read its consumers' ledgers in any stack, without a dependency cycle", () => {
     const app = createApp()
     const env = { account: '123456789012', region: 'eu-west-1' }
     const stackNamed = (id: string): Stack => new Stack(app, id, { env })
@@ -106,7 +106,7 @@ describe('the construct', () => {
   })
 })
 
-describe('the function', () => {
+describe('the verifier Lambda function', () => {
   const statements = statementsIn(resourceOf(template, 'AWS::IAM::Policy', 'OutboxVerifierRoleDefaultPolicy'))
   const granted = statements.flatMap(({ Action, Resource, Condition }) =>
     [Action].flat().flatMap((action) =>
@@ -117,7 +117,10 @@ describe('the function', () => {
     ),
   )
 
-  /** Its clients refuse each request that the synthesized policy does not allow. */
+  /**
+   * Creates the verifier with DynamoDB and SSM clients that deny every request that its synthesized IAM policy does not
+   * allow.
+   */
   async function openFunction(around: Parameters<typeof through>[1] = (_, send) => send()) {
     const world = await openWatched()
     const { outboxTable, consumers, sqs, clock } = world.system
@@ -158,7 +161,7 @@ describe('the function', () => {
     vi.spyOn(process.stderr, 'write').mockReturnValue(true)
     const sleep = async (ms: number) => void world.skip(ms)
     const handler = createVerifier({ outboxTable, dynamo, sqs, ssm, clock: { ...clock, sleep } })
-    /** Returns the value of the metric. */
+    /** Invokes the verifier, and returns the value of the `Unverified` metric if it emitted one. */
     const invoke = async (ms = VERIFIER.timeoutSeconds * 1000): Promise<string | undefined> => {
       written.mockClear()
       await handler({}, { getRemainingTimeInMillis: () => ms } as Context)
@@ -167,10 +170,11 @@ describe('the function', () => {
     return { world, parameters, used, invoke }
   }
 
-  it('finds a loss with its synthesized permissions, and needs each of them', async () => {
+  it('detects lost events with only its synthesized IAM permissions, and uses every one of them', async () => {
     const { world, used, invoke } = await openFunction()
     expect(await invoke()).toBe('0')
-    // Only the check of a redriven letter reads single rows of the outbox.
+    // Adds a redriven dead letter, the only case in which the verifier uses its permission to read individual outbox
+    // rows.
     world.refusing.add('pay dead')
     await world.deliver({ key: 'dead' })
     await redrive(world.system, { by: 'ann', select: { handler: 'shop/pay' } })
@@ -186,27 +190,30 @@ describe('the function', () => {
   it.each([
     ['outbox', 'Scan'],
     ['ledger', 'BatchGetItem'],
-  ])('takes a quarter of the capacity of a provisioned %s, and still finds a loss', async (kind, request) => {
-    const reads: { at: number; limit: unknown }[] = []
-    const { world, invoke } = await openFunction(async ({ name, input }, send) => {
-      const table = kind === 'outbox' ? world.system.outboxTable : world.ledger.tableName
-      const output = Object(await send())
-      if (!JSON.stringify(input).includes(`"${table}"`)) return output
-      if (name === 'DescribeTable') return { Table: { ProvisionedThroughput: { ReadCapacityUnits: 1 } } }
-      if (name !== request || input['ReturnConsumedCapacity'] !== 'TOTAL') return output
-      reads.push({ at: world.clock.now(), limit: input['Limit'] })
-      return { ...output, ConsumedCapacity: { CapacityUnits: 2 } }
-    })
-    for (const key of 'abcde') await world.deliver({ key })
-    await world.lose({ key: 'lost' })
-    world.skip(LATER)
-    expect(await invoke()).toBe('1')
-    expect(reads.length).toBeGreaterThan(2)
-    for (const [n, { at }] of reads.slice(1).entries()) expect(at - Number(reads[n]?.at)).toBeGreaterThanOrEqual(8000)
-    if (kind === 'outbox') expect(reads[0]?.limit).toBe(2)
-  })
+  ])(
+    'uses at most a quarter of the read capacity of a provisioned %s table, and still detects a lost event',
+    async (kind, request) => {
+      const reads: { at: number; limit: unknown }[] = []
+      const { world, invoke } = await openFunction(async ({ name, input }, send) => {
+        const table = kind === 'outbox' ? world.system.outboxTable : world.ledger.tableName
+        const output = Object(await send())
+        if (!JSON.stringify(input).includes(`"${table}"`)) return output
+        if (name === 'DescribeTable') return { Table: { ProvisionedThroughput: { ReadCapacityUnits: 1 } } }
+        if (name !== request || input['ReturnConsumedCapacity'] !== 'TOTAL') return output
+        reads.push({ at: world.clock.now(), limit: input['Limit'] })
+        return { ...output, ConsumedCapacity: { CapacityUnits: 2 } }
+      })
+      for (const key of 'abcde') await world.deliver({ key })
+      await world.lose({ key: 'lost' })
+      world.skip(LATER)
+      expect(await invoke()).toBe('1')
+      expect(reads.length).toBeGreaterThan(2)
+      for (const [n, { at }] of reads.slice(1).entries()) expect(at - Number(reads[n]?.at)).toBeGreaterThanOrEqual(8000)
+      if (kind === 'outbox') expect(reads[0]?.limit).toBe(2)
+    },
+  )
 
-  it('sends no metric after two days without a whole pass', async () => {
+  it('stops emitting its metric after two days without a completed scan', async () => {
     const { world, invoke } = await openFunction()
     expect(await invoke(1000)).toBe('0')
     world.skip(2 * DAY)
@@ -214,7 +221,7 @@ describe('the function', () => {
     expect(await invoke()).toBe('0')
   })
 
-  it('raises the alarm for a ledger that it may not read, and fails without the parameter of its outbox', async () => {
+  it("reports an unreadable ledger in the `Unverified` metric, and throws if the outbox's SSM parameter is missing", async () => {
     const { parameters, invoke } = await openFunction()
     Object.assign(parameters[1] ?? {}, { ledgerTable: 'not-granted' })
     expect(await invoke()).toBe('1')

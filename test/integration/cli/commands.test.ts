@@ -14,7 +14,7 @@ const idOf = (n: number) => eventId(rowNames({ n }))
 
 let world: Operated
 let where: readonly string[]
-/** The tests share these events. Those that change something come last. */
+/** All tests share these events, so the tests that change data come last. */
 beforeAll(async () => {
   world = await openOperated()
   where = await connectCommand(world.system)
@@ -32,7 +32,10 @@ afterAll(() => {
   return world.aws.stop()
 })
 
-/** Runs a command. Its text must fit into 80 columns, apart from commands to paste, and must not control the terminal. */
+/**
+ * Runs a CLI command, and asserts that its output has no control characters and fits into 80 columns. JSON, event data
+ * and suggested commands may be wider.
+ */
 async function run(...argv: readonly string[]) {
   const ran = await runCommand([...argv, ...where])
   for (const line of ran.out.split('\n')) {
@@ -73,7 +76,7 @@ describe('commands that only read', () => {
     for (const document of documents) expect(JSON.parse(document)).toHaveProperty('pending')
   })
 
-  it('dead-letters shows each cause once', proves('operate-dead-letters'), async () => {
+  it('dead-letters groups dead letters that have the same failure', proves('operate-dead-letters'), async () => {
     const { code, out } = await run('dead-letters')
     expect(code).toBe(EXIT.incomplete)
     expect(out).toMatch(/2 +│ shop\/send-confirmation-mail/)
@@ -99,7 +102,7 @@ describe('commands that only read', () => {
     expect((await run('show', 'test', 'k4')).out).toMatch(/failure +InvalidMessageContents/)
   })
 
-  it('list shows the rows of a state, and scans the table only with --scan, after it has shown the size', async () => {
+  it('list shows the rows in a given state, requires --scan for relayed rows, and prints the table size before scanning', async () => {
     expect((await run('list', '--state', 'pending')).out).toContain('1 row.')
     const refused = await run('list', '--state', 'relayed')
     expect(refused).toMatchObject({ code: EXIT.refused, err: expect.stringContaining('--scan') })
@@ -109,7 +112,7 @@ describe('commands that only read', () => {
     expect(await json('list', '--state', 'dead')).toMatchObject({ rows: [{ key: 'k4' }], more: false })
   })
 
-  it('finds the dead letters if you name only a consumer, or in the environment of one, and finds queues by their names', async () => {
+  it('finds dead letters given only --consumer with queue names, or only the environment variables of a consumer', async () => {
     const { name, ledgerTable, queueUrl, deadLetterQueueUrl } = world.system.consumers[0] ?? expect.fail()
     const [queue, deadLetterQueue] = [queueUrl, deadLetterQueueUrl].map((url) => url.split('/').at(-1))
     const consumer = ['--consumer', `${name}=${ledgerTable},${queue},${deadLetterQueue}`]
@@ -127,7 +130,7 @@ describe('commands that only read', () => {
     )
   })
 
-  it('ends with 130 when it is interrupted', async () => {
+  it('exits with code 130 when interrupted', async () => {
     expect(await runCommand(['dead-letters', ...where], {}, AbortSignal.abort())).toMatchObject({ code: 130 })
   })
 })
@@ -149,11 +152,11 @@ it.each<[string, readonly string[], RegExp]>([
   ['a handler without its consumer', [...REPLAY, '--handler', 'count', '--yes'], /consumer\/handler/],
   ['a wrong time', [...REPLAY, '--from', 'yesterday'], /--from must be a date/],
   ['a wrong rate', [...REPLAY, '--per-second', '0'], /--per-second must be/],
-])('refuses %s with one line that says what to do', async (_, argv, message) => {
+])('rejects %s with a one-line error message', async (_, argv, message) => {
   const { code, out, err } = await run(...argv)
   expect([code, out]).toEqual([EXIT.refused, ''])
   expect(err).toMatch(message)
-  // A hint about a similar name may follow, in brackets.
+  // A "did you mean" suggestion may follow, in parentheses.
   expect(err).toMatch(/^error: .+\n(\(.+\n)?$/)
 })
 
@@ -171,7 +174,7 @@ it('--version prints the version', async () => {
 })
 
 describe('commands that change something', () => {
-  it('redrive and discard do nothing without --yes, and then only what you selected', async () => {
+  it('redrive is a dry run without --yes, and redrive and discard change only the selected dead letters', async () => {
     const dry = await run('redrive', '--handler', MAIL)
     expect(dry.out).toContain('2 dead letters would be redriven; 2 not selected. Add --yes to do it.')
     expect(world.depths().queue.visible).toBe(0)
@@ -185,7 +188,7 @@ describe('commands that change something', () => {
     expect(err).toContain(`If it is interrupted, run it again with: ${id}\n`)
   })
 
-  it('replay estimates its cost, counts with --scan, and replays with --yes, once', async () => {
+  it('replay prints a cost estimate by default, counts events with --scan, sends them with --yes, and needs --again to repeat', async () => {
     const first = await run(...REPLAY)
     expect(first).toMatchObject({ code: EXIT.ok, err: '' })
     const estimate = /reads the whole table, .*: about\s\d+\srows?,\s\d+\sKB,\s.*\sread\s+units?, [^$]*\$0\.01/s
@@ -203,7 +206,7 @@ describe('commands that change something', () => {
     expect(await run(...REPLAY, '--yes')).toMatchObject(again)
   })
 
-  it('replay --group counts without a scan, and says what it leaves out', async () => {
+  it('replay --group counts events without a table scan, and reports the erased events that it skips', async () => {
     const group = 'Zoë Müller'
     await world.putRow(relayedRow(orderedRow(group, 1, { source: 'old' })))
     await world.putRow(
@@ -217,11 +220,11 @@ describe('commands that change something', () => {
     expect(sent.err).toMatch(/continue with --to \d{4}-.*Z/)
   })
 
-  it('forget shows what it would remove, and removes it with --yes', async () => {
+  it("forget is a dry run by default, and erases the event's data with --yes", async () => {
     const event = { source: 'test', key: 'k1' }
     expect((await run('forget', 'test', 'k1')).out).toContain('Add --yes to do it.')
     expect(await world.row(event)).toHaveProperty('body')
-    // The event was redriven, and no consumer has taken its message.
+    // An earlier test redrove this event and its message is still in the queue, so the erasure is incomplete.
     const done = { code: EXIT.incomplete, out: expect.stringMatching(/Deleted the data in the row.*remain in queue/s) }
     expect(await run('forget', 'test', 'k1', '--yes')).toMatchObject(done)
     expect(await world.row(event)).not.toHaveProperty('body')

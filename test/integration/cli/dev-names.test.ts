@@ -7,7 +7,7 @@ import { startLocalAws } from '../../../src/testing/index.ts'
 import { createAppTables } from '../../support/app-tables.ts'
 import { runCommand } from '../../support/command-line.ts'
 
-it('in a shell of dev, a consumer has one name, and also answers to that of its file', async () => {
+it("in a shell started by `dev`, the CLI accepts a consumer's file name as an alias, but prints its declared name", async () => {
   await using aws = await startLocalAws()
   const { outboxTable, ledgerTable } = aws
   const queue = await aws.createQueue('MailConsumer', { deadLetter: true })
@@ -20,7 +20,7 @@ it('in a shell of dev, a consumer has one name, and also answers to that of its 
   await createOutbox().transact({ events: [{ source: 'shop', type: 't', data: 1 }] })
   await aws.idle()
 
-  // A deployed consumer has only its own name, and two files do not get the same one.
+  // The alias does not apply to a deployed consumer, or when it would give two files the same consumer name.
   const consumers = [{ name: 'mail', ...names }]
   expect(ownName({ consumers } as never, { env: {} } as never, 'MailConsumer')).toBe('MailConsumer')
   const other = { ...names, name: 'mail', ledgerTable: 'other', queueUrl: queue.url.replace('Mail', 'Other') }
@@ -29,7 +29,7 @@ it('in a shell of dev, a consumer has one name, and also answers to that of its 
   const found = { system: { dynamo: aws.dynamo, sqs: aws.sqs, consumers: twins }, target: { system: '' } }
   expect(await withDevNames(found as never, { env: shell } as never)).toBe(found)
 
-  // The shell has the file's name if the file could not be loaded at its start.
+  // If `dev` could not load the file at startup, the environment lists the consumer under its file name.
   for (const known of ['mail', 'MailConsumer']) {
     const env = { ...shell, [CONSUMERS_VARIABLE]: `${known}=${ledgerTable},${queue.url},${queue.deadLetterUrl}` }
     for (const [line, text] of [

@@ -30,7 +30,7 @@ async function findings({ alarm = {}, topic = {}, CompositeAlarms = [] as object
   )
 }
 
-describe('alarms', () => {
+describe('alarm checks', () => {
   const silent = { AlarmActions: [] }
   const composite = (AlarmRule: string) => [
     { AlarmName: 'Outer', AlarmRule: 'ALARM(Inner)', AlarmActions: [TOPIC] },
@@ -42,7 +42,7 @@ describe('alarms', () => {
     ['a policy for CloudWatch', { topic: { Policy: policy('Allow', { Service: 'cloudwatch.amazonaws.com' }) } }],
     ['a function as action', { alarm: { AlarmActions: ['arn:aws:lambda:eu-west-1:1:function:page'] } }],
     ['a composite alarm', { alarm: silent, CompositeAlarms: composite('ALARM("Dead") OR ALARM(x)') }],
-  ])('reach somebody with %s', async (_, given) => {
+  ])('accept an alarm whose notifications use %s', async (_, given) => {
     expect(await findings(given)).toEqual([])
   })
 
@@ -54,7 +54,7 @@ describe('alarms', () => {
     ['CloudWatch cannot use', { topic: { KmsMasterKeyId: 'alias/aws/sns' } }],
     ['does not exist', { topic: awsError('NotFoundException') }],
     ['could not be checked (AuthorizationErrorException)', { topic: awsError('AuthorizationErrorException') }],
-  ])('are reported: %s', async (text, given) => {
+  ])('report a broken alarm or SNS topic with the message "%s"', async (text, given) => {
     expect(await findings(given)).toEqual([expect.stringContaining(text)])
   })
 
@@ -63,12 +63,12 @@ describe('alarms', () => {
     ['refuses CloudWatch', false, { Policy: policy('Deny', '*') }],
     ['has a key that CloudWatch cannot use', false, { KmsMasterKeyId: 'alias/aws/sns' }],
     ['is gone', false, awsError('NotFoundException')],
-  ])('a topic that %s is only advice: %s', async (_, isAdvice, topic) => {
+  ])('report an SNS topic that %s (advisory only: %s)', async (_, isAdvice, topic) => {
     expect((await findings({ topic })).map((text) => text.endsWith('(advice)'))).toEqual([isAdvice])
   })
 })
 
-it('--fix changes a mapping in one request, and says "fixed" only after a second look', async () => {
+it('--fix updates an event source mapping in one request, and reports "fixed" only if a second check confirms it', async () => {
   const check = (state: string) =>
     checkQueueMappings({
       name: 'c',

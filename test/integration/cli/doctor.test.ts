@@ -36,7 +36,10 @@ afterEach(() => {
   vi.unstubAllEnvs()
 })
 
-/** Lambda's management API. Like AWS, it refuses the 16th request within a second. Each function reads the one queue. */
+/**
+ * Starts a fake of Lambda's management API. Like AWS, it throttles the 16th request within a second. All functions read
+ * the same queue.
+ */
 async function serveLambda() {
   const lambda = {
     accepted: [] as number[],
@@ -66,7 +69,8 @@ async function serveLambda() {
       EventSourceMappings: [{ UUID, EventSourceArn, State, FunctionResponseTypes: ['ReportBatchItemFailures'] }],
     }
   }
-  // A request counts when it is sent, because a busy server would see several at once.
+  // Record when the client sends each request. Arrival times would bunch up on a busy machine and cause false
+  // throttling.
   const sent: number[] = []
   const note = (message: unknown): void => {
     const { request } = message as { request: ClientRequest }
@@ -112,7 +116,7 @@ const queueAlarms = () =>
     }
   })
 
-/** Sound consumers, whose alarm has no topic. */
+/** Fakes a deployment of `amount` correctly configured consumers. Its only flaw is a DLQ alarm without an SNS topic. */
 async function deploy(amount: number, others: Record<string, object> = {}) {
   await connectCommand(world.system)
   const Attributes = {
@@ -137,7 +141,7 @@ async function deploy(amount: number, others: Record<string, object> = {}) {
 
 const doctor = (...flags: readonly string[]) => runCommand(['doctor', ...flags])
 
-it('exits with 0 for advice, and with 1 for it if you add --strict', async () => {
+it('exits with 0 if all findings are advisory, but with 1 under --strict', async () => {
   await deploy(1)
   const { code, out } = await doctor()
   expect([code, out.replaceAll(/\s+/g, ' ')]).toEqual([
@@ -170,7 +174,7 @@ it.each([
   expect([code, out]).toEqual([exit, expect.stringContaining('Managed Instances (note)')])
 })
 
-it('prints each fix on one line, for the same system and Region', async () => {
+it('prints each fix as a one-line command that keeps the --region flag', async () => {
   await deploy(1)
   await setQueue({ VisibilityTimeout: '20' })
   const region = `--region ${await world.system.dynamo.config.region()}`
@@ -182,34 +186,37 @@ it('prints each fix on one line, for the same system and Region', async () => {
   ])
 })
 
-it.each(['--profile', 'AWS_PROFILE'])('keeps %s in each fix, also in JSON and in the console', async (way) => {
-  await deploy(1)
-  await setQueue({ VisibilityTimeout: '20' })
-  const folder = mkdtempSync(join(tmpdir(), 'profile-'))
-  onTestFinished(() => rmSync(folder, { recursive: true }))
-  writeFileSync(join(folder, 'keys'), '[stage]\naws_access_key_id = test\naws_secret_access_key = test\n')
-  vi.stubEnv('AWS_SHARED_CREDENTIALS_FILE', join(folder, 'keys'))
-  const [flags, env] = way === '--profile' ? [[way, 'stage'], {}] : [[], { [way]: 'stage' }]
-  const kept = expect.stringMatching(/ --profile stage$/)
-  const lines = (await runCommand(['doctor', ...flags], env)).out.split('\n')
-  expect(lines.filter((line) => /\baws |dynamodb-outbox [a-z]/.test(line))).toEqual([kept, kept, kept])
+it.each(['--profile', 'AWS_PROFILE'])(
+  'adds the profile from %s to each fix command, in text output, JSON and the console',
+  async (way) => {
+    await deploy(1)
+    await setQueue({ VisibilityTimeout: '20' })
+    const folder = mkdtempSync(join(tmpdir(), 'profile-'))
+    onTestFinished(() => rmSync(folder, { recursive: true }))
+    writeFileSync(join(folder, 'keys'), '[stage]\naws_access_key_id = test\naws_secret_access_key = test\n')
+    vi.stubEnv('AWS_SHARED_CREDENTIALS_FILE', join(folder, 'keys'))
+    const [flags, env] = way === '--profile' ? [[way, 'stage'], {}] : [[], { [way]: 'stage' }]
+    const kept = expect.stringMatching(/ --profile stage$/)
+    const lines = (await runCommand(['doctor', ...flags], env)).out.split('\n')
+    expect(lines.filter((line) => /\baws |dynamodb-outbox [a-z]/.test(line))).toEqual([kept, kept, kept])
 
-  const stop = new AbortController()
-  const printed = Promise.withResolvers<string>()
-  const io = { out: printed.resolve, err: () => {}, env, isTerminal: false, columns: 80, signal: stop.signal }
-  const ended = runCli(['console', '--port', '0', '--json', ...flags], io, '0')
-  onTestFinished(async () => void (await ended))
-  const { origin, hash } = new URL(JSON.parse(await printed.promise).url)
-  const answer = await fetch(`${origin}/api/findings`, { headers: { authorization: `Bearer ${hash.slice(1)}` } })
-    .then((response) => response.json())
-    .finally(() => stop.abort())
-  expect(answer).toMatchObject({ findings: [{ shell: kept }, { shell: kept }] })
+    const stop = new AbortController()
+    const printed = Promise.withResolvers<string>()
+    const io = { out: printed.resolve, err: () => {}, env, isTerminal: false, columns: 80, signal: stop.signal }
+    const ended = runCli(['console', '--port', '0', '--json', ...flags], io, '0')
+    onTestFinished(async () => void (await ended))
+    const { origin, hash } = new URL(JSON.parse(await printed.promise).url)
+    const answer = await fetch(`${origin}/api/findings`, { headers: { authorization: `Bearer ${hash.slice(1)}` } })
+      .then((response) => response.json())
+      .finally(() => stop.abort())
+    expect(answer).toMatchObject({ findings: [{ shell: kept }, { shell: kept }] })
 
-  const { fixes } = JSON.parse((await runCommand(['doctor', ...flags, '--fix', '--yes', '--json'], env)).out)
-  expect(fixes).toMatchObject([{ command: kept }])
-})
+    const { fixes } = JSON.parse((await runCommand(['doctor', ...flags, '--fix', '--yes', '--json'], env)).out)
+    expect(fixes).toMatchObject([{ command: kept }])
+  },
+)
 
-it('finds a function of another tool through the mappings of its queue, and says if it may not read it', async () => {
+it('finds a separately deployed consumer function through its event source mapping, and reports when access to it is denied', async () => {
   const shop = world.system.consumers[0] ?? expect.fail()
   const timeLimit = { handler: 'own/ship', seconds: 3 }
   const { lambda } = await deploy(0, {
@@ -240,7 +247,7 @@ it('finds a function of another tool through the mappings of its queue, and says
   expect([failed.code === EXIT.ok, failed.out.includes('you may not read it')]).toEqual([false, false])
 })
 
-it('says that the next deployment of another tool undoes a fix of its mapping', async () => {
+it('--fix warns that the next deployment will undo a change to an event source mapping that another tool manages', async () => {
   const shop = world.system.consumers[0] ?? expect.fail()
   await deploy(0, { 'Shop/Own': { kind: 'consumer', ...shop, name: 'own', ...OWN_FUNCTION } })
   const { code, out } = await doctor('--fix', '--yes')
@@ -260,7 +267,7 @@ it('prints each alarm that notifies no one once, and lists all in the JSON field
   expect(findings).toContainEqual(expect.objectContaining({ resource: 'alarms First, Second' }))
 })
 
-it('sees an alarm with metric math, and names it once', async () => {
+it('recognizes a metric math alarm, and reports it once even if it uses several metrics', async () => {
   const { consumers } = await deploy(1)
   const Dimensions = [{ Value: queueName(consumers[0]?.deadLetterQueueUrl ?? '') }]
   const stat = (MetricName: string, of = Dimensions) => ({ MetricStat: { Metric: { MetricName, Dimensions: of } } })
@@ -298,7 +305,7 @@ it('--fix leaves a consumer alone that may belong to another outbox', async () =
   expect(lambda.disabled.size).toBe(0)
 })
 
-it('prints a forgotten route as a note, which changes no exit code', async () => {
+it('prints a note when a handled event type has no route, without changing the exit code', async () => {
   const { dynamo: client, sqs, outboxTable, ledgerTable, clock } = world.aws
   const { url: queueUrl } = world.queue
   const outbox = { kind: 'outbox', outboxTable, relay: 'relay', sweeper: 'sweeper', queues: [queueUrl] }
@@ -315,7 +322,7 @@ it('prints a forgotten route as a note, which changes no exit code', async () =>
   expect(JSON.parse((await doctor('--json')).out).notes).toEqual([note])
 })
 
-it('shows the versions, and a mix of them is a note that changes no exit code', async () => {
+it('shows the package version of each component, and notes a mismatch without changing the exit code', async () => {
   const { dynamo: client, outboxTable, clock } = world.aws
   await deploy(1, { 'Shop/Outbox': { kind: 'outbox', outboxTable, relay: 'relay', sweeper: 'sweeper' } })
   const beat = async (more: Partial<Heartbeat>) => {
@@ -337,7 +344,7 @@ it('shows the versions, and a mix of them is a note that changes no exit code', 
   expect(mixed.notes).toContainEqual(expect.stringContaining(`were seen: ${PACKAGE_VERSION}, 9.0.0.`))
 })
 
-it('passes --strict beside a consumer of another version', async () => {
+it('--strict passes even if a consumer runs a different package version', async () => {
   const { consumers } = await deploy(1)
   const { queueUrl, deadLetterQueueUrl } = consumers[0] ?? expect.fail()
   const Dimensions = [{ Value: queueName(deadLetterQueueUrl) }]
@@ -356,7 +363,7 @@ it('passes --strict beside a consumer of another version', async () => {
   })
 })
 
-it('checks 25 consumers under the rate of Lambda', async () => {
+it("checks 25 consumers without exceeding the Lambda API's rate limit", async () => {
   const { lambda } = await deploy(25)
   lambda.disabled.add('function-24')
   const { code, out } = await doctor('--json')
@@ -364,13 +371,13 @@ it('checks 25 consumers under the rate of Lambda', async () => {
   expect(JSON.parse(out).findings).toMatchObject([{ resource: expect.stringContaining('c24') }, { advice: true }])
 })
 
-it('stays under that rate if the console reads the deployment twice at once', async () => {
+it("stays under the Lambda API's rate limit when two reads of the deployment run concurrently", async () => {
   const { lambda, consumers } = await deploy(5)
   await Promise.all([1, 2].map(() => readDeployment(world.system, { name: 'consumers', consumers })))
   expect([lambda.refused, lambda.accepted.length]).toEqual([0, 20])
 })
 
-it('reads how long the last pass of the verifier took, unless that was over two days ago', async () => {
+it('reads the duration of the last scheduled verify run, unless it ended more than two days ago', async () => {
   await deploy(0)
   const system = checkSystem('test', world.system)
   const read = () =>

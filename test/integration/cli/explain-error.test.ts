@@ -11,7 +11,7 @@ import { runCommand } from '../../support/command-line.ts'
 import { awsError, networkError } from '../../support/faults.ts'
 import { freePort } from '../../support/free-port.ts'
 
-/** Answers every request to AWS in the same way. */
+/** A fake AWS endpoint that returns `answer` for every request. */
 let server: Server
 let answer: { readonly status: number; readonly body: object }
 beforeAll(async () => {
@@ -46,7 +46,7 @@ function refuse(type: string, message = 'no'): void {
   answer = { status: 400, body: { __type: type, message } }
 }
 
-/** What a command says in its one line. */
+/** Runs a command that is expected to fail, and returns its one-line error message. */
 async function said(...argv: readonly string[]): Promise<string> {
   const { code, out, err } = await runCommand(argv)
   expect([code, out]).toEqual([EXIT.refused, ''])
@@ -69,7 +69,7 @@ it.each<readonly string[]>([
   ['doctor', '--fix', '--yes'],
   ['console', 'shop', 'order/1'],
   ['install', '--yes'],
-])('%s names a missing permission, but not the user', async (...argv) => {
+])("%s prints the missing IAM permission without the caller's user name", async (...argv) => {
   refuse('AccessDeniedException', DENIED)
   const text = await said(...argv)
   expect(text).toMatch(/Missing permission: ssm:GetParametersByPath on arn:aws:ssm\S+outbox\. Ask for it/)
@@ -87,7 +87,7 @@ it.each<[string, RegExp, string?]>([
   ['ResourceNotFoundException', /does not exist.*--system/],
   ['ValidationException', /not a complete outbox table.*doctor/, NO_INDEX],
   ['LimitExceededException', /LimitExceededException\./],
-])('explains a %s', async (type, says, message) => {
+])('prints a one-line explanation for the AWS error %s', async (type, says, message) => {
   refuse(type, message)
   expect(await said('list', '--state', 'dead', '--outbox-table', 'orders')).toMatch(says)
 })
@@ -97,7 +97,7 @@ it.each<[string, Environment, RegExp]>([
   ['a wrong Region', { AWS_REGION: 'not a region' }, /Invalid Region/],
   ['no credentials', { AWS_ACCESS_KEY_ID: undefined, AWS_SECRET_ACCESS_KEY: undefined }, /No AWS credentials/],
   ['a wrong endpoint', { AWS_ENDPOINT_URL: 'here' }, /AWS_ENDPOINT_URL/],
-])('explains %s', async (_, env, says) => {
+])('prints a helpful error when the environment has %s', async (_, env, says) => {
   refuse('InternalFailure')
   setEnvironment({ ...env, AWS_PROFILE: undefined })
   expect(await said('status')).toMatch(says)
@@ -113,11 +113,11 @@ it.each<[string, unknown, RegExp]>([
   ['an untrusted certificate', { code: 'DEPTH_ZERO_SELF_SIGNED_CERT' }, /NODE_EXTRA_CA_CERTS/],
   ['missing credentials of a profile', awsError('CredentialsProviderError'), /no AWS credentials/i],
   ['a thrown null', null, /^Error\./],
-])('explains %s', (_, error, text) => {
+])('returns a readable error message for %s', (_, error, text) => {
   expect(explainError(error)).toMatch(text)
 })
 
-it('names the deployed systems if there are several, or if yours does not exist', async () => {
+it('lists the deployed outboxes when there are several to choose from, or --system matches none', async () => {
   const of = (name: string) => ({
     Name: `${SYSTEMS_PATH}${name}`,
     Value: JSON.stringify({ kind: 'outbox', outboxTable: `${name}-table`, relay: 'relay', sweeper: 'sweeper' }),
@@ -160,7 +160,7 @@ it('status shows which queue it cannot read, and the missing permission', () => 
   expect(words).toMatch(/shop │ \? │ \? │ \? │/)
 })
 
-it('says which Node.js it needs', async () => {
+it('prints the minimum Node.js version when run on an older version', async () => {
   const old = vi.spyOn(process, 'version', 'get').mockReturnValue('v20.19.0')
   expect(await said('status')).toContain('needs Node.js 22 or newer, but this is v20.19.0')
   old.mockRestore()

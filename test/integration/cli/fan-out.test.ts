@@ -14,7 +14,7 @@ beforeAll(async () => {
 })
 afterAll(() => engine.stop())
 
-/** Four mails of one group. The first has failed, and its retry waits for a turn. */
+/** Sets up four mail events in one group. The first has failed, and the rate limit delays its retry. */
 async function openBacklog() {
   const events = ['a', 'b', 'c', 'd'].map((key) => ({ source: 'mail', type: 'mail', key, group: 'g', data: {} }))
   const refuse = () => Promise.reject(new Error('no credit'))
@@ -31,14 +31,14 @@ async function openBacklog() {
   }
 }
 
-it('list gives the error before the wait, and counts the events that it cannot see', async () => {
+it('list prints the error of a rate-limited retry before its wait, and estimates how many more events are still queued', async () => {
   const { code, words } = await (await openBacklog())('list --state retrying')
   expect(code).toBe(0)
   expect(words).toMatch(/shop\/send, failed: Error: no credit. Its retry is waiting .* 1 of them has failed/)
   expect(words).toMatch(/only queued.* about 3 more messages for shop.*--related/)
 })
 
-it('discard --related exits with 1 after an error, and with 0 when it is repeated', async () => {
+it('discard --related exits with 1 when a write is denied, and with 0 when rerun with permission', async () => {
   const type = await openBacklog()
   let mayWrite = false
   const proxy = createServer(async (request, response) => {
@@ -67,7 +67,7 @@ it('discard --related exits with 1 after an error, and with 0 when it is repeate
   expect(await type(line)).toEqual({ code: 0, words: expect.stringContaining('4 rows discarded') })
 })
 
-it('discard --related warns of scheduled events without a known handler, and keeps its exit code', async () => {
+it('discard --related warns about scheduled events without a known handler, but still exits with 0', async () => {
   const events = [{ source: 'mail', type: 'mail', data: {}, deliverAt: new Date(Date.now() + 60 * MINUTE) }]
   const handlers = [on('order.placed', 'fan-out', (_, ctx) => ctx.commit([], { events }))]
   const world = await openCommanded(engine.client, { shop: { handlers } })

@@ -14,7 +14,7 @@ beforeAll(async () => {
 })
 afterAll(() => engine.stop())
 
-it('forget marks a refund that is a dead letter, even among many effects, and counts by handler and state', async () => {
+it('forget --related points out a dead letter among many follow-up events, and prints counts by handler and state', async () => {
   const effect = (type: string, key: string) => ({ source: 'shop', type, key, data: {} })
   const mails = Array.from({ length: 30 }, (_, n) => effect('mail', `mail-${n}`))
   const later = { ...effect('mail', 'reminder'), deliverAt: Date.now() + DAY }
@@ -44,7 +44,10 @@ it('forget marks a refund that is a dead letter, even among many effects, and co
   expect(done.out).toMatch(/can no longer be redriven:\n.*r-1/)
 })
 
-/** A campaign has written three mails, and they sit in the queue. */
+/**
+ * Sets up a campaign event whose handler has written three mail events. They stay queued because their handler is
+ * paused.
+ */
 async function openQueuedMails() {
   const sent: unknown[] = []
   const events = ['a', 'b', 'c'].map((key) => ({ source: 'mail', type: 'mail', key, data: {} }))
@@ -65,7 +68,7 @@ async function openQueuedMails() {
   return { id, finish, type: async (line: string) => (await type(line)).replace(/\s+/g, ' ') }
 }
 
-it('forget says that a queued event is still handled, and --undelivered stops it, also afterwards', async () => {
+it('forget warns that a queued event will still be handled, and a second run with --undelivered prevents that', async () => {
   const { id, type, finish } = await openQueuedMails()
   const warning = '! 1 event is sent, but not started. shop/send will still run'
   expect(JSON.parse(await type('forget mail a --json')).events).toMatchObject([
@@ -87,7 +90,7 @@ it('forget says that a queued event is still handled, and --undelivered stops it
   expect(await type('show mail a')).not.toContain('not finished by')
 })
 
-it('the dry run of forget marks every event that --undelivered drops', async () => {
+it('a dry run of forget --undelivered counts the queued events that would never be handled', async () => {
   const { type, finish } = await openQueuedMails()
   const plan = await type('forget shop spring --related --undelivered')
   expect(plan).toContain('shop/send: 3 not started')
@@ -96,7 +99,7 @@ it('the dry run of forget marks every event that --undelivered drops', async () 
   expect(await finish()).toEqual([])
 })
 
-it('forget of one recipient does not advise to forget the campaign', async () => {
+it('forget of one event of a fan-out does not suggest erasing the shared parent event', async () => {
   const { id, type } = await openQueuedMails()
   const plan = await type('forget mail a')
   expect(plan).toContain(`They are about others too, and are kept: ${id}`)
@@ -107,7 +110,7 @@ it('forget of one recipient does not advise to forget the campaign', async () =>
 it.each([
   ['its only effect', undefined, undefined],
   ['the only effect on its pages so far', 1, true],
-])('whether forget calls a cause shared, for %s', async (_, next, shared) => {
+])('forget reports whether the parent event is shared when the erased event is %s', async (_, next, shared) => {
   const fanOut = on('order.placed', 'fan-out', (_, ctx) =>
     ctx.cursor ? undefined : ctx.commit([], { events: [{ source: 'mail', type: 'mail', key: 'a', data: {} }], next }),
   )
@@ -117,7 +120,7 @@ it.each([
   expect(related.map((one) => one.shared)).toEqual([shared])
 })
 
-it('forget marks a queued event whose handlers are not known', async () => {
+it('forget reports an event as still queued even if its handlers are unknown', async () => {
   const shop = openWiredShop()
   const id = await shop.write({ key: 'a' })
   await shop.relayPending()

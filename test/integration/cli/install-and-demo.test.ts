@@ -9,14 +9,14 @@ describe('install', () => {
     ['another machine', ['--endpoint', 'http://10.0.0.7:8000'], {}, /another machine\. .*--yes/],
     ['another machine of the environment', [], { AWS_ENDPOINT_URL: 'http://127.0.0.1.example.org' }, /another machine/],
     ['no URL', ['--endpoint', 'here'], {}, /must be a URL/],
-  ])('refuses %s unless told to', async (_, more, env, message) => {
+  ])('fails without --yes when the endpoint is %s', async (_, more, env, message) => {
     const refused = { code: EXIT.refused, out: '', err: expect.stringMatching(message) }
     expect(await runCommand(['install', ...more], env)).toEqual(refused)
   })
 })
 
 describe('demo', () => {
-  it('handles each event once and in order under its faults, and redrives its dead letter', async () => {
+  it('handles each event once and in order despite injected faults, and redrives the dead letter', async () => {
     const orders = volume(60, 30)
     const [events, unpaid] = [3 * orders, orders / 10]
     const { code, out, err } = await runCommand(['demo', '--orders', String(orders), '--seed', '2', '--json'])
@@ -31,12 +31,12 @@ describe('demo', () => {
     })
   })
 
-  it.each(['--orders', '--seed'])('refuses a wrong number for %s', async (flag) => {
+  it.each(['--orders', '--seed'])('rejects a non-numeric value for %s', async (flag) => {
     const refused = { code: EXIT.refused, out: '', err: expect.stringContaining(`${flag} must be`) }
     expect(await runCommand(['demo', flag, 'many'])).toEqual(refused)
   })
 
-  it('reports a missing engine', async () => {
+  it('prints an error if the DynamoDB emulator is unreachable', async () => {
     onTestFinished(() => void vi.unstubAllEnvs())
     vi.stubEnv('DYNAMODB_ENDPOINT', `http://127.0.0.1:${await freePort()}`)
     const refused = { code: EXIT.refused, out: '', err: expect.stringContaining('No DynamoDB answers') }

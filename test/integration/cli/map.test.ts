@@ -22,7 +22,10 @@ const rowsIn = (out: string) =>
   Array.from(out.matchAll(/^│ (.*) │$/gm), ([, row = '']) => row.replace(/ *│ */g, ' | ').trim()).slice(1)
 const print = (map: ReturnType<typeof whoGets>) => render(describeMap(map), { width: 200, systemFlags: '' })
 
-/** `payment` and `shipping` have run, and `mail` has not. `shipping` has no route of its own. */
+/**
+ * Sets up three consumers. `payment` and `shipping` have handled an event, and `mail` has not. No route leads directly
+ * to `shipping`.
+ */
 async function openShop() {
   const paid = { source: 'payment', type: 'order.paid', data: {} }
   const charge = on('order.placed', 'charge', (_, ctx) => ctx.commit([], { events: [paid] }))
@@ -48,7 +51,7 @@ async function openShop() {
   return { ...world, sweep }
 }
 
-it('the map of a deployed system says who gets each type, and what is not known', async () => {
+it('map lists the handlers that receive each event type in a deployed system, and marks unknown receivers', async () => {
   const world = await openShop()
   await world.sweep()
   const system = { ...world.system, dynamo: world.dynamoWith((name) => expect(name).toMatch(/^(Query|Scan)$/)) }
@@ -87,7 +90,7 @@ it('the map of a deployed system says who gets each type, and what is not known'
   expect(print(ofShop)).toMatch(/! No handler gets order.paid, typo from shop\. .* dead letter after an hour/)
   expect(print(ofShop)).toContain("No known type from shop fits 'cart.*'.")
   expect(rowsIn(print(ofShop))).toContain('order.viewed | from any source | none: it is dropped')
-  // Only the routes of other sources take order.lost and order.paid.
+  // order.lost and order.paid are omitted, because they only match routes for other sources.
   expect((await showMap(system, { source: 'shop' })).types.map(({ type }) => type)).toEqual([
     'order.placed',
     'order.returned',
@@ -101,7 +104,7 @@ it('the map of a deployed system says who gets each type, and what is not known'
   await expect(showMap(system, { types: 'a' as never })).rejects.toMatchObject({ code: 'INVALID_SETTING' })
 })
 
-it('a role that may not scan still gets the map, and unknown routes are not guessed', async () => {
+it('map works without Scan permission, and reports routes as unknown if it cannot read them', async () => {
   const world = await openShop()
   const refusing = (...denied: string[]) => ({
     ...world.system,
@@ -128,7 +131,7 @@ const file = (name: string, code: string): string => {
 
 const entry = JSON.stringify(join(import.meta.dirname, '../../../src/consumer/index.ts'))
 
-it('map reads files with options or with only a handler, without AWS', async () => {
+it('map works offline on source files that export either consumer options or a Lambda handler', async () => {
   const files = [
     file('pay.mjs', "export const pay = { name: 'pay', ignore: ['b'], handlers: [{ name: 'charge', types: ['a'] }] }"),
     file(
@@ -137,7 +140,7 @@ it('map reads files with options or with only a handler, without AWS', async () 
       export const handler = createConsumer({ name: 'shipping', handlers: [on(['a', 'c.*'], 'ship', () => {})] })
       export const other = createConsumer({ name: 'other', handlers: [on('a', 'run', () => {})] })`,
     ),
-    // `createLedger` sets this mark.
+    // Imitates a custom consumer, by setting the global flag that `createLedger` sets.
     file('own.cjs', `globalThis[Symbol.for('${CONSUMER_MARK}')] = true; exports.handler = async () => {}`),
   ]
   const { code, out, err } = await runCommand(['map', ...files])
@@ -158,7 +161,7 @@ it('map reads files with options or with only a handler, without AWS', async () 
     expect(await runCommand(['map', ...wrong])).toMatchObject({ code: 2, out: '' })
 })
 
-it('map says who writes each declared type, before any event', async () => {
+it('map shows which handler emits each declared event type, using only source files', async () => {
   const { code, out } = await runCommand([
     'map',
     ...['payment', 'mail'].map((name) => `examples/three-services/${name}.ts`),
@@ -179,7 +182,7 @@ it('map does not call the handler of a file that creates no consumer', async () 
   expect(err).toContain('does not export the options of createConsumer')
 })
 
-it('a file gets no credentials, and two consumers cannot have one name', async () => {
+it('map loads source files without AWS credentials, and rejects two consumers with the same name', async () => {
   const code = (type: string) => `exports.pay = { name: 'pay', handlers: [{ name: 'charge', types: [${type}] }] }`
   const withKey = file('key.cjs', code("process.env.AWS_ACCESS_KEY_ID ?? 'none'"))
   expect(process.env['AWS_ACCESS_KEY_ID']).toBeDefined()
@@ -188,14 +191,14 @@ it('a file gets no credentials, and two consumers cannot have one name', async (
   expect(twice).toMatchObject({ code: 2, err: expect.stringContaining('Two consumers have the name pay') })
 })
 
-it('with decodeFirst, no handler is promised and no dead letter is foretold', () => {
+it('map reports handling as unknown, without warnings, for a consumer that uses decodeFirst', () => {
   const outline = { name: 'old', handlers: [{ name: 'run', types: ['a'] }], ignore: [], decodeFirst: true } as const
   const map = whoGets(deriveMap([outlined(outline)]), { types: ['a', 'b'] })
   expect(map.types.map(({ handled }) => handled)).toEqual(['unknown', 'unknown'])
   expect(print(map)).not.toContain('!')
 })
 
-it('names stay text in Mermaid and in the terminal', () => {
+it('escapes special characters in event types for Mermaid and terminal output', () => {
   const types = ['end', 'a"]) --> x', 'two\nlines', '<b>`*größe*`#1;', 'direction TB', '\u001b[2J']
   const map = whoGets(deriveMap([outlined({ name: 'end', handlers: [{ name: 'run', types }], ignore: [] })]))
   const lines = toMermaid(map).split('\n')
@@ -207,7 +210,7 @@ it('names stay text in Mermaid and in the terminal', () => {
   expect(rowsIn(print(map))).toContain("$'two\\x0Alines' | from any source | end/run")
 })
 
-it('map says on standard error that Mermaid would refuse a chart', async () => {
+it("map warns on stderr when the chart exceeds Mermaid's size limits", async () => {
   const declared = (length: number, prefix = 't') => {
     const types = Array.from({ length }, (_, n) => `${prefix}${n}`)
     return { name: 'all', handlers: [{ name: 'run', types }], ignore: [] }

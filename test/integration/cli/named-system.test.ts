@@ -24,7 +24,10 @@ const WITH_BLUE = '--with-consumer Blue-Audit/Consumer'
 const WITH_GREEN = '--with-consumer Green-Audit/Consumer'
 const type = (line: string, env: Record<string, string> = {}) => runCommand(line.split(' '), env)
 
-/** Blue's outbox sends to `shop`. The consumers `blue` and `green` are behind buses, in stacks of their own. */
+/**
+ * Sets up an account with one outbox per stage. The Blue outbox sends to the consumer `shop`. The consumers `blue` and
+ * `green` are in separate stacks behind event buses, so no outbox lists their queues.
+ */
 async function openAccount({ stages = ['Blue', 'Green'] } = {}) {
   const service = { handlers: [fail] }
   const world = await openCommanded(engine.client, { shop: service, blue: service, green: service })
@@ -49,7 +52,7 @@ async function openAccount({ stages = ['Blue', 'Green'] } = {}) {
 }
 
 describe('two stages in one account', () => {
-  it('discard leaves the consumers alone that may belong to the other stage, until a flag names them', async () => {
+  it('discard skips consumers that may belong to the other stage, unless --with-consumer includes them', async () => {
     const { dead, region } = await openAccount()
     const discard = `discard --all --reason test ${BLUE}`
     for (const yes of ['', ' --yes']) {
@@ -78,7 +81,7 @@ describe('two stages in one account', () => {
     expect(await dead()).toEqual(['green/run'])
   })
 
-  it('forget is complete once the operator has said which of these consumers are theirs', async () => {
+  it('forget exits as incomplete until --with-consumer says which consumers belong to this stage', async () => {
     const world = await openAccount()
     const forget = `forget ${world.id} --undelivered --yes ${BLUE}`
     expect((await type(forget)).code).toBe(EXIT.incomplete)
@@ -87,7 +90,7 @@ describe('two stages in one account', () => {
     expect(await world.dead()).toEqual(['green/run'])
   })
 
-  it('verify is not ok if it has left out such a consumer, and says which', async () => {
+  it('verify --repair exits as incomplete and lists the skipped consumer that may belong to the other stage', async () => {
     await openAccount()
     const { code, out } = await type(`verify --repair ${BLUE} ${WITH_BLUE} --json`)
     expect([code, JSON.parse(out)]).toMatchObject([
@@ -97,7 +100,7 @@ describe('two stages in one account', () => {
     expect((await type(`verify ${BLUE}`)).code).toBe(EXIT.ok)
   })
 
-  it('verify repeats the flags in its next step', async () => {
+  it("verify keeps the user's flags in the repair command that it suggests", async () => {
     const { write, relayPending, queue } = await openAccount()
     await write({ key: 'lost' })
     await relayPending()
@@ -106,7 +109,7 @@ describe('two stages in one account', () => {
     expect(out.replace(/\s+/g, ' ')).toContain(`verify --after-seconds 0 --repair ${BLUE}`)
   })
 
-  it('no other command changes such a consumer, or reports success if you asked for it', async () => {
+  it('redrive, discard, replay, pause, resume and forget exit non-zero rather than change a consumer whose stage is unknown', async () => {
     const world = await openAccount()
     const green = world.system.consumers[2] ?? expect.fail()
     await pause(world.system, { name: 'green', by: 'ann' })
@@ -129,7 +132,7 @@ describe('two stages in one account', () => {
     expect((await type(`pause green --yes ${BLUE} ${WITH_GREEN}`)).out).toContain(`green --yes ${BLUE} ${WITH_GREEN}`)
   })
 
-  it('refuses a flag that names no such consumer, and takes the name of its stack', async () => {
+  it('--with-consumer accepts a stack name, and rejects a name that matches no consumer', async () => {
     const { dead } = await openAccount()
     const wrong = await type(`discard --all --reason test --yes ${BLUE} --with-consumer Blue`)
     expect(wrong).toMatchObject({ code: EXIT.refused, err: expect.stringContaining('one of: Blue-Audit/Consumer, Gr') })
@@ -151,8 +154,8 @@ it('with one outbox, a command changes every consumer of the account', async () 
   expect(out).toContain('  blue/run: 1 dead\n  green/run: 1 dead\n  shop/run: 1 dead\n3 dead letters discarded')
 })
 
-describe('variables that are left in the shell', () => {
-  it('lose against --system', async () => {
+describe('environment variables that select a system', () => {
+  it('are overridden by --system', async () => {
     const world = await openAccount()
     const { ledgerTable, queueUrl, deadLetterQueueUrl } = world.system.consumers[2] ?? expect.fail()
     for (const env of [
@@ -167,7 +170,7 @@ describe('variables that are left in the shell', () => {
     expect((await type(`dead-letters ${BLUE}`, { OUTBOX_TABLE: 'green-outbox' })).out).toContain('3 dead letters')
   })
 
-  it('lose in the console too, whose commands name the same system', async () => {
+  it('are overridden by --system in the console and the commands that it suggests', async () => {
     const { system, region } = await openAccount()
     const flagsShown = async (flags: readonly string[]): Promise<string> => {
       const stop = new AbortController()
@@ -186,7 +189,7 @@ describe('variables that are left in the shell', () => {
     expect(await flagsShown([])).toBe(`--region ${region} --outbox-table ${system.outboxTable}`)
   })
 
-  it('still name the system without that flag, and the command says so', async () => {
+  it('apply when --system is absent, and the CLI prints which variable it used', async () => {
     const { system } = await openAccount()
     const { out, err } = await type('redrive --all --json', { OUTBOX_TABLE: system.outboxTable })
     expect(err).toMatch(/^OUTBOX_TABLE is set, so only table .* add --system/)
@@ -194,7 +197,7 @@ describe('variables that are left in the shell', () => {
   })
 })
 
-it('pause and resume print the system, the Region and the open events of the handler', async () => {
+it("pause and resume print the system, the Region and the handler's unfinished events", async () => {
   const { region } = await openAccount({ stages: ['Blue'] })
   for (const line of ['pause shop', 'pause shop --yes', 'resume shop', 'resume shop --yes'])
     expect((await type(line)).out).toMatch(

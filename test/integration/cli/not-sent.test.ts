@@ -35,7 +35,7 @@ async function open() {
   }
 }
 
-it('list, show and the console say that no route takes a pending event, once the routes are known', async () => {
+it('list, show and the console report that no route matches a pending event, once the sweeper has stored the routes', async () => {
   const { write, storeRoutes, type, notSent, system } = await open()
   const id = await write({ type: 'order.lost', key: 'lost', group: 'g' })
   const second = await write({ type: 'order.lost', key: 'lost too' })
@@ -54,14 +54,14 @@ it('list, show and the console say that no route takes a pending event, once the
   expect(await Promise.all(['behind', 'seen', 'later'].map(notSent))).toEqual([undefined, undefined, undefined])
 })
 
-it('a route takes only its sources, and nothing is said of a row without a source or a type', () => {
+it('reports a row as unrouted if no route matches its source, but not if it lacks a source or type', () => {
   const routes = [{ source: ['shop'], type: ['t'], to: [] }]
   const rows = [{ source: 'shop', type: 't' }, { source: 'other', type: 't' }, { source: 'shop' }, { type: 't' }]
   const lacking = rows.filter((row) => lacksRoute({ state: 'pending', ...row } as RowSummary, routes))
   expect(lacking).toEqual([{ source: 'other', type: 't' }])
 })
 
-it('a forgotten event needs no route, and list does not need the routes', async () => {
+it('does not report an erased event as unrouted, and list still works if reading the routes fails', async () => {
   const { write, storeRoutes, type, notSent, system } = await open()
   await write({ type: 'order.lost', key: 'lost' })
   await write({ type: 'order.lost', key: 'forgotten' })
@@ -69,7 +69,7 @@ it('a forgotten event needs no route, and list does not need the routes', async 
   await storeRoutes()
   expect(await Promise.all(['lost', 'forgotten'].map(notSent))).toEqual(['unrouted', undefined])
 
-  // On an engine, the command has a client of its own.
+  // Against a DynamoDB emulator, the CLI creates its own client, so spy on the prototype.
   const client = isInMemory(system.dynamo) ? system.dynamo : DynamoDBClient.prototype
   const { send } = client
   const refusing = vi.spyOn(client, 'send').mockImplementation(async function (this: unknown, command, ...more) {
@@ -80,19 +80,22 @@ it('a forgotten event needs no route, and list does not need the routes', async 
   expect(await type('list --state pending')).toMatch(/2 rows\.\n$/)
 })
 
-it.for(['routes', 'consumer'])('show learns from the %s that a type was ignored', async (witness) => {
-  const { write, relayPending, storeRoutes, run, type, notSent, system } = await open()
-  await write({ type: 'order.seen', key: 'seen' })
-  await write({ key: 'sent' })
-  await write({ type: 'order.seen', key: 'forgotten' })
-  await forget(system, { source: 'shop', key: 'forgotten' }, { by: 'ann', reason: 'asked', undelivered: true })
-  await relayPending()
-  await (witness === 'routes' ? storeRoutes() : run())
-  expect(await type('show shop seen')).toContain('It was sent nowhere, because its type was ignored.')
-  expect(await Promise.all(['sent', 'forgotten'].map(notSent))).toEqual([undefined, undefined])
-})
+it.for(['routes', 'consumer'])(
+  'show uses the stored record of the %s to report that an event was not sent because its type is ignored',
+  async (witness) => {
+    const { write, relayPending, storeRoutes, run, type, notSent, system } = await open()
+    await write({ type: 'order.seen', key: 'seen' })
+    await write({ key: 'sent' })
+    await write({ type: 'order.seen', key: 'forgotten' })
+    await forget(system, { source: 'shop', key: 'forgotten' }, { by: 'ann', reason: 'asked', undelivered: true })
+    await relayPending()
+    await (witness === 'routes' ? storeRoutes() : run())
+    expect(await type('show shop seen')).toContain('It was sent nowhere, because its type was ignored.')
+    expect(await Promise.all(['sent', 'forgotten'].map(notSent))).toEqual([undefined, undefined])
+  },
+)
 
-it('show does not call an event ignored that a queue or a replay has got', async () => {
+it('show does not report an event as ignored if it was sent to a queue or replayed', async () => {
   const { write, relayPending, storeRoutes, deploy, deployRoutes, run, type, notSent } = await open()
   await write({ type: 'order.seen', key: 'replayed' })
   await relayPending()
@@ -107,7 +110,7 @@ it('show does not call an event ignored that a queue or a replay has got', async
   expect(await Promise.all(['replayed', 'queued'].map(notSent))).toEqual([undefined, undefined])
 })
 
-it('show does not call an event ignored that a worker has taken, whose ledger it does not know', async () => {
+it('show does not report an event as ignored if a worker with an unknown ledger table handled it', async () => {
   const { write, storeRoutes, run, notSent, system, clock } = await open()
   await write({ key: 'for the queue' })
   await storeRoutes()
@@ -124,7 +127,7 @@ it('show does not call an event ignored that a worker has taken, whose ledger it
   expect(await notSent('taken')).toBeUndefined()
 })
 
-it('list names an event of a group by its group and sequence', async () => {
+it('list identifies a grouped event by its group and sequence number', async () => {
   const { write, type } = await open()
   await write({ key: 'mine', group: 'a group' })
   await write({ key: 'alone' })

@@ -17,7 +17,7 @@ beforeAll(async () => {
 })
 afterAll(() => engine.stop())
 
-/** A shell would run this name, and the command would take it for a flag. */
+/** A group name that needs escaping: a shell would execute `$(b)`, and the CLI would parse `-a` as a flag. */
 const GROUP = "-a $(b) 'c' -- d"
 const COMMAND = /dynamodb-outbox ((?:[^`\n])*)/g
 
@@ -26,7 +26,10 @@ const pay = on('order.placed', 'pay', ({ key }, { redriven }) => {
 })
 const SERVICES = { shop: { handlers: [pay] } }
 
-/** A dead letter that a later event has passed, a lost event, half a replay, and a pause. */
+/**
+ * Creates four problems: a dead letter overtaken by a later event, a lost event, an interrupted replay, and a paused
+ * consumer.
+ */
 async function getIntoTrouble(world: OnCall): Promise<void> {
   for (const key of ['dead', 'fine']) await world.write({ key, group: GROUP })
   await world.run()
@@ -52,7 +55,7 @@ function parametersOf(stack: string, { system: { outboxTable, consumers } }: OnC
   }
 }
 
-/** Two outboxes with the same names and the same trouble. */
+/** Sets up two outboxes in one account, with identical consumer names and identical problems. */
 async function openAccount(isListed: boolean) {
   const other = await openOnCall(engine.client, SERVICES)
   onTestFinished(other.stop)
@@ -88,7 +91,7 @@ const NAMINGS: readonly [string, boolean, (mine: Mine) => Naming][] = [
 ]
 
 it.each(sweep(NAMINGS, 2))(
-  'each command that is printed for an outbox named by %s leaves the other one alone',
+  'running the suggested commands never changes a second outbox when the first was selected by %s',
   async (_, isListed, name) => {
     const { mine, stateOfOther } = await openAccount(isListed)
     const before = await stateOfOther()
@@ -128,7 +131,7 @@ it.each(sweep(NAMINGS, 2))(
   },
 )
 
-it('says before a replay how many events commit again, and counts only those that the handler takes', async () => {
+it('replay warns how many handled events will commit again, counting only types that the handler subscribes to', async () => {
   const runs: unknown[] = []
   const handlers = [on('order.placed', 'pay', ({ key }) => void runs.push(key)), on('order.paid', 'ship', () => {})]
   const shop = await openCommanded(engine.client, { shop: { handlers } })

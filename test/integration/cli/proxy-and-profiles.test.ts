@@ -52,7 +52,10 @@ const ASSUMED = `<AssumeRoleResponse><AssumeRoleResult><Credentials><AccessKeyId
 const REFUSED =
   '<ErrorResponse><Error><Code>AccessDenied</Code><Message>MultiFactorAuthentication failed with invalid MFA one time pass code.</Message></Error></ErrorResponse>'
 
-/** An AWS with empty tables and queues, whose STS takes only the code 123456. Returns the keys and Regions that it sees. */
+/**
+ * Starts a fake AWS with empty tables and queues, whose STS accepts only the MFA code 123456. `signers` collects the
+ * access key and Region of the other requests.
+ */
 async function startAws(protocol: 'http' | 'https') {
   const signers = new Set<string>()
   const answer = async (request: IncomingMessage, response: ServerResponse) => {
@@ -77,7 +80,7 @@ async function startAws(protocol: 'http' | 'https') {
   return { host, signers, status }
 }
 
-/** Opens tunnels to 127.0.0.1 for `ann`. */
+/** Starts a CONNECT proxy that requires the password of the user `ann`, and tunnels to 127.0.0.1. */
 async function startProxy(server: Server = createServer()) {
   const tunnels = new Set<string | undefined>()
   server.on('connect', ({ url = '', headers }, socket) => {
@@ -94,12 +97,15 @@ async function startProxy(server: Server = createServer()) {
 }
 
 describe('HTTPS_PROXY', () => {
-  it.each(sweep(['', 'https://', 'http://']))('carries the requests to AWS, with the scheme "%s"', async (scheme) => {
-    const aws = await startAws('https')
-    const proxy = await startProxy(scheme === 'https://' ? https.createServer(identity) : undefined)
-    await aws.status([], { HTTPS_PROXY: scheme + proxy.address })
-    expect([[...proxy.tunnels], aws.signers.size]).toEqual([[aws.host], 1])
-  })
+  it.each(sweep(['', 'https://', 'http://']))(
+    'is used for AWS requests when the proxy URL has the scheme "%s"',
+    async (scheme) => {
+      const aws = await startAws('https')
+      const proxy = await startProxy(scheme === 'https://' ? https.createServer(identity) : undefined)
+      await aws.status([], { HTTPS_PROXY: scheme + proxy.address })
+      expect([[...proxy.tunnels], aws.signers.size]).toEqual([[aws.host], 1])
+    },
+  )
 
   it.each([
     ['an http: endpoint', 'http', {}],
@@ -118,14 +124,14 @@ describe('HTTPS_PROXY', () => {
     expect(proxy.tunnels.size).toBe(0)
   })
 
-  it('is named if it refuses, without its password', async () => {
+  it('appears in the error message without its password when proxy authentication fails', async () => {
     const [aws, proxy] = [await startAws('https'), await startProxy()]
     const { code, err } = await aws.status([], { HTTPS_PROXY: proxy.address.replace('p%40ss', 'SECRET') })
     expect([code, err]).toEqual([2, expect.stringMatching(/^error: The proxy 127[\d.:]+ wants another user name/)])
     expect(err).not.toContain('SECRET')
   })
 
-  it('does not replace the check of the certificate', async () => {
+  it('does not disable TLS certificate verification', async () => {
     const [aws, proxy] = [await startAws('https'), await startProxy()]
     const agent = createProxyAgent({}, { HTTPS_PROXY: proxy.address })
     const address = `https://${aws.host.replace('127.0.0.1', 'localhost')}`
@@ -133,7 +139,7 @@ describe('HTTPS_PROXY', () => {
     expect([proxy.tunnels.size, Object(result).code]).toEqual([1, 'ERR_TLS_CERT_ALTNAME_INVALID'])
   })
 
-  it('is given up if it does not answer', async () => {
+  it('causes a timeout error if the proxy does not respond', async () => {
     const silent = createServer().on('connect', () => {})
     const agent = createProxyAgent({}, { HTTPS_PROXY: await serve(silent) }, 50)
     const error = await new Promise((resolve) => https.get('https://127.0.0.1:9', { agent }).on('error', resolve))
@@ -148,13 +154,13 @@ describe('HTTPS_PROXY', () => {
     ['sqs.example.org:443', false],
     ['sqs.example.org:8443', true],
     ['ample.org,', true],
-  ])('with no_proxy=%s: %s', (no_proxy, isUsed) => {
+  ])('respects no_proxy=%s for sqs.example.org (proxy used: %s)', (no_proxy, isUsed) => {
     expect(proxyFor('sqs.example.org', 443, { https_proxy: 'proxy.test:3128', no_proxy }) !== undefined).toBe(isUsed)
   })
 })
 
-describe('a profile', () => {
-  it('of --profile gives credentials and Region, wins over keys of the shell, and is in printed commands', async () => {
+describe('an AWS profile', () => {
+  it('given with --profile supplies credentials and Region, overrides keys in the environment, and appears in suggested commands', async () => {
     const aws = await startAws('http')
     for (const name of ['AWS_REGION', 'AWS_DEFAULT_REGION']) vi.stubEnv(name, undefined)
     await aws.status(['--profile', 'base'], {})
@@ -175,32 +181,35 @@ describe('a profile', () => {
     expect([await keyAfter('A', 4), await keyAfter('B', 60), await keyAfter('C', 60)]).toEqual(['A', 'B', 'B'])
   })
 
-  it('that does not exist is named', async () => {
+  it('that does not exist causes an error that includes its name', async () => {
     const aws = await startAws('http')
     const { code, err } = await aws.status(['--profile', 'bsae'], {})
     expect([code, err, aws.signers.size]).toEqual([2, expect.stringContaining('There is no profile bsae'), 0])
   })
 
-  it.each(['--profile', 'AWS_PROFILE'])('with MFA asks for one code, also behind a proxy: %s', async (way) => {
-    const [aws, proxy] = [await startAws('https'), await startProxy()]
-    const sts = await startAws('https')
-    vi.stubEnv('AWS_ENDPOINT_URL', `https://${aws.host}`)
-    vi.stubEnv('AWS_ENDPOINT_URL_STS', `https://${sts.host}`)
-    vi.stubEnv('AWS_ACCESS_KEY_ID', undefined)
-    if (way === 'AWS_PROFILE') vi.stubEnv(way, 'admin')
-    const ask = vi.fn(async () => '123 456')
-    await aws.status(way === '--profile' ? [way, 'admin'] : [], { HTTPS_PROXY: proxy.address }, ask)
-    expect(ask.mock.calls).toEqual([['MFA code for arn:aws:iam::000000000000:mfa/ann: ']])
-    expect([...aws.signers]).toEqual([expect.stringMatching(/^ROLE /)])
-    expect([...proxy.tunnels]).toEqual([sts.host, aws.host])
-  })
+  it.each(['--profile', 'AWS_PROFILE'])(
+    'with MFA prompts for the code once and calls STS through the proxy, when selected by %s',
+    async (way) => {
+      const [aws, proxy] = [await startAws('https'), await startProxy()]
+      const sts = await startAws('https')
+      vi.stubEnv('AWS_ENDPOINT_URL', `https://${aws.host}`)
+      vi.stubEnv('AWS_ENDPOINT_URL_STS', `https://${sts.host}`)
+      vi.stubEnv('AWS_ACCESS_KEY_ID', undefined)
+      if (way === 'AWS_PROFILE') vi.stubEnv(way, 'admin')
+      const ask = vi.fn(async () => '123 456')
+      await aws.status(way === '--profile' ? [way, 'admin'] : [], { HTTPS_PROXY: proxy.address }, ask)
+      expect(ask.mock.calls).toEqual([['MFA code for arn:aws:iam::000000000000:mfa/ann: ']])
+      expect([...aws.signers]).toEqual([expect.stringMatching(/^ROLE /)])
+      expect([...proxy.tunnels]).toEqual([sts.host, aws.host])
+    },
+  )
 
   it.each([
     [undefined, 'needs an MFA code, and there is no terminal'],
     [undefined, 'unset AWS_PROFILE'],
     ['654321', 'AWS has refused the MFA code'],
     ['', 'An MFA code has six digits'],
-  ])('with MFA and the answer %j says what is wrong', async (answer, message) => {
+  ])('with MFA causes a helpful error when the entered code is %j', async (answer, message) => {
     const aws = await startAws('http')
     const ask = vi.fn(async () => answer ?? '')
     const { code, err } = await aws.status(['--profile', 'admin'], {}, answer === undefined ? undefined : ask)

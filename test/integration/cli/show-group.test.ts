@@ -14,14 +14,14 @@ async function openShop() {
   return { ...shop, ...recorder, show: (...args: string[]) => runCommand(['show', ...args, ...shop.where]) }
 }
 
-/** The arguments of the command that ends an output, as a shell reads them. */
+/** Returns the arguments of the suggested command on the last line of `out`, as bash parses them. */
 function nextArguments(out: string): string[] {
   const line = out.trimEnd().split('\n').at(-1)?.replace('dynamodb-outbox', "printf '%s\\0'") ?? ''
   return execFileSync('bash', ['--norc', '-c', line], { encoding: 'utf8' }).split('\0').slice(0, -1)
 }
 
 it.each(['customer-9', "São Paulo/o'Neil \u202e 顧客", '--all'])(
-  'the printed command leads to the next page of %s',
+  'prints a working next-page command for the group %s',
   async (group) => {
     const shop = await openShop()
     shop.retrying.add('pay order/2')
@@ -47,13 +47,13 @@ it.each(['customer-9', "São Paulo/o'Neil \u202e 顧客", '--all'])(
   },
 )
 
-it('an unknown group is no error, and the answer says that rows expire', async () => {
+it('exits with 0 for an unknown group, and mentions that its rows may have expired', async () => {
   const { code, out } = await (await openShop()).show('shop', '--group', 'a\u001b[2Jb')
   expect(code).toBe(0)
   expect(out).toMatch(/^Found no events of group \$'a\\x1B\[2Jb' of shop\..*rows have expired/s)
 })
 
-it('refuses a wrong page before it prints anything', async () => {
+it('rejects invalid --after and --limit flags before printing any output', async () => {
   const shop = await openShop()
   for (const [line, text] of [
     ['shop --group g --after x', '--after must be a whole number'],
@@ -64,7 +64,7 @@ it('refuses a wrong page before it prints anything', async () => {
     expect(await shop.show(...line.split(' '))).toEqual({ code: 2, out: '', err: expect.stringContaining(text) })
 })
 
-it('says what it could not check, and ends with 0', async () => {
+it('exits with 0 and prints "Not checked" when a consumer\'s handlers are not known yet', async () => {
   const shop = await openShop()
   await shop.write({ key: 'order/1', group: 'g' })
   await shop.relayPending()

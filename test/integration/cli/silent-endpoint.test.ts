@@ -8,7 +8,7 @@ import { EXIT, type Ran, runCommand } from '../../support/command-line.ts'
 it.each<[string, (response: ServerResponse) => unknown]>([
   ['does not answer', () => {}],
   ['stops in the middle of an answer', (response) => response.writeHead(200).write('{')],
-])('the command gives up after three tries of 30 seconds if AWS %s', async (_, answer) => {
+])('the CLI fails after three 30-second attempts if AWS %s', async (_, answer) => {
   let tries = 0
   const server = createServer((request, response) => {
     tries += 1

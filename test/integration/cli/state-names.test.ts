@@ -15,7 +15,7 @@ beforeAll(async () => {
 })
 afterAll(() => engine.stop())
 
-/** One event in each state. Its key has no word of a state, so that no test passes by it. */
+/** Creates one event in each state. The keys contain no state names, so an assertion cannot match a key by accident. */
 async function openStates() {
   const handle = ({ key }: { readonly key?: string }): void => {
     if (key === 'throws') throw new Error('no')
@@ -45,7 +45,7 @@ async function openStates() {
   return { system: checkSystem('test', world.system), type, ids: { ...ids, pending: await write('fresh') } }
 }
 
-it('command and console call each state by the same name', async () => {
+it('the CLI and the console use the same name for each event state', async () => {
   const { system, type, ids } = await openStates()
   for (const [name, id] of Object.entries(ids)) {
     const isInOutbox = name === 'scheduled' || name === 'pending'
@@ -78,7 +78,7 @@ it('command and console call each state by the same name', async () => {
   expect((await type(`show ${ids.parked}`)).out).toMatch(/waits behind [^)]*\), redriven in shop\/pay/)
 })
 
-it('the routes of the console keep the values that earlier releases have', async () => {
+it("the console's API still returns the state values of earlier releases", async () => {
   const { system, ids } = await openStates()
   const dev = { files: () => [], runs: () => [], unhandled: () => [] } as never
   const found: Record<string, readonly string[]> = {}
@@ -89,7 +89,8 @@ it('the routes of the console keep the values that earlier releases have', async
     if (story?.handled !== undefined) expect(story.handlers, name).toMatchObject([{ state: story.handled }])
     if (name === 'scheduled') expect(story?.steps).toMatchObject([{ state: 'waiting' }])
   }
-  // The event's page, the list of `dev`, and the list of a deployed system.
+  // Each array has the state as shown on the event's detail page, in the event list of `dev`, and in the event list of
+  // a deployed system.
   expect(found).toEqual({
     handled: ['relayed done', 'relayed done', 'relayed'],
     retrying: ['relayed failed', 'relayed failed', 'relayed retrying'],
@@ -104,7 +105,7 @@ it('the routes of the console keep the values that earlier releases have', async
   expect((await listTimers(system)).events).toMatchObject([{ state: 'waiting', stateName: 'scheduled' }])
 })
 
-it('the older name `waiting` lists the same rows as `scheduled`, and JSON keeps it', async () => {
+it('list accepts `waiting` as a legacy alias of `scheduled`, and JSON output still uses `waiting`', async () => {
   const { system, type, ids } = await openStates()
   const [scheduled, waiting] = [await type('list --state scheduled'), await type('list --state waiting')]
   expect(scheduled).toEqual({ code: EXIT.ok, out: expect.stringContaining(ids.scheduled), err: '' })
@@ -116,7 +117,7 @@ it('the older name `waiting` lists the same rows as `scheduled`, and JSON keeps 
   expect(JSON.parse((await type(`forget ${ids.scheduled} --json`)).out).target.counts.outbox).toEqual({ waiting: 1 })
 })
 
-it('list marks a forgotten row, and says where to find a state that it does not take', async () => {
+it('list labels an erased row as forgotten, and points to dead-letters when given --state parked', async () => {
   const { type, ids } = await openStates()
   expect((await type('list --state relayed --scan')).out).not.toContain('state')
   await type(`forget ${ids.handled} --yes`)

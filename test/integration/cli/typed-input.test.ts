@@ -16,7 +16,10 @@ afterAll(() => engine.stop())
 
 const TYPES = ['a', 'b', 'c', 'c,d']
 
-/** One event of each type, in a group of that name. The handlers `shop/one` to `shop/three` throw what `fail` returns. */
+/**
+ * Writes one event of each type, with the type as its group name. If `fail` is given, all three handlers throw the
+ * error that it returns.
+ */
 async function openShop(fail?: () => Error) {
   const ran: string[] = []
   const handlers = ['one', 'two', 'three'].map((name) =>
@@ -42,8 +45,8 @@ async function openShop(fail?: () => Error) {
 const refused = () => permanentError('refused')
 const REPLAY = 'replay --source shop --handler shop/one'
 
-describe('a repeated selection', () => {
-  it('means all its values in a replay, which is the same one in any order', async () => {
+describe('a filter flag with multiple values', () => {
+  it('makes replay match any of the values, regardless of their order', async () => {
     const { type, json, run, ran, write } = await openShop()
     expect(await type(`${REPLAY} --type a --type b --yes`)).toMatchObject({ code: EXIT.ok })
     await run()
@@ -58,13 +61,13 @@ describe('a repeated selection', () => {
     expect((await type(`${REPLAY} --type a --type x --scan`)).said).toContain('Nothing matches --type x.')
   })
 
-  it('continues the replay that a single name has started in the library', async () => {
+  it('identifies the same replay as a plain string in the library API when given just one value', async () => {
     const { system, clock, json } = await openShop()
     await replay({ ...system, clock }, { source: 'shop', type: 'a', group: 'a', handlers: ['shop/one'], by: 'ann' })
     expect(await json(`${REPLAY} --type a --group a --yes`)).toHaveProperty('ended')
   })
 
-  it('means all its values in dead-letters and redrive, also page by page', async () => {
+  it('makes dead-letters and redrive match any of the values, including with pagination', async () => {
     const { json, type } = await openShop(refused)
     const selection = '--handler shop/one --handler shop/two --group a --group b --failure refused --failure other'
     expect(await json(`dead-letters ${selection}`)).toMatchObject({ total: 4 })
@@ -77,7 +80,7 @@ describe('a repeated selection', () => {
     expect((await json('dead-letters --handler shop --handler shop/one --limit 50')).items).toHaveLength(12)
   })
 
-  it('means all its values in list', async () => {
+  it('makes list match any of the values', async () => {
     const { json, type, write, system } = await openShop(() => new Error('later'))
     await write({ type: 'a' })
     await write({ type: 'a', deliverAt: Date.now() + 3_600_000 })
@@ -90,7 +93,7 @@ describe('a repeated selection', () => {
     expect((await listRetries(system, { handler: ['shop', 'shop/one'] })).items).toHaveLength(12)
   })
 
-  it('is refused by discard and forget, which then change nothing', async () => {
+  it('is rejected by discard and forget, which change nothing', async () => {
     const { type, dead, system } = await openShop(refused)
     for (const line of [
       'discard --handler shop/one --handler shop/two',
@@ -110,7 +113,7 @@ describe('a repeated selection', () => {
     expect((await type('discard --group a --group a --reason test')).out).toContain('3 dead letters would be')
   })
 
-  it('is refused as an empty list', async () => {
+  it('is rejected by the library API if the array is empty', async () => {
     const { system } = await openShop()
     const invalid = { code: 'INVALID_SETTING' }
     await expect(redrive(system, { select: { handler: [] }, by: 'ann' })).rejects.toMatchObject(invalid)
@@ -120,7 +123,7 @@ describe('a repeated selection', () => {
   })
 })
 
-it('of other flags, the last one wins', async () => {
+it('uses the last value when a single-value flag is repeated', async () => {
   const { json, type } = await openShop(refused)
   expect((await json('dead-letters --limit 1 --limit 2')).items).toHaveLength(2)
   expect(await json('show shop --key a --key b')).toMatchObject({ event: { key: 'b' } })
@@ -130,8 +133,8 @@ it('of other flags, the last one wins', async () => {
   expect(renamed.target.counts).toEqual({ 'shop/two': { dead: 4 } })
 })
 
-describe('a comma', () => {
-  it('is part of a name', async () => {
+describe('a comma in an argument', () => {
+  it('is treated as part of the name, not as a separator', async () => {
     const { type } = await openShop(refused)
     for (const [line, text] of [
       [`${REPLAY} --type c,d --scan`, '1 event would be replayed'],
@@ -142,7 +145,7 @@ describe('a comma', () => {
     }
   })
 
-  it('gets a hint if nothing matches', async () => {
+  it('triggers a hint on how to pass several values if nothing matches', async () => {
     const { type, ids } = await openShop(refused)
     for (const [line, hint] of [
       [`${REPLAY} --type a,b --yes`, 'repeat the flag: --type a --type b.'],
@@ -166,10 +169,10 @@ describe('a comma', () => {
   })
 })
 
-describe('a pasted id', () => {
+describe('a pasted event id', () => {
   const pastings = (id: string) => [`${id}\r`, `\uFEFF"${id.toUpperCase()}",\r\n`]
 
-  it('works in every command, also its first characters', async () => {
+  it('is accepted by the CLI with quotes, whitespace or uppercase letters, and as a prefix', async () => {
     const { json, ids } = await openShop(refused)
     const [id = ''] = ids
     for (const text of [...pastings(id), ` ${id.slice(0, 8).toUpperCase()}\r`]) {
@@ -182,7 +185,7 @@ describe('a pasted id', () => {
     expect(await json('dead-letters --group', 'a\r')).toMatchObject({ total: 3 })
   })
 
-  it('works in the library and in the console', async () => {
+  it('is accepted by the library and the console with quotes, whitespace or uppercase letters', async () => {
     const { system, ids } = await openShop(refused)
     const [id = ''] = ids
     for (const text of pastings(id)) {
@@ -201,7 +204,7 @@ describe('a pasted id', () => {
     expect(begun).toMatchObject({ planned: 0, missing: [expect.any(String)] })
   })
 
-  it('can be a whole file with Windows line ends, but blank lines select nothing', async () => {
+  it('can be one line of a CRLF file of ids, whose blank lines select nothing', async () => {
     const { json, type, ids, dead, system } = await openShop(refused)
     const file = `\uFEFF${ids[0]}\r\n\r\n${ids[1]}\r\n`
     expect(await json('redrive', file)).toMatchObject({ planned: 6 })
@@ -217,7 +220,7 @@ describe('a pasted id', () => {
     expect(await dead()).toBe(6)
   })
 
-  it('means the event of another program that has exactly this id, if there is one', async () => {
+  it('is not normalized if it exactly matches the id of an event from an external producer', async () => {
     const { json, send, run, ids } = await openShop(refused)
     const upper = (ids[0] ?? '').toUpperCase()
     for (const id of [upper, '17', '17 '])
@@ -234,7 +237,7 @@ describe('a pasted id', () => {
   })
 })
 
-it('a file that PowerShell wrote in UTF-16 gives all its ids, and a key from it names the cause', async () => {
+it('accepts ids from a UTF-16 file written by PowerShell, and suggests UTF-8 for an event key from such a file', async () => {
   const { ids, json, type } = await openShop(refused)
   const cat = (text: string): string => Buffer.from(`\uFEFF${text}\r`, 'utf16le').toString().replaceAll('\0', '')
   expect(await json('redrive', cat(ids.slice(0, 3).join('\r\n')), '--yes')).toMatchObject({ done: 9 })

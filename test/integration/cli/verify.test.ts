@@ -10,7 +10,7 @@ beforeAll(async () => {
 })
 afterAll(() => engine.stop())
 
-/** The first event of a group was purged, and the second was handled. */
+/** Sets up a group whose first event was lost in a queue purge, and whose second event was handled. */
 async function open() {
   const { handler, runs } = createRecorder()
   const world = await openCommanded(engine.client, { shop: { handlers: [handler('pay')] } })
@@ -26,7 +26,7 @@ async function open() {
   return { ...world, id, runs, type }
 }
 
-it('names a loss, repairs it only with --yes, and then exits with 0', async () => {
+it('reports a lost event, resends it only with --repair --yes, and exits with 0 once it is handled', async () => {
   const { type, id, run, runs, where } = await open()
   const young = await runCommand(['verify', ...where])
   expect(young).toMatchObject({ code: 0, out: expect.stringMatching(/^Looked up 0 of 2 deliveries: 0 unaccounted.\n/) })
@@ -56,7 +56,7 @@ it('names a loss, repairs it only with --yes, and then exits with 0', async () =
   expect(await type()).toMatchObject({ code: 0, words: expect.stringContaining('Every event is accounted for.') })
 })
 
-it('suggests next steps that check the same events', async () => {
+it('keeps --after-seconds and --except in the commands that it suggests', async () => {
   const { handler } = createRecorder()
   const services = { shop: { handlers: [handler('pay')] }, audit: { handlers: [handler('log')] } }
   const world = await openCommanded(engine.client, services)
@@ -71,7 +71,7 @@ it('suggests next steps that check the same events', async () => {
   expect(await type(`${same} --repair --yes`)).toContain(printed(''))
 })
 
-it('repairs a purge during a pause, and exits with 0 as for any paused system', async () => {
+it('--repair resends events that were purged while the consumer was paused, and exits with 0', async () => {
   const { handler, runs } = createRecorder()
   const world = await openCommanded(engine.client, { shop: { handlers: [handler('pay')] } })
   const type = (line: string) => runCommand([...line.split(' '), ...world.where])
@@ -98,7 +98,7 @@ it('repairs a purge during a pause, and exits with 0 as for any paused system', 
   expect(runs.toSorted()).toEqual(['pay first', 'pay purged', 'pay queued'])
 })
 
-it('accepts a loss only with --reason and --yes', async () => {
+it('--accept stops reporting a lost event only when run with --reason and --yes', async () => {
   const { type, id } = await open()
   expect(await type('--accept', '--reason', 'test data')).toMatchObject({ code: 1 })
   expect(await type()).toMatchObject({ code: 1 })
@@ -109,7 +109,7 @@ it('accepts a loss only with --reason and --yes', async () => {
   expect(await type()).toMatchObject({ code: 0, words: expect.stringContaining('Accepted: 1.') })
 })
 
-it('refuses wrong flags before it reads the table', async () => {
+it('rejects invalid flags before reading the table', async () => {
   const { type } = await open()
   for (const [flags, message] of [
     ['--yes', '--yes needs --repair or --accept'],

@@ -29,7 +29,7 @@ beforeAll(async () => {
   }
   consoles = {
     dev: await serveConsole({ ...options, about: { ...about, mode: 'dev' }, dev: dev as never }),
-    // On a port of its own, because that of the first one is taken.
+    // This server falls back to another port, because the first server uses the default port.
     deployed: await serveConsole({ ...options, about: { ...about, mode: 'console' } }),
   }
   await operated.die({ n: 2 }, 'shop/ship', 'The truck is full')
@@ -45,7 +45,10 @@ type Sent = {
   readonly headers?: Record<string, string | undefined>
 }
 
-/** As the page does it, but for the headers that are given; undefined leaves one out. */
+/**
+ * Sends a request as the console's browser code would. `headers` overrides the default headers, and `undefined` removes
+ * a header.
+ */
 async function ask(path: string, { to = consoles.dev, body, headers = {} }: Sent = {}) {
   const { host, hostname, port, origin, hash } = new URL(to.url())
   const all = { host, origin, authorization: `Bearer ${hash.slice(1)}`, ...headers }
@@ -67,7 +70,7 @@ it.each([
   ['no Origin', { origin: undefined }, 403],
   ['no token', { authorization: undefined }, 401],
   ['a wrong token', { authorization: 'Bearer x' }, 401],
-])('refuses an action with %s', async (_, headers, status) => {
+])('rejects a POST request with %s', async (_, headers, status) => {
   expect(await ask('/api/send', { body: EVENT, headers })).toMatchObject({ status })
   expect((await ask('/api/events')).body.events).toEqual([])
 })
@@ -84,12 +87,12 @@ it('returns data only with the token, and other sites cannot read or frame the p
 it.each([
   [1_500_000, 400, /at most 10\d{5}/],
   [3_000_000, 413, /limit of 2 MB. An event can have at most 1044480 bytes/],
-])('names the limit for an event of %i bytes', async (bytes, status, limit) => {
+])('rejects an event of %i bytes with an error that states the size limit', async (bytes, status, limit) => {
   const answer = await ask('/api/send', { body: { ...EVENT, data: 'x'.repeat(bytes) } })
   expect(answer).toMatchObject({ status, body: { error: expect.stringMatching(limit) } })
 })
 
-it('only reads a deployed system', async () => {
+it('is read-only for a deployed system', async () => {
   const to = consoles.deployed
   expect(await ask('/api/status', { to })).toMatchObject({ status: 200, body: { pending: { count: 0 } } })
   for (const action of ['send', 'retry', 'redrive', 'discard'])
@@ -108,7 +111,7 @@ it('shows an event, and its data only if asked', async () => {
   expect(await ask('/api/event?source=shop&key=none')).toMatchObject({ status: 404 })
 })
 
-it('redrives the dead letters of one cause after a dry run, and reports a wrong request', async () => {
+it('redrives dead letters selected by handler and error, supports a dry run, and returns 400 for an invalid request', async () => {
   const { groups } = (await ask('/api/dead-letters')).body
   expect(groups).toMatchObject([{ handler: 'shop/ship', failure: 'The truck is full', count: 1 }])
   const select = { handler: 'shop/ship', failure: 'The truck is full' }

@@ -10,7 +10,10 @@ const consumer = (name: string, handler: string): string =>
   export const handler = createConsumer({ name: '${name}', handlers: [${handler}] })`
 const MAILS =
   "['a', 'b', 'c'].map((key) => ({ source: 'mail', type: 'mail.due', key, data: {}, deliverAt: new Date(Date.now() + 3_600_000) }))"
-/** Writes a campaign, waits until the test has seen it handled, and runs the CLI in the environment of `dev`. */
+/**
+ * A script that writes an event, waits until the test signals that it was handled, and then runs `discard --related` in
+ * the environment of `dev`.
+ */
 const APP = `import { spawnSync } from 'node:child_process'
   import { existsSync, writeFileSync } from 'node:fs'
   import { setTimeout } from 'node:timers/promises'
@@ -21,7 +24,7 @@ const APP = `import { spawnSync } from 'node:child_process'
   const result = spawnSync(process.execPath, ['${source('cli/bin.ts')}', ...line], { encoding: 'utf8' })
   writeFileSync(process.argv[1], JSON.stringify(result))`
 
-it('under dev, discard --related stops scheduled events of a consumer that has had no message', async () => {
+it('under dev, discard --related stops scheduled events even if their consumer has never received a message', async () => {
   const folder = await mkdtemp(join(inject('testFiles'), 'dev-'))
   const [shop = '', mail = '', saved = ''] = ['shop.mjs', 'mail.mjs', 'result.json'].map((name) => join(folder, name))
   await writeFile(

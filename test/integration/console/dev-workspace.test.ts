@@ -39,7 +39,7 @@ async function start(file: string, command: readonly string[] = []) {
   return { dev, until }
 }
 
-it('dev loads a package of the workspace again, also after a build has deleted its folder', async () => {
+it('dev reloads a changed workspace package, even after a build has deleted and recreated its dist folder', async () => {
   const { folder, write } = openFolder()
   write('packages/rules/package.json', '{ "name": "rules", "type": "module", "exports": "./dist/index.js" }')
   write('packages/rules/dist/index.js', 'export const limit = }')
@@ -63,15 +63,18 @@ it('dev loads a package of the workspace again, also after a build has deleted i
 it.each([
   ['src/main.ts', true],
   ['dist/main.js', false],
-])('with emitDecoratorMetadata, dev %s advises running the compiled file: %s', async (path, advises) => {
-  const { write } = openFolder()
-  write('tsconfig.base.json', '{ "compilerOptions": { "emitDecoratorMetadata": true } }')
-  write('mail/tsconfig.json', '{ "extends": "../tsconfig.base.json" }')
-  const { until } = await start(write(`mail/${path}`, 'console.log("started")'))
-  expect((await until((text) => text.includes('started'))).includes('on the compiled .js file')).toBe(advises)
-})
+])(
+  'with emitDecoratorMetadata, dev suggests using compiled output only for a TypeScript file (%s: %s)',
+  async (path, advises) => {
+    const { write } = openFolder()
+    write('tsconfig.base.json', '{ "compilerOptions": { "emitDecoratorMetadata": true } }')
+    write('mail/tsconfig.json', '{ "extends": "../tsconfig.base.json" }')
+    const { until } = await start(write(`mail/${path}`, 'console.log("started")'))
+    expect((await until((text) => text.includes('started'))).includes('on the compiled .js file')).toBe(advises)
+  },
+)
 
-it('dev runs 50 of 120 events at once, in five processes, and each keeps its own output', async () => {
+it('dev handles 50 events concurrently in five processes, and attributes log output to the right event', async () => {
   const { folder, write } = openFolder()
   const handler = `${IMPORTS}
     import { appendFileSync, readFileSync } from 'node:fs'

@@ -61,12 +61,12 @@ it.each(sweep(MISTAKES, 3))('dev reports %s', async (_, code, message) => {
     await dev.stop()
   }
   expect(existsSync(called)).toBe(false)
-  // Each failure is printed once, in words. What the handler prints stays.
+  // `dev` prints each failure as plain text and hides the duplicate JSON log line. The handler's own output is kept.
   expect(printed.join('')).not.toMatch(/"handler failed"|"event became a dead letter"|no attempt is used up/)
   expect(printed.join('').includes('own line')).toBe(code.includes('own line'))
 })
 
-it('does not load changed code after the end', async () => {
+it('cancels a pending reload when the file watcher is stopped', async () => {
   const clock = createManualClock()
   const { stop } = watchSources(folder, clock, () => {})
   await waitFor(() => clock.sleepers() > 0 || writeFileSync(entry, ''))
@@ -80,6 +80,6 @@ it.each([
   ['src/base/pool.ts -- src/base/chunks.ts', ['src/base/pool.ts'], ['src/base/chunks.ts']],
   ['src/base/pool.ts src/base/chunks.ts node app.js', ['src/base/pool.ts', 'src/base/chunks.ts'], ['node', 'app.js']],
   ['src/base/pool.ts -- npm start -- x.ts', ['src/base/pool.ts'], ['npm', 'start', '--', 'x.ts']],
-])('dev %s tells files from the command', (line, files, command) => {
+])("splits the arguments of `dev %s` into consumer files and the app's command", (line, files, command) => {
   expect(splitArguments(line.replace(' --', '').split(' '), ['dev', ...line.split(' ')])).toEqual({ files, command })
 })

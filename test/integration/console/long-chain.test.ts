@@ -11,7 +11,10 @@ import { deny } from '../../support/through.ts'
 
 const event = (type: string, data: unknown = {}) => ({ source: 'mail', type, data })
 const fail = () => Promise.reject(new Error('No such mailbox'))
-/** Four pages of 80 mails, and a last page without any. Mail 318 fails, and so does the effect of mail 319. */
+/**
+ * A paginated handler that writes four pages of 80 mail events, and then `campaign.ended`. Mail 318 fails, and so does
+ * the follow-up event of mail 319.
+ */
 const fanOut = on('campaign.started', 'fan-out', (_, ctx) => {
   const page = Number(ctx.cursor ?? 0)
   const mails = Array.from({ length: 80 }, (_, n) => event('mail.requested', page * 80 + n))
@@ -40,14 +43,14 @@ const counts = (details: EventDetails | undefined) =>
   details?.summary?.kinds.map(({ count, type, stateName }) => `${count} ${type} ${stateName}`)
 const told = (details: EventDetails | undefined) => details?.timeline.map(({ type, depth }) => `${depth} ${type}`)
 
-it('dev counts all effects, and tells those that do not repeat', async () => {
+it('dev collapses repeated follow-up events into counts, and shows the others in the timeline', async () => {
   const details = await readEventDetails(system, { id, fold: 'yes' }, dev)
   expect(told(details)).toEqual(['0 campaign.started', '1 campaign.ended'])
   expect(counts(details)).toEqual(['1 mail.requested dead', '1 mail.bounced dead', '319 mail.requested handled'])
   expect(details?.summary).toMatchObject({ unread: 0, isCut: false })
 })
 
-it('a deployed system is read in part, says so, and still shows the failures among the rest', async () => {
+it('reads only part of a long event chain in a deployed system, but still finds failures in the unread part', async () => {
   const details = await readEventDetails(system, { id, fold: 'yes' }, undefined)
   expect(counts(details)).toEqual([
     '1 mail.requested dead',
@@ -59,42 +62,42 @@ it('a deployed system is read in part, says so, and still shows the failures amo
   expect(details?.summary?.kinds[0]?.failures).toMatchObject([{ text: 'Error: No such mailbox' }])
 })
 
-it('if the open events may not be listed, it says that failures may be among the rest', async () => {
+it("warns that unread events may include failures when querying the ledger's GSI is denied", async () => {
   const dynamo = deny(system.dynamo, (input) => input.includes('"IndexName":"open"'))
   const details = await readEventDetails({ ...system, dynamo }, { id, fold: 'yes' }, undefined)
   expect(counts(details)).toEqual(['299 mail.requested handled', '21 mail.requested not read'])
   expect(details?.summary?.mayHideFailures).toBe(true)
 })
 
-it('an event far down in a chain is told with its causes', async () => {
+it('shows the ancestors of a deeply nested follow-up event in its timeline', async () => {
   const [bounced] = (await findEvents(system, 'mail.bounced', dev)).events
   const details = await readEventDetails(system, { id: bounced?.id, fold: 'yes' }, dev)
   expect(told(details)).toEqual(['0 campaign.started', '1 mail.requested', '2 mail.bounced', '1 campaign.ended'])
   expect(details?.timeline[1]).toMatchObject({ writtenBy: 'mail/fan-out' })
 })
 
-it('without `fold`, the route answers with the first page, as it always has', async () => {
+it('returns the first 50 events of the chain and no summary when the `fold` parameter is absent', async () => {
   const details = await readEventDetails(system, { id }, undefined)
   expect([details?.timeline.length, details?.chain?.more, details?.summary]).toEqual([50, true, undefined])
 })
 
-it('the list of events counts also those that it does not show', async () => {
+it('the event list shows at most 200 events, but its counts include all events', async () => {
   const { events, kinds = [] } = await findEvents(system, '', dev)
   expect([events.length, kinds.reduce((sum, { count }) => sum + count, 0)]).toEqual([200, 323])
 })
 
-it('the map has the events of all pages', async () => {
+it('the map in dev includes events that a paginated handler wrote before its last page', async () => {
   const map = await readDevMap(system, [{ name: 'mail', file: 'mail.ts' }])
   expect(map.sources).toEqual([{ name: 'campaigns', types: ['campaign.started'] }])
   expect(map.links).toContainEqual({ kind: 'handler', from: 'mail/fan-out', to: 'mail/send' })
 })
 
-it('so has the map of a deployed system', async () => {
+it('the map of a deployed system includes events that a paginated handler wrote before its last page', async () => {
   const { links } = await readMap(system, undefined)
   expect(links).toContainEqual({ kind: 'handler', from: 'mail/fan-out', to: 'mail/send' })
 })
 
-it('the form starts from the latest event of the app, not from an effect', async () => {
+it("prefills the send form with the app's latest event rather than an event written by a handler", async () => {
   expect(await readLastEvent(system, '')).toEqual({
     type: 'campaign.started',
     source: 'campaigns',

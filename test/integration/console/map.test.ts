@@ -14,7 +14,10 @@ const QUIET = { info: () => {}, warn: () => {}, error: () => {} }
 const paid = { source: 'payment', type: 'order.paid', data: {} }
 const charge = on('order.placed', 'charge', (_, ctx) => ctx.commit([], { events: [paid] }))
 
-/** `payment` and `shipping` have run, and `mail` has not. No event has reached `payment/refund`. */
+/**
+ * Sets up three consumers. `payment` and `shipping` have handled an event, and `mail` has not. The handler
+ * `payment/refund` has never run.
+ */
 async function openShop() {
   const world = await openVerified({
     payment: { handlers: [charge, on(['order.returned', 'order.lost'], 'refund', () => {})] },
@@ -28,7 +31,7 @@ async function openShop() {
 const arrows = ({ links }: Awaited<ReturnType<typeof readMap>>): readonly string[] =>
   links.map(({ from, to }) => `${from} > ${to}`).sort()
 
-it('the map shows the declared wiring and a forgotten route, and what handlers write', async () => {
+it('the map shows routes, handlers and the events they emit, and flags a handled type that has no route', async () => {
   const world = await openShop()
   const { dynamo: client, sqs, outboxTable: tableName, consumers } = world.system
   const [payment, shipping, mail] = consumers.map(({ queueUrl }) => createSqsPublisher({ client: sqs, queueUrl }))
@@ -95,7 +98,7 @@ it('the map shows the declared wiring and a forgotten route, and what handlers w
   ])
 })
 
-it('the map says what it does not know, and takes the routes of an older relay from its settings', async () => {
+it("the map falls back to the relay's environment variables for routes, and reports what it cannot read", async () => {
   const world = await openShop()
   const { system } = world
   const routes = [{ type: 'order.placed', to: [{ kind: 'sqs', name: 'Payment', queueUrl: world.queue.url }] }]
@@ -117,7 +120,7 @@ it('the map says what it does not know, and takes the routes of an older relay f
   expect(denied.unchecked).toContainEqual(expect.stringMatching(/^the routes: /))
 })
 
-it('a declared handler has its types before its first event, if they fit into the parameter', async () => {
+it('the map gets the event types of a handler that has never run from the SSM parameter, if they fit into it', async () => {
   const { system } = await openShop()
   const outline = (types: string[]) => ({ name: 'mail', handlers: [{ name: 'notify', types }], ignore: [] })
   const content = { ...system.consumers[2], kind: 'consumer', handler: 'f', handlers: ['mail/notify'] }
@@ -132,7 +135,7 @@ it('a declared handler has its types before its first event, if they fit into th
   expect(declaredTypes(outline(Array.from({ length: 300 }, (_, n) => `order.step${n}`)))).toBeUndefined()
 })
 
-it('a consumer that stores no manifest has the handlers of its rows', async () => {
+it('the map infers handlers from a sample of ledger rows if the consumer has not stored its handler list', async () => {
   const world = await openShop()
   const dynamo = {
     ...world.system.dynamo,
@@ -147,7 +150,7 @@ it('a consumer that stores no manifest has the handlers of its rows', async () =
   })
 })
 
-it('the map of dev has the ways that events took', async () => {
+it('the map in dev shows the paths that events actually took between sources and handlers', async () => {
   const { system } = await openShop()
   const map = await readDevMap(
     system,

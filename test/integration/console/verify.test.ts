@@ -13,7 +13,7 @@ const SHOWN = {
 } as const
 const DEV = { dev: { files: () => [], unhandled: () => [] } as never }
 
-/** The page's requests, without a socket. With a body, it is a POST. */
+/** Returns helpers that call the console's API in-process. `ask` sends a POST if given a body, and otherwise a GET. */
 function pageOf(options: Pick<ConsoleOptions, 'system' | 'dev'>) {
   const app = createConsoleApp({ ...SHOWN, ...options, host, token: 'secret' })
   const ask = async (path: string, body?: unknown, token = 'secret') => {
@@ -37,7 +37,7 @@ function withSlowScan(world: Awaited<ReturnType<typeof openWatched>>) {
   return { system: { ...world.system, dynamo }, requests, release }
 }
 
-it('a deployed console checks only on request, once at a time, and cannot repair or accept', async () => {
+it('the console of a deployed system runs verify only on request, one run at a time, and cannot repair or accept lost events', async () => {
   const world = await openWatched()
   const id = await world.lose({ key: 'lost' })
   const { system, requests, release } = withSlowScan(world)
@@ -64,7 +64,7 @@ it('a deployed console checks only on request, once at a time, and cannot repair
   expect(await check(0)).toMatchObject({ result: { unaccounted: 1 } })
 })
 
-it('a check that was stopped, or has failed, is not ok', async () => {
+it('does not report success for a verify run that was stopped or has failed', async () => {
   const world = await openWatched()
   const { system, requests, release } = withSlowScan(world)
   const { ask, ended } = pageOf({ system })
@@ -80,7 +80,7 @@ it('a check that was stopped, or has failed, is not ok', async () => {
   expect(failed).not.toHaveProperty('result')
 })
 
-it('the end of the command ends its check', async () => {
+it('stopping the console server aborts a verify run in progress', async () => {
   const world = await openWatched()
   const { system, requests, release } = withSlowScan(world)
   const running = await serveConsole({ ...SHOWN, system }, 0)
@@ -90,12 +90,13 @@ it('the end of the command ends its check', async () => {
   await waitFor(() => requests.includes('Scan'))
   await running.stop()
   release()
-  // This check begins later, and does more than the first one had left to do.
+  // Wait for a full second verify run. That would give the first run enough time to send more requests if it had not
+  // been aborted.
   await world.check({ afterSeconds: 0 })
   expect(requests.at(-1)).toBe('Scan')
 })
 
-it('dev repairs after a dry run, which sends nothing and names the overtaken group', async () => {
+it('dev resends a lost event on repair, while a dry run only lists the group that would be out of order', async () => {
   const world = await openWatched()
   await world.lose({ key: 'lost', group: 'ann' })
   await world.deliver({ key: 'later', group: 'ann' })
@@ -110,7 +111,7 @@ it('dev repairs after a dry run, which sends nothing and names the overtaken gro
   expect(await check(0)).toMatchObject({ result: { ok: true } })
 })
 
-it('the overview names the losses of the last check, until a check finds none', async () => {
+it('the overview shows the lost events of the last verify run until a later run finds none', async () => {
   const world = await openWatched()
   for (const key of ['1', '2', '3']) await world.lose({ key })
   const { ask, check } = pageOf({ system: world.system, ...DEV })
@@ -125,7 +126,7 @@ it('the overview names the losses of the last check, until a check finds none', 
   expect((await ask('status')).body).toMatchObject({ concerns: [], causes: [] })
 })
 
-it('dev accepts only with a reason, and records the console as its author', async () => {
+it('dev requires a reason to accept a lost event, and records "console" as the operator', async () => {
   const world = await openWatched()
   await world.lose({ key: 'lost' })
   const { ask, check } = pageOf({ system: world.system, ...DEV })
@@ -139,7 +140,7 @@ it('dev accepts only with a reason, and records the console as its author', asyn
   expect([/console/, /by hand/, /mallory/].map((text) => text.test(stored))).toEqual([true, true, false])
 })
 
-it('the status has the stored result of the verifier, and its loss as the first cause', async () => {
+it("the status includes the scheduled verifier's result, and lists a lost event as the first problem", async () => {
   const world = await openWatched()
   const id = await world.lose({ key: 'lost' })
   world.skip(LATER)

@@ -18,7 +18,10 @@ const numberOf = (event: Event): number => (event.data as { n: number }).n
 
 type Act = (n: number, context: HandlerContext, clock: { advance: (ms: number) => Promise<void> }) => unknown
 
-/** A consumer whose handler does what is told for an event's number, and notes what it was called with. */
+/**
+ * Creates a consumer whose handler calls `act` with each event's number, and records the numbers, attempts and peak
+ * concurrency.
+ */
 function consumerOf(act: Act = () => undefined, options: Omit<KitOptions, 'handlers'> = {}) {
   const runs: number[] = []
   const attempts: number[] = []
@@ -41,8 +44,8 @@ function consumerOf(act: Act = () => undefined, options: Omit<KitOptions, 'handl
 const group = (name: string, count: number, from = 1) =>
   Array.from({ length: count }, (_, n) => ({ group: name, n: from + n }))
 
-describe('a batch', () => {
-  it('of ten messages of one group is handled in order, one at a time', async () => {
+describe('processing an SQS batch', () => {
+  it('handles ten messages of one group in order, one at a time', async () => {
     const { runs, most, ...kit } = consumerOf()
     await kit.send(...group('a', 10))
     expect(await kit.invoke()).toMatchObject({ received: 10, kept: 0 })
@@ -51,7 +54,7 @@ describe('a batch', () => {
     expect(kit.left()).toBe(0)
   })
 
-  it('of ten groups is handled at the same time, with only one request to the queue', async () => {
+  it('handles ten groups concurrently, with a single SQS request', async () => {
     const { most, ...kit } = consumerOf(() => new Promise((resolve) => setImmediate(resolve)))
     await kit.send(...Array.from({ length: 10 }, (_, n) => ({ group: `g${n}`, n })))
     const sent = kit.sqs.requests.length
@@ -61,7 +64,7 @@ describe('a batch', () => {
   })
 
   it(
-    'keeps the rest of a group after a failure, and finishes the other groups',
+    'returns a failed message and the rest of its group to the queue, and finishes the other groups',
     proves('one-failure-in-batch'),
     async () => {
       let broken = true
@@ -72,7 +75,7 @@ describe('a batch', () => {
       const { keptIds, records } = await kit.invoke()
       expect(runs.toSorted((a, b) => a - b)).toEqual([1, 2, 11, 12])
       expect(keptIds).toEqual(records.slice(1, 4).map(({ messageId }) => messageId))
-      // All of the group comes back together, when the failed one is due.
+      // The group's remaining messages are redelivered together, after the failed message's 5 s retry delay.
       await kit.clock.advance(4999)
       expect((await kit.invoke()).received).toBe(0)
       broken = false
@@ -83,7 +86,7 @@ describe('a batch', () => {
     },
   )
 
-  it('of a standard queue keeps only the message that failed', async () => {
+  it('returns only the failed message to a standard queue', async () => {
     const fail = (n: number) => (n === 1 ? Promise.reject(new Error('broken')) : undefined)
     const { runs, ...kit } = consumerOf(fail, { sqs: { queueName: 'queue' } })
     await kit.send({ n: 1 }, { n: 2 }, { n: 3 })
@@ -91,7 +94,7 @@ describe('a batch', () => {
     expect(runs.toSorted()).toEqual([1, 2, 3])
   })
 
-  it('handles two copies of one event once', async () => {
+  it('runs the handler once when the batch contains the same event twice', async () => {
     for (const queueName of ['queue', 'queue.fifo']) {
       const { runs, ...kit } = consumerOf(undefined, { sqs: { queueName } })
       await kit.send({ n: 1 }, { n: 1 })
@@ -101,10 +104,10 @@ describe('a batch', () => {
     }
   })
 
-  it('gives back messages that it has no time for, and uses up no attempt', async () => {
+  it('returns unstarted messages to the queue near the Lambda timeout, without counting an attempt', async () => {
     const { runs, attempts, ...kit } = consumerOf((_, __, clock) => clock.advance(8000))
     await kit.send(...group('a', 10))
-    // 30 s: after the first two runs of 8 s there are 14 s left, after the third 6 s.
+    // The timeout is 30 s and each run takes 8 s. After three runs, the remaining 6 s are too short for a fourth.
     expect(await kit.invoke()).toMatchObject({ received: 10, kept: 7 })
     expect(await kit.invoke()).toMatchObject({ received: 7, kept: 4 })
     expect(runs).toEqual([1, 2, 3, 4, 5, 6])
@@ -113,7 +116,7 @@ describe('a batch', () => {
     expect(runs).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 9, 10])
   })
 
-  it('does not handle a message whose receipt handle is refused, and keeps it with the later ones of its group', async () => {
+  it('skips a message whose receipt handle SQS rejects, and reports it and the rest of its group as batch item failures', async () => {
     const { runs, ...kit } = consumerOf()
     await kit.send(...group('a', 2), { group: 'b', n: 9 })
     const setVisibility: ConsumerQueue['setVisibility'] = async (_, entries) =>
@@ -127,38 +130,43 @@ describe('a batch', () => {
   })
 })
 
-describe('a crash', () => {
-  it('during a handler leads to a retry within seconds after the lease', proves('timeout-mid-handler'), async () => {
-    let hang = true
-    const started = Promise.withResolvers<void>()
-    const { runs, attempts, ...kit } = consumerOf(() => {
-      started.resolve()
-      return hang ? never : undefined
-    })
-    await kit.send(...group('a', 2))
-    void kit.invoke()
-    await started.promise
-    await kit.clock.advance(HELD_MS - 1)
-    expect(await kit.invoke()).toMatchObject({ received: 0 })
-    hang = false
-    await kit.clock.advance(1)
-    // The one that ran is tried again by itself; the other one of its group follows at once.
-    expect(await kit.invoke()).toMatchObject({ received: 2, kept: 1 })
-    expect(await kit.invoke()).toMatchObject({ received: 1, kept: 0 })
-    expect(runs).toEqual([1, 1, 2])
-    expect(attempts).toEqual([1, 1, 1])
-  })
+describe('a consumer crash', () => {
+  it(
+    'during a handler leads to a retry within seconds after the lease expires',
+    proves('timeout-mid-handler'),
+    async () => {
+      let hang = true
+      const started = Promise.withResolvers<void>()
+      const { runs, attempts, ...kit } = consumerOf(() => {
+        started.resolve()
+        return hang ? never : undefined
+      })
+      await kit.send(...group('a', 2))
+      void kit.invoke()
+      await started.promise
+      await kit.clock.advance(HELD_MS - 1)
+      expect(await kit.invoke()).toMatchObject({ received: 0 })
+      hang = false
+      await kit.clock.advance(1)
+      // The interrupted event is retried in isolation. The group's second event follows in the next invocation, without a
+      // delay.
+      expect(await kit.invoke()).toMatchObject({ received: 2, kept: 1 })
+      expect(await kit.invoke()).toMatchObject({ received: 1, kept: 0 })
+      expect(runs).toEqual([1, 1, 2])
+      expect(attempts).toEqual([1, 1, 1])
+    },
+  )
 
-  it('makes all running events suspects: each runs alone, and the one that was received most often comes first', async () => {
+  it('causes each interrupted event to be retried in isolation, highest receive count first', async () => {
     let hang = true
     const { runs, ...kit } = consumerOf(() => (hang ? never : undefined))
     await kit.send({ group: 'a', n: 1 }, { group: 'b', n: 2 })
-    // Both run when their process dies, and their claims lapse.
+    // Simulate a crash while both events are running: the handlers never return, and their leases expire.
     void kit.invoke()
     while (runs.length < 2) await new Promise((resolve) => setImmediate(resolve))
     await kit.clock.advance(HELD_MS)
     hang = false
-    // While the first one is hidden, the other one is received twice.
+    // Raise the second message's receive count by two while the first message is invisible.
     const [first] = kit.sqs.queue.receive(1)
     kit.sqs.queue.receive(1, 0)
     kit.sqs.queue.receive(1, 0)
@@ -171,12 +179,12 @@ describe('a crash', () => {
     expect([kit.counts.get('takenOver'), kit.counts.get('crashed')]).toEqual([2, undefined])
   })
 
-  it('does not let a suspect overtake an earlier message of its group', async () => {
+  it('does not let the interrupted event overtake an earlier message of its group', async () => {
     const { runs, ...kit } = consumerOf(() => (runs.length === 1 ? never : undefined))
     await kit.send({ group: 'a', n: 2 })
     void kit.invoke()
     await expect.poll(() => runs).toEqual([2])
-    // The queue now has an event that has not run, followed by a second copy of the suspect.
+    // Refill the queue with an event that has not run yet, followed by a duplicate of the interrupted event.
     kit.sqs.queue.delete(kit.handleOf(1))
     await kit.send(...group('a', 2))
     await kit.clock.advance(HELD_MS)
@@ -189,7 +197,7 @@ describe('a crash', () => {
     expect(runs).toEqual([2, 1, 2])
   })
 
-  it('at the start of the consumer uses up no attempt', proves('consumer-cannot-start'), async () => {
+  it('during startup does not count as an attempt', proves('consumer-cannot-start'), async () => {
     const { runs, attempts, ...kit } = consumerOf()
     await kit.send({ n: 1 })
     for (let receives = 0; receives < 100; receives++) {
@@ -204,7 +212,7 @@ describe('a crash', () => {
 
 describe('a running handler', () => {
   it(
-    'is awaited even after its signal has aborted, and a second delivery waits for it too',
+    'is awaited even after its signal aborts, and is not started again by a duplicate delivery',
     proves('signal-ignored', 'handler-outlives-visibility', 'duplicate-while-running'),
     async () => {
       const gate = Promise.withResolvers<void>()
@@ -223,7 +231,7 @@ describe('a running handler', () => {
       expect(signal.aborted).toBe(false)
       await kit.clock.advance(1)
       expect(signal.aborted).toBe(true)
-      // The queue hands it out again while it runs, as if its visibility had been too short.
+      // Make SQS redeliver the message while the handler is running, as if the visibility timeout were too short.
       kit.sqs.queue.changeVisibility(kit.handleOf(1), 0)
       expect(await kit.invoke()).toMatchObject({ received: 1, kept: 1 })
       expect(kit.comesBackAt()).toBe(START + LEASE_MS)
@@ -239,7 +247,7 @@ describe('a running handler', () => {
 
 describe('a permanent error', () => {
   it(
-    'sends the event to the dead-letter queue at once, with a reason that is not logged',
+    'sends the event to the DLQ without retries, and its error message is not logged',
     proves('permanent-error'),
     async () => {
       const { runs, ...kit } = consumerOf(() => {

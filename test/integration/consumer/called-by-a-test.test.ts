@@ -21,18 +21,18 @@ it.each([
   ['an empty object', {}],
   ['a mocked function', { getRemainingTimeInMillis: vi.fn() }],
   ['a mock that has every member', new Proxy({}, { get: () => vi.fn() })],
-])('handlers run with a mocked SQS, and %s as the context', async (_, context) => {
+])('runs handlers with a mocked SQS client and %s as the Lambda context', async (_, context) => {
   const { seen, consumerWith, sqs } = open()
   const send = vi.fn()
   const queue = createSqsQueue({ client: { send } as never, deadLetterQueueUrl: sqs.deadLetterUrl })
   const { batchItemFailures } = await consumerWith({ queue })({ Records }, context as never)
   expect(seen).toEqual([{ n: 1 }, { n: 2 }])
   expect(batchItemFailures).toEqual([{ itemIdentifier: Records[1]?.messageId }])
-  // The lease must outlast Lambda's longest timeout.
+  // The context gives no remaining time, so the lease must outlast Lambda's longest timeout.
   expect(send.mock.calls[0]?.[0].input.Entries[0].VisibilityTimeout).toBeGreaterThan(1800)
 })
 
-it('one line says why records that the queue has not delivered run no handler', async () => {
+it('runs no handler and logs one warning when SQS rejects the receipt handles of hand-built records', async () => {
   const { seen, consumer, lines } = open()
   const { batchItemFailures } = await consumer({ Records }, { getRemainingTimeInMillis: () => 30_000 })
   expect([seen.length, batchItemFailures.length]).toEqual([0, 2])

@@ -9,10 +9,13 @@ import { messageOf } from '../../lab/bench/steps.ts'
 
 afterEach(() => vi.unstubAllEnvs())
 
-/** Its sleeps never end, so a slow machine cannot end a wait. */
+/** A clock whose sleeps all last an hour, so that no timeout fires on a slow test machine. */
 const patient: Clock = { ...systemClock, sleep: (_, signal) => systemClock.sleep(3_600_000, signal) }
 
-/** A consumer with its own clients. `manifest` gives the HTTP status for a write of the manifest. */
+/**
+ * Creates a consumer whose default AWS clients call a local HTTP server. `manifest` returns the HTTP status for each
+ * write of the manifest (the consumer's handler list).
+ */
 async function open(clock: Clock, manifest: (handled: Promise<void>) => Promise<number>) {
   const connections = new Set<unknown>()
   const seen = { manifests: 0, atHandler: [] as number[] }
@@ -53,13 +56,13 @@ describe('the first invocation of a consumer', () => {
     expect([connections.size, seen.atHandler]).toEqual([1, [1]])
   })
 
-  it('runs its handler while the write of the manifest hangs', async () => {
+  it('runs its handler even if writing the handler manifest to the ledger hangs', async () => {
     const { invoke, seen } = await open(systemClock, (handled) => handled.then(() => 200))
     await invoke('a')
     expect(seen).toMatchObject({ manifests: 1, atHandler: { length: 1 } })
   })
 
-  it('is the only one whose batch waits for the manifest', async () => {
+  it('waits for the handler manifest to be written, but later invocations do not', async () => {
     const { invoke, seen } = await open(patient, async (handled) =>
       seen.manifests === 1 ? 400 : handled.then(() => 200),
     )

@@ -29,13 +29,13 @@ describe('on', () => {
     expect(seen).toEqual([{ n: '1' }])
   })
 
-  it('leaves the data `unknown` if only the name of a type is given', () => {
+  it('types the data as `unknown` when the event type is given as a string', () => {
     on('order.placed', 'reserve', ({ data }) => {
       expectTypeOf(data).toBeUnknown()
     })
   })
 
-  it('accepts several types, each with its own data', async () => {
+  it('accepts several event types, and narrows `data` by `event.type`', async () => {
     const OrderLost = defineEvent({ type: 'Order Lost', schema: v.object({ reason: v.string() }) })
     const seen: unknown[] = []
     const handler = on([OrderPlaced, OrderLost, 'order.odd'], 'note', (event) => {
@@ -59,7 +59,7 @@ describe('on', () => {
     ['h', { backoff: { firstSeconds: -1 } }, /backoff.firstSeconds/],
     ['h', { retries: 3 }, /"retries" is not an option/],
     ['h', { backoff: { max: 3 } }, /"max" is not an option/],
-  ])('refuses the name %j with %j', (name, options, message) => {
+  ])('rejects the handler name %j with the options %j', (name, options, message) => {
     expect(() => on('t', name, () => {}, options)).toThrow(setting(message))
   })
 })
@@ -68,7 +68,7 @@ describe('createConsumer', () => {
   const { options } = createConsumerKit({ handlers: [on('t', 'h', () => {})] })
   const create = (changes: object) => () => createConsumer({ ...options, ...changes })
 
-  it('refuses wrong settings at once', () => {
+  it('throws on invalid options when the consumer is created', () => {
     expect(create({ name: 'my shop' })).toThrow(setting(/name/))
     expect(create({ handlers: [] })).toThrow(setting(/handlers/))
     expect(create({ handlers: [...options.handlers, ...options.handlers] })).toThrow(
@@ -84,7 +84,7 @@ describe('createConsumer', () => {
     expect(create({ handlers: [on('t', 'h', () => {}), on('u', 'h', () => {})] })).not.toThrow()
   })
 
-  it('accepts a longer fixed lease', async () => {
+  it('accepts a `leaseSeconds` that is longer than the function timeout', async () => {
     const kit = createConsumerKit({
       handlers: [on('order.placed', 'h', () => new Promise(() => {}))],
       consumer: { leaseSeconds: 120 },
@@ -103,18 +103,21 @@ describe('createConsumer', () => {
     ['calls it twice', (_, __, next) => next().then(next), 'done'],
     ['does not call it', () => {}, 'failed', 'Error: around has ended without calling next'],
     ['throws after it', (_, __, next) => next().then(() => Promise.reject(new Error('x'))), 'failed', 'Error: x'],
-  ])('runs a handler once within `around`, which %s', async (_, around, status, failure) => {
-    let runs = 0
-    const handler = on('order.placed', 'h', async () => {
-      await new Promise((resolve) => setImmediate(resolve))
-      runs++
-    })
-    const kit = createConsumerKit({ handlers: [handler], consumer: { around } })
-    await kit.send({ n: 1 })
-    await kit.invoke()
-    expect(kit.row({ n: 1 }, 'h')).toMatchObject({ status, ...(failure && { failure }) })
-    expect(runs).toBe(failure?.includes('next') ? 0 : 1)
-  })
+  ])(
+    'runs the handler at most once and records the outcome when the `around` hook %s',
+    async (_, around, status, failure) => {
+      let runs = 0
+      const handler = on('order.placed', 'h', async () => {
+        await new Promise((resolve) => setImmediate(resolve))
+        runs++
+      })
+      const kit = createConsumerKit({ handlers: [handler], consumer: { around } })
+      await kit.send({ n: 1 })
+      await kit.invoke()
+      expect(kit.row({ n: 1 }, 'h')).toMatchObject({ status, ...(failure && { failure }) })
+      expect(runs).toBe(failure?.includes('next') ? 0 : 1)
+    },
+  )
 
   it('counts a failure of the handler, even if `around` catches it', async () => {
     const broken = on('order.placed', 'h', () => Promise.reject(new Error('broken')))
@@ -125,7 +128,7 @@ describe('createConsumer', () => {
     expect(kit.row({ n: 1 }, 'h')).toMatchObject({ status: 'failed', attempts: 1, failure: 'Error: broken' })
   })
 
-  it("fits the types of Lambda's own package", () => {
+  it("returns a function that is assignable to Lambda's `SQSHandler` type", () => {
     expectTypeOf<SQSEvent>().toExtend<Parameters<Consumer>[0]>()
     expectTypeOf<Context>().toExtend<Parameters<Consumer>[1]>()
     expectTypeOf<Consumer>().toExtend<SQSHandler>()
@@ -133,7 +136,7 @@ describe('createConsumer', () => {
 })
 
 describe('createSqsQueue', () => {
-  it('refuses unknown options and invalid URLs', () => {
+  it('rejects unknown options and invalid URLs', () => {
     const { client, deadLetterUrl: deadLetterQueueUrl } = createFakeSqs()
     expect(() => createSqsQueue({ client, deadLetterQueueUrl: 'dead.fifo' })).toThrow(setting(/deadLetterQueueUrl/))
     expect(() => createSqsQueue({ client, deadLetterQueueUrl, url: '' } as never)).toThrow(

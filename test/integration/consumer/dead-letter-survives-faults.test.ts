@@ -17,7 +17,7 @@ describe.each<[string, (shop: WiredShop) => Trouble]>([
   ['is throttled', () => refused('ThrottlingException')],
   ['loses its answer', () => unanswered],
   ['is the last of its process', (shop) => followedBy(shop.crash)],
-])('if any one request of the consumer %s', (_, trouble) => {
+])('when any single AWS request of the consumer %s', (_, trouble) => {
   const story = (open: () => Promise<WiredShop>, check: (shop: WiredShop, where: string) => Promise<void>) =>
     atEachRequest(
       open,
@@ -31,7 +31,7 @@ describe.each<[string, (shop: WiredShop) => Trouble]>([
       },
     )
 
-  it('a failing event ends as a stored letter with a copy, and its group goes on', () =>
+  it('a failing event still reaches the ledger and the DLQ as a dead letter, and its group continues', () =>
     story(
       async () => {
         const shop = openWiredShop({ handler: { maxAttempts: 2 } })
@@ -52,7 +52,7 @@ describe.each<[string, (shop: WiredShop) => Trouble]>([
       },
     ))
 
-  it('a redriven event commits once, and its letter is emptied', () =>
+  it('a redriven event commits exactly once, and its stored message is removed from the ledger', () =>
     story(
       async () => {
         const shop = openWiredShop()
@@ -65,7 +65,7 @@ describe.each<[string, (shop: WiredShop) => Trouble]>([
         expect([effects(shop), await shop.listed(), shop.search('secret-1')], where).toEqual([
           1,
           [],
-          // The error of its first round stays, unless the event is forgotten.
+          // The ledger still contains the error message from before the redrive. Only `forget` erases it.
           ['outbox', 'ledger-c'],
         ])
         expect(
@@ -79,7 +79,7 @@ describe.each<[string, (shop: WiredShop) => Trouble]>([
       },
     ))
 
-  it('the letter of an event that had no handler is closed after a redrive in the AWS console', () =>
+  it('a dead letter that had no handler is resolved by ignoring its type and redriving it in the AWS console', () =>
     story(
       async () => {
         const shop = openWiredShop()
@@ -92,7 +92,7 @@ describe.each<[string, (shop: WiredShop) => Trouble]>([
       async (shop, where) => expect(await shop.listed(), where).toEqual([]),
     ))
 
-  it('a handler that only asks to wait uses up no attempt', () =>
+  it('a handler that throws `retryLater` uses up no attempt', () =>
     story(
       async () => {
         const shop = openWiredShop()
@@ -107,7 +107,7 @@ describe.each<[string, (shop: WiredShop) => Trouble]>([
 const keepingOneDay = ({ direct, clock }: WiredShop) =>
   createLedger({ client: direct.dynamo, tableName: 'ledger-c', clock, keepDays: 1 })
 
-it('a row does not expire while it waits', async () => {
+it('extends the TTL of a ledger row beyond its `retryLater` delay', async () => {
   const shop = openWiredShop()
   shop.deploy({ ledger: keepingOneDay(shop) })
   shop.handle = () => Promise.reject(retryLater({ seconds: 10 * 86_400 }))
@@ -115,12 +115,12 @@ it('a row does not expire while it waits', async () => {
   expect(expiresInDays(shop, id)).toBe(11)
 })
 
-describe('a row that has a letter does not expire', () => {
+describe('the ledger row of a dead letter does not expire', () => {
   it.each([
     ['is retried', fail],
     ['waits for ten days', () => Promise.reject(retryLater({ seconds: 10 * 86_400 }))],
     ['has crashed', undefined],
-  ])('while its redrive %s', async (_, handle) => {
+  ])('when the redriven event %s', async (_, handle) => {
     const shop = openWiredShop()
     const [id] = await shop.order([1])
     shop.deploy({ handler: { maxAttempts: 8 }, ledger: keepingOneDay(shop) })
@@ -131,7 +131,7 @@ describe('a row that has a letter does not expire', () => {
   })
 })
 
-it('a row is listed after a crash, from the claim that takes over', async () => {
+it('lists an event as retrying once another invocation takes it over after a crash', async () => {
   const shop = openWiredShop({ handler: { maxAttempts: 8 } })
   shop.handle = shop.crash
   await shop.order([1])
@@ -139,10 +139,10 @@ it('a row is listed after a crash, from the claim that takes over', async () => 
   expect([shop.runs.length, (await listRetries(shop.system)).items.length]).toEqual([2, 1])
 })
 
-describe('a replay writes follow-up events', () => {
+describe('follow-up events in a replay', () => {
   const REPLAY = { ...ANN, source: 'shop', group: 'g', consumer: 'c', handlers: ['c/pay'], again: true }
 
-  it('only once, also if it fails, dies and is redriven', async () => {
+  it('are not written again, even if the replayed event is dead-lettered and then redriven', async () => {
     const shop = openWiredShop({ handler: { maxAttempts: 2 } })
     shop.handle = followUp
     await shop.order([1], 'g')
@@ -155,7 +155,7 @@ describe('a replay writes follow-up events', () => {
     expect([shop.done.filter((run) => run === 'pay 1').length, effects(shop)]).toEqual([2, 1])
   })
 
-  it('again on request, also after a redrive', async () => {
+  it('are written again with `withEvents`, even if the replayed event needs a redrive', async () => {
     const shop = openWiredShop()
     shop.handle = followUp
     await shop.order([1], 'g')
@@ -168,7 +168,7 @@ describe('a replay writes follow-up events', () => {
     expect(effects(shop)).toBe(2)
   })
 
-  it('of a discarded event, if it is asked to run that', async () => {
+  it('are written for a discarded event that is replayed with `withDiscarded`', async () => {
     const shop = openWiredShop()
     await shop.order([1], 'g')
     await discard(shop.system, { ...ALL, reason: 'a test' })
@@ -178,7 +178,7 @@ describe('a replay writes follow-up events', () => {
     expect(effects(shop)).toBe(1)
   })
 
-  it('of a handler that has never finished the event', async () => {
+  it('are written if the handler has never finished the event before', async () => {
     const shop = openWiredShop()
     await shop.order([1], 'g')
     shop.handle = followUp
@@ -201,14 +201,14 @@ it('the idempotency key is the same in each attempt, redrive and replay, and dif
   expect([shop.runs.length, keys.size]).toEqual([7, 2])
 })
 
-describe('a pause', () => {
+describe('pausing a handler', () => {
   const PAY = { ...ANN, name: 'c/pay' }
   const readsPauses = asks('BatchGetItem', '"pause"')
   const waitOnce = (shop: WiredShop, seconds: number) => {
     shop.handle = () => shop.runs.length > 1 || Promise.reject(retryLater({ seconds, all: true }))
   }
 
-  it('reaches a running process within 10 seconds, and uses up no attempt', async () => {
+  it('takes effect in a running process within 10 seconds, and uses up no attempt', async () => {
     const shop = openWiredShop()
     shop.fix()
     await shop.order([1])
@@ -222,7 +222,7 @@ describe('a pause', () => {
     expect(shop.done).toEqual(['pay 1', 'pay 2'])
   })
 
-  it('stops the next event of a batch that takes long', async () => {
+  it('takes effect between two events of a long-running batch', async () => {
     const shop = openWiredShop()
     shop.handle = () => shop.runs.length > 1 || pause(shop.direct, PAY).then(() => shop.skip(11_000))
     await shop.order([1, 2], 'g')
@@ -233,7 +233,7 @@ describe('a pause', () => {
     expect(shop.done).toEqual(['pay 1', 'pay 2'])
   })
 
-  it('of the handler ends at its time, and not at the next read', async () => {
+  it('with `retryLater` ends after the requested delay, without waiting for the next poll of the ledger', async () => {
     const shop = openWiredShop()
     waitOnce(shop, 2)
     await shop.order([1])
@@ -241,7 +241,7 @@ describe('a pause', () => {
     expect(shop.done).toEqual(['pay 1'])
   })
 
-  it('that another process has made longer is read again at its end', async () => {
+  it('lasts beyond the original delay if another process has extended the pause', async () => {
     const shop = openWiredShop()
     waitOnce(shop, 4)
     await shop.order([1])
@@ -250,7 +250,7 @@ describe('a pause', () => {
     expect(shop.runs).toEqual(['pay 1'])
   })
 
-  it('of the handler holds in its process if it cannot be stored', async () => {
+  it('with `retryLater` still applies in the current process if the pause cannot be stored', async () => {
     const shop = openWiredShop()
     waitOnce(shop, 600)
     shop.consumer.once(asks('UpdateItem', '"pause"'), refused())
@@ -261,7 +261,7 @@ describe('a pause', () => {
     expect(shop.done.sort()).toEqual(['pay 1', 'pay 2'])
   })
 
-  it('of the handler is not shortened by another event', async () => {
+  it('with `retryLater` keeps the longer delay when another event requests a shorter one', async () => {
     const shop = openWiredShop()
     shop.handle = async ({ event }) => {
       if (event.key === 'short') await new Promise((resolve) => setImmediate(resolve))
@@ -273,7 +273,7 @@ describe('a pause', () => {
     expect(shop.runs).toHaveLength(2)
   })
 
-  it('holds while it cannot be read', async () => {
+  it('stays in effect while the pause cannot be read from the ledger', async () => {
     const shop = openWiredShop()
     await pause(shop.system, PAY)
     await shop.order([1])
@@ -283,7 +283,7 @@ describe('a pause', () => {
   })
 })
 
-it('a read that began before a handler paused itself does not end that pause', async () => {
+it('a stale read of the ledger does not cancel a pause that the handler set during the read', async () => {
   const { clock, consumer, direct } = openWiredShop()
   const { pauses } = createLedger({ client: consumer.tap(direct.dynamo), tableName: 'ledger-c', clock })
   const until = clock.now() + HOUR
@@ -295,7 +295,7 @@ it('a read that began before a handler paused itself does not end that pause', a
   expect(pauses?.until('c/pay')).toBe(until)
 })
 
-it('the row that leads to the event of a second source is kept as long, even if any one request fails', () => {
+it('gives both ledger rows the same TTL when two sources use the same event id, even if any single request fails', () => {
   const body = (source: string) =>
     JSON.stringify({ specversion: '1.0', id: '9d1c4f0e-6a3b-4c57-8e21-0b7f5a2d9c34', source, type: 'order.placed' })
   return atEachRequest(
@@ -319,8 +319,8 @@ it('the row that leads to the event of a second source is kept as long, even if 
   )
 })
 
-describe('a retried event is no longer listed', () => {
-  it.each([true, false])('when its handler is done (with a commit: %s)', async (commits) => {
+describe('an event is no longer listed as retrying', () => {
+  it.each([true, false])('once its handler succeeds (with `ctx.commit`: %s)', async (commits) => {
     const shop = openWiredShop({ handler: { maxAttempts: 2 } })
     await shop.order([1])
     shop.handle = ({ ctx }) => commits && ctx.commit([])
@@ -328,7 +328,7 @@ describe('a retried event is no longer listed', () => {
     expect(shop.rows.items().filter(({ openShard }) => openShard !== undefined)).toEqual([])
   })
 
-  it('when an older version has finished it, and left it in the index', async () => {
+  it('when an older release has finished it without removing it from the GSI', async () => {
     const shop = openWiredShop({ handler: { maxAttempts: 2 } })
     const [id] = await shop.order([1])
     expect((await listRetries(shop.system)).items).toHaveLength(1)
@@ -337,7 +337,7 @@ describe('a retried event is no longer listed', () => {
   })
 })
 
-it('the copy of an earlier death does not close a letter that has died again since', async () => {
+it('a stale DLQ copy does not resolve an event that has since been dead-lettered again', async () => {
   const shop = openWiredShop()
   await shop.write({ key: '1', type: 'order.paid' })
   await shop.run(HOUR)

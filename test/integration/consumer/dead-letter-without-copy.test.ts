@@ -7,7 +7,9 @@ import { ANN, DAY, fail, HOUR, MINUTE, openWiredShop, WHY, type WiredShop } from
 const ALARM = asks(ALARM_OPERATION, 'ledger-c')
 const alarms = ({ consumer, operator }: WiredShop) => [...consumer.requests, ...operator.requests].filter(ALARM).length
 
-/** The first of three events dies, and SQS answers its copy with this error. */
+/**
+ * Sends three events of one group. The first becomes a dead letter, and sending its copy to the DLQ fails with `error`.
+ */
 async function open(error = 'AccessDenied', options?: Parameters<typeof openWiredShop>[0]) {
   const shop = openWiredShop(options)
   shop.handle = (run) => run.event.key === '1' && fail(run)
@@ -16,9 +18,9 @@ async function open(error = 'AccessDenied', options?: Parameters<typeof openWire
   return Object.assign(shop, { allow })
 }
 
-describe('a stored letter whose copy cannot be sent', () => {
+describe('a dead letter that is stored in the ledger but cannot be sent to the DLQ', () => {
   it.each(['AccessDenied', 'KmsAccessDenied', 'QueueDoesNotExist'])(
-    'raises the alarm after %s, and its group goes on',
+    'raises the alarm and lets its group continue when SQS returns %s',
     async (error) => {
       const shop = await open(error)
       await shop.run(6000)
@@ -40,7 +42,7 @@ describe('a stored letter whose copy cannot be sent', () => {
     expect([shop.done.at(-1), await shop.listed(), alarms(shop)]).toEqual(['pay 1', [], 1])
   })
 
-  it('waits 5 minutes for the end of an outage', async () => {
+  it('blocks its group for 5 minutes of an SQS outage, then raises the alarm and lets the group continue', async () => {
     const shop = await open('InternalError')
     await shop.run(4.9 * MINUTE)
     expect([shop.done, alarms(shop)]).toEqual([[], 0])
@@ -48,14 +50,14 @@ describe('a stored letter whose copy cannot be sent', () => {
     expect([shop.done, alarms(shop)]).toEqual([['pay 2', 'pay 3'], 1])
   })
 
-  it('gets its copy if the next try succeeds, and needs no other alarm', async () => {
+  it('reaches the DLQ if the retry succeeds, without raising the fallback alarm', async () => {
     const shop = await open()
     shop.allow()
     await shop.run(MINUTE)
     expect([shop.deadLetters.depth().visible, alarms(shop)]).toEqual([1, 0])
   })
 
-  it('stays in the queue until its age raises an alarm, if the ledger cannot raise one', async () => {
+  it('stays in the queue long enough to trigger the message age alarm if raising the fallback alarm is denied', async () => {
     const shop = await open()
     shop.consumer.always(ALARM, refused('AccessDeniedException'))
     await shop.run(29 * MINUTE)
@@ -64,14 +66,14 @@ describe('a stored letter whose copy cannot be sent', () => {
     expect([shop.done, await shop.listed()]).toEqual([['pay 2', 'pay 3'], ['1 dead']])
   })
 
-  it('does not wait until a short retention deletes its group', async () => {
+  it('unblocks its group before a short queue retention period deletes the later events', async () => {
     const shop = await open('InternalError', { retentionSeconds: 120 })
     shop.consumer.always(ALARM, refused())
     await shop.run(HOUR)
     expect(shop.done).toEqual(['pay 2', 'pay 3'])
   })
 
-  it('holds its group, and raises the alarm again after a week', async () => {
+  it('still parks later events under `onDeadLetter: hold`, and raises the alarm again after a week', async () => {
     const shop = await open('AccessDenied', { handler: { onDeadLetter: 'hold' } })
     await shop.run(8 * DAY)
     await shop.order([4], 'g')
@@ -82,7 +84,7 @@ describe('a stored letter whose copy cannot be sent', () => {
   })
 })
 
-it('a message stays in the queue if neither its letter nor its copy can be written', async () => {
+it('a message stays in the queue if its dead letter can be written to neither the ledger nor the DLQ', async () => {
   const shop = openWiredShop()
   shop.consumer.always(asks('SendMessage'), refused('AccessDenied'))
   shop.consumer.always(asks('TransactWriteItems'), refused('AccessDeniedException'))
@@ -91,7 +93,7 @@ it('a message stays in the queue if neither its letter nor its copy can be writt
   expect(shop.queue.depth().invisible).toBe(1)
 })
 
-it('a role that may not read the ledger still sends the copy', async () => {
+it('sends a dead letter to the DLQ even if IAM denies reading the ledger', async () => {
   const shop = openWiredShop()
   shop.consumer.always(asks('BatchGetItem'), refused('AccessDeniedException'))
   await shop.order([1])

@@ -25,8 +25,8 @@ function setup(table?: Parameters<typeof createFailureKit>[1], maxAttempts = 2) 
   return { kit, state, pay, key: kit.key(EVENT) }
 }
 
-describeOnBoth('failures in the ledger', 'ledgerTable', (open) => {
-  it('lists an event from its first failure until it is handled', async () => {
+describeOnBoth('failure tracking in the ledger', 'ledgerTable', (open) => {
+  it('lists an event as retrying from its first failure until it is handled', async () => {
     const { kit, pay, key } = setup(await open(), 8)
     const since = kit.clock.now()
     await kit.send(EVENT)
@@ -41,7 +41,7 @@ describeOnBoth('failures in the ledger', 'ledgerTable', (open) => {
     expect((await readPartition(kit.table, key.id))[0]).not.toHaveProperty('openShard')
   })
 
-  it('keeps a dead letter for 60 days, and empties it when it is handled', async () => {
+  it('still has a dead letter after 60 days, and removes its stored message once it is handled', async () => {
     const { kit, state, key } = setup(await open())
     await kit.send(EVENT)
     await kit.drain()
@@ -56,7 +56,7 @@ describeOnBoth('failures in the ledger', 'ledgerTable', (open) => {
     expect((await kit.rowOf(key))?.expires).toBe(Math.floor((kit.clock.now() + 30 * DAY) / 1000))
   })
 
-  it('stores a foreign message of 1 MiB that does not compress', async () => {
+  it('stores an unparsable, incompressible 1 MiB message in three parts', async () => {
     const { kit } = setup(await open())
     const body = Buffer.from(randomBytes(1_048_576).map((byte) => 32 + (byte % 95))).toString()
     kit.sqs.queue.accept({ MessageBody: body, MessageGroupId: 'g' })
@@ -68,7 +68,7 @@ describeOnBoth('failures in the ledger', 'ledgerTable', (open) => {
     expect(await kit.letters(key)).toEqual([])
   })
 
-  it('stores no letter and no error text of a forgotten event, and sends no copy', async () => {
+  it('stores neither the message nor the error of an event erased with `forget`, and sends nothing to the DLQ', async () => {
     const { kit, key } = setup(await open())
     await transact(kit.table, tombstone(key.id, kit.clock.now()))
     await kit.send(EVENT)
@@ -79,7 +79,7 @@ describeOnBoth('failures in the ledger', 'ledgerTable', (open) => {
     expect(await kit.rowOf(key)).toMatchObject({ status: 'done', closed: 'forgotten' })
   })
 
-  it('lists each group in order, by handler or group, from any cursor', async () => {
+  it('lists dead letters in order within each group, filters by handler or group, and resumes from a cursor', async () => {
     const fail = () => Promise.reject(permanentError('no'))
     const kit = createFailureKit(
       { handlers: ['pay', 'pay2'].map((name) => on('order.placed', name, fail)) },
@@ -98,7 +98,7 @@ describeOnBoth('failures in the ledger', 'ledgerTable', (open) => {
 })
 
 describe('a dead letter', () => {
-  it('is not committed by a frozen last run that wakes up after the copy', async () => {
+  it('cannot be committed by a frozen final attempt that resumes after the event was sent to the DLQ', async () => {
     const { kit, state, pay } = setup(undefined, 1)
     const wake = Promise.withResolvers<void>()
     pay.mockImplementation(async (_, ctx) => {
@@ -129,7 +129,7 @@ describe('a dead letter', () => {
     expect(state.effects).toBe(1)
   })
 
-  it('stays listed if the process stops after its commit, until the message comes back', async () => {
+  it('stays listed until redelivery if the process crashes right after committing the redriven event', async () => {
     const { kit, state, key } = setup()
     await kit.send(EVENT)
     await kit.drain()
@@ -143,7 +143,7 @@ describe('a dead letter', () => {
     expect([state.effects, await kit.list('dead'), await kit.letters(key)]).toEqual([1, [], []])
   })
 
-  it('is not stored if the event is forgotten just before the transaction', async () => {
+  it('is not stored if `forget` erases the event just before the write', async () => {
     const { kit, key } = setup()
     kit.wire.around = async (action, send) => {
       if (action === 'TransactWriteItems') await transact(kit.table, tombstone(key.id, kit.clock.now()))
@@ -155,7 +155,7 @@ describe('a dead letter', () => {
     expect(JSON.stringify(await readPartition(kit.table, key.id))).not.toContain('example.com')
   })
 
-  it('does not run any more if it is discarded while its redrive is retried', async () => {
+  it('is no longer retried if it is discarded after a failed redrive attempt', async () => {
     const { kit, state, key } = setup()
     await kit.send(EVENT)
     await kit.drain()
@@ -168,7 +168,7 @@ describe('a dead letter', () => {
     expect([state.effects, kit.left()]).toEqual([0, 0])
   })
 
-  it('is closed when it has run under another id, after a redrive in the AWS console', async () => {
+  it('is resolved by a redrive in the AWS console, even if `decode` now gives the event a different id', async () => {
     const { kit, state } = setup()
     kit.sqs.queue.accept({ MessageBody: 'order 7', MessageGroupId: 'g' })
     await kit.drain()
@@ -179,7 +179,7 @@ describe('a dead letter', () => {
     expect([state.effects, await kit.list('dead')]).toEqual([1, []])
   })
 
-  it('that had no handler does not run again after a replay has brought it', async () => {
+  it('that had no handler is skipped on redrive if a replay has already delivered it to a new handler', async () => {
     const { kit } = setup()
     const event = { ...EVENT, type: 'order.paid' }
     await kit.send(event)
@@ -193,7 +193,7 @@ describe('a dead letter', () => {
   })
 
   it.each(['the index', 'letters and pauses', 'permission for transactions'])(
-    'goes through the dead-letter queue with a ledger without %s',
+    'can still be redriven from the DLQ when the ledger lacks %s',
     async (lacks) => {
       const fake = createFakeDynamo()
       const { index: _, ...plain } = LEDGER_TABLE

@@ -10,7 +10,7 @@ const EVENT = { group: 'a', n: 1 } as const
 
 type Act = (context: HandlerContext, run: number) => unknown
 
-/** A handler whose runs are counted, and which does what is told. */
+/** Creates a handler that calls `act` and counts its runs in `state.runs`. */
 function handler(name: string, act: Act = () => undefined, options: HandlerOptions = {}) {
   const state = { runs: 0 }
   const made: Handler = on('order.placed', name, (_, context) => act(context, ++state.runs), options)
@@ -19,7 +19,7 @@ function handler(name: string, act: Act = () => undefined, options: HandlerOptio
 const failing = (name: string, times = Number.POSITIVE_INFINITY, options?: HandlerOptions) =>
   handler(name, (_, run) => (run <= times ? Promise.reject(new Error('broken')) : undefined), options)
 
-/** A consumer with these handlers, once it has dealt with one event. */
+/** Creates a consumer with these handlers, sends it one event, and runs it until the queue is empty. */
 async function drained(...handlers: readonly Handler[]) {
   const kit = createConsumerKit({ handlers })
   await kit.send(EVENT)
@@ -32,12 +32,12 @@ describe('two handlers of one message', () => {
     const [sure, shaky] = [handler('sure'), failing('shaky', 2)]
     const kit = await drained(shaky, sure)
     expect([sure.state.runs, shaky.state.runs]).toEqual([1, 3])
-    // 5 s, then 10 s.
+    // The two retry delays are 5 s and 10 s.
     expect(kit.clock.now()).toBe(START + 15_000)
     expect(kit.counts.get('handled')).toBe(2)
   })
 
-  it('are retried when the first of them is due', async () => {
+  it('get the message redelivered after the shorter of their retry delays', async () => {
     const backoff = { firstSeconds: 60 }
     const kit = createConsumerKit({ handlers: [failing('late', 1, { backoff }), failing('early', 1)] })
     await kit.send(EVENT)
@@ -45,20 +45,28 @@ describe('two handlers of one message', () => {
     expect(kit.comesBackAt()).toBe(START + 5000)
   })
 
-  it('are independent if one is dead: only the other one is retried', proves('dead-while-other-retries'), async () => {
-    const [doomed, shaky] = [failing('doomed', undefined, { maxAttempts: 1 }), failing('shaky', 3)]
-    const kit = await drained(doomed, shaky)
-    expect([doomed.state.runs, shaky.state.runs]).toEqual([1, 4])
-    expect(kit.deadLetters()).toMatchObject([{ rerun: { handlers: ['shop/doomed'] } }])
-    expect(kit.counts.get('deadSuppressed')).toBe(3)
-  })
+  it(
+    'are independent: after one dead-letters the event, only the other is retried',
+    proves('dead-while-other-retries'),
+    async () => {
+      const [doomed, shaky] = [failing('doomed', undefined, { maxAttempts: 1 }), failing('shaky', 3)]
+      const kit = await drained(doomed, shaky)
+      expect([doomed.state.runs, shaky.state.runs]).toEqual([1, 4])
+      expect(kit.deadLetters()).toMatchObject([{ rerun: { handlers: ['shop/doomed'] } }])
+      expect(kit.counts.get('deadSuppressed')).toBe(3)
+    },
+  )
 
-  it('leave two dead letters if both give up within five minutes', proves('two-dead-of-one-message'), async () => {
-    const doomed = ['one', 'two'].map((name) => failing(name, undefined, { maxAttempts: 1 }))
-    const kit = await drained(...doomed)
-    const names = [...kit.deadLetters(), ...kit.deadLetters()].map(({ rerun }) => rerun?.handlers[0])
-    expect(names.toSorted()).toEqual(['shop/one', 'shop/two'])
-  })
+  it(
+    'each get their own DLQ message, even within the five-minute SQS deduplication window',
+    proves('two-dead-of-one-message'),
+    async () => {
+      const doomed = ['one', 'two'].map((name) => failing(name, undefined, { maxAttempts: 1 }))
+      const kit = await drained(...doomed)
+      const names = [...kit.deadLetters(), ...kit.deadLetters()].map(({ rerun }) => rerun?.handlers[0])
+      expect(names.toSorted()).toEqual(['shop/one', 'shop/two'])
+    },
+  )
 })
 
 describe('a failing handler', () => {
@@ -76,7 +84,7 @@ describe('a failing handler', () => {
     expect(kit.counts.get('failed')).toBeUndefined()
   })
 
-  it('is not retried if the data does not fit the schema, and the reason has only the paths', async () => {
+  it('is not retried on a schema violation, and the dead letter lists the invalid paths without their values', async () => {
     const validate = () => ({ issues: [{ message: 'got 4711', path: ['items', 0, 'total'] }] })
     const schema = { '~standard': { version: 1 as const, vendor: 'test', validate } }
     const kit = await drained(on({ type: 'order.placed', schema }, 'reserve', () => {}))
@@ -90,14 +98,14 @@ it.each([
   [{ name: 'StripeError', message: 'card declined' }, 'StripeError: card declined'],
   [{ message: 'no name' }, 'Error: no name'],
   ['text', 'text'],
-])('what a handler throws is stored as text: %j', async (thrown, reason) => {
+])('stores a thrown non-Error value as a string: %j', async (thrown, reason) => {
   const kit = await drained(handler('reserve', () => Promise.reject(thrown), { maxAttempts: 1 }))
   expect(kit.row(EVENT, 'reserve')?.failure).toBe(reason)
 })
 
 describe('dead-lettering', () => {
   it(
-    'continues after a crash at any step, without a second run or copy',
+    'resumes after a crash at any step, without rerunning the handler or duplicating the DLQ message',
     proves('crash-while-dead-lettering'),
     async () => {
       for (const step of ['before-copy', 'after-copy', 'after-mark'] as const) {
@@ -160,7 +168,7 @@ describe('dead-lettering', () => {
     expect([doomed.state.runs, kit.deadLetters().length, kit.left()]).toEqual([1, 1, 0])
   })
 
-  it('of a message of the maximum size leaves out the attributes that do not fit', async () => {
+  it('omits message attributes that would exceed the SQS size limit', async () => {
     const kit = createConsumerKit({ handlers: [handler('reserve')] })
     const MessageAttributes = {
       color: { DataType: 'String', StringValue: 'é' },
@@ -186,7 +194,7 @@ describe('dead-lettering', () => {
     expect(records).toEqual([['color', 'raw', 'outbox'], ['outbox'], []])
   })
 
-  it('keeps a redriven message if its handler no longer exists, in each round', async () => {
+  it('returns a message to the DLQ after every redrive if its handler no longer exists', async () => {
     const kit = createConsumerKit({ handlers: [handler('sure')] })
     await kit.send({ ...EVENT, rerun: { round: 1, handlers: ['shop/gone'] } })
     await kit.drain()
@@ -197,7 +205,7 @@ describe('dead-lettering', () => {
   })
 })
 
-describe('types and rounds', () => {
+describe('selecting the handlers for a message', () => {
   it(
     'an event without a handler becomes a dead letter, unless its type is ignored',
     proves('unhandled-type'),
@@ -217,7 +225,7 @@ describe('types and rounds', () => {
   )
 
   it(
-    'an event of a new type waits ten minutes for a new version of the consumer',
+    'an event of an unknown type is retried for ten minutes, in case a deployment adds its handler',
     proves('new-type-in-canary'),
     async () => {
       const kit = createConsumerKit({ handlers: [handler('sure')] })
@@ -232,7 +240,7 @@ describe('types and rounds', () => {
     },
   )
 
-  it('an event without a handler gets one if it is redriven after a deployment', async () => {
+  it('a dead letter that had no handler is handled when redriven after a deployment adds one', async () => {
     const kit = createConsumerKit({ handlers: [handler('sure')] })
     await kit.send({ ...EVENT, type: 'order.shipped' })
     await kit.drain()
@@ -244,7 +252,7 @@ describe('types and rounds', () => {
   })
 
   it(
-    'a replay runs only the handler that it names, even if that has finished the event',
+    'a replay runs only the selected handler, even if that handler has already finished the event',
     proves('replay-to-done-handler'),
     async () => {
       const [one, two] = [handler('one'), handler('two')]
@@ -256,7 +264,7 @@ describe('types and rounds', () => {
     },
   )
 
-  it('a replay for another consumer or another type is ignored', async () => {
+  it('a replay is ignored if it targets another consumer, or a handler of another event type', async () => {
     const [one, two] = [handler('one'), on('order.shipped', 'two', () => {})]
     const kit = createConsumerKit({ handlers: [one, two] })
     await kit.send({ ...EVENT, rerun: { round: START, handlers: ['other/one', 'shop/two'] } })
@@ -312,9 +320,9 @@ describe('one queue', () => {
   })
 })
 
-describe('the ledger', () => {
+describe('ledger outages and lost claims', () => {
   it(
-    'does not answer: no handler runs, no attempt is used up, and each wait is longer',
+    'during an outage, the message is retried with exponential backoff, without running the handler or counting an attempt',
     proves('ledger-unreachable'),
     async () => {
       const sure = handler('sure')
@@ -336,7 +344,7 @@ describe('the ledger', () => {
     },
   )
 
-  it('does not answer after the handler: the result is stored when it answers again', async () => {
+  it('if an outage starts while the handler runs, the result is stored once the ledger recovers', async () => {
     const sure = handler('sure', () => void kit.store.faults.push('outage', 'outage', 'outage'))
     const kit = createConsumerKit({ handlers: [sure] })
     await kit.send(EVENT)
@@ -346,7 +354,7 @@ describe('the ledger', () => {
     expect(kit.row(EVENT, 'sure')).toMatchObject({ status: 'done', attempts: 0 })
   })
 
-  it('does not answer until the timeout: the message stays, and the handler runs again alone', async () => {
+  it('if the result cannot be stored before the Lambda timeout, the message is redelivered and the handler runs again', async () => {
     const sure = handler('sure', (_, run) => void kit.store.faults.push(...Array(run === 1 ? 99 : 0).fill('outage')))
     const kit = createConsumerKit({ handlers: [sure] })
     await kit.send(EVENT)
@@ -360,7 +368,7 @@ describe('the ledger', () => {
     expect(kit.row(EVENT, 'sure')).toMatchObject({ status: 'done', attempts: 0 })
   })
 
-  it('does not answer a claim to run alone: the event is given back, and no attempt is used up', async () => {
+  it('if the claim for an isolated retry times out, the claim is released without counting an attempt', async () => {
     const sure = handler('sure', (_, run) => void kit.store.faults.push(...Array(run === 1 ? 99 : 0).fill('outage')))
     const kit = createConsumerKit({ handlers: [sure] })
     const unheard = kit.consumerWith({
@@ -389,28 +397,32 @@ describe('the ledger', () => {
     expect(kit.row(EVENT, 'sure')).toMatchObject({ status: 'done', attempts: 0 })
   })
 
-  it('says that another process has taken over: the late one changes nothing', proves('late-worker'), async () => {
-    for (const [second, kept] of [
-      ['failed', 1],
-      ['done', 0],
-    ] as const) {
-      const gate = Promise.withResolvers<void>()
-      const paused = handler('sure', (_, run) => {
-        if (run === 1) return gate.promise
-        return second === 'failed' ? Promise.reject(new Error('broken')) : undefined
-      })
-      const kit = createConsumerKit({ handlers: [paused] })
-      await kit.send(EVENT)
-      const late = kit.invoke()
-      while (paused.state.runs === 0) await new Promise((resolve) => setImmediate(resolve))
-      await kit.clock.advance((kit.comesBackAt() ?? 0) - kit.clock.now())
-      await kit.invoke()
-      const row = kit.row(EVENT, 'sure')
-      expect(row?.status).toBe(second)
-      gate.resolve()
-      expect(await late).toMatchObject({ kept })
-      expect(kit.row(EVENT, 'sure')).toEqual(row)
-      expect(kit.counts.get('claimLost')).toBe(1)
-    }
-  })
+  it(
+    'a process that finishes after another has taken over its claim leaves the ledger row unchanged',
+    proves('late-worker'),
+    async () => {
+      for (const [second, kept] of [
+        ['failed', 1],
+        ['done', 0],
+      ] as const) {
+        const gate = Promise.withResolvers<void>()
+        const paused = handler('sure', (_, run) => {
+          if (run === 1) return gate.promise
+          return second === 'failed' ? Promise.reject(new Error('broken')) : undefined
+        })
+        const kit = createConsumerKit({ handlers: [paused] })
+        await kit.send(EVENT)
+        const late = kit.invoke()
+        while (paused.state.runs === 0) await new Promise((resolve) => setImmediate(resolve))
+        await kit.clock.advance((kit.comesBackAt() ?? 0) - kit.clock.now())
+        await kit.invoke()
+        const row = kit.row(EVENT, 'sure')
+        expect(row?.status).toBe(second)
+        gate.resolve()
+        expect(await late).toMatchObject({ kept })
+        expect(kit.row(EVENT, 'sure')).toEqual(row)
+        expect(kit.counts.get('claimLost')).toBe(1)
+      }
+    },
+  )
 })

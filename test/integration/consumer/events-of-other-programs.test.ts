@@ -31,7 +31,7 @@ async function handle(bodies: readonly string[], consumer: Partial<ConsumerOptio
   return { events, lines: kit.lines, reasons: kit.deadLetters().map(({ rerun }) => rerun?.reason) }
 }
 
-describe('a number with more digits than JavaScript keeps', () => {
+describe("a JSON number that exceeds JavaScript's precision", () => {
   const DIGITS = '0.6666666666666666666666666667'
   const DATA = `{"kg":${DIGITS}}`
   const WARNING = { level: 'warn', message: expect.stringContaining('largeNumbers'), fields: { type: 'weighed' } }
@@ -41,24 +41,27 @@ describe('a number with more digits than JavaScript keeps', () => {
     ['a notification', fromSns(DATA)],
     ['an EventBridge event', `{"id":"1","source":"scale","detail-type":"weighed","detail":${DATA}}`],
     ['data_base64', cloudEvent({ data_base64: btoa(DATA), datacontenttype: 'application/json' }, 'null')],
-  ])('in %s stays text, with one warning that does not have it', async (_, body) => {
+  ])('in %s is passed as a string, with a single warning that omits the value', async (_, body) => {
     const { events, lines } = await handle([body, cloudEvent({ id: 'e-2' }, '9007199254740993')])
     expect(events.map(({ data }) => data)).toEqual([{ kg: DIGITS }, '9007199254740993'])
     expect(lines).toMatchObject([WARNING])
     expect(JSON.stringify(lines)).not.toMatch(/666|9007/)
   })
 
-  it.each(['string', 'bigint', 'round'] as const)('gets no warning with largeNumbers %s', async (largeNumbers) => {
-    expect(await handle([cloudEvent({}, DATA)], { largeNumbers })).toMatchObject({ events: [{}], lines: [] })
-  })
+  it.each(['string', 'bigint', 'round'] as const)(
+    'causes no warning when `largeNumbers` is set to %s',
+    async (largeNumbers) => {
+      expect(await handle([cloudEvent({}, DATA)], { largeNumbers })).toMatchObject({ events: [{}], lines: [] })
+    },
+  )
 
-  it('gets no warning if decode reads it, or if it stays a number', async () => {
+  it('causes no warning if a custom `decode` parses it, and neither does a long number that is exact', async () => {
     const decode: Decode = (text) => ({ id: '1', source: 's', type: 'weighed', data: JSON.parse(text) })
     const { events, lines } = await handle([DATA, cloudEvent({}, '0.30000000000000004')], { decode })
     expect([events.map(({ data }) => data), lines]).toEqual([[{ kg: 2 / 3 }, 0.30000000000000004], []])
   })
 
-  it('gets the warning in a worker too, and a row without a time gets that of its writing', async () => {
+  it("causes the same warning in a worker, where a missing event time defaults to the row's creation time", async () => {
     const kit = openWiredWorkers()
     await kit.write({ key: 'a' }, { key: 'b' })
     const written = new Date(kit.clock.now()).toISOString()
@@ -74,26 +77,29 @@ describe('a number with more digits than JavaScript keeps', () => {
   })
 })
 
-describe('decode', () => {
+describe('a custom `decode` function', () => {
   const parse: Decode = (text) => ({ source: 's', type: 'weighed', data: {}, ...JSON.parse(text) })
 
-  it.each([false, true])('may fail to parse a plain text from SNS (decodeFirst: %s)', async (decodeFirst) => {
-    const { events } = await handle([fromSns('two kilos')], { decode: parse, decodeFirst })
-    expect(events).toMatchObject([{ id: 'n-1', type: 'weighed', data: 'two kilos' }])
-  })
+  it.each([false, true])(
+    'falls back to the built-in SNS format if it cannot parse a plain-text notification (decodeFirst: %s)',
+    async (decodeFirst) => {
+      const { events } = await handle([fromSns('two kilos')], { decode: parse, decodeFirst })
+      expect(events).toMatchObject([{ id: 'n-1', type: 'weighed', data: 'two kilos' }])
+    },
+  )
 
   it.each<[string, string, Decode]>([
     ['another error', fromSns('two kilos'), () => BigInt(0.5) as never],
     ['a SyntaxError for JSON', fromSns('{"inner":"{"}'), (text) => JSON.parse(JSON.parse(text).inner)],
     ['a SyntaxError for a text that is not from SNS', 'two kilos', parse],
-  ])('rejects the message with %s', async (_, body, decode) => {
+  ])('dead-letters the message if it throws %s', async (_, body, decode) => {
     expect(await handle([body], { decode })).toMatchObject({
       events: [],
       reasons: [expect.stringMatching(/^decode failed/)],
     })
   })
 
-  it('may return a whole number as id, which is the same event as its text', async () => {
+  it('may return an integer id, which is deduplicated against the same id as a string', async () => {
     const { events } = await handle(['{"id":17}', '{"id":"17"}', '{"id":0}'], { decode: parse })
     expect(events.map(({ id }) => id)).toEqual(['17', '0'])
   })
@@ -105,11 +111,11 @@ describe('decode', () => {
     ['{"id":"1","source":7}', /a number as source; return text/],
     ['{"id":"1","type":true}', /a boolean as type/],
     ['{}', /^decode returned no id, source or type$/],
-  ])('is told what is wrong with %s', async (body, reason) => {
+  ])('produces a dead letter that explains the problem if it returns %s', async (body, reason) => {
     expect((await handle([body], { decode: parse })).reasons).toEqual([expect.stringMatching(reason)])
   })
 
-  it('is told that it must not be async, also if it rejects', async () => {
+  it('produces a dead letter saying that it must not be async, even if its promise rejects', async () => {
     const decode = (async (text: string) => JSON.parse(text)) as never
     expect((await handle(['{'], { decode })).reasons).toEqual(['decode returned a promise; it must not be async'])
   })
@@ -129,7 +135,7 @@ describe('the time of an event', () => {
     ['missing after decode', '{}', SENT],
     ['milliseconds after decode', '{"at":1700000000000}', '2023-11-14T22:13:20.000Z'],
     ['given', cloudEvent({ time: '2026-05-06T07:08:09+02:00' }), '2026-05-06T07:08:09+02:00'],
-  ])('is RFC 3339 if it is %s', (_, body, time) => {
+  ])('is an RFC 3339 string when the time in the message is %s', (_, body, time) => {
     expect(readMessage(sqsRecord({ body, sentAt: START }), decode).content).toMatchObject({ event: { time } })
   })
 })
@@ -159,7 +165,7 @@ describe('a follow-up event', () => {
   }
   const copy = ({ headers }: Event) => ({ headers })
 
-  it('passes on copied headers with long names', async () => {
+  it('keeps headers copied from the handled event, even if their names exceed the length limit', async () => {
     const sent = { [LONG]: 'a', tenant: 'blue' }
     expect(await follow(sent, copy)).toEqual({ headers: sent, lines: [], reasons: [] })
     expect((await follow(sent, () => ({}))).headers).toEqual({})
@@ -170,7 +176,7 @@ describe('a follow-up event', () => {
     expect(lines).toMatchObject([{ fields: { headers: ['…', '…'] } }])
   })
 
-  it('leaves out copied headers that CloudEvents does not allow or that are reserved, and says so', async () => {
+  it('drops copied headers that are reserved or invalid in CloudEvents, and logs a warning', async () => {
     const sent = { 'X-Request-Id': 'secret', note: 'a\nb', partitionkey: 'secret', sequence: '7', tenant: 'blue' }
     const { headers, lines, reasons } = await follow(sent, copy)
     expect([headers, reasons]).toEqual([{ tenant: 'blue' }, []])
@@ -180,12 +186,12 @@ describe('a follow-up event', () => {
     expect(JSON.stringify(lines)).not.toContain('secret')
   })
 
-  it('does not log the name of such a header if it could be data', async () => {
+  it('does not log the name of a dropped header if the name could contain personal data', async () => {
     const { lines } = await follow({ 'ann@example.com': 'a' }, copy)
     expect(lines).toMatchObject([{ fields: { headers: ['…'] } }])
   })
 
-  it("is still refused for a wrong header of the handler's own", async () => {
+  it('is rejected if the handler itself sets an invalid header', async () => {
     const { reasons } = await follow({ [LONG]: 'a' }, () => ({ headers: { [LONG]: 'b' } }))
     expect(reasons).toEqual([expect.stringContaining('1–20 lower-case letters')])
   })
@@ -197,11 +203,11 @@ describe('a follow-up event', () => {
     ["the handler's span, with the state of its trace", {}, SAME, { ...sent, traceparent: SAME }],
     ['another current trace, without that state', {}, OTHER, { traceparent: OTHER }],
     ['its own', { headers: { traceparent: OTHER } }, SAME, { traceparent: OTHER }],
-  ])('has as its trace %s', async (_, more, current, headers) => {
+  ])('gets the right trace context: %s', async (_, more, current, headers) => {
     expect((await follow(sent, () => more, current)).headers).toEqual(headers)
   })
 
-  it.each(['nonsense', `${TRACE}\n`])('does not inherit the traceparent %j', async (traceparent) => {
+  it.each(['nonsense', `${TRACE}\n`])('does not inherit the malformed traceparent %j', async (traceparent) => {
     expect(await follow({ ...sent, traceparent }, () => ({}))).toEqual({ headers: {}, lines: [], reasons: [] })
   })
 })

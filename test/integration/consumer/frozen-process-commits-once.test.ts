@@ -5,7 +5,10 @@ import { ANN, fail, HOUR, MINUTE, openWiredShop, type Run, WHY, type WiredShop }
 
 const ALL = { ...ANN, select: { all: true } } as const
 
-/** Writes a receipt. Each run has its own, so that a second commit shows. */
+/**
+ * Returns a handler that commits a receipt item. Each run uses a different key, so a duplicate commit leaves a second
+ * item.
+ */
 const commit = (shop: WiredShop) => (run: Run) => {
   const Item = { pk: { S: `receipt ${run.event.key} ${shop.runs.length}` }, sk: { S: '-' } }
   return run.ctx.commit([{ Put: { TableName: 'outbox', Item } }])
@@ -19,7 +22,7 @@ const receipts = ({ outboxRows }: WiredShop): string[] =>
     .map(([, key = '']) => key)
 const letters = ({ rows }: WiredShop): number => rows.items().filter(({ data }) => data !== undefined).length
 
-describe('a process that freezes before any one request, while others go on,', () => {
+describe('a consumer process that freezes before any AWS request and resumes after others have taken over', () => {
   const freeze = (
     open: () => Promise<WiredShop>,
     meanwhile: (shop: WiredShop) => Promise<unknown>,
@@ -47,7 +50,7 @@ describe('a process that freezes before any one request, while others go on,', (
     return shop
   }
 
-  it('does not bring back a letter that was redriven and handled', () =>
+  it('does not recreate a dead letter that was redriven and handled in the meantime', () =>
     freeze(
       dying,
       async (shop) => {
@@ -63,7 +66,7 @@ describe('a process that freezes before any one request, while others go on,', (
       },
     ))
 
-  it('does not bring back a letter that was discarded', () =>
+  it('does not recreate a dead letter that was discarded in the meantime', () =>
     freeze(
       dying,
       async (shop) => {
@@ -78,7 +81,7 @@ describe('a process that freezes before any one request, while others go on,', (
       },
     ))
 
-  it('does not free a group that is held again', () =>
+  it('does not release a group that is now held by a newer dead letter', () =>
     freeze(
       async () => {
         const shop = openWiredShop({ handler: { onDeadLetter: 'hold' } })
@@ -103,7 +106,7 @@ describe('a process that freezes before any one request, while others go on,', (
 })
 
 it.each([false, true])(
-  'a last run that may be frozen gets no copy until its claim has ended (without letters: %s)',
+  'does not send an event to the DLQ until the claim of its possibly frozen last attempt is revoked (ledger without stored messages: %s)',
   async (withoutLetters) => {
     const shop = openWiredShop({ withoutLetters })
     shop.handle = shop.crash

@@ -32,14 +32,14 @@ it.each([
   ['a handler', { handlers: [on('order.placed', 'ship', hang)] }],
   ['around', { around: hang }],
   ['a schema', { handlers: [on(placed, 'ship', () => {})] }],
-])("a consumer keeps a timer until after the function's timeout if %s hangs", async (_, options) => {
+])('a consumer keeps the event loop alive past the Lambda timeout if %s hangs', async (_, options) => {
   const kit = createConsumerKit({ handlers: [ship], consumer: { ...options, clock: systemClock } })
   await kit.send({ n: 1 })
   void kit.invoke()
   expect(await msUntilNoTimerIsLeft()).toBeGreaterThan(FUNCTION_MS + 1000)
 })
 
-it('a consumer leaves no timer when it returns or throws', async () => {
+it('a consumer clears its keep-alive timer when it returns or throws', async () => {
   const kit = createConsumerKit({ handlers: [ship], consumer: { clock: systemClock } })
   await kit.send({ n: 1 })
   expect(await kit.invoke()).toMatchObject({ received: 1, kept: 0 })
@@ -55,7 +55,7 @@ it('a consumer leaves no timer when it returns or throws', async () => {
   expect(vi.getTimerCount()).toBe(0)
 })
 
-it('the real timer keeps the event loop alive', async () => {
+it('`keepAlive` starts a timer that keeps the Node.js event loop alive', async () => {
   vi.useRealTimers()
   const activeTimers = () => process.getActiveResourcesInfo().filter((kind) => kind === 'Timeout').length
   const before = activeTimers()
@@ -90,7 +90,7 @@ describe.each<[string, () => Promise<unknown>]>([
   ['a schema in transact', () => outbox().transact({ events: [placed.create({ source: 'test', data: {} })] })],
   ['the function of collect', () => outbox().collect(hang)],
 ])('if %s hangs', (_, start) => {
-  it("a timer outlasts Lambda's longest timeout", async () => {
+  it("a timer keeps the process alive beyond Lambda's maximum timeout", async () => {
     vi.stubEnv('AWS_LAMBDA_RUNTIME_API', '127.0.0.1:9')
     void start()
     expect(await msUntilNoTimerIsLeft()).toBeGreaterThan(5_400_000)

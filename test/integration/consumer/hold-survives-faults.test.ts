@@ -16,9 +16,9 @@ import {
 
 const HOLDING = { handler: { onDeadLetter: 'hold' } } as const
 
-describe('the duplicate of a dead event', () => {
+describe('a duplicate delivery of a dead letter', () => {
   it.each([false, true])(
-    'that holds nothing does not block the group (without letters: %s)',
+    'does not block the group if the dead letter predates `onDeadLetter: hold` (ledger without stored messages: %s)',
     async (withoutLetters) => {
       const shop = openWiredShop({ withoutLetters })
       const [old] = await shop.order([1], 'g')
@@ -52,8 +52,8 @@ const TROUBLES: [string, (shop: WiredShop) => Trouble][] = [
   ['is the last of its process', (shop) => followedBy(shop.crash)],
 ]
 
-describe.each(TROUBLES)('if any one request of the consumer %s', (_, trouble) => {
-  it('no event passes the dead letter, and all are stored', () =>
+describe.each(TROUBLES)('when any single AWS request of the consumer %s', (_, trouble) => {
+  it('a later event of the group is still parked behind the dead letter instead of overtaking it', () =>
     atEachRequest(
       async () => {
         const shop = openWiredShop({ handler: { onDeadLetter: 'hold', maxAttempts: 2 } })
@@ -71,7 +71,7 @@ describe.each(TROUBLES)('if any one request of the consumer %s', (_, trouble) =>
       },
     ))
 
-  it('the parked events run in order after the redrive, and none stays behind', () =>
+  it('all parked events still run in order after the redrive', () =>
     atEachRequest(
       async () => {
         const shop = await held([1, 2], { handler: { onDeadLetter: 'hold', maxAttempts: 1 } })
@@ -91,7 +91,7 @@ describe.each(TROUBLES)('if any one request of the consumer %s', (_, trouble) =>
     ))
 })
 
-it('a message stays in the queue if the time is up before its hold is empty', async () => {
+it('continues with the remaining parked events in a later invocation when the first one runs out of time', async () => {
   const shop = await held([1, 2, 3, 4])
   shop.handle = () => shop.skip(25_000)
   await redrive(shop.system, shop.head)
@@ -101,7 +101,7 @@ it('a message stays in the queue if the time is up before its hold is empty', as
   expect(shop.done).toEqual(['pay 1', 'pay 2', 'pay 3', 'pay 4'])
 })
 
-it('a hold, its positions and its letters never expire', async () => {
+it('the ledger items of a held group and its parked events never expire', async () => {
   const shop = await held()
   const now = shop.clock.now() / 1000
   for (const { pk, sk, expires } of shop.rows.items())
@@ -112,7 +112,7 @@ it('a hold, its positions and its letters never expire', async () => {
   expect(shop.done).toEqual(['pay 1', 'pay 2', 'pay 3', 'pay 4'])
 })
 
-it('the duplicate of a parked event takes no second place, also in another message group', async () => {
+it('a duplicate of a parked event is not parked twice, even if it has a different MessageGroupId', async () => {
   const shop = await held()
   const row = shop.outboxRows.items().find(({ id, body }) => id?.S === shop.ids[1] && body !== undefined)
   shop.duplicate(shop.ids[1])
@@ -124,7 +124,7 @@ it('the duplicate of a parked event takes no second place, also in another messa
   expect(shop.runs).toEqual(['pay 1', 'pay 2', 'pay 3'])
 })
 
-it('a parked event that is forgotten while it is being parked is not stored', async () => {
+it('does not store an event that `forget` erases while it is being parked', async () => {
   const shop = await held([1])
   const erase = () => forget(shop.direct, { source: 'shop', key: '2' }, { ...ANN, undelivered: true })
   shop.consumer.once(asks('TransactWriteItems', '! letter'), precededBy(erase))
@@ -132,7 +132,7 @@ it('a parked event that is forgotten while it is being parked is not stored', as
   expect([shop.inTables('secret-2'), await shop.listed()]).toEqual([[], ['1 dead', '3 parked']])
 })
 
-it('a head whose row is gone keeps holding its group', async () => {
+it('a dead letter keeps blocking its group even if its ledger row is deleted', async () => {
   const shop = await held([1, 2])
   shop.rows.delete(shop.ids[0], 'c/pay')
   await shop.order([3], 'g')
@@ -140,7 +140,7 @@ it('a head whose row is gone keeps holding its group', async () => {
   expect([shop.runs, await shop.listed()]).toEqual([[], ['1 unknown', '2 parked', '3 parked']])
 })
 
-describe('the copy of a head', () => {
+describe('the DLQ copy of a dead letter that blocks its group', () => {
   const copiesAfter = async (shop: WiredShop, ms: number, key: number): Promise<number> => {
     shop.deadLetters.purge()
     shop.skip(ms)
@@ -148,14 +148,14 @@ describe('the copy of a head', () => {
     return shop.deadLetters.depth().visible
   }
 
-  it('is sent again once a week, and no more often', async () => {
+  it('is sent again when new events arrive, at most once a week', async () => {
     const shop = await held([1])
     const counts = []
     for (const [n, days] of [6, 2, 6, 2].entries()) counts.push(await copiesAfter(shop, days * DAY, n + 2))
     expect(counts).toEqual([0, 1, 0, 1])
   })
 
-  it('is sent by the next event if SQS has refused it', async () => {
+  it('is sent again when the next event arrives if SQS rejected the previous send', async () => {
     const shop = await held([1])
     const end = shop.consumer.always(asks('SendMessage'), refused())
     expect(await copiesAfter(shop, 8 * DAY, 2)).toBe(0)
@@ -164,8 +164,8 @@ describe('the copy of a head', () => {
   })
 })
 
-describe('after a discard of the head', () => {
-  it('each held group goes on', async () => {
+describe('discarding a dead letter that blocks its group', () => {
+  it('resumes every affected group when several are discarded together', async () => {
     const shop = openWiredShop(HOLDING)
     await shop.order(['a1', 'a2'], 'a')
     await shop.order(['b1', 'b2'], 'b')
@@ -175,7 +175,7 @@ describe('after a discard of the head', () => {
     expect(shop.done.sort()).toEqual(['pay a2', 'pay b2'])
   })
 
-  it('and of the event behind it, the third one runs', async () => {
+  it('runs the third event if the second is discarded too', async () => {
     const shop = await held()
     await discard(shop.system, { ...WHY, select: { ids: shop.ids.slice(0, 2) } })
     await shop.run()
@@ -185,21 +185,21 @@ describe('after a discard of the head', () => {
   it.each([
     ['its entry', entriesRefused],
     ['the request', refused()],
-  ])('the command fails if SQS refuses %s for the next event, which stays listed', async (_, trouble) => {
+  ])('throws and leaves the next event parked if SQS rejects %s when that event is sent', async (_, trouble) => {
     const shop = await held()
     shop.operator.once(asks('SendMessage'), trouble)
     await expect(discard(shop.system, shop.head)).rejects.toThrow()
     expect(await shop.listed()).toEqual(['2 parked', '3 parked'])
   })
 
-  it('in a dry run, nothing is sent', async () => {
+  it('sends nothing in a dry run', async () => {
     const shop = await held()
     await discard(shop.system, { ...shop.head, dryRun: true })
     expect([shop.queue.depth().visible, await shop.listed()]).toEqual([0, ['1 dead', '2 parked', '3 parked']])
   })
 })
 
-it('a discard of a parked event does not run the dead one before it', async () => {
+it('discarding a parked event does not rerun the dead letter ahead of it', async () => {
   const shop = await held()
   await discard(shop.system, { ...WHY, select: { ids: [shop.ids[1]] } })
   expect(shop.queue.depth().visible).toBe(0)
@@ -207,13 +207,13 @@ it('a discard of a parked event does not run the dead one before it', async () =
   expect([shop.runs, await shop.listed()]).toEqual([[], ['1 dead', '3 parked']])
 })
 
-it('a replay with `missing` leaves dead and parked events to the redrive', async () => {
+it('a replay with `missing` skips dead letters and parked events', async () => {
   const shop = await held()
   const options = { ...ANN, source: 'shop', group: 'g', consumer: 'c', handlers: ['c/pay'], missing: true }
   expect(await replay(shop.system, options)).toMatchObject({ replayed: 0, left: 3 })
 })
 
-it('an event that also comes in another message group is either parked or finishes its run, at any request', () =>
+it('an event delivered concurrently under two MessageGroupIds is either parked or handled, never both', () =>
   atEachRequest(
     async () => {
       const shop = openWiredShop({ handler: { onDeadLetter: 'hold', maxAttempts: 2 } })
@@ -246,7 +246,7 @@ it('an event that also comes in another message group is either parked or finish
     },
   ))
 
-it('an event that has left its hold and is parked again runs at its new position', async () => {
+it('a parked event that is discarded and then replayed runs after the other parked events', async () => {
   const shop = await held()
   await discard(shop.system, { ...WHY, select: { ids: [shop.ids[1]] } })
   const row = shop.outboxRows.items().find(({ body }) => body?.S?.includes('secret-2'))

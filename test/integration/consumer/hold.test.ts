@@ -13,7 +13,10 @@ import { createFailureKit, DAY } from '../../support/failure-kit.ts'
 const price = (n: number) => ({ group: 'tea', n })
 const upTo = (length: number) => Array.from({ length }, (_, n) => n + 1)
 
-/** Price 2 dies until it is fixed. */
+/**
+ * Creates a consumer with `onDeadLetter: 'hold'`. Its handler throws a permanent error for event 2 until the test calls
+ * `fix`.
+ */
 function setup(table?: Parameters<typeof createFailureKit>[1]) {
   const prices: number[] = []
   const broken = new Set([2])
@@ -45,7 +48,7 @@ function setup(table?: Parameters<typeof createFailureKit>[1]) {
   return { kit, prices, broken, before, handle, handler, deliver, fix, replay, states, key }
 }
 
-describeOnBoth('a hold', 'ledgerTable', (open) => {
+describeOnBoth('a group held behind a dead letter', 'ledgerTable', (open) => {
   it('parks the rest of the batch and later events, until a redrive in the AWS console', async () => {
     const { kit, prices, deliver, fix, states } = setup(await open())
     await deliver(1, 2, 3)
@@ -56,7 +59,7 @@ describeOnBoth('a hold', 'ledgerTable', (open) => {
     expect([prices, await states()]).toEqual([upTo(5), []])
   })
 
-  it('runs a parked event in its turn, and again in the turn of its replay', async () => {
+  it('runs parked events in their original order, followed by the replays that arrived during the hold', async () => {
     const { prices, deliver, fix, replay, states } = setup(await open())
     await deliver(1, 2, 3)
     await replay(1, 2, 2, 3)
@@ -66,8 +69,8 @@ describeOnBoth('a hold', 'ledgerTable', (open) => {
   })
 })
 
-describe('the second turn of a replayed event', () => {
-  it('is not needed for the last event of a hold', async () => {
+describe('the replay of an event that is already dead or parked in a held group', () => {
+  it('adds no second run if the event is the last one in the group', async () => {
     const { prices, deliver, fix, replay } = setup()
     await deliver(2)
     await replay(2)
@@ -75,7 +78,7 @@ describe('the second turn of a replayed event', () => {
     expect(prices).toEqual([2])
   })
 
-  it('is discarded with the event', async () => {
+  it('is dropped when the event is discarded', async () => {
     const { kit, prices, deliver, replay, states, key } = setup()
     await deliver(1, 2)
     await replay(1, 2)
@@ -84,7 +87,7 @@ describe('the second turn of a replayed event', () => {
     expect([prices, await states()]).toEqual([[1, 1, 3], []])
   })
 
-  it('stays if a command finds the event done after its first turn', async () => {
+  it('stays parked if stale stored messages are cleaned up after the original event has run', async () => {
     const { kit, prices, broken, deliver, replay, states, key } = setup()
     await deliver(1, 2)
     await replay(1, 2)
@@ -103,7 +106,7 @@ describe('the second turn of a replayed event', () => {
   })
 })
 
-describe('a held group', () => {
+describe('a group held behind a dead letter', () => {
   it('does not stop other groups or other handlers', async () => {
     const { kit, prices, handler, deliver } = setup()
     const mail = vi.fn()
@@ -114,7 +117,7 @@ describe('a held group', () => {
     expect([prices, mail.mock.calls.length]).toEqual([[7], 3])
   })
 
-  it('is held again by a second death, and waits for a parked event that retries', async () => {
+  it('keeps its order while a parked event is retried, and is held again if another event becomes a dead letter', async () => {
     const { kit, prices, broken, before, deliver, fix, states } = setup()
     broken.add(4)
     await deliver(...upTo(5))
@@ -133,7 +136,7 @@ describe('a held group', () => {
     ).toEqual([])
   })
 
-  it('does not park a duplicate of a finished event, whose row may expire', async () => {
+  it('does not park a duplicate of a handled event, which would run again after its ledger row expires', async () => {
     const { kit, prices, broken, deliver, key } = setup()
     await deliver(1, 2, 1, 3)
     await kit.clock.advance(40 * DAY)
@@ -143,7 +146,7 @@ describe('a held group', () => {
     expect(prices).toEqual([1, 2, 3])
   })
 
-  it('parks and runs a message that takes several items', async () => {
+  it('parks and later runs a message that is too large for one DynamoDB item', async () => {
     const { kit, before, deliver, fix } = setup()
     const data = randomBytes(700_000).toString('base64')
     await deliver(2)
@@ -154,14 +157,14 @@ describe('a held group', () => {
     expect(before.mock.lastCall?.[0].data === data).toBe(true)
   })
 
-  it('does not park a forgotten event', async () => {
+  it('does not park an event that was erased with `forget`', async () => {
     const { kit, deliver, states, key } = setup()
     await transact(kit.table, tombstone(key(3).id, kit.clock.now()))
     await deliver(2, 3, 4)
     expect(await states()).toEqual(['2 dead', '4 parked'])
   })
 
-  it('lists its parked events after a discard, and goes on with the first of them', async () => {
+  it('still lists its parked events after the dead letter is discarded, and resumes with the first of them', async () => {
     const { kit, prices, deliver, states, key } = setup()
     await deliver(1, 2, 3, 4)
     const { hold = '' } = (await kit.rowOf(key(2))) ?? {}
@@ -174,7 +177,7 @@ describe('a held group', () => {
     expect([prices, await states()]).toEqual([[1, 3, 4], []])
   })
 
-  it('runs a letter that has lost its row only when it is redriven, and still first', async () => {
+  it("waits for a redrive and keeps its order even if the dead letter's ledger row was deleted", async () => {
     const { kit, prices, broken, deliver, fix, states, key } = setup()
     await deliver(2, 3)
     kit.fake.table('ledger').delete(key(2).id, key(2).name)
@@ -185,7 +188,7 @@ describe('a held group', () => {
     expect(prices).toEqual([2, 3, 4])
   })
 
-  it('can be redriven after the option is removed, and is free when the option comes back', async () => {
+  it('can be redriven after `onDeadLetter` is removed, and is not held again when the option is restored', async () => {
     const { kit, prices, handle, deliver, fix, states, key } = setup()
     await deliver(2, 3)
     kit.deploy({ handlers: [on('order.placed', 'pay', handle)] })
@@ -197,7 +200,7 @@ describe('a held group', () => {
     expect([prices, await states()]).toEqual([[2, 3, 4], []])
   })
 
-  it('makes a parked event that crashes the process a dead letter', async () => {
+  it('dead-letters a parked event that keeps crashing the process', async () => {
     const { kit, broken, before, deliver, states } = setup()
     await deliver(2, 3, 4)
     broken.clear()
@@ -211,7 +214,7 @@ describe('a held group', () => {
     expect([kit.left(), await states()]).toEqual([0, ['3 dead', '4 parked']])
   })
 
-  it('keeps a copy in the dead-letter queue, for the alarm', async () => {
+  it('sends the dead letter to the DLQ again after its copy expires, so that the alarm stays on', async () => {
     const { kit, deliver } = setup()
     await deliver(2, 3)
     await kit.clock.advance(15 * DAY)
@@ -222,7 +225,7 @@ describe('a held group', () => {
     expect(kit.deadLetters()).toMatchObject([{ rerun: { round: 1, reason: 'no' } }])
   })
 
-  it.each(['before', 'after'])('keeps its order if the process stops %s any one request', async (when) => {
+  it.each(['before', 'after'])('keeps its order if the process crashes %s any single request', async (when) => {
     for (let at = 1, isReached = true; isReached; at += TRIES_ALL ? 1 : 11) {
       const { kit, prices, broken, states } = setup()
       const crash = Promise.withResolvers<'crash'>()
@@ -248,7 +251,7 @@ describe('a held group', () => {
     }
   })
 
-  it('runs up to 5,000 parked events in order while new ones arrive, with requests in line with their number', {
+  it('runs up to 5,000 parked events in order while new ones arrive, with a constant number of requests per event', {
     timeout: 300_000,
   }, async () => {
     const requestsEach = async (parked: number) => {
@@ -273,7 +276,7 @@ describe('a held group', () => {
 })
 
 describe("onDeadLetter: 'hold'", () => {
-  it('refuses another value, a ledger without letters, and a name that holds only for some types', () => {
+  it('throws for an unknown value, for a ledger that cannot store messages, and if same-named handlers disagree on the option', () => {
     const { kit, handle, handler } = setup()
     const { letters: _, ...ledger } = kit.newLedger()
     expect(() => on('a', 'b', handle, { onDeadLetter: 'park' as never })).toThrow('"continue" or "hold"')
@@ -281,7 +284,7 @@ describe("onDeadLetter: 'hold'", () => {
     expect(() => kit.deploy({ handlers: [handler, on('other', 'pay', handle)] })).toThrow('handlers[1] needs')
   })
 
-  it('holds nothing behind an event without a group', async () => {
+  it('has no effect on an event without a group', async () => {
     const { kit, before } = setup()
     before.mockRejectedValue(permanentError('no'))
     await kit.send({ n: 1 })
@@ -289,7 +292,7 @@ describe("onDeadLetter: 'hold'", () => {
     expect((await kit.list('dead')).map(({ row }) => row?.hold)).toEqual([undefined])
   })
 
-  it('runs nothing from a standard queue, and says why', async () => {
+  it('dead-letters events from a standard queue, with a reason that asks for a FIFO queue', async () => {
     const { handler, prices } = setup()
     const kit = createFailureKit({ handlers: [handler], sqs: { queueName: 'plain' } })
     await kit.send(price(1))

@@ -5,7 +5,7 @@ import { type Handler, type HandlerContext, type HandlerOptions, on } from '../.
 import { createConsumerKit, type KitOptions, START } from '../../support/consumer-kit.ts'
 import { eventId } from '../../support/identity.ts'
 
-/** What whoever is called at night finds in metrics and log. */
+/** Tests the metrics and log lines that an on-call engineer relies on. */
 
 const EVENT = { group: 'a', n: 1 } as const
 const id = eventId({ source: 'test', group: 'a', sequence: 1 })
@@ -24,8 +24,8 @@ type Kit = ReturnType<typeof createConsumerKit>
 
 const at = { eventId: id, handler: 'shop/reserve' }
 
-describe('metrics and log tell', () => {
-  it('that an event was handled, and that a second copy was skipped', async () => {
+describe("the consumer's metrics and logs report", () => {
+  it('that an event was handled, and that its duplicate was skipped', async () => {
     const { counts, lines, kit } = await told(handling(() => {}))
     expect([counts, lines]).toEqual([{ handled: 1 }, []])
     await kit.send(EVENT)
@@ -79,7 +79,7 @@ describe('metrics and log tell', () => {
     expect(await told(handling(act))).toMatchObject({ counts, lines })
   })
 
-  it('that the dead-letter queue accepts nothing', async () => {
+  it('that sending to the DLQ failed', async () => {
     let sends = 0
     const failRequest = (action: string) =>
       action === 'SendMessage' && ++sends > 1 ? { code: 'AccessDenied', message: '', senderFault: true } : undefined
@@ -94,7 +94,7 @@ describe('metrics and log tell', () => {
     expect(kit.comesBackAt()).toBe(START + 5000)
   })
 
-  it('that the ledger does not answer', async () => {
+  it('that the ledger is unavailable', async () => {
     const { counts, lines, kit } = await told(
       handling(() => {}),
       {},
@@ -116,7 +116,7 @@ describe('metrics and log tell', () => {
     expect(lines.at(-1)).toMatchObject({ level: 'error', fields: { eventId: id, handler: 'shop/-', attempts: 1 } })
   })
 
-  it('that a user’s own ledger has thrown, and the message stays in the queue', async () => {
+  it('that a custom ledger threw an error and the message stays in the queue', async () => {
     const kit = createConsumerKit({ handlers: [handling(() => {})] })
     const claim = () => Promise.reject(new RangeError('secret'))
     await kit.send(EVENT)
@@ -138,7 +138,7 @@ describe('metrics and log tell', () => {
 })
 
 describe('a handler', () => {
-  it('logs with its event, its name and its attempt', async () => {
+  it('gets a logger that adds the event id, handler name and attempt number', async () => {
     const { lines } = await told(
       handling(({ logger }) => {
         logger.info('one', { sku: 7 })
@@ -154,7 +154,7 @@ describe('a handler', () => {
     ])
   })
 
-  it('has the same idempotency key in all attempts, and another one than other handlers', async () => {
+  it('gets an idempotency key that is stable across attempts and differs between handlers', async () => {
     const keys: string[] = []
     const note = ({ idempotencyKey }: HandlerContext) => void keys.push(idempotencyKey)
     const kit = createConsumerKit({

@@ -23,7 +23,7 @@ const wrap = (detail: unknown) =>
   })
 
 describe('reading a message', () => {
-  it('gets the id from the body, and the group from the queue', () => {
+  it('takes the event id from the body, and the group from MessageGroupId', () => {
     const message = readMessage(sqsRecord({ body, groupId: 'test/order-1', receiveCount: 4 }))
     expect(message).toMatchObject({
       id,
@@ -36,7 +36,7 @@ describe('reading a message', () => {
   })
 
   it(
-    'finds the event in a message of an EventBridge rule, and keeps the body for a dead letter',
+    'unwraps an EventBridge envelope, and keeps the original body for dead-lettering',
     proves('event-bridge-wrapped'),
     () => {
       const wrapped = wrap(JSON.parse(body))
@@ -55,18 +55,18 @@ describe('reading a message', () => {
     expect(readMessage(sqsRecord({ body: odd })).content).toMatchObject({ event: { data: { 'detail-type': 'x' } } })
   })
 
-  it('gives each event of a standard queue its own group, and copies of one event the same group', () => {
+  it('groups the messages of a standard queue by event id, so that only duplicates share a group', () => {
     const one = readMessage(sqsRecord({ body, messageId: 'm1' }))
     const two = readMessage(sqsRecord({ body, messageId: 'm2' }))
     const other = readMessage(sqsRecord({ body: bodyOf({ n: 9 }), messageId: 'm3' }))
     expect(one.group).toBe(two.group)
     expect(other.group).not.toBe(one.group)
-    // A group id on a standard queue names a tenant, not an order.
+    // On a standard queue, MessageGroupId identifies a tenant for fair queuing and implies no ordering.
     const fair = sqsRecord({ body, groupId: 'tenant', queueName: 'queue' })
     expect(readMessage(fair).group).toBe(id)
   })
 
-  it('gets the round and the handlers from the attribute', () => {
+  it('takes the redrive round and the target handlers from the `outbox` message attribute', () => {
     const rerun = { round: START, handlers: ['shop/reserve'], attempts: 8, reason: 'no \u{1f600} \uffff' }
     const text = encodeRerun(rerun)
     expect(text).toMatch(/^[ -~]+$/)
@@ -123,7 +123,7 @@ describe('reading a message', () => {
     })
   })
 
-  it('uses `decode` for everything else, and says why it failed', () => {
+  it('passes unrecognized formats to `decode`, and returns the reason if decoding fails', () => {
     const decode: Decode = (text, { messageId }) => {
       const { kind, ...data } = JSON.parse(text)
       return kind === undefined ? undefined : { id: messageId, source: 'old-shop', type: kind, data }
@@ -138,7 +138,7 @@ describe('reading a message', () => {
     expect(reason('{}')).toEqual({ ok: false, reason: 'the body is not a CloudEvents 1.0 event' })
   })
 
-  it('keeps the attributes that a copy can have, text or bytes', () => {
+  it('keeps valid string and binary message attributes, and drops malformed ones', () => {
     const attributes = {
       text: { dataType: 'String', stringValue: '' },
       bytes: { dataType: 'Binary', binaryValue: 'AQ==' },

@@ -21,7 +21,7 @@ const inRequest =
 describe('instrumentConsumer', () => {
   const handlers = [on('order.placed', 'ship', (_, { logger }) => logger.info('shipped', {}))]
 
-  it('logs with the id of each request, counts for the dashboard, and never logs the batch', async () => {
+  it('adds the Lambda request id to logs, emits CloudWatch metrics, and never logs the SQS batch', async () => {
     vi.stubEnv('POWERTOOLS_LOGGER_LOG_EVENT', 'true')
     const lines = listenToOutput()
     const kit = createConsumerKit({ handlers })
@@ -40,7 +40,7 @@ describe('instrumentConsumer', () => {
     )
   })
 
-  it('keeps the logger and the telemetry of the consumer', async () => {
+  it('still uses a custom logger and telemetry that were passed to the consumer', async () => {
     const lines = listenToOutput()
     const kit = createConsumerKit({ handlers })
     await kit.send({ n: 1 })
@@ -50,7 +50,7 @@ describe('instrumentConsumer', () => {
     expect(lines()).toMatchObject([{ Handled: 1 }])
   })
 
-  it('writes the metrics before a handler that ignores its time limit ends the process', async () => {
+  it('flushes metrics before the process exits because a handler ignored its timeout', async () => {
     const lines = listenToOutput()
     const hang = on('order.placed', 'hang', () => new Promise(() => {}), { timeoutSeconds: 1 })
     const kit = createConsumerKit({ handlers: [hang] })
@@ -65,12 +65,12 @@ describe('instrumentConsumer', () => {
     expect(lines()).toHaveLength(1)
   })
 
-  it('refuses options', () => {
+  it('throws if it is given any options', () => {
     expect(() => Reflect.apply(instrumentConsumer, undefined, [{ name: 'shop' }])).toThrow('has no options')
   })
 })
 
-describe('behind the event normalizer', () => {
+describe("a consumer behind middy's event normalizer", () => {
   const event = bodyOf({ n: 1, data: { text: '{"ü":1}' } })
   const sns = (Message: string) =>
     JSON.stringify({ Type: 'Notification', MessageId: 'm', TopicArn: 'arn:aws:sns:r:1:order.placed', Message })
@@ -82,7 +82,7 @@ describe('behind the event normalizer', () => {
     ['other JSON from a topic', sns('{"a":1}'), { a: 1 }],
     ['text from a topic', sns('hello'), 'hello'],
     ['a list that decode reads', '[1,2]', '[1,2]'],
-  ])('%s reaches its handler, and its dead letter has the same text', async (_, MessageBody, data) => {
+  ])('passes %s to the handler, and dead-letters it with the original message body', async (_, MessageBody, data) => {
     const seen: unknown[] = []
     const refuse = on('order.placed', 'refuse', (handled) => {
       seen.push(handled.data)
@@ -100,8 +100,11 @@ describe('behind the event normalizer', () => {
   })
 })
 
-describe('the early timeout of middy', () => {
-  /** The first of two events of a group runs until its signal aborts. Returns what happened, in order. */
+describe("the consumer under middy's early timeout", () => {
+  /**
+   * Triggers middy's early timeout while the first of a group's two events is being handled. `steps` lists what
+   * happened, in order.
+   */
   async function timeOut() {
     const steps: string[] = []
     vi.spyOn(process, 'exit').mockImplementation((code) => steps.push(`exit ${code}`) as never)
@@ -114,7 +117,8 @@ describe('the early timeout of middy', () => {
     const kit = createConsumerKit({ handlers: [slow] })
     await kit.send({ group: 'g', n: 1 }, { group: 'g', n: 2 })
     const timeoutEarlyResponse = () => steps.push('answer')
-    // The timer of middy is a real one. It starts when the handler runs, so that the speed of the machine does not matter.
+    // middy uses a real timer. Start it only once the handler is running, so that the test does not depend on machine
+    // speed.
     const { kept } = await kit.invoke(10, async (event, context) => {
       const early = new AbortController()
       const running = Reflect.apply(kit.consumer, undefined, [event, context, { signal: early.signal }])
@@ -131,18 +135,18 @@ describe('the early timeout of middy', () => {
     return { steps, kept, lines: kit.lines }
   }
 
-  it('ends the process on Lambda before middy can answer', async () => {
+  it('exits the process on Lambda before middy can return a response', async () => {
     vi.stubEnv('AWS_LAMBDA_INITIALIZATION_TYPE', 'on-demand')
     expect((await timeOut()).steps.slice(0, 2)).toEqual(['handle 1', 'exit 1'])
   })
 
-  it('elsewhere says what is wrong, aborts the handler, and starts no other', async () => {
+  it('outside Lambda, logs the misconfiguration, aborts the running handler, and starts no further event', async () => {
     const { steps, kept, lines } = await timeOut()
     expect({ steps, kept }).toEqual({ steps: ['handle 1', 'answer'], kept: 1 })
     expect(lines[0]).toMatchObject({ level: 'error', message: expect.stringContaining('timeoutEarlyInMillis: 0') })
   })
 
-  it('needs no third parameter, which Lambda would take for a callback', () => {
+  it('declares only two parameters, because Lambda would treat a third as a callback', () => {
     expect(createConsumerKit({ handlers: [on('a', 'a', () => {})] }).consumer).toHaveLength(2)
   })
 })

@@ -14,7 +14,7 @@ describe.each([
   ['lacks the table', refused('ResourceNotFoundException')],
   ['has a conflict', () => Promise.reject(transactionCanceled('TransactionConflict', 'None'))],
   ['does not answer', (_: unknown, request: never) => unanswered(async () => {}, request)],
-])('while DynamoDB %s, a commit uses up no attempt', (_, trouble) => {
+])('while DynamoDB %s, a failed `ctx.commit` uses up no attempt', (_, trouble) => {
   it.each([
     ['passes the error on', (error: unknown) => Promise.reject(error)],
     ['wraps the error', (cause: unknown) => Promise.reject(new Error('could not save', { cause }))],
@@ -38,34 +38,37 @@ describe.each([
   })
 })
 
-describe.each([60, 600, 4 * 86_400])('with a retention of %i seconds, an event becomes a letter in time', (seconds) => {
-  const diesInTime = async (shop: ReturnType<typeof openWiredShop>): Promise<void> => {
-    await shop.order([1])
-    await shop.run(seconds * 900)
-    expect(shop.deadLetters.depth().visible).toBe(0)
-    await shop.run(seconds * 100 - 1)
-    expect(shop.deadLetters.depth().visible).toBe(1)
-    expect(await shop.listed()).toEqual(['1 dead'])
-  }
+describe.each([60, 600, 4 * 86_400])(
+  'with a queue retention of %i seconds, an event is dead-lettered before SQS deletes it',
+  (seconds) => {
+    const diesInTime = async (shop: ReturnType<typeof openWiredShop>): Promise<void> => {
+      await shop.order([1])
+      await shop.run(seconds * 900)
+      expect(shop.deadLetters.depth().visible).toBe(0)
+      await shop.run(seconds * 100 - 1)
+      expect(shop.deadLetters.depth().visible).toBe(1)
+      expect(await shop.listed()).toEqual(['1 dead'])
+    }
 
-  it('if its handler asks for a longer wait', async () => {
-    const shop = openWiredShop({ retentionSeconds: seconds, handler: { maxAttempts: 8 } })
-    shop.handle = () => Promise.reject(retryLater({ seconds: (14 * DAY) / 1000 }))
-    await diesInTime(shop)
-  })
+    it('if its `retryLater` delay exceeds the retention period', async () => {
+      const shop = openWiredShop({ retentionSeconds: seconds, handler: { maxAttempts: 8 } })
+      shop.handle = () => Promise.reject(retryLater({ seconds: (14 * DAY) / 1000 }))
+      await diesInTime(shop)
+    })
 
-  it('if its next attempt would come later', () =>
-    diesInTime(
-      openWiredShop({
-        retentionSeconds: seconds,
-        handler: { maxAttempts: 100, backoff: { firstSeconds: 86_400, capSeconds: 86_400 } },
-      }),
-    ))
+    it('if its next retry is due after the retention period', () =>
+      diesInTime(
+        openWiredShop({
+          retentionSeconds: seconds,
+          handler: { maxAttempts: 100, backoff: { firstSeconds: 86_400, capSeconds: 86_400 } },
+        }),
+      ))
 
-  it('if its handler is paused', async () => {
-    const shop = openWiredShop({ retentionSeconds: seconds })
-    await pause(shop.system, { ...ANN, name: 'c/pay' })
-    await diesInTime(shop)
-    expect(shop.runs).toEqual([])
-  })
-})
+    it('if its handler is paused', async () => {
+      const shop = openWiredShop({ retentionSeconds: seconds })
+      await pause(shop.system, { ...ANN, name: 'c/pay' })
+      await diesInTime(shop)
+      expect(shop.runs).toEqual([])
+    })
+  },
+)

@@ -18,7 +18,7 @@ function setUp(change: (record: SqsRecord) => object = () => ({}), handle = (): 
 
 const without = (name: string) => (record: SqsRecord) => ({ attributes: { ...record.attributes, [name]: undefined } })
 
-describe("a user's own poller", () => {
+describe('a consumer called by a custom SQS poller', () => {
   it.each<[string, (record: SqsRecord) => object]>([
     ['MessageGroupId', () => ({ attributes: undefined })],
     ['MessageGroupId', without('MessageGroupId')],
@@ -30,7 +30,7 @@ describe("a user's own poller", () => {
     ],
     ['messageAttributes', () => ({ messageAttributes: undefined })],
     ['messageAttributes', () => ({ messageAttributes: { tenant: { DataType: 'String', StringValue: 'a' } } })],
-  ])('gets one warning about %s, and its events are handled (%#)', async (name, change) => {
+  ])('warns once if %s is missing or malformed, and still handles the events (%#)', async (name, change) => {
     const kit = setUp(change)
     await kit.send({ group: 'g', n: 1 }, { group: 'g', n: 2 })
     await kit.poll()
@@ -39,7 +39,7 @@ describe("a user's own poller", () => {
     expect(kit.counts.get('handled')).toBe(2)
   })
 
-  it('gets a warning for concurrent batches, but not for consecutive ones or those of a mapping', async () => {
+  it('warns about concurrent batches, but not about sequential batches or those from an event source mapping', async () => {
     const kit = setUp()
     await kit.send(...[1, 2, 3, 4, 5, 6, 7].map((n) => ({ n })))
     await kit.poll()
@@ -51,7 +51,7 @@ describe("a user's own poller", () => {
     expect(kit.counts.get('handled')).toBe(7)
   })
 
-  it('gets a warning if a redriven message is skipped because its attributes are empty', async () => {
+  it('warns if it skips a redriven message because the poller passed no message attributes', async () => {
     const kit = setUp(
       () => ({ messageAttributes: {} }),
       () => {
@@ -67,7 +67,7 @@ describe("a user's own poller", () => {
   })
 })
 
-it('an event source mapping gets no warning about pollers for the duplicate of a dead letter', async () => {
+it('logs no custom-poller warning when an event source mapping delivers a duplicate of a dead letter', async () => {
   const kit = setUp(undefined, () => {
     throw permanentError('no address')
   })

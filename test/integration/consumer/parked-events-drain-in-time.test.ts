@@ -12,7 +12,7 @@ async function openHeld(events: number) {
   return { shop, release: () => redrive(shop.system, { ...ANN, select: { ids: [id] } }) }
 }
 
-it('100 parked events run in each minute if each fourth is told once to wait a second', async () => {
+it('drains at least 100 parked events per minute when every fourth one is deferred for a second', async () => {
   const events = volume(1000, 200)
   const { shop, release } = await openHeld(events)
   const told = new Set<unknown>()
@@ -26,7 +26,7 @@ it('100 parked events run in each minute if each fourth is told once to wait a s
   expect(shop.done).toEqual(upTo(events).map((key) => `pay ${key}`))
 })
 
-it('the message of a hold stays below 1,000 receives if one event after another waits for hours', async () => {
+it('backs off when parked events are deferred repeatedly, so that the SQS message that drains them stays below 1,000 receives', async () => {
   const { shop, release } = await openHeld(12)
   await pause(shop.system, { ...ANN, name: 'c/pay' })
   shop.skip(MINUTE)
@@ -40,7 +40,8 @@ it('the message of a hold stays below 1,000 receives if one event after another 
   await resume(shop.system, { name: 'c/pay' })
   const before = shop.runs.length
   await shop.run(6 * HOUR)
-  // The pause has taken about 230 receives. By their own runs alone, the events would take 1,068 more in half an hour.
+  // The pause has already used about 230 of the message's 1,000 receives. If the backoff depended only on each event's
+  // own run count, the 12 events would use 1,068 more in half an hour.
   expect(shop.runs.length - before).toBeGreaterThan(300)
   expect(shop.runs.length - before).toBeLessThan(600)
 })

@@ -5,7 +5,7 @@ import { DAY, HOUR, MINUTE, openWiredShop, type WiredShop } from '../../support/
 
 const upTo = (count: number) => Array.from({ length: count }, (_, n) => n + 1)
 
-/** Each call takes the rest of the function's time, or `ms`, and the handler then asks to wait. */
+/** Makes each handler run take `ms` (by default almost the whole Lambda timeout), and then throw `retryLater`. */
 function hang(shop: WiredShop, ms = MINUTE - 1000): void {
   shop.handle = () => {
     shop.skip(ms)
@@ -15,8 +15,8 @@ function hang(shop: WiredShop, ms = MINUTE - 1000): void {
 
 const deadCount = ({ rows }: WiredShop) => rows.items().filter((row) => row['status']?.S === 'dead').length
 
-describe('a provider hangs for 15 days, and two handlers wait for it', () => {
-  it('each event of a group becomes a dead letter of both, even if each batch gets a new process', async () => {
+describe("when two handlers depend on a service that hangs for longer than the queue's retention", () => {
+  it('both dead-letter every event of a group, even if each batch runs in a new process', async () => {
     const shop = openWiredShop({ names: ['pay', 'mail'] })
     hang(shop)
     const handle = shop.handle
@@ -31,7 +31,7 @@ describe('a provider hangs for 15 days, and two handlers wait for it', () => {
     expect(await shop.listed()).toHaveLength(20)
   })
 
-  it('also if the group is too long for a run of each event', async () => {
+  it('both dead-letter every event, even if the group is too long to try each event before it expires', async () => {
     const shop = openWiredShop({ names: ['pay', 'mail'], retentionSeconds: (4 * HOUR) / 1000 })
     hang(shop)
     await shop.order(upTo(40), 'g')
@@ -49,14 +49,14 @@ describe('an event that SQS is about to delete', () => {
     return shop
   }
 
-  it('is handled if the one before it has only asked to wait', async () => {
+  it('is still handled if the previous event of its group threw `retryLater` without hanging', async () => {
     const shop = await expiring([1, 2, 3])
     shop.handle = ({ event }) => (event.key === '1' ? Promise.reject(retryLater()) : undefined)
     await shop.run(MINUTE)
     expect([shop.done, await shop.listed()]).toEqual([['pay 2', 'pay 3'], ['1 dead']])
   })
 
-  it('skips a handler that has just hung, but a young event does not', async () => {
+  it('is dead-lettered without running if its handler has just hung, while a new event still runs', async () => {
     const shop = await expiring([1, 2])
     hang(shop, 5000)
     await shop.run()
@@ -68,7 +68,7 @@ describe('an event that SQS is about to delete', () => {
     ])
   })
 
-  it('gets its run again when the hang was long ago', async () => {
+  it('still runs if its handler last hung two minutes ago', async () => {
     const shop = await expiring([1, 2])
     hang(shop, 5000)
     await shop.deliver(1)
@@ -78,7 +78,7 @@ describe('an event that SQS is about to delete', () => {
     expect(shop.done).toEqual(['pay 2'])
   })
 
-  it('comes back in time after a short outage of the ledger, however long it has waited', async () => {
+  it('is redelivered in time to be dead-lettered if a ledger outage ends one minute before it expires', async () => {
     const shop = openWiredShop()
     shop.handle = () => Promise.reject(retryLater())
     const end = shop.consumer.always(asks('Batch'), refused())
@@ -102,26 +102,30 @@ describe('an event that SQS is about to delete', () => {
   it.each([
     ['gets the whole time next', 600, ['pay 1', 'pay 2'], []],
     ['is given up if SQS would delete it before that', 60, ['pay 1'], ['2 dead']],
-  ])('and runs out of time behind another one %s', async (_, secondsLeft, done, listed) => {
-    const shop = await expiring([1, 2])
-    shop.skip(0.1 * DAY - secondsLeft * 1000)
-    shop.handle = async ({ ctx }) => {
-      shop.skip(shop.runs.length === 2 ? 58_000 : 1000)
-      await new Promise((resolve) => setTimeout(resolve))
-      ctx.signal.throwIfAborted()
-    }
-    await shop.run(HOUR)
-    expect([shop.done, await shop.listed()]).toEqual([done, listed])
-  })
+  ])(
+    'and that times out after an earlier event used part of the invocation %s',
+    async (_, secondsLeft, done, listed) => {
+      const shop = await expiring([1, 2])
+      shop.skip(0.1 * DAY - secondsLeft * 1000)
+      shop.handle = async ({ ctx }) => {
+        shop.skip(shop.runs.length === 2 ? 58_000 : 1000)
+        await new Promise((resolve) => setTimeout(resolve))
+        ctx.signal.throwIfAborted()
+      }
+      await shop.run(HOUR)
+      expect([shop.done, await shop.listed()]).toEqual([done, listed])
+    },
+  )
 
-  it('comes back in time after it has made room for the suspect of a crash', async () => {
+  it('is redelivered before it expires when it was deferred so that a crashed event could run in isolation', async () => {
     const shop = openWiredShop({ retentionSeconds: 600 })
     shop.handle = shop.crash
     await shop.order(['suspect'])
     shop.fix()
     await shop.write({ key: 'other' })
     await shop.relayPending()
-    // From its 100th delivery on, a message that makes room stays away for 5 minutes.
+    // Raise the receive count to 100. From then on, a message that yields to an isolated retry is normally delayed for
+    // 5 minutes.
     for (const _ of upTo(100)) shop.queue.changeVisibility(shop.queue.receive(1)[0]?.handle ?? '', 0)
     shop.skip(400_000)
     await shop.deliver()
@@ -130,7 +134,7 @@ describe('an event that SQS is about to delete', () => {
     expect(shop.done).toEqual(['pay suspect', 'pay other'])
   })
 
-  it('does not wait 10 minutes for a missing handler', async () => {
+  it('is dead-lettered without the usual 10-minute grace period if its type has no handler', async () => {
     const shop = openWiredShop({ retentionSeconds: 120 })
     await shop.write({ key: '1', type: 'unknown' })
     await shop.run(HOUR)

@@ -25,7 +25,10 @@ function setUp(options: Omit<KitOptions, 'handlers'> = {}) {
   return {
     ...kit,
     started,
-    /** Starts a batch with these events. `end` waits for it. */
+    /**
+     * Sends these events and starts an invocation. The returned `end` advances the clock and waits for the invocation's
+     * result.
+     */
     begin: async (events: readonly TestEvent[], consumer = kit.consumer) => {
       await kit.send(...events)
       const invoked = kit.invoke(10, consumer)
@@ -35,8 +38,8 @@ function setUp(options: Omit<KitOptions, 'handlers'> = {}) {
   }
 }
 
-describe('beside a slow group of its batch', () => {
-  it('a finished group goes on after a second, and the slow one stays locked', async () => {
+describe('while one group of a batch is slow', () => {
+  it('a finished group can receive its next event after a second, and the slow group stays locked', async () => {
     const kit = setUp()
     const batch = await kit.begin([SLOW, event('b', 1), event('c', 1)])
     await kit.send(event('a', 2), event('b', 2))
@@ -52,21 +55,24 @@ describe('beside a slow group of its batch', () => {
     ['a poller', {}, true, 0],
     ['a poller on Lambda', { AWS_LAMBDA_RUNTIME_API: '127.0.0.1:9' }, false, 0],
     ["Lambda's mapping", { AWS_LAMBDA_RUNTIME_API: '127.0.0.1:9' }, true, 1],
-  ])('the consumer deletes messages only for a mapping: %s', async (_, env, isWhole, deletes) => {
-    for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value)
-    onTestFinished(() => void vi.unstubAllEnvs())
-    const kit = setUp()
-    const batch = await kit.begin([SLOW, event('b', 1)], ({ Records }, { getRemainingTimeInMillis }) =>
-      kit.consumer(
-        { Records: Records.map((record) => (isWhole ? record : ({ ...record, awsRegion: undefined } as never))) },
-        { getRemainingTimeInMillis },
-      ),
-    )
-    expect(await batch.end()).toMatchObject({ received: 2, kept: 0 })
-    expect([kit.left(), kit.asked('DeleteMessageBatch')]).toEqual([0, deletes])
-  })
+  ])(
+    'finished messages are deleted early only if the caller is an event source mapping: %s',
+    async (_, env, isWhole, deletes) => {
+      for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value)
+      onTestFinished(() => void vi.unstubAllEnvs())
+      const kit = setUp()
+      const batch = await kit.begin([SLOW, event('b', 1)], ({ Records }, { getRemainingTimeInMillis }) =>
+        kit.consumer(
+          { Records: Records.map((record) => (isWhole ? record : ({ ...record, awsRegion: undefined } as never))) },
+          { getRemainingTimeInMillis },
+        ),
+      )
+      expect(await batch.end()).toMatchObject({ received: 2, kept: 0 })
+      expect([kit.left(), kit.asked('DeleteMessageBatch')]).toEqual([0, deletes])
+    },
+  )
 
-  it("the test kit's function counts as a mapping", async () => {
+  it("finished messages are also deleted early under the test kit's emulated Lambda function", async () => {
     const kit = setUp()
     const invoke = await inProcess(kit.consumer, kit.clock).prepare()
     const batch = await kit.begin([SLOW, event('b', 1)], (event, { getRemainingTimeInMillis }) => {
@@ -77,7 +83,7 @@ describe('beside a slow group of its batch', () => {
     expect(kit.asked('DeleteMessageBatch')).toBe(1)
   })
 
-  it('a failed event is retried in time, before the later ones of its group', async () => {
+  it("a failure in another group is retried on schedule, ahead of that group's later events", async () => {
     const kit = setUp()
     const batch = await kit.begin([SLOW, event('b', 1), event('b', 2, { fails: true }), event('b', 3)])
     await kit.send(event('b', 4))
@@ -91,7 +97,7 @@ describe('beside a slow group of its batch', () => {
     expect([kit.left(), kit.asked('ChangeMessageVisibilityBatch')]).toEqual([0, asked])
   })
 
-  it('nothing is deleted of a group that is still running', async () => {
+  it("a group's messages are not deleted until the whole group has finished", async () => {
     const kit = setUp()
     const batch = await kit.begin([SLOW, event('b', 1), event('b', 2, { ms: 5000 })])
     await kit.pass(4000)
@@ -104,7 +110,7 @@ describe('beside a slow group of its batch', () => {
   it.each([
     ['finished', {}, 'c2'],
     ['failed', { fails: true }, 'c1'],
-  ])('a group that has %s after the first deletion goes on too', async (_, script, next) => {
+  ])('a group that has %s after the first early deletion is also unblocked early', async (_, script, next) => {
     const kit = setUp()
     const batch = await kit.begin([SLOW, event('b', 1), event('c', 1, { ms: 3000, ...script })])
     await kit.send(event('c', 2))
@@ -117,7 +123,7 @@ describe('beside a slow group of its batch', () => {
     await batch.end()
   })
 
-  it('a request that fails is logged once, and repeated', async () => {
+  it('a failed DeleteMessageBatch request is logged once and retried', async () => {
     let isDown = true
     const failRequest = (action: string) =>
       isDown && action === 'DeleteMessageBatch' ? fault('InternalError', 'try again', false) : undefined
@@ -131,7 +137,7 @@ describe('beside a slow group of its batch', () => {
     expect(await batch.end()).toMatchObject({ kept: 0 })
   })
 
-  it('a message that could not be given back early is given back at the end', async () => {
+  it('a failed message that could not be returned to the queue early is returned when the batch ends', async () => {
     let isDown = false
     const kit = setUp({ sqs: { failRequest: () => (isDown ? fault('InternalError', 'try again', false) : undefined) } })
     const batch = await kit.begin([SLOW, event('b', 1, { fails: true })])
@@ -148,7 +154,7 @@ describe('beside a slow group of its batch', () => {
     ['never answers', { deleteMessages: () => new Promise<never>(() => {}) }],
     ['throws', { deleteMessages: () => Promise.reject(new Error('no')) }],
     ['cannot delete', {}],
-  ])('the batch ends as usual with a queue that %s', async (_, deleting) => {
+  ])('the batch still completes if, on early deletion, the queue %s', async (_, deleting) => {
     const kit = setUp()
     const { setVisibility, deadLetter } = kit.options.queue
     const consumer = kit.consumerWith({ queue: { setVisibility, deadLetter, ...deleting } })
@@ -157,7 +163,7 @@ describe('beside a slow group of its batch', () => {
     expect(kit.left()).toBe(0)
   })
 
-  it('nothing is deleted after the time of the invocation', async () => {
+  it("no message is deleted early once the invocation's deadline has passed", async () => {
     const kit = setUp()
     const batch = await kit.begin([event('a', 1, { ms: 31_000 }), event('b', 1, { ms: 29_500 })])
     await kit.pass(30_500)
@@ -171,7 +177,7 @@ it.each<[string, TestEvent[], string?]>([
   ['slow groups that end together', [event('a', 1, { ms: 2000 }), event('b', 1, { ms: 2000 })]],
   ['events without a group', [event(undefined, 1, { ms: 20_000 }), event(undefined, 2)]],
   ['a standard queue', [SLOW, event('b', 1)], 'queue'],
-])('there is no extra request for %s', async (_, events, queueName = 'queue.fifo') => {
+])('makes no extra SQS request to release messages early for %s', async (_, events, queueName = 'queue.fifo') => {
   const kit = setUp({ sqs: { queueName } })
   const batch = await kit.begin(events)
   await kit.pass(1000)

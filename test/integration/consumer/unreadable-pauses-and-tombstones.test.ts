@@ -14,18 +14,21 @@ const KEYS = Array.from({ length: 20 }, (_, n) => n)
 
 const attempts = ({ rows }: WiredShop) => rows.items().flatMap((row) => row['attempts']?.N ?? [])
 
-describe('if the pauses cannot be read', () => {
-  it.each(['once', 'always'] as const)('%s, a new process runs no event of a paused handler', async (howOften) => {
-    const shop = openWiredShop()
-    shop.fix()
-    await pause(shop.direct, { ...ANN, name: 'c/pay' })
-    shop.consumer[howOften](PAUSES, refused())
-    await shop.order(KEYS)
-    await shop.run(HOUR)
-    expect([shop.runs, await shop.listed()]).toEqual([[], []])
-  })
+describe('when the ledger read that checks for paused handlers fails', () => {
+  it.each(['once', 'always'] as const)(
+    'a new process does not run a paused handler (the read fails %s)',
+    async (howOften) => {
+      const shop = openWiredShop()
+      shop.fix()
+      await pause(shop.direct, { ...ANN, name: 'c/pay' })
+      shop.consumer[howOften](PAUSES, refused())
+      await shop.order(KEYS)
+      await shop.run(HOUR)
+      expect([shop.runs, await shop.listed()]).toEqual([[], []])
+    },
+  )
 
-  it('events wait without a claim, and run when the ledger answers', async () => {
+  it('events are deferred without being claimed, and run once the ledger recovers', async () => {
     const shop = openWiredShop()
     shop.fix()
     const end = shop.consumer.always(PAUSES, refused())
@@ -38,7 +41,7 @@ describe('if the pauses cannot be read', () => {
     expect(shop.done).toEqual(['pay 1'])
   })
 
-  it('the last answer holds for 30 seconds', async () => {
+  it('the consumer uses the last successful result for up to 30 seconds', async () => {
     const shop = openWiredShop()
     shop.fix()
     await shop.order([1])
@@ -50,7 +53,7 @@ describe('if the pauses cannot be read', () => {
     expect(shop.runs).toEqual(['pay 1', 'pay 2'])
   })
 
-  it('a role that may not read them runs its handlers', async () => {
+  it('handlers still run if the cause is a missing IAM permission', async () => {
     const shop = openWiredShop()
     shop.fix()
     shop.consumer.always(PAUSES, DENIED)
@@ -58,7 +61,7 @@ describe('if the pauses cannot be read', () => {
     expect(shop.done).toEqual(['pay 1'])
   })
 
-  it('`processOnce` gives its claim back, and uses up no attempt', async () => {
+  it('`processOnce` releases its claim, and uses up no attempt', async () => {
     const shop = openWiredShop()
     const { clock } = shop
     const ledger = createLedger({ client: shop.consumer.tap(shop.direct.dynamo), tableName: 'ledger-c', clock })
@@ -87,7 +90,7 @@ describe('if the pauses cannot be read', () => {
   })
 })
 
-it('a pause is noticed if the claim has taken longer than its answer holds', async () => {
+it('checks again whether the handler is paused if claiming the event took more than 30 seconds', async () => {
   const shop = openWiredShop()
   shop.consumer.once(
     asks('BatchExecuteStatement', 'INSERT'),
@@ -100,8 +103,11 @@ it('a pause is noticed if the claim has taken longer than its answer holds', asy
   expect(shop.runs).toEqual([])
 })
 
-describe('if the tombstone cannot be read', () => {
-  /** The event `k` has waited in the queue, so its tombstone is read before it runs. */
+describe('when the ledger read that checks for a `forget` tombstone fails', () => {
+  /**
+   * Leaves event `k` in the queue for a minute. For an event of that age, the consumer checks for a `forget` tombstone
+   * before it runs the handler.
+   */
   const waited = async (options?: Parameters<typeof openWiredShop>[0]) => {
     const shop = openWiredShop(options)
     await shop.write({ key: 'k' })
@@ -110,7 +116,7 @@ describe('if the tombstone cannot be read', () => {
     return shop
   }
 
-  it('a forgotten event does not run', async () => {
+  it('an erased event still does not reach its handler', async () => {
     const shop = await waited()
     await forget(shop.direct, { source: 'shop', key: 'k' }, { ...ANN, undelivered: true })
     shop.consumer.once(TOMBSTONE, refused())
@@ -118,7 +124,7 @@ describe('if the tombstone cannot be read', () => {
     expect([shop.runs, shop.search('secret')]).toEqual([[], []])
   })
 
-  it('an event waits without using up an attempt, and says why', async () => {
+  it('the event is deferred without using up an attempt, and `listRetries` shows the reason', async () => {
     const shop = await waited()
     shop.fix()
     const end = shop.consumer.always(TOMBSTONE, refused())
@@ -130,7 +136,7 @@ describe('if the tombstone cannot be read', () => {
     expect(shop.done).toEqual(['pay k'])
   })
 
-  it('after a failure, the claim is given back without the error text, and no attempt is used up', async () => {
+  it("a failed handler's claim is released without storing the error message or counting an attempt", async () => {
     const shop = openWiredShop()
     shop.consumer.always(TOMBSTONE, refused())
     await shop.order(['k'])
@@ -138,7 +144,7 @@ describe('if the tombstone cannot be read', () => {
     expect(JSON.stringify(await listRetries(shop.direct))).toContain('waits because of InternalServerError')
   })
 
-  it('after `retryLater`, the wait is stored without its reason', async () => {
+  it('a `retryLater` delay is applied, but its reason is not stored', async () => {
     const shop = openWiredShop()
     shop.handle = () => Promise.reject(retryLater({ seconds: 600, reason: 'of Zoë' }))
     shop.consumer.always(TOMBSTONE, refused())
@@ -147,7 +153,7 @@ describe('if the tombstone cannot be read', () => {
     expect(shop.queue.nextVisibleAt(shop.clock.now())).toBeGreaterThanOrEqual(shop.clock.now() + 590_000)
   })
 
-  it('a role that may not read it runs the handler, and counts its failure without the text', async () => {
+  it('with AccessDenied, the handler still runs, and its failure is counted without storing the error message', async () => {
     const shop = await waited()
     shop.consumer.always(TOMBSTONE, DENIED)
     await shop.run()
@@ -168,7 +174,7 @@ it.each([
   expect([shop.runs, await shop.listed()]).toEqual([[], ['k dead']])
 })
 
-it('reads only the pauses that a batch needs, and obeys the pause of another handler at its first event', async () => {
+it('reads the pause state only for the handlers that a batch needs, and for another handler when its first event arrives', async () => {
   const ran: string[] = []
   const handlers = KEYS.map((n) => on(`type${n}`, `h${n}`, ({ type }) => void ran.push(type)))
   const shop = openWiredShop({ handlers })

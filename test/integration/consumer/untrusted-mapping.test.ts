@@ -9,55 +9,61 @@ const SETTINGS = { LEDGER_TABLE: 'ledger', DEAD_LETTER_QUEUE_URL: 'https://sqs.i
 const OUTBOX_CONSUMER = JSON.stringify(SETTINGS)
 afterEach(() => vi.unstubAllEnvs())
 
-describe.each(['queue.fifo', 'queue'])('with OUTBOX_CONSUMER on %s', (queueName) => {
-  /** The second event fails once. In a FIFO queue, the third one waits behind it. */
-  async function openKit() {
-    vi.stubEnv('OUTBOX_CONSUMER', OUTBOX_CONSUMER)
-    const runs: number[] = []
-    const handler = on('order.placed', 'ship', ({ data }) => {
-      const { n } = Object(data)
-      runs.push(n)
-      if (n === 2 && runs.indexOf(2) === runs.length - 1) throw new Error('not yet')
+describe.each(['queue.fifo', 'queue'])(
+  'a consumer configured through OUTBOX_CONSUMER, reading from %s',
+  (queueName) => {
+    /** The second event fails once. In a FIFO queue, the third one waits behind it. */
+    async function openKit() {
+      vi.stubEnv('OUTBOX_CONSUMER', OUTBOX_CONSUMER)
+      const runs: number[] = []
+      const handler = on('order.placed', 'ship', ({ data }) => {
+        const { n } = Object(data)
+        runs.push(n)
+        if (n === 2 && runs.indexOf(2) === runs.length - 1) throw new Error('not yet')
+      })
+      const kit = createConsumerKit({ handlers: [handler], sqs: { queueName } })
+      await kit.send({ group: 'a', n: 1 }, { group: 'a', n: 2 }, { group: 'a', n: 3 }, { group: 'b', n: 4 })
+      return { kit, runs }
+    }
+
+    it('loses no event and warns once if the event source mapping ignores partial batch responses', async () => {
+      const { kit, runs } = await openKit()
+      const consumer = createConsumer(kit.options)
+      const ignoring: Consumer = (...given) => consumer(...given).then(() => ({ batchItemFailures: [] }))
+      const staying = queueName === 'queue' ? 1 : 2
+      await expect(kit.invoke(10, ignoring)).rejects.toThrow(new RegExp(`^${staying} of 4 messages must stay.*=true`))
+      await kit.clock.advance(120_000)
+      expect(await kit.invoke(10, ignoring)).toMatchObject({ received: staying })
+      expect(runs.toSorted()).toEqual([1, 2, 2, 3, 4])
+      expect(kit.lines.filter(({ message }) => message.includes('ReportBatchItemFailures'))).toHaveLength(1)
     })
-    const kit = createConsumerKit({ handlers: [handler], sqs: { queueName } })
-    await kit.send({ group: 'a', n: 1 }, { group: 'a', n: 2 }, { group: 'a', n: 3 }, { group: 'b', n: 4 })
-    return { kit, runs }
-  }
 
-  it('a mapping that ignores the answer loses no event, and the consumer warns once', async () => {
-    const { kit, runs } = await openKit()
-    const consumer = createConsumer(kit.options)
-    const ignoring: Consumer = (...given) => consumer(...given).then(() => ({ batchItemFailures: [] }))
-    const staying = queueName === 'queue' ? 1 : 2
-    await expect(kit.invoke(10, ignoring)).rejects.toThrow(new RegExp(`^${staying} of 4 messages must stay.*=true`))
-    await kit.clock.advance(120_000)
-    expect(await kit.invoke(10, ignoring)).toMatchObject({ received: staying })
-    expect(runs.toSorted()).toEqual([1, 2, 2, 3, 4])
-    expect(kit.lines.filter(({ message }) => message.includes('ReportBatchItemFailures'))).toHaveLength(1)
-  })
+    it('still fails the invocation if it cannot delete the finished messages, and does not handle them again on redelivery', async () => {
+      const { kit, runs } = await openKit()
+      const queue = { ...kit.options.queue, deleteMessages: () => Promise.reject(new Error('down')) }
+      await expect(kit.invoke(10, kit.consumerWith({ queue }))).rejects.toMatchObject({ code: 'INVALID_SETTING' })
+      expect(kit.left()).toBe(4)
+      await kit.drain()
+      expect([runs.toSorted(), kit.left()]).toEqual([[1, 2, 2, 3, 4], 0])
+    })
 
-  it('it fails too if SQS deletes nothing, and the finished messages then run no handler again', async () => {
-    const { kit, runs } = await openKit()
-    const queue = { ...kit.options.queue, deleteMessages: () => Promise.reject(new Error('down')) }
-    await expect(kit.invoke(10, kit.consumerWith({ queue }))).rejects.toMatchObject({ code: 'INVALID_SETTING' })
-    expect(kit.left()).toBe(4)
-    await kit.drain()
-    expect([runs.toSorted(), kit.left()]).toEqual([[1, 2, 2, 3, 4], 0])
-  })
+    it.each(['false', '0', ''])(
+      'throws instead of returning batch item failures if OUTBOX_BATCH_ITEM_FAILURES is "%s"',
+      async (value) => {
+        const { kit } = await openKit()
+        vi.stubEnv('OUTBOX_BATCH_ITEM_FAILURES', value)
+        await expect(kit.invoke()).rejects.toThrow('messages must stay')
+      },
+    )
 
-  it.each(['false', '0', ''])('the second variable does not count if it is "%s"', async (value) => {
-    const { kit } = await openKit()
-    vi.stubEnv('OUTBOX_BATCH_ITEM_FAILURES', value)
-    await expect(kit.invoke()).rejects.toThrow('messages must stay')
-  })
-
-  it.each(['true', 'True'])('the second variable lets it answer with the messages that stay: %s', async (value) => {
-    const { kit } = await openKit()
-    vi.stubEnv('OUTBOX_BATCH_ITEM_FAILURES', value)
-    expect((await kit.invoke()).kept).toBe(queueName === 'queue' ? 1 : 2)
-    expect(JSON.stringify(kit.lines)).not.toContain('ReportBatchItemFailures')
-  })
-})
+    it.each(['true', 'True'])('returns batch item failures if OUTBOX_BATCH_ITEM_FAILURES is %s', async (value) => {
+      const { kit } = await openKit()
+      vi.stubEnv('OUTBOX_BATCH_ITEM_FAILURES', value)
+      expect((await kit.invoke()).kept).toBe(queueName === 'queue' ? 1 : 2)
+      expect(JSON.stringify(kit.lines)).not.toContain('ReportBatchItemFailures')
+    })
+  },
+)
 
 it('OUTBOX_CONSUMER alone gives a consumer its ledger, its dead-letter queue and its outbox', async () => {
   const aws = await startLocalAws()
@@ -75,7 +81,7 @@ it('OUTBOX_CONSUMER alone gives a consumer its ledger, its dead-letter queue and
   expect((await aws.events()).map(({ type }) => type).sort()).toEqual(['order.placed', 'order.shipped'])
 })
 
-it('its names come before those of the app, but not before OUTBOX_TABLE or a local AWS', () => {
+it('OUTBOX_CONSUMER overrides LEDGER_TABLE but not OUTBOX_TABLE, and overrides neither when LOCAL_AWS is set', () => {
   const own = { LEDGER_TABLE: 'accounts', OUTBOX_TABLE: 'other' }
   expect(expandSettings({ ...own, OUTBOX_CONSUMER })).toMatchObject({ ...SETTINGS, OUTBOX_TABLE: 'other' })
   expect(expandSettings({ ...own, OUTBOX_CONSUMER, LOCAL_AWS: '{"sqsEndpoint":""}' })).toMatchObject(own)
@@ -84,13 +90,13 @@ it('its names come before those of the app, but not before OUTBOX_TABLE or a loc
 it.each([
   ['LEDGER_KEEP_DAYS', 'keepDays'],
   ['QUEUE_RETENTION_SECONDS', 'retentionSeconds'],
-])('a consumer reads %s from it too, as doctor does', (variable, option) => {
+])('a consumer reads %s from the JSON in OUTBOX_CONSUMER', (variable, option) => {
   vi.stubEnv('OUTBOX_CONSUMER', JSON.stringify({ ...SETTINGS, [variable]: '0' }))
   expect(() => createConsumer({ name: 'shipping', handlers: [on('order.placed', 'ship', () => {})] })).toThrow(option)
 })
 
 it.each(['shipping', 'true', 'null', '[]', '{}'])(
-  'OUTBOX_CONSUMER=%s is named only if a variable is missing',
+  'the invalid value OUTBOX_CONSUMER=%s causes an error only if a required setting is missing',
   async (value) => {
     vi.stubEnv('OUTBOX_CONSUMER', value)
     const handlers = [on('order.placed', 'ship', () => Promise.reject(new Error('no')))]

@@ -45,7 +45,7 @@ function subjectOf({ client, queueUrl, deadLetterUrl }: Omit<Subject, 'queue'>):
   return { queue, client, queueUrl, deadLetterUrl }
 }
 
-describe.each(subjects)("consumer's queue, %s", (_, create) => {
+describe.each(subjects)("the consumer's SQS adapter (%s)", (_, create) => {
   let bodies = 0
 
   const setup = async () => {
@@ -92,7 +92,7 @@ describe.each(subjects)("consumer's queue, %s", (_, create) => {
     }
   }
 
-  it('shows a message again at once when its visibility timeout is set to 0', async () => {
+  it('makes a message visible immediately when its visibility timeout is set to 0', async () => {
     const { queue, send, receive } = await setup()
     await send('one')
     const [message] = await receive()
@@ -102,7 +102,7 @@ describe.each(subjects)("consumer's queue, %s", (_, create) => {
     expect(await receive()).toMatchObject([{ MessageId: message?.MessageId }])
   })
 
-  it('recognizes a receipt handle that is not valid', async () => {
+  it('returns `lost` for an invalid receipt handle', async () => {
     const { queue, send, receive } = await setup()
     await send('two')
     const [message] = await receive()
@@ -114,7 +114,7 @@ describe.each(subjects)("consumer's queue, %s", (_, create) => {
   })
 
   it(
-    'stores a copy with body, group, attributes and reason',
+    'sends a dead letter to the DLQ with its body, group, attributes and failure reason',
     proves('ids-on-every-path', 'few-attributes'),
     async () => {
       const { queue, message, exhausted, deadLetters } = await setup()
@@ -138,24 +138,28 @@ describe.each(subjects)("consumer's queue, %s", (_, create) => {
     },
   )
 
-  it('stores one copy, even if the same one is sent several times within five minutes', async () => {
+  it('deduplicates a dead letter that is sent to the DLQ several times within five minutes', async () => {
     const { queue, message, exhausted, deadLetters } = await setup()
     for (let n = 0; n < 3; n++) expect((await queue.deadLetter(deadLetterCopy(message, exhausted))).status).toBe('sent')
     expect(await deadLetters()).toHaveLength(1)
   })
 
-  it('stores a copy for each handler and each round', proves('two-dead-of-one-message'), async () => {
-    const { queue, message, exhausted } = await setup()
-    const copies = [exhausted, { ...exhausted, name: 'shop/notify' }, { ...exhausted, round: 6 }].map((dead) =>
-      deadLetterCopy(message, dead),
-    )
-    expect(new Set(copies.map(({ deduplicationId }) => deduplicationId)).size).toBe(3)
-    for (const copy of copies) expect(await queue.deadLetter(copy)).toEqual({ status: 'sent' })
-  })
+  it(
+    'uses a different DLQ deduplication id for each handler and each redrive',
+    proves('two-dead-of-one-message'),
+    async () => {
+      const { queue, message, exhausted } = await setup()
+      const copies = [exhausted, { ...exhausted, name: 'shop/notify' }, { ...exhausted, round: 6 }].map((dead) =>
+        deadLetterCopy(message, dead),
+      )
+      expect(new Set(copies.map(({ deduplicationId }) => deduplicationId)).size).toBe(3)
+      for (const copy of copies) expect(await queue.deadLetter(copy)).toEqual({ status: 'sent' })
+    },
+  )
 })
 
-describe("consumer's queue, if only the dead-letter queue is given,", () => {
-  it('finds the queue of a message on a local endpoint', async () => {
+describe("the consumer's SQS adapter, given only the DLQ URL,", () => {
+  it("derives the source queue's URL from its ARN on a local endpoint", async () => {
     await using aws = await startLocalAws()
     const { url: QueueUrl, arn, deadLetterUrl = '' } = await aws.createQueue('orders', { deadLetter: true })
     vi.stubEnv('AWS_ENDPOINT_URL_SQS', aws.address.sqsEndpoint)
@@ -173,7 +177,7 @@ describe("consumer's queue, if only the dead-letter queue is given,", () => {
   it.each([
     ['https://sqs.cn-north-1.amazonaws.com.cn/1/dead.fifo', 'https://sqs.cn-north-1.amazonaws.com.cn/1/orders.fifo'],
     ['http://localhost:4566/queue/us-east-1/1/dead.fifo', 'http://localhost:4566/queue/us-east-1/1/orders.fifo'],
-  ])('finds the queue of a message beside %s', async (deadLetterQueueUrl, expected) => {
+  ])("derives the source queue's URL from the DLQ URL %s", async (deadLetterQueueUrl, expected) => {
     const urls: unknown[] = []
     const send = async ({ input }: ChangeMessageVisibilityBatchCommand) => urls.push(input.QueueUrl)
     const client = Object.assign(new SQSClient({ region: 'us-east-1' }), { send })
@@ -183,8 +187,8 @@ describe("consumer's queue, if only the dead-letter queue is given,", () => {
   })
 })
 
-describe("consumer's queue, if SQS refuses,", () => {
-  it('treats an error of the whole request as an outage, not as lost messages', async () => {
+describe("errors and edge cases in the consumer's SQS adapter", () => {
+  it('`setVisibility` returns `failed`, not `lost`, when the whole request fails', async () => {
     const entries = [
       { receiptHandle: 'a', seconds: 1 },
       { receiptHandle: 'b', seconds: 1 },
@@ -195,7 +199,7 @@ describe("consumer's queue, if SQS refuses,", () => {
     }
   })
 
-  it('does not treat a wait of more than twelve hours as a lost message', async () => {
+  it('`setVisibility` returns `failed`, not `lost`, when the timeout exceeds the 12-hour SQS limit', async () => {
     const clock = createManualClock()
     const sqs = createFakeSqs({ clock })
     const { queue } = subjectOf(sqs)
@@ -207,7 +211,7 @@ describe("consumer's queue, if SQS refuses,", () => {
     expect(await setTo(43_199)).toEqual(['changed'])
   })
 
-  it('treats only a refused receipt handle as a lost message', async () => {
+  it('`setVisibility` returns `lost` only for an invalid or expired receipt handle', async () => {
     const outcomeOf = async (Code: string | undefined, Message?: string) => {
       const send = async () => ({ Failed: [{ Id: '1', Code, Message }] })
       const deadLetterQueueUrl = 'https://sqs.us-east-1.amazonaws.com/1/dead.fifo'
@@ -233,13 +237,13 @@ describe("consumer's queue, if SQS refuses,", () => {
     expect(await outcomeOf(undefined)).toEqual(['changed', 'failed'])
   })
 
-  it('sends no request if there is nothing to set', async () => {
+  it('`setVisibility` sends no request for an empty list', async () => {
     const sqs = createFakeSqs()
     expect(await subjectOf(sqs).queue.setVisibility('', [])).toEqual([])
     expect(sqs.requests).toEqual([])
   })
 
-  it('keeps binary attributes in a copy', async () => {
+  it('`deadLetter` preserves binary message attributes', async () => {
     const sqs = createFakeSqs()
     const { queue } = subjectOf(sqs)
     const attributes = {

@@ -16,7 +16,7 @@ import { createTables } from '../../../src/table/dynamo-create-tables.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
 
-/** The fake DynamoDB and an engine get the same requests, and must answer the same. */
+/** Sends the same requests to the in-memory fake and to a DynamoDB emulator, and expects the same responses. */
 
 const TableName = 'requests'
 const [S, N] = [(text: string) => ({ S: text }), (value: number) => ({ N: String(value) })]
@@ -45,7 +45,7 @@ const statements = (...all: [string, ...AttributeValue[]][]) =>
   ] as const
 const isNew = { ConditionExpression: 'attribute_not_exists(pk)' }
 
-/** In this order, on one table. */
+/** The requests to compare. They run in this order against one table, so later requests depend on earlier ones. */
 const REQUESTS: readonly (readonly [Command: new (input: never) => object, input: object])[] = [
   put(item('a', { n: N(1), tags: { SS: ['x'] }, bytes: { B: new Uint8Array([1, 2]) } })),
   put(item('a'), isNew),
@@ -139,7 +139,10 @@ beforeAll(async () => {
 })
 afterAll(() => engine.stop())
 
-/** What an answer says, without metadata and messages; of an error the name and the reasons. */
+/**
+ * Sends a command and returns the comparable part of the result: the response without metadata and messages, or the
+ * error's name and cancellation codes.
+ */
 async function answerOf(client: DynamoDBClient, command: object): Promise<unknown> {
   const told = ['$metadata', 'Message', 'TableName']
   try {
@@ -151,7 +154,7 @@ async function answerOf(client: DynamoDBClient, command: object): Promise<unknow
   }
 }
 
-it('the fake DynamoDB answers as an engine does', async () => {
+it('the fake DynamoDB returns the same responses and errors as a DynamoDB emulator', async () => {
   for (const [Command, input] of REQUESTS) {
     const isBatch = /^(Batch|Transact)/.test(Command.name)
     const command = new Command((isBatch ? input : { TableName, ...input }) as never)

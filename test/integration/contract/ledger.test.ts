@@ -22,11 +22,11 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
     table = await open()
   })
 
-  describe.each(['client', 'documentClient'])('through a %s', (kind) => {
+  describe.each(['client', 'documentClient'])('created with a %s', (kind) => {
     const setup = async () => {
       const clock = testClock()
       const { client, tableName, get, remove } = table
-      // Marshalling options of a document client are not for the ledger's own rows.
+      // The ledger must ignore a document client's marshalling options when it reads and writes its own rows.
       const translate = {
         marshallOptions: { convertTopLevelContainer: true },
         unmarshallOptions: { wrapNumbers: true },
@@ -53,7 +53,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
     }
 
     it(
-      'gives the claim to one of many, and the others wait until its lease ends',
+      'grants only one of several concurrent claims, and defers the others until its lease expires',
       proves('duplicate-while-running'),
       async () => {
         const { ledger, request, clock, key, read } = await setup()
@@ -98,14 +98,14 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       expect([await claimFrom('other'), await read(key)]).toMatchObject([{ status: 'done' }, { waits: true }])
     })
 
-    it('sets an expiry in seconds, counted from the claim', proves('ttl-unit'), async () => {
+    it('sets the TTL in epoch seconds, counted from the time of the claim', proves('ttl-unit'), async () => {
       const { claimed, clock, key, read } = await setup()
       const expires = Math.floor(clock.now() / 1000) + KEEP_SECONDS
       await claimed()
       expect((await read(key))?.expires).toBe(expires)
     })
 
-    it('lets one of many take over an expired row that still exists', async () => {
+    it('grants only one of several concurrent claims on an expired row that TTL has not deleted yet', async () => {
       const { ledger, request, claimed, clock } = await setup()
       await ledger.complete(await claimed())
       clock.advance(KEEP_SECONDS * 1000)
@@ -114,7 +114,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       expect(claims).toMatchObject([{ claim: { status: 'running', attempts: 0 } }])
     })
 
-    it('counts failures, waits until they are due, and keeps the reason', async () => {
+    it('records a failed attempt with its reason, and defers new claims until the retry is due', async () => {
       const { ledger, request, claimed, clock, key, read } = await setup()
       const due = clock.now() + 5000
       expect(await ledger.fail(await claimed(), { attempts: 1, due, reason: 'no stock' })).toEqual({
@@ -135,7 +135,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       expect(claimOf(await ledger.claim(request()))).toMatchObject({ attempts: 0 })
     })
 
-    it('refuses every write of a process that has lost its claim', proves('late-worker'), async () => {
+    it('rejects every write from a process that has lost its claim', proves('late-worker'), async () => {
       const { ledger, request, claimed, clock, key, read } = await setup()
       const stale = await claimed()
       clock.advance(LEASE_MS)
@@ -152,7 +152,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       expect(await ledger.complete(owner)).toEqual({ status: 'written' })
     })
 
-    it('lets only one of many take over a claim whose lease has ended', async () => {
+    it('lets only one of several concurrent callers take over an expired lease', async () => {
       const { ledger, request, claimed, clock } = await setup()
       await claimed()
       clock.advance(LEASE_MS)
@@ -161,7 +161,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       expect(outcomes.filter(({ status }) => status === 'claimed')).toHaveLength(1)
     })
 
-    it('returns the current row if a write is refused, or says that there is none', async () => {
+    it('returns the current row when it rejects a stale write, or undefined if the row was deleted', async () => {
       const { ledger, claimed, key, remove } = await setup()
       const claim = await claimed()
       await ledger.complete(claim)
@@ -173,7 +173,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       expect(await ledger.complete(claim)).toEqual({ status: 'stale', entry: undefined })
     })
 
-    it('is done after it was completed, even if that was sent twice', async () => {
+    it('accepts a repeated `complete`, and reports `done` to later claims', async () => {
       const { ledger, request, claimed } = await setup()
       const claim = await claimed()
       for (let sent = 0; sent < 2; sent++) expect(await ledger.complete(claim)).toEqual({ status: 'written' })
@@ -181,7 +181,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
     })
 
     it(
-      'marks a row as dead only if it has not changed since its copy',
+      'accepts a repeated `markDead`, but rejects it once a redrive has claimed the event',
       proves('crash-while-dead-lettering'),
       async () => {
         const { ledger, request, claimed, round } = await setup()
@@ -198,7 +198,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
     )
 
     it(
-      'uses up an attempt for each crash while a handler ran alone, and none for other events',
+      'counts a crash as an attempt only if the event was running in isolation',
       proves('crashing-neighbor'),
       async () => {
         const { ledger, request, claimed, clock, key, read } = await setup()
@@ -226,7 +226,7 @@ describe('createLedger', () => {
   const refused = (path: RegExp) =>
     expect.objectContaining({ code: 'INVALID_SETTING', message: expect.stringMatching(path) })
 
-  it('refuses wrong options at once', () => {
+  it('throws on invalid options', () => {
     for (const name of ['a"b', '"abc', 'abc"', 'ab', 'x'.repeat(256)]) {
       expect(() => createLedger({ client, tableName: name })).toThrow(refused(/tableName must be 3–255/))
     }
@@ -237,7 +237,7 @@ describe('createLedger', () => {
     expect(() => createLedger({ client }).tableName).toThrow(refused(/tableName is missing/))
   })
 
-  it('says in which form its commits accept items', () => {
+  it('reports in `committer.kind` whether it uses a low-level client or a document client', () => {
     expect(createLedger({ client, tableName }).committer.kind).toBe('client')
     expect(createLedger({ documentClient: DynamoDBDocumentClient.from(client), tableName }).committer.kind).toBe(
       'documentClient',

@@ -13,15 +13,15 @@ import { createFakeQueue } from '../../support/fake-queue.ts'
 import { connectGivenSqs, SQS_ENDPOINT } from '../../support/given-sqs.ts'
 
 /**
- * What the relay relies on, for every publisher: the queue of the relay's tests, SQS as a strict fake and an engine play
- * it, and EventBridge as a strict fake plays it.
+ * A publisher under test. The same contract is checked against the fake queue of the relay tests, fake and emulated
+ * SQS, and fake EventBridge.
  */
 
 type Subject = {
   readonly publisher: Publisher
-  /** Bodies that arrived, in order; at most one of each group. */
+  /** Returns the bodies that reached the destination, in order. The tests send at most one per group. */
   readonly arrived: () => Promise<string[]>
-  /** A body whose content the destination never takes. */
+  /** A message body that this destination always rejects. */
   readonly bad: string
   readonly deduplicates: boolean
 }
@@ -110,35 +110,35 @@ describe.each(subjects)('a publisher: %s', (_, create) => {
     expect(await arrived()).toHaveLength(deduplicates ? 2 : 3)
   })
 
-  it('refuses only the message whose content is not allowed', proves('refused-for-content'), async () => {
-    const { publisher, arrived, bad } = await create()
-    const outcomes = await publisher.publish([message(1), message(2, { body: bad }), message(3)])
-    expect(outcomes.map(({ status }) => status)).toEqual(['accepted', 'refused', 'accepted'])
-    expect(await arrived()).toHaveLength(2)
-  })
+  it(
+    'rejects a message with invalid content, and accepts the rest of the batch',
+    proves('refused-for-content'),
+    async () => {
+      const { publisher, arrived, bad } = await create()
+      const outcomes = await publisher.publish([message(1), message(2, { body: bad }), message(3)])
+      expect(outcomes.map(({ status }) => status)).toEqual(['accepted', 'refused', 'accepted'])
+      expect(await arrived()).toHaveLength(2)
+    },
+  )
 
-  it('refuses a message over the maximum', proves('request-limits'), async () => {
+  it('rejects a message larger than 1 MiB', proves('request-limits'), async () => {
     const { publisher } = await create()
     expect(await publisher.publish([message(1, { body: 'x'.repeat(1_048_577) })])).toMatchObject([
       { status: 'refused' },
     ])
   })
 
-  it(
-    'accepts exactly as many bytes in one request as it says, also in multibyte text',
-    proves('request-limits'),
-    async () => {
-      const { publisher } = await create()
-      const half = message(1, { body: `{"t":"${'é'.repeat(262_000)}"}` })
-      const room = publisher.maxBytes - 2 * publisher.sizeOf(half)
-      const messages = [half, message(2, { body: half.body.replace('"}', `${'x'.repeat(room)}"}`) })]
-      expect(messages.reduce((sum, one) => sum + publisher.sizeOf(one), 0)).toBe(publisher.maxBytes)
-      expect(await publisher.publish(messages)).toEqual([{ status: 'accepted' }, { status: 'accepted' }])
-    },
-  )
+  it('accepts a batch of exactly `maxBytes`, including multibyte characters', proves('request-limits'), async () => {
+    const { publisher } = await create()
+    const half = message(1, { body: `{"t":"${'é'.repeat(262_000)}"}` })
+    const room = publisher.maxBytes - 2 * publisher.sizeOf(half)
+    const messages = [half, message(2, { body: half.body.replace('"}', `${'x'.repeat(room)}"}`) })]
+    expect(messages.reduce((sum, one) => sum + publisher.sizeOf(one), 0)).toBe(publisher.maxBytes)
+    expect(await publisher.publish(messages)).toEqual([{ status: 'accepted' }, { status: 'accepted' }])
+  })
 
   it(
-    'accepts every id that the relay makes, and every character that JSON text can contain',
+    "accepts the relay's long deduplication and group ids, and special characters in a JSON body",
     proves('entry-ids', 'odd-characters'),
     async () => {
       const { publisher, arrived } = await create()
@@ -150,7 +150,7 @@ describe.each(subjects)('a publisher: %s', (_, create) => {
   )
 })
 
-describe('the SQS publisher on an engine', () => {
+describe('the SQS publisher against an SQS emulator', () => {
   it('treats a missing queue as an outage', proves('outage-of-permission'), async () => {
     const { url } = await aws.createQueue('there')
     const publisher = createSqsPublisher({ client: aws.sqs, queueUrl: url.replace('there', 'gone') })
@@ -160,7 +160,7 @@ describe('the SQS publisher on an engine', () => {
   })
 
   it(
-    'refuses a body that is too long for this queue, and sends the others of its request',
+    "rejects a body above the queue's MaximumMessageSize, and sends the rest of the batch",
     proves('refused-for-content'),
     async () => {
       const { url } = await aws.createQueue('small', { attributes: { MaximumMessageSize: '1024' } })
@@ -170,7 +170,7 @@ describe('the SQS publisher on an engine', () => {
     },
   )
 
-  it('fails at once when its signal has aborted', async () => {
+  it('returns `failed` if its signal is already aborted', async () => {
     const { url } = await aws.createQueue('aborted')
     const publisher = createSqsPublisher({ client: aws.sqs, queueUrl: url })
     expect(await publisher.publish([message(1)], AbortSignal.abort())).toMatchObject([{ status: 'failed' }])

@@ -1,4 +1,7 @@
-/** Conditions that other tests send only to the DynamoDB in memory. Here an engine accepts each, and refuses it. */
+/**
+ * Runs condition expressions on a DynamoDB emulator that other tests run only on the in-memory fake. Each condition is
+ * tested both passing and failing.
+ */
 import { DeleteItemCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { executeStatements } from '../../../src/aws/execute-statements.ts'
@@ -15,11 +18,14 @@ import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
 import { MINUTE, openOnCall } from '../../support/on-call.ts'
 import { through } from '../../support/through.ts'
 
-describeOnBoth('the guard of an outbox row', 'outboxTable', (open) => {
+describeOnBoth('the write condition on an outbox row', 'outboxTable', (open) => {
   const KEY = { pk: 'K#shop/a', sk: '-' }
   const CHANGE = { set: { due: { N: '7' } } }
   const [region, other] = [{ S: 'eu-west-1' }, { S: 'other' }]
-  /** What was read, the attributes of a row that fits, and those that make it another row. */
+  /**
+   * One part of a condition: the expected values, row attributes that satisfy the condition, and row attributes that
+   * violate it.
+   */
   type Part = readonly [Partial<ExpectedRow>, object, object]
   const STATES: readonly Part[] = [
     [{ shard: 'p#01' }, { shard: { S: 'p#01' } }, { shard: other }],
@@ -40,7 +46,7 @@ describeOnBoth('the guard of an outbox row', 'outboxTable', (open) => {
     [{ redrives: 1 }, { redrives: { N: '1' } }, { redrives: { N: '2' } }],
   ]
 
-  it.for(['an update', 'a statement'])('of %s holds only for the row that was read', async (form) => {
+  it.for(['an update', 'a statement'])('lets %s succeed only if the row still matches what was read', async (form) => {
     const { client, tableName, put } = await open()
     const codeOf = async (row: ExpectedRow): Promise<string | undefined> => {
       if (form === 'a statement')
@@ -51,7 +57,8 @@ describeOnBoth('the guard of an outbox row', 'outboxTable', (open) => {
         ({ name }) => name.replace('Exception', ''),
       )
     }
-    // Statements change only rows in the index, and store no text.
+    // PartiQL statements only update rows that are in the GSI, and never store an error message, so only the first
+    // state applies to them.
     const states = form === 'an update' ? STATES : STATES.slice(0, 1)
     for (const parts of states.flatMap((state) => IDS.flatMap((id) => ROUNDS.map((round) => [state, id, round])))) {
       const row: ExpectedRow = Object.assign({ ...KEY }, ...parts.map(([read]) => read))
@@ -64,7 +71,7 @@ describeOnBoth('the guard of an outbox row', 'outboxTable', (open) => {
   })
 })
 
-describe('on an engine', () => {
+describe('on a DynamoDB emulator', () => {
   const ACT = { action: 'discard', by: 'ann', at: 1 } as const
   let engine: TestDynamo
   beforeAll(async () => {
@@ -79,7 +86,7 @@ describe('on an engine', () => {
     return { ...world, read }
   }
 
-  it('a letter without a row is redriven or discarded, whichever comes first', async () => {
+  it('only the first of a redrive and a discard succeeds for a dead letter whose ledger row is missing', async () => {
     const { write, run, read, ledger, clock } = await open(() => Promise.reject(permanentError('no')))
     const id = await write({ key: 'a' })
     await run()
@@ -93,7 +100,7 @@ describe('on an engine', () => {
     expect(written).toEqual([false, true, false, true, true, false])
   })
 
-  it('an event with pages is discarded although it has gone on since it was read, unless it has ended', async () => {
+  it('discarding a paginated event succeeds if it was retried since it was read, but not if it has finished', async () => {
     let isBroken = true
     const { write, run, read, ledger, clock } = await open(async ({ key }, { cursor, commit }) => {
       if (cursor === undefined) await commit([], { next: 2 })
@@ -110,7 +117,7 @@ describe('on an engine', () => {
     expect(await Promise.all(discards)).toEqual([true, false])
   })
 
-  it('only one of two processes starts an abandoned line of a rate limit anew', async () => {
+  it('only one of two concurrent processes resets the reservation counter of an idle rate limit', async () => {
     const [clock, tableName] = [testClock(), engine.tableName('ledger')]
     await createTables({ client: engine.client, ledgerTable: tableName })
     const rate = { name: 'mail', key: '', runs: 1, perSeconds: 10 }

@@ -8,7 +8,7 @@ import type { RowStore } from '../../../src/table/row-store.ts'
 import { describeOnBoth, type OpenTable } from '../../support/both-dynamos.ts'
 import { deadRow, keyOfRow, orderedRow, relayedRow, sk, unorderedRow } from '../../support/outbox-rows.ts'
 
-/** What relay and sweeper rely on. */
+/** Tests the outbox table operations that the relay and the sweeper rely on. */
 describeOnBoth('the row store', 'outboxTable', (open) => {
   const signal = new AbortController().signal
   const G = 'G#shop/g'
@@ -37,7 +37,7 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
     expires: 1_800_000_000,
   })
 
-  describe('every change', () => {
+  describe('conditional row updates', () => {
     const changes = {
       mark: async (image: RowImage) => (await store.markRelayed([markOf(image)], signal))[0],
       accept: (image: RowImage) => store.addProgress(guardOf(image, 0), { accepted: ['one'] }, signal),
@@ -47,7 +47,7 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
         store.deadLetter(guardOf(image, 0), { shard: 'd#3', reason: 'refused', at: 5, accepted: [] }, signal),
     }
 
-    it.each(Object.entries(changes))('%s is refused if another event has replaced the row', async (_, change) => {
+    it.each(Object.entries(changes))('%s returns `stale` if another event has replaced the row', async (_, change) => {
       const other = orderedRow('g', 1, { extra: { id: { S: 'other' } } })
       await put(other)
       expect(await change(orderedRow('g', 1))).toBe('stale')
@@ -55,17 +55,20 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
       expect(await get(keyOfRow(other))).toEqual(other)
     })
 
-    it.each(Object.entries(changes))('%s works on a foreign row with any id, or none', async (_, change) => {
-      for (const id of [undefined, { S: '' }, { S: 'größe 7' }, { N: '7' }, { NULL: true }]) {
-        const image = unorderedRow('a', { extra: { id, v: undefined } })
-        await put(image)
-        expect(await change(image)).toBe('written')
-      }
-    })
+    it.each(Object.entries(changes))(
+      '%s works on a row written by another program, even if its id is missing or not a string',
+      async (_, change) => {
+        for (const id of [undefined, { S: '' }, { S: 'größe 7' }, { N: '7' }, { NULL: true }]) {
+          const image = unorderedRow('a', { extra: { id, v: undefined } })
+          await put(image)
+          expect(await change(image)).toBe('written')
+        }
+      },
+    )
   })
 
-  describe('marks', () => {
-    it('remove the shard and set the expiry, and change nothing else', async () => {
+  describe('markRelayed', () => {
+    it('removes `shard`, sets the TTL, and changes nothing else', async () => {
       const image = unorderedRow('a', { accepted: ['q'] })
       await put(image)
       expect(await store.markRelayed([markOf(image)], signal)).toEqual(['written'])
@@ -73,7 +76,7 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
       expect(await get(keyOfRow(image))).toEqual({ ...rest, expires: { N: '1800000000' } })
     })
 
-    it('have an answer for each row: it is stale if the row is missing, relayed, dead or in another round', async () => {
+    it('returns `stale` for each row that is missing, already relayed, dead, or redriven since it was read', async () => {
       const images = [
         unorderedRow('pending'),
         unorderedRow('missing'),
@@ -99,7 +102,7 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
       expect((await get(keyOfRow(dead)))?.['shard']).toEqual({ S: 'd#0' })
     })
 
-    it('of 25 rows fit into one request', async () => {
+    it('marks 25 rows in one call', async () => {
       const images = Array.from({ length: 25 }, (_, n) => unorderedRow(`k${n}`))
       for (const image of images) await put(image)
       expect(
@@ -110,15 +113,15 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
       ).toEqual(Array(25).fill('written'))
     })
 
-    it('are all refused if one row is named twice', async () => {
+    it('throws if the same row appears twice', async () => {
       const image = unorderedRow('a')
       await put(image)
       await expect(store.markRelayed([markOf(image), markOf(image)], signal)).rejects.toThrow()
     })
   })
 
-  describe('acceptances', () => {
-    it('are only added while the row is pending in the same round', async () => {
+  describe('addProgress', () => {
+    it('records the accepting destinations only while the row is pending and its redrive count matches', async () => {
       const image = unorderedRow('a')
       await put(image)
       expect(await store.addProgress(guardOf(image, 0), { accepted: ['one'] }, signal)).toBe('written')
@@ -129,7 +132,7 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
       expect(await store.addProgress(guardOf(image, 0), { accepted: ['four'] }, signal)).toBe('stale')
     })
 
-    it('create no row', async () => {
+    it('does not create a missing row', async () => {
       const image = unorderedRow('a')
       expect(await store.addProgress(guardOf(image, 0), { accepted: ['one'] }, signal)).toBe('stale')
       expect(await get(keyOfRow(image))).toBeUndefined()
@@ -139,7 +142,7 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
   describe('dead-lettering', () => {
     const burial = { shard: 'd#3', reason: 'refused', at: 5, accepted: [] }
 
-    it('stores the reason in a pending row, sets no expiry, and keeps everything else', async () => {
+    it('stores the failure reason, removes the TTL, and keeps the other attributes', async () => {
       const image = unorderedRow('a', { accepted: ['q'], extra: { expires: { N: '1' } } })
       await put(image)
       expect(await store.deadLetter(guardOf(image, 0), burial, signal)).toBe('written')
@@ -147,7 +150,7 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
       expect(await get(keyOfRow(image))).toEqual({ ...rest, shard: { S: 'd#3' }, failure: { S: 'refused' } })
     })
 
-    it('adds the destinations that accepted the row in this round to the earlier ones', async () => {
+    it('merges the destinations that have just accepted the event into `accepted`', async () => {
       const [fresh, known] = [unorderedRow('a'), unorderedRow('b', { accepted: ['q'] })]
       for (const image of [fresh, known]) {
         await put(image)
@@ -157,7 +160,7 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
       expect((await get(keyOfRow(known)))?.['accepted']?.SS?.toSorted()).toEqual(['one', 'q', 'two'])
     })
 
-    it('adds `due` and `created` for the index if the row has none', async () => {
+    it('fills in a missing `due` and `created`, so that the row appears in the GSI', async () => {
       const image = unorderedRow('a', { extra: { due: undefined, created: undefined } })
       await put(image)
       await store.deadLetter(guardOf(image), burial, signal)
@@ -165,7 +168,7 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
       expect(await store.countShard('d#3', signal)).toBe(1)
     })
 
-    it('is refused for a row that is not pending, or is in another round', async () => {
+    it('returns `stale` if the row is no longer pending or has been redriven', async () => {
       const dead = unorderedRow('dead')
       const redriven = unorderedRow('redriven', { redrives: 1 })
       await put(deadRow(dead))
@@ -175,20 +178,20 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
       expect((await get(keyOfRow(redriven)))?.['failure']).toBeUndefined()
     })
 
-    it('stores no reason in a row that was forgotten meanwhile', async () => {
+    it("does not store a failure reason if `forget` has erased the row's data in the meantime", async () => {
       const image = unorderedRow('a', { extra: { body: undefined, forgotten: { N: '1' } } })
       await put(image)
       expect(await store.deadLetter({ ...guardOf(image), hasData: true }, burial, signal)).toBe('stale')
     })
 
-    it('needs no round for a row whose redrives cannot be read', async () => {
+    it('works on a row whose `redrives` attribute is malformed', async () => {
       const image = unorderedRow('a', { extra: { redrives: { S: 'x' } } })
       await put(image)
       expect(await store.deadLetter(guardOf(image), burial, signal)).toBe('written')
     })
   })
 
-  it('restores a replaced row once', async () => {
+  it('restores a row overwritten by replication, and returns `stale` for a second restore', async () => {
     const replaced = { id: 'a', key: { pk: 'K#shop/a', sk: '-' }, image: orderedRow('g', 1, { accepted: ['q'] }) }
     expect(await store.restore(replaced, 5, signal)).toBe('written')
     expect(await store.restore(replaced, 6, signal)).toBe('stale')
@@ -214,8 +217,8 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
     })
   })
 
-  describe('reads', () => {
-    it('return the requested rows that exist, in any order', async () => {
+  describe('reading rows', () => {
+    it('`readRows` returns the requested rows and omits missing ones', async () => {
       const images = [unorderedRow('a'), relayedRow(unorderedRow('b'))]
       for (const image of images) await put(image)
       const found = await store.readRows([...images, unorderedRow('c')].map(keyOfRow), signal)
@@ -223,7 +226,7 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
       expect(found).toEqual(expect.arrayContaining(images))
     })
 
-    it('return a group in order, upward and downward, within bounds and a limit', async () => {
+    it('`readGroup` returns rows in ascending or descending order, within the given range and limit', async () => {
       for (const n of [1, 2, 3, 10, 11]) await put(orderedRow('g', n))
       await put(orderedRow('other', 4))
       const numbers = async (range: object) => {
@@ -237,14 +240,14 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
       expect(await numbers({ from: sk(2), to: sk(3) })).toEqual([[2, 3], false])
     })
 
-    it('return only the state of the rows in a bare read of a group', async () => {
+    it('`readGroup` with `bare` still shows which rows are pending', async () => {
       await put(orderedRow('g', 1))
       await put(relayedRow(orderedRow('g', 2)))
       const { images } = await store.readGroup({ pk: G, limit: 5, bare: true }, signal)
       expect(images.map((image) => image['shard'] !== undefined)).toEqual([true, false])
     })
 
-    it('say whether the row before exists', async () => {
+    it("`readBefore` reports whether the group's previous row exists", async () => {
       await put(orderedRow('g', 2))
       await put(relayedRow(orderedRow('g', 1)))
       expect(await store.readBefore({ pk: G, before: sk(1), sk: sk(2) }, signal)).toBe('present')
@@ -253,8 +256,8 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
     })
   })
 
-  describe('the index', () => {
-    it('shows the pending rows of a shard in pages, ordered by `due`', async () => {
+  describe('readIndex', () => {
+    it('paginates through the pending rows of a shard, ordered by `due`', async () => {
       for (const n of [5, 3, 4, 1, 2]) await put(unorderedRow(`k${n}`, { due: n, shard: 'p#09' }))
       await put(relayedRow(unorderedRow('k6', { due: 6, shard: 'p#09' })))
       await put(unorderedRow('k7', { due: 1, shard: 'p#10' }))
@@ -268,15 +271,15 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
       expect(second).toMatchObject({ entries: [{ due: 4 }, { due: 5 }], more: false })
     })
 
-    it('shows the rows after a given `due`, the latest first', async () => {
+    it('returns the rows due after `latestBeyond`, latest first', async () => {
       for (const n of [5, 3, 4, 1, 2]) await put(unorderedRow(`k${n}`, { due: n, shard: 'p#09' }))
       const { entries } = await store.readIndex({ shard: 'p#09', limit: 2, latestBeyond: 2 }, signal)
       expect(entries.map(({ due }) => due)).toEqual([5, 4])
     })
   })
 
-  describe('the heartbeat', () => {
-    it('keeps values that a later heartbeat leaves out', async () => {
+  describe("the sweeper's heartbeat item", () => {
+    it('keeps the stored value of a field that a later write omits', async () => {
       expect(await store.readHeartbeat('eu-west-1', signal)).toBeUndefined()
       const first = { at: 1, pending: 2, oldestPendingMs: 3, dead: 4, deadCountedAt: 1 }
       await store.writeHeartbeat('eu-west-1', first, signal)

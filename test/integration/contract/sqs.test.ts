@@ -13,7 +13,10 @@ import { type LocalAws, startLocalAws } from '../../../src/testing/kit/local-aws
 import { createFakeSqs } from '../../../src/testing/sqs/fake-sqs.ts'
 import { connectGivenSqs, SQS_ENDPOINT } from '../../support/given-sqs.ts'
 
-/** SQS's behaviour that relay and consumer stand on: the same of the fake, of the local AWS's engine, and of `SQS_ENDPOINT`. */
+/**
+ * An SQS implementation under test: the fake, the test kit's emulator, or the server at `SQS_ENDPOINT`. All must show
+ * the behavior that the relay and the consumer rely on.
+ */
 
 type Subject = { readonly client: SQSClient; readonly newQueue: () => Promise<string> }
 
@@ -53,7 +56,7 @@ function entry(
   return { Id, MessageBody: `body ${Id}`, MessageGroupId: group, MessageDeduplicationId: `id-${Id}`, ...more }
 }
 
-describe.each(subjects)('SQS as played by %s', (_, subject) => {
+describe.each(subjects)('SQS behavior of %s', (_, subject) => {
   const start = async () => {
     const { client, newQueue } = subject()
     const QueueUrl = await newQueue()
@@ -73,7 +76,7 @@ describe.each(subjects)('SQS as played by %s', (_, subject) => {
     return { client, QueueUrl, send, receive }
   }
 
-  it('keeps the order of a group, delivers several of its messages at once, and blocks it until they are deleted', async () => {
+  it("delivers a group's messages in order, and withholds later ones until those in flight are deleted", async () => {
     const { client, QueueUrl, send, receive } = await start()
     await send(entry('1'), entry('2'), entry('3', 'other'), entry('4'))
     const first = await receive(2)
@@ -107,7 +110,7 @@ describe.each(subjects)('SQS as played by %s', (_, subject) => {
     expect(await receive()).toEqual([])
   })
 
-  it('accepts the valid entries of a request, and refuses only the others', async () => {
+  it('accepts the valid entries of a batch, and lists the invalid ones in `Failed`', async () => {
     const { send, receive } = await start()
     const answer = await send(
       entry('1'),
@@ -123,13 +126,13 @@ describe.each(subjects)('SQS as played by %s', (_, subject) => {
     expect((await receive()).map(({ Body }) => Body)).toEqual(['body 1', 'body 4'])
   })
 
-  it('also answers a request in which all entries are refused', async () => {
+  it('returns a normal response even if every entry of a batch is rejected', async () => {
     const { send } = await start()
     const { Successful, Failed } = await send(entry('1', 'with space'))
     expect([Successful ?? [], Failed?.map(({ Id }) => Id)]).toEqual([[], ['1']])
   })
 
-  it('refuses a request over its limits as a whole, and a single message by an error', async () => {
+  it('throws for a batch that violates the request limits, and for an invalid SendMessage body', async () => {
     const { client, QueueUrl, send, receive } = await start()
     const named = (name: string) => expect.objectContaining({ name })
     await expect(send(...Array.from({ length: 11 }, (_, n) => entry(String(n))))).rejects.toThrow(
@@ -146,7 +149,7 @@ describe.each(subjects)('SQS as played by %s', (_, subject) => {
     expect(await receive()).toEqual([])
   })
 
-  it('changes the visibility of each entry, and refuses invalid and old receipt handles', async () => {
+  it('changes visibility per batch entry, and rejects invalid or stale receipt handles', async () => {
     const { client, QueueUrl, send, receive } = await start()
     await send(entry('1'), entry('2'))
     const [first, second] = await receive()
@@ -178,7 +181,7 @@ describe.each(subjects)('SQS as played by %s', (_, subject) => {
     ])
   })
 
-  it('refuses a queue that does not exist', async () => {
+  it('throws QueueDoesNotExist for an unknown queue', async () => {
     const { client, QueueUrl } = await start()
     const request = {
       QueueUrl: QueueUrl.replace(/[^/]+$/, 'nowhere.fifo'),

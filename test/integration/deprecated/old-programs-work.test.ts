@@ -6,7 +6,7 @@ import { createManualClock } from '../../../src/testing/clocks.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { createFakeSqs } from '../../../src/testing/sqs/fake-sqs.ts'
 
-/** What needs no released code. `npm run test:upgrade` runs the rest. */
+/** Backward compatibility tests that do not need an older release installed. `npm run test:upgrade` runs the others. */
 
 const events = [1, 2].map((data) => ({ source: 'shop', type: 't', group: 'g', data }))
 
@@ -17,7 +17,7 @@ function startPulling() {
   return { clock, client, rows: table('outbox'), outbox, puller: outbox.pull({ source: 'shop', workerId: 'w' }) }
 }
 
-it('pull does not take the second row of a transaction while the first one is not visible', async () => {
+it('`pull` does not claim the second row of a transaction until the first is visible', async () => {
   const { clock, rows, outbox, puller } = startPulling()
   await outbox.transact({ events })
   const [first = {}] = rows.items()
@@ -39,7 +39,7 @@ it('pull recognizes its own claim and acknowledgment if the SDK sends them twice
   }
 })
 
-it('a header named life stays a header unless the id is the hash of source and key', () => {
+it('decodes `life` as an ordinary header unless the event has a legacy hashed id', () => {
   const body = { specversion: '1.0', id: 'a'.repeat(64), source: 'shop', subject: 'k', type: 't', life: '5' }
   const decoded = decodeBody(JSON.stringify(body))
   expect(decoded.ok && [decoded.event.headers, decoded.event.life, decoded.own]).toEqual([
@@ -49,7 +49,7 @@ it('a header named life stays a header unless the id is the hash of source and k
   ])
 })
 
-it('doctor accepts an index without id, and names the step for cdk deploy', () => {
+it('`doctor` accepts a legacy GSI that does not project `id`, and recommends the CDK context flag for it', () => {
   const table = (...includes: string[]) => ({
     name: 'outbox',
     keys: ['pk:S', 'sk:S'],
@@ -64,7 +64,7 @@ it('doctor accepts an index without id, and names the step for cdk deploy', () =
   expect(upgradeAdvice(table('id', 'created', 'type'))).toBeUndefined()
 })
 
-it('routes may name a url or a bus, and an own destination keeps these names', () => {
+it('maps the deprecated route fields `url` and `bus` to their new names, except in custom destinations', () => {
   const to = [
     { kind: 'sqs', name: 'a', url: 'u' },
     { kind: 'event-bus', name: 'b', bus: 'b' },
@@ -77,7 +77,7 @@ it('routes may name a url or a bus, and an own destination keeps these names', (
   ])
 })
 
-it('a local queue accepts a plain message', () => {
+it('the fake queue still accepts a message in the deprecated camelCase format', () => {
   const { queue } = createFakeSqs()
   const message = {
     messageId: 'm',

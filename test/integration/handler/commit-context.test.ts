@@ -8,7 +8,10 @@ import { createConsumerKit, type FakeCommitter } from '../../support/consumer-ki
 const EVENT = { group: 'a', n: 1 } as const
 const cause = new Error('socket hang up')
 
-/** One event in the queue of a handler that commits. `script`: what becomes of its commits. */
+/**
+ * Creates a consumer whose handler calls `act`, and queues one event. `script` lists the outcomes of successive
+ * `ctx.commit` calls.
+ */
 async function given(act: (context: HandlerContext) => unknown, ...script: FakeCommitter['script']) {
   const state = { runs: 0 }
   const handle = (_: unknown, context: HandlerContext) => {
@@ -21,7 +24,7 @@ async function given(act: (context: HandlerContext) => unknown, ...script: FakeC
   return { ...kit, state, row: () => kit.row(EVENT, 'reserve') }
 }
 
-describe('a commit', () => {
+describe('ctx.commit', () => {
   it.each<[outcome: CommitOutcome, code: string, message: string, details: object]>([
     [
       { status: 'condition-failed', index: 2, item: { left: 0 }, cause },
@@ -60,7 +63,7 @@ describe('a commit', () => {
       'DynamoDB did not answer the commit. If it was not written, the event is retried later.',
       { reason: 'Error' },
     ],
-  ])('that ends as %o throws an error that says so', async (outcome, code, message, details) => {
+  ])('throws the matching error for the outcome %o', async (outcome, code, message, details) => {
     const errors: unknown[] = []
     const { invoke } = await given(({ commit }) => commit([]).catch((error) => errors.push(error)), outcome)
     await invoke()
@@ -69,7 +72,7 @@ describe('a commit', () => {
   })
 
   it(
-    'that fails for now makes the event wait, even if the handler ignores the error',
+    'defers the event after a transient failure, even if the handler swallows the error',
     proves('swallowed-commit-failure'),
     async () => {
       const script: CommitOutcome[] = [
@@ -96,7 +99,7 @@ describe('a commit', () => {
     },
   )
 
-  it('that is not allowed is reported in the log and in the ledger, with the table', async () => {
+  it('records an IAM denial and the table name in the log and the ledger', async () => {
     const arn = 'arn:aws:dynamodb:eu-west-1:123456789012:table/stock'
     const denied = Object.assign(new Error(`not authorized to perform: dynamodb:PutItem on resource: ${arn} because`))
     const Put = (TableName: string) => ({ Put: { TableName, Item: { id: 1 } } })
@@ -116,16 +119,19 @@ describe('a commit', () => {
     ['done by this very claim', (token) => ({ token, status: 'done' }), 0],
     ['done by another one', () => ({ token: 'another', status: 'done' }), 1],
     ['this claim’s, and not done', (token) => ({ token, status: 'failed' }), 1],
-  ])('that is refused because its row is %s: kept %#', async (_, item, kept) => {
-    const { invoke, committer, row } = await given(({ commit }) => {
-      committer.script.push({ status: 'guard-failed', index: 0, item: { ...item(row()?.token) } })
-      return commit([])
-    })
-    expect(await invoke()).toMatchObject({ kept })
-  })
+  ])(
+    'counts a failed ledger condition as success only if its own claim finished the event: the row is %s (%#)',
+    async (_, item, kept) => {
+      const { invoke, committer, row } = await given(({ commit }) => {
+        committer.script.push({ status: 'guard-failed', index: 0, item: { ...item(row()?.token) } })
+        return commit([])
+      })
+      expect(await invoke()).toMatchObject({ kept })
+    },
+  )
 
   it(
-    'that was written is final, even if the handler throws or the answer was lost',
+    'is final once written, even if the handler then throws or the response is lost',
     proves('commit-landed-handler-throws'),
     async () => {
       const throwing = await given(async ({ commit }) => {
@@ -147,7 +153,7 @@ describe('a commit', () => {
     },
   )
 
-  it('can follow one that was refused, but need not', async () => {
+  it('can be retried after a rejection, and the handler may also just catch a failed condition', async () => {
     const condition: CommitOutcome = { status: 'condition-failed', index: 0, cause }
     const outage: CommitOutcome = { status: 'unavailable', reason: 'x', advice: '', cause }
     for (const [refused, commits] of [
@@ -164,7 +170,7 @@ describe('a commit', () => {
     }
   })
 
-  it('that was invalid is a failure, even if the handler returns', async () => {
+  it('fails the attempt on an event key conflict, even if the handler swallows the error', async () => {
     const conflict: CommitOutcome = { status: 'conflict', reason: 'Use another key' }
     const { drain, deadLetters } = await given(({ commit }) => commit([]).catch(() => {}), conflict, conflict)
     await drain()
@@ -172,7 +178,7 @@ describe('a commit', () => {
   })
 
   it.each(['UNAVAILABLE', 'PERMANENT'] as const)(
-    'that is refused with %s is an ordinary failure, if the handler returns',
+    'counts as an ordinary failed attempt if the committer throws %s and the handler swallows the error',
     async (code) => {
       const { invoke, row, committer } = await given(({ commit }) => {
         committer.script.push(Promise.reject(new OutboxError(code, 'refused')))
@@ -183,7 +189,7 @@ describe('a commit', () => {
     },
   )
 
-  it('can succeed once in each handler, and no second one can run beside it, after it or after the handler', async () => {
+  it('throws if called during another commit, after a successful commit, or after the handler has returned', async () => {
     const refused: unknown[] = []
     const refuse = (commit: HandlerContext['commit']) => commit([]).catch((error) => refused.push(error))
     const ended = Promise.withResolvers<void>()
@@ -222,7 +228,7 @@ describe('a commit', () => {
     expect([committer.requests.length, counts.get('claimLost')]).toEqual([1, undefined])
   })
 
-  it('can write events only with an outbox', async () => {
+  it('fails to write events if the consumer has no `outbox`', async () => {
     const event = { source: 's', type: 't', key: 'k', data: 1 }
     const { drain, deadLetters } = await given(({ commit }) => commit([], { events: [event] }))
     await drain()

@@ -35,7 +35,7 @@ beforeAll(async () => {
 })
 afterAll(() => dynamo.stop())
 
-/** These tests are about consumer and tables: the queue takes everything. */
+/** A stub queue on which every call succeeds, because these tests only cover the consumer and its tables. */
 const queue: ConsumerQueue = {
   setVisibility: async (_, entries) => entries.map(() => 'changed'),
   deadLetter: async () => ({ status: 'sent' }),
@@ -62,7 +62,9 @@ const read = async (pk: string, sk: string) => {
 const put = (Item: object) => documentClient.send(new PutCommand({ TableName: ledgerTable, Item }))
 const entryOf = (event: TestEvent) => read(eventId(rowNames(event)), 'shop/reserve')
 const runsOf = async (event: TestEvent) => (await read(effectOf(event), '-'))?.['runs']
-/** Not idempotent, so that a second run shows. */
+/**
+ * Builds an update that increments a counter. It is deliberately not idempotent, so a duplicate commit is detectable.
+ */
 const count = (event: TestEvent) => ({
   Update: {
     TableName: ledgerTable,
@@ -78,14 +80,18 @@ const followUpsOf = async ({ n }: TestEvent) => {
 }
 
 describe('ctx.commit', () => {
-  it('makes the effect, follow-up events and the ledger entry one transaction', proves('commit-is-one'), async () => {
-    const event = newEvent()
-    const deliver = consumerOf(({ commit }) => commit([count(event)], { events: [followUp(event)] }))
-    for (let delivery = 0; delivery < 3; delivery++) expect(await deliver(event)).toEqual(ALL_DONE)
-    expect(await runsOf(event)).toBe(1)
-    expect(await followUpsOf(event)).toHaveLength(1)
-    expect(await entryOf(event)).toMatchObject({ status: 'done' })
-  })
+  it(
+    "writes the handler's items, follow-up events and the ledger entry in one transaction",
+    proves('commit-is-one'),
+    async () => {
+      const event = newEvent()
+      const deliver = consumerOf(({ commit }) => commit([count(event)], { events: [followUp(event)] }))
+      for (let delivery = 0; delivery < 3; delivery++) expect(await deliver(event)).toEqual(ALL_DONE)
+      expect(await runsOf(event)).toBe(1)
+      expect(await followUpsOf(event)).toHaveLength(1)
+      expect(await entryOf(event)).toMatchObject({ status: 'done' })
+    },
+  )
 
   it('writes nothing if another process has taken over the event', proves('late-worker', 'commit-is-one'), async () => {
     const event = newEvent()
@@ -112,18 +118,22 @@ describe('ctx.commit', () => {
   it.each([
     ['with', () => ({ outbox })],
     ['without', () => ({})],
-  ])('%s an outbox is final, even if the handler throws', proves('commit-landed-handler-throws'), async (_, parts) => {
-    const event = newEvent()
-    const deliver = consumerOf(async ({ commit }) => {
-      faults.next('TransactWriteItemsCommand', { after: networkError() })
-      await commit([count(event)])
-      throw new Error('after all')
-    }, parts())
-    expect(await deliver(event)).toEqual(ALL_DONE)
-    faults.reset()
-    expect(await runsOf(event)).toBe(1)
-    expect(await entryOf(event)).toMatchObject({ status: 'done', attempts: 0 })
-  })
+  ])(
+    'is final %s an outbox, even if the response is lost and the handler then throws',
+    proves('commit-landed-handler-throws'),
+    async (_, parts) => {
+      const event = newEvent()
+      const deliver = consumerOf(async ({ commit }) => {
+        faults.next('TransactWriteItemsCommand', { after: networkError() })
+        await commit([count(event)])
+        throw new Error('after all')
+      }, parts())
+      expect(await deliver(event)).toEqual(ALL_DONE)
+      faults.reset()
+      expect(await runsOf(event)).toBe(1)
+      expect(await entryOf(event)).toMatchObject({ status: 'done', attempts: 0 })
+    },
+  )
 
   it("reports the caller's own failed condition with the old item, and lets the handler commit again", async () => {
     const event = newEvent()
@@ -152,7 +162,7 @@ describe('ctx.commit', () => {
   })
 })
 
-it('ten groups that are handled together cost two requests to the ledger, and two more if they come again', async () => {
+it('a batch of ten groups is claimed and completed in two ledger requests, and deduplicated in two more on redelivery', async () => {
   const batch = Array.from({ length: 10 }, newEvent)
   const ended = Promise.withResolvers<void>()
   let running = 0
@@ -163,7 +173,8 @@ it('ten groups that are handled together cost two requests to the ledger, and tw
   })
   faults.reset()
   expect(await deliver(...batch)).toEqual(ALL_DONE)
-  // The read is for pauses. A process makes it once in 10 seconds, and the update of its manifest once an hour.
+  // The first two requests are periodic. UpdateItem stores the handler manifest once an hour, and BatchGetItem checks
+  // for paused handlers every 10 seconds.
   expect(faults.calls).toEqual([
     'UpdateItemCommand',
     'BatchGetItemCommand',

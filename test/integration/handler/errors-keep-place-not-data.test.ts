@@ -26,14 +26,17 @@ it.each([
   [Object.assign(new Error('no'), { code: 'ada@example.com' }), 'Error: no', 'errors-keep-place-not-data.test.ts'],
   [new Error('no\n    at ada:1:2'), 'Error: no     at ada:1:2', 'errors-keep-place-not-data.test.ts'],
   [looped, 'Error: ada', 'errors-keep-place-not-data.test.ts'],
-])('stores the text of thrown value %#, and logs only codes and frames', async (thrown, failure, logged) => {
-  const { row, log } = await fail(() => Promise.reject(thrown))
-  expect(row?.failure).toBe(failure)
-  expect(log).toContain(logged)
-  expect(log).not.toMatch(/\bada\b/)
-})
+])(
+  'stores the error message in the ledger, but logs only error codes and stack frames (%#)',
+  async (thrown, failure, logged) => {
+    const { row, log } = await fail(() => Promise.reject(thrown))
+    expect(row?.failure).toBe(failure)
+    expect(log).toContain(logged)
+    expect(log).not.toMatch(/\bada\b/)
+  },
+)
 
-it('keeps the last attempts with their file and line, in 4 KB', async () => {
+it('stores the errors of the latest attempts with their stack frames, within 4 KB', async () => {
   const { row } = await fail(() => Promise.reject(new Error('x'.repeat(9000), { cause: refused })))
   const errors = row?.errors ?? []
   expect(errors.slice(-2)).toMatchObject([{ attempt: 7 }, { attempt: 8, causes: [{ code: 'ECONNREFUSED' }] }])
@@ -41,11 +44,11 @@ it('keeps the last attempts with their file and line, in 4 KB', async () => {
   expect(JSON.stringify(errors).length).toBeLessThanOrEqual(4096)
 })
 
-it('logs the messages on request', async () => {
+it('logs error messages when `logErrorMessages` is set', async () => {
   expect((await fail(() => Promise.reject(refused), { logErrorMessages: true })).log).toContain('ada.example')
 })
 
-it('prints an error that a handler logs itself', async () => {
+it('includes the error message when a handler passes an error to `ctx.logger`', async () => {
   const printed = vi.spyOn(console, 'error').mockReturnValue()
   onTestFinished(() => printed.mockRestore())
   await fail((_, { logger }) => logger.error('x', { error: refused, more: [{ looped }], n: 1n }), {

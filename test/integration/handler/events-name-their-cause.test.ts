@@ -26,8 +26,8 @@ function setup(events: NewEvent[] = [NEXT]) {
   return { kit, pay, written, deliver, loop, key: kit.key({ n: 1 }) }
 }
 
-describe('the events of a commit', () => {
-  it('name their cause, and are named by its ledger row in less than 1 KB', async () => {
+describe('follow-up events written by `ctx.commit`', () => {
+  it("carry causation headers, and are listed in the handled event's ledger row, which stays under 1 KB", async () => {
     const { kit, written, deliver, key } = setup([
       { ...NEXT, group: 'customer-17' },
       { ...NEXT, key: 'unpaid/17', deliverAt: new Date(START + 60_000) },
@@ -47,7 +47,7 @@ describe('the events of a commit', () => {
     expect(itemSize(kit.fake.table('ledger').get(key.id, key.name) ?? {})).toBeLessThan(1024)
   })
 
-  it('are logged beyond a depth of 100, also if the handler passes its headers on', async () => {
+  it('cause an error log once the chain is more than 100 deep, even if the handler copies the incoming headers', async () => {
     const { kit, pay, written, loop, key } = setup()
     pay.mockImplementation(({ headers }, ctx) => ctx.commit([], { events: [{ ...NEXT, headers }] }))
     await loop(101)
@@ -55,7 +55,7 @@ describe('the events of a commit', () => {
     expect(written.at(-1)).toMatchObject({ causationid: written.at(-2)?.id, correlationid: key.id })
   })
 
-  it('become a dead letter beyond maxDepth, which a redrive lets pass', async () => {
+  it('are dead-lettered when the chain exceeds `maxDepth`, but run after a redrive', async () => {
     const { kit, written, loop } = setup()
     kit.deploy({ maxDepth: 3 })
     await loop(10)
@@ -68,22 +68,26 @@ describe('the events of a commit', () => {
   it.each([
     [{}, 1],
     [{ events: true }, 2],
-  ])('are written by a replay with %o that dies and is redriven: %i in all', async (asked, total) => {
-    const { kit, pay, written, deliver } = setup()
-    await deliver()
-    pay.mockRejectedValueOnce(new Error('once')).mockRejectedValueOnce(permanentError('no'))
-    await deliver(START, asked)
-    await kit.redriveAll()
-    await kit.drain()
-    expect([kit.counts.get('handled'), written.length]).toEqual([2, total])
-  })
+  ])(
+    'are written again by a failed and redriven replay only if it sets `events` (%o: %i in total)',
+    async (asked, total) => {
+      const { kit, pay, written, deliver } = setup()
+      await deliver()
+      pay.mockRejectedValueOnce(new Error('once')).mockRejectedValueOnce(permanentError('no'))
+      await deliver(START, asked)
+      await kit.redriveAll()
+      await kit.drain()
+      expect([kit.counts.get('handled'), written.length]).toEqual([2, total])
+    },
+  )
 
   it('are written by the first replay of a discarded event, and not by the second', async () => {
     const { kit, pay, written, deliver, key } = setup()
     pay.mockRejectedValueOnce(permanentError('no'))
     await deliver()
     await kit.discard(key)
-    // A discard also stops the replays that began before it.
+    // A replay's round is its start time. Use times after the discard, because a discard also blocks replays that
+    // started earlier.
     for (const round of [kit.clock.now() + 1, kit.clock.now() + 2]) {
       await deliver(round)
       expect(written).toHaveLength(1)

@@ -35,7 +35,7 @@ const LOGGERS: Record<string, (write: Write) => Logger> = {
   'a child of pino': (write) => pino({}, { write }).child({ team: 'shop' }),
   winston: (write) => winston.createLogger({ transports: new winston.transports.Stream({ stream: streamTo(write) }) }),
   Powertools: (write) => {
-    // Only then does it use the global console. It also indents its lines.
+    // Powertools writes to the global console only in dev mode. That mode also pretty-prints its JSON.
     vi.stubEnv('POWERTOOLS_DEV', 'true')
     captureConsole(write)
     return new Powertools()
@@ -50,7 +50,7 @@ class OutOfStock extends Error {}
 const EVENT = { n: 1, data: { card: 'the payload' } }
 const ABOUT = { eventId: eventId(rowNames(EVENT)), handler: 'shop/ship', attempt: 1 }
 
-describe.each(Object.entries(LOGGERS))('with %s', (_, create) => {
+describe.each(Object.entries(LOGGERS))('with %s as the logger', (_, create) => {
   const run = async (handle: HandleFunction) => {
     const texts: string[] = []
     const logger = create((text) => void texts.push(text))
@@ -61,14 +61,14 @@ describe.each(Object.entries(LOGGERS))('with %s', (_, create) => {
     return { lines, all: texts.join(''), row: kit.row(EVENT, 'ship') }
   }
 
-  it('a failure names the event, the handler and the class of the error, but no payload', async () => {
+  it('a handler failure is logged with the event id, handler and error class, but without the payload', async () => {
     const { lines, all, row } = await run(({ data }) => Promise.reject(new OutOfStock(JSON.stringify(data))))
     expect(lines).toMatchObject([{ text: 'handler failed', ...ABOUT, error: 'OutOfStock' }])
     expect(all).not.toContain('the payload')
     expect(row?.failure).toBe('Error: {"card":"the payload"}')
   })
 
-  it('ctx.logger prints an error, wherever it stands', async () => {
+  it('ctx.logger serializes an error that is passed directly, as a field, or nested in a field', async () => {
     const error = Object.assign(new Error('no paper', { cause: new RangeError('tray 2') }), { code: 'EMPTY' })
     const { lines } = await run((_, { logger }) => {
       logger.error('failed', error)
@@ -85,20 +85,20 @@ describe.each(Object.entries(LOGGERS))('with %s', (_, create) => {
     ])
   })
 
-  it('ctx.logger does not fail the handler for fields that cannot be read', async () => {
+  it("ctx.logger does not throw if a field's getter throws", async () => {
     const fields = Object.defineProperty({ id: 1 }, 'kg', { enumerable: true, get: () => expect.fail() })
     const { lines } = await run((_, { logger }) => logger.info('weighed', fields))
     expect(lines).toMatchObject([{ text: 'weighed', ...ABOUT, id: 1, kg: '[unreadable]' }])
   })
 
-  it('ctx.logger keeps the event and the error beside a circular response', async () => {
+  it('ctx.logger still logs the event id and the error if another field is circular', async () => {
     const response = { status: 503, request: {} }
     response.request = { response }
     const { lines } = await run((_, { logger }) => logger.warn('failed', { error: new Error('down'), response }))
     expect(lines).toMatchObject([{ ...ABOUT, error: { message: 'down' }, response: { status: 503 } }])
   })
 
-  it('ctx.logger takes a message alone, a text after it, and the order of pino', async () => {
+  it("ctx.logger accepts a message alone, a string as second argument, and pino's fields-first argument order", async () => {
     const { lines } = await run((_, { logger }) => {
       logger.info('alone')
       logger.info('text', 'abc')
@@ -114,7 +114,7 @@ describe.each(Object.entries(LOGGERS))('with %s', (_, create) => {
   })
 })
 
-it('a logger of your own, and a format of winston, still get errors as errors', async () => {
+it('custom loggers and winston formats receive Error instances, not serialized copies', async () => {
   const error = new OutOfStock('no tea')
   const got: unknown[] = []
   const note = (_: string, fields: Record<string, unknown>) => void got.push(fields['error'])
@@ -134,7 +134,7 @@ it('a logger of your own, and a format of winston, still get errors as errors', 
   expect(got[1]).toMatchObject({ message: 'no tea', stack: error.stack })
 })
 
-it("handlers of a batch run at the same time, so Powertools' appendKeys names the wrong tenant, and ctx.logger does not", async () => {
+it("ctx.logger keeps the fields of concurrent handlers separate, unlike Powertools' `appendKeys`", async () => {
   const lines: Record<string, unknown>[] = []
   const logger = LOGGERS['Powertools']?.((text) => void lines.push(JSON.parse(text))) as Powertools
   const both = Promise.withResolvers<void>()
@@ -150,7 +150,7 @@ it("handlers of a batch run at the same time, so Powertools' appendKeys names th
   expect(lines).toContainEqual(expect.objectContaining({ tenant: 'blue', eventId: ABOUT.eventId, appended: 'green' }))
 })
 
-describe('a description of an error', () => {
+describe('describeThrown', () => {
   class Late extends TypeError {}
   class Named extends Error {
     override name = 'Chosen'
@@ -166,12 +166,12 @@ describe('a description of an error', () => {
     [new (class extends Error {})(), 'Error'],
     [new DOMException('late', 'AbortError'), 'AbortError'],
     [{ message: 'plain' }, 'Error'],
-  ])('names the class of %o, also as a cause', (error, name) => {
+  ])('reports the class name of %o, both at the top level and as a cause', (error, name) => {
     expect(describeThrown(error).name).toBe(name)
     expect(describeThrown(new Error('outer', { cause: error })).causes).toMatchObject([{ name }])
   })
 
-  it('has the line of the handler that called the AWS SDK', async () => {
+  it("keeps the handler's own stack frame for an error thrown by the AWS SDK", async () => {
     await using aws = await startLocalAws()
     async function readStock(): Promise<void> {
       await aws.dynamo.send(new GetItemCommand({ TableName: 'missing', Key: { pk: { S: 'a' } } }))
@@ -186,7 +186,7 @@ describe('a description of an error', () => {
 
     const error = await readStock().catch((thrown) => thrown)
     expect(describeThrown(new Error('no stock', { cause: error })).causes).toMatchObject([{ frames: [own] }])
-    // In a bundle, no path tells the SDK from the handler.
+    // Simulate bundled code, where file paths do not distinguish SDK frames from handler frames.
     error.stack = error.stack.replaceAll('node_modules', 'bundle')
     expect(describeThrown(error).frames).toContainEqual(own)
   })

@@ -10,33 +10,36 @@ import { addFaults, awsError, networkError } from '../../support/faults.ts'
 it.each([
   ['first', 0],
   ['second', 1],
-])('returns the events of the %s unanswered commit, if that one was written', async (_, written) => {
-  const { client, outboxTable, ledgerTable, table } = createFakeDynamo()
-  const faults = addFaults(client)
-  const outbox = createOutbox({ client, tableName: outboxTable, clock: { ...systemClock, sleep: async () => {} } })
-  const denied = { before: awsError('AccessDeniedException') }
-  const handle = async ({ commit }: HandlerContext) => {
-    const pay = () => commit([], { events: [{ source: 'shop', type: 'paid', data: {} }] })
-    for (const n of [0, 1]) {
-      faults.next(
-        'TransactWriteItemsCommand',
-        n === written ? { after: networkError() } : { before: networkError() },
-        denied,
-      )
-      for (const read of ['TransactGetItemsCommand', 'GetItemCommand']) faults.next(read, denied)
-      await expect(pay()).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
-      faults.reset()
+])(
+  'after two commits without a response, a retry returns the events of the one that was written (the %s)',
+  async (_, written) => {
+    const { client, outboxTable, ledgerTable, table } = createFakeDynamo()
+    const faults = addFaults(client)
+    const outbox = createOutbox({ client, tableName: outboxTable, clock: { ...systemClock, sleep: async () => {} } })
+    const denied = { before: awsError('AccessDeniedException') }
+    const handle = async ({ commit }: HandlerContext) => {
+      const pay = () => commit([], { events: [{ source: 'shop', type: 'paid', data: {} }] })
+      for (const n of [0, 1]) {
+        faults.next(
+          'TransactWriteItemsCommand',
+          n === written ? { after: networkError() } : { before: networkError() },
+          denied,
+        )
+        for (const read of ['TransactGetItemsCommand', 'GetItemCommand']) faults.next(read, denied)
+        await expect(pay()).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
+        faults.reset()
+      }
+      return (await pay()).events
     }
-    return (await pay()).events
-  }
-  const outcome = await processOnce(
-    createLedger({ client, tableName: ledgerTable }),
-    { consumer: 'c', handler: 'pay', eventId: '1', outbox },
-    handle,
-  )
-  const stored = table(outboxTable)
-    .items()
-    .map(({ id }) => ({ id: id?.S, inserted: true }))
-  expect(stored).toHaveLength(1)
-  expect(outcome).toMatchObject({ status: 'handled', result: stored })
-})
+    const outcome = await processOnce(
+      createLedger({ client, tableName: ledgerTable }),
+      { consumer: 'c', handler: 'pay', eventId: '1', outbox },
+      handle,
+    )
+    const stored = table(outboxTable)
+      .items()
+      .map(({ id }) => ({ id: id?.S, inserted: true }))
+    expect(stored).toHaveLength(1)
+    expect(outcome).toMatchObject({ status: 'handled', result: stored })
+  },
+)

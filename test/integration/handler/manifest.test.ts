@@ -25,8 +25,8 @@ function setUp(runner: Runner = 'Lambda consumer', faults: readonly Fault[] = []
   return { ...site, deployed, wiring, deliver }
 }
 
-describe('a manifest', () => {
-  it('says which handlers ran on which queue, and new rows name its version', async () => {
+describe('the handler manifest that a consumer stores in its ledger', () => {
+  it('lists the handlers and queue of each deployed version, and new ledger rows refer to that version', async () => {
     const { deliver, wiring, deployed, queue } = setUp()
     const first = await deliver()
     deployed.handlers = deployed.handlers.toReversed()
@@ -43,7 +43,7 @@ describe('a manifest', () => {
     expect(manifests.map(({ firstSeen, lastSeen }) => Math.round((lastSeen - firstSeen) / MINUTE))).toEqual([0, 1])
   })
 
-  it('has what the handlers emit, and keeps its version if only that changes', async () => {
+  it("records the handlers' `emits`, and keeps its version when only `emits` or `rateLimit` changes", async () => {
     const { deliver, wiring, deployed, pass } = setUp()
     const before = await deliver()
     const rateLimit = { name: 'provider', runs: 5, perSeconds: 1 }
@@ -60,7 +60,7 @@ describe('a manifest', () => {
     expect([before('a')?.version, after('a')?.version]).toEqual([manifests[0]?.version, manifests[0]?.version])
   })
 
-  it('is named by a parked row, and not by the row of a replay. A row keeps its first version', async () => {
+  it("has its version recorded on parked rows, while a replay neither sets nor changes a row's version", async () => {
     const { deliver, deployed, operate, pass } = setUp()
     const old = await deliver()
     const { version } = old('a') ?? {}
@@ -76,13 +76,13 @@ describe('a manifest', () => {
     expect(parked('a')).toMatchObject({ runs: 0, version: dead('a')?.version ?? 'none' })
   })
 
-  it('of a worker belongs to no consumer', async () => {
+  it('is listed under `others` by `readWiring` if a worker wrote it', async () => {
     const { deliver, wiring } = setUp('worker')
     await deliver()
     expect(await wiring()).toMatchObject({ consumers: [{ manifests: [] }], others: [{ name: 'c' }] })
   })
 
-  it('stays with its consumer when the queue is replaced, unless another consumer has that queue', async () => {
+  it('is still attributed to the consumer after its queue is replaced, unless another consumer now uses the old queue', async () => {
     const { deliver, wiring, queue } = setUp()
     await deliver()
     const moved = ({ consumers: [one] }: OutboxSystem) =>
@@ -95,7 +95,7 @@ describe('a manifest', () => {
     expect(both.consumers.map(({ manifests }) => manifests?.length)).toEqual([0, 1])
   })
 
-  it('that hangs or fails does not fail the batch', async () => {
+  it('does not fail the batch if its write hangs or is denied', async () => {
     for (const kind of ['slow', 'denied'] as const) {
       const { write, pass, queue } = setUp('Lambda consumer', [
         { role: 'consumer', op: 'UpdateItem', nth: 0, times: 1, kind, seconds: 600 },
@@ -106,7 +106,7 @@ describe('a manifest', () => {
     }
   })
 
-  it('is written once an hour by a process, and by the next invocation after a failure', async () => {
+  it('is written once an hour per process, and a failed write is retried by the next invocation', async () => {
     const kit = createFailureKit({ handlers: [handler('pay', 'order.placed')] })
     const writes = async (n: number) => {
       kit.wire.requests.length = 0

@@ -7,7 +7,7 @@ import { createConsumerKit, START } from '../../support/consumer-kit.ts'
 
 const quiet = { info: () => {}, warn: () => {}, error: () => {} }
 
-/** `run` processes one event, the same each time unless `changes` says otherwise. */
+/** Returns `run`, which calls `processOnce` for event `e1`. Its `changes` argument overrides the options. */
 function setup() {
   const { ledger, clock, store, committer } = createConsumerKit({ handlers: [on('t', 'h', () => {})] })
   const options = { consumer: 'mail', handler: 'send', eventId: 'e1', clock, logger: quiet, telemetry: silentTelemetry }
@@ -24,7 +24,7 @@ describe('processOnce', () => {
     expect(await run(() => 43)).toEqual({ status: 'duplicate' })
   })
 
-  it('returns when to try again, and what was thrown', async () => {
+  it('returns `later` with the retry time and the error when the function throws', async () => {
     const { run } = setup()
     const error = new Error('broken')
     const due = START + 5000
@@ -32,7 +32,7 @@ describe('processOnce', () => {
     expect(await run(() => 42)).toEqual({ status: 'later', due })
   })
 
-  it('lets one of two processes run, and tells the other to wait until the lease ends', async () => {
+  it('returns `later` with the lease expiry while another call is processing the event', async () => {
     const { run } = setup()
     const gate = Promise.withResolvers<void>()
     const first = run(() => gate.promise, { leaseSeconds: 10 })
@@ -52,7 +52,7 @@ describe('processOnce', () => {
     expect(await doomed()).toEqual({ status: 'dead' })
   })
 
-  it('asks to run alone after a crash, if other events run in the process', async () => {
+  it('returns `suspect` after a crash if called with `alone: false`, and otherwise retries the event', async () => {
     const { run, clock, store } = setup()
     void run(() => new Promise(() => {}), { leaseSeconds: 1 })
     while (store.all().length === 0) await new Promise((resolve) => setImmediate(resolve))
@@ -61,13 +61,13 @@ describe('processOnce', () => {
     expect(await run(() => 42)).toEqual({ status: 'handled', result: 42 })
   })
 
-  it('runs nothing while the ledger does not answer', async () => {
+  it('returns `later` without running the function while the ledger is unavailable', async () => {
     const { run, store } = setup()
     store.faults.push('outage')
     expect(await run(() => expect.unreachable())).toEqual({ status: 'later', due: START + 5000 })
   })
 
-  it('runs again for a later round, and after a failure on its own schedule', async () => {
+  it('reruns a handled event for a higher `round`, and applies a custom `backoff` if that run fails', async () => {
     const { run, clock } = setup()
     expect((await run(() => 1)).status).toBe('handled')
     const later = { round: 1, backoff: { firstSeconds: 7 } }
@@ -76,7 +76,7 @@ describe('processOnce', () => {
     expect(await run(({ attempt }) => attempt, later)).toEqual({ status: 'handled', result: 2 })
   })
 
-  it('commits items and its result in one transaction, until shortly before its lease ends', async () => {
+  it('marks the event done through `commit`, with a deadline shortly before the lease expires', async () => {
     const { run, store, committer } = setup()
     for (const leaseSeconds of [60, 2])
       expect(await run(({ commit }) => commit([]), { eventId: `e${leaseSeconds}`, leaseSeconds })).toMatchObject({
@@ -99,20 +99,20 @@ describe('processOnce', () => {
     [{ backoff: { firstSeconds: Number.NaN } }, 'backoff.firstSeconds must be'],
     [{ maxAttempts: 0 }, 'maxAttempts must be a whole number'],
     [{ leaseSeconds: 3601 }, 'leaseSeconds must be a whole number of seconds from 1 to 3600.'],
-  ])('refuses %j', async (changes, message) => {
+  ])('rejects the invalid option %j', async (changes, message) => {
     await expect(setup().run(() => 1, changes)).rejects.toMatchObject({
       code: 'INVALID_SETTING',
       message: expect.stringContaining(message),
     })
   })
 
-  it('refuses a wrong ledger and a wrong function', async () => {
+  it('rejects an invalid ledger, and a callback that is not a function', async () => {
     for (const alien of [undefined, {}])
       await expect(processOnce(alien as never, {} as never, () => 1)).rejects.toThrow('ledger must be made by')
     await expect(setup().run(1 as never)).rejects.toThrow('fn must be a function.')
   })
 
-  it('accepts an id of 1,024 bytes, a round of 0 and all its options', async () => {
+  it('accepts all options together, including a 1,024-byte `eventId` and `round: 0`', async () => {
     const { run, committer: outbox } = setup()
     const { signal } = new AbortController()
     const least = { round: 0, leaseSeconds: 1, maxAttempts: 1, backoff: { firstSeconds: 1 }, alone: true }

@@ -18,10 +18,10 @@ const errors: unknown[] = []
 afterAll(aws.stop)
 const data = {}
 
-it('an engine evaluates the conditions of the gate and of a page', () =>
+it('the conditional writes for rate limits and pagination work on a DynamoDB emulator', () =>
   checkLimitsAndPages({ ...aws, client: aws.dynamo }))
 
-it('an engine restarts the waiting line of a rate limit, keeps its gate, and creates no missing line', async () => {
+it("`restartLine` resets a rate limit's backlog reservations, keeps the limit enforced, and creates no item for an unused limit", async () => {
   const table = { client: aws.dynamo, tableName: aws.ledgerTable, clock: createManualClock() }
   const rate = { name: 'restarted', runs: 1, perSeconds: 3600, key: '' }
   const now = table.clock.now()
@@ -37,7 +37,7 @@ it('an engine restarts the waiting line of a rate limit, keeps its gate, and cre
 })
 
 describe('runHandler', () => {
-  it('runs all pages without waiting for a rate limit, and a key of DynamoDB is the cursor', async () => {
+  it('runs all pages of a handler that uses LastEvaluatedKey as its cursor, without waiting for its rate limit', async () => {
     for (let n = 0; n < 7; n += 1)
       await aws.dynamo.send(
         new PutItemCommand({ TableName: 'people', Item: { list: { S: 'a' }, n: { N: String(n) } } }),
@@ -70,7 +70,7 @@ describe('runHandler', () => {
     ['swallows the abort', (signal) => once(signal, 'abort')],
     ['throws another error', (signal) => once(signal, 'abort').then(() => Promise.reject(new Error('aborted')))],
     ['ignores its signal', () => new Promise(() => {})],
-  ])('jumps to the time limit of a handler that %s', async (_, hang) => {
+  ])('fast-forwards to the timeout of a handler that %s', async (_, hang) => {
     const handler = on('t', 'call', (_, { signal }) => hang(signal), { timeoutSeconds: 3600 })
     await expect(aws.runHandler(handler, { data }, { hangsAfterMs: 0 })).rejects.toMatchObject({
       name: 'TimeoutError',
@@ -78,14 +78,14 @@ describe('runHandler', () => {
     })
   })
 
-  it('rejects with the wait that a handler asks for at its time limit', async () => {
+  it('rejects with RetryLater if the handler throws `retryLater` when it times out', async () => {
     const handler = on('t', 'call', (_, { signal }) => once(signal, 'abort').then(() => Promise.reject(retryLater())), {
       timeoutSeconds: 600,
     })
     await expect(aws.runHandler(handler, { data }, { hangsAfterMs: 0 })).rejects.toMatchObject({ name: 'RetryLater' })
   })
 
-  it('takes the key of a document client with `wrapNumbers` as the cursor, with all its digits', async () => {
+  it('preserves the full precision of a cursor from a document client with `wrapNumbers`', async () => {
     const { dynamoEndpoint: endpoint } = aws.address
     const client = new DynamoDBClient({ endpoint, region: 'us-east-1', credentials: aws.dynamo.config.credentials })
     const db = DynamoDBDocument.from(client, { unmarshallOptions: { wrapNumbers: true } })
@@ -107,7 +107,7 @@ describe('runHandler', () => {
     expect(events.map((event) => event.data)).toEqual(numbers)
   })
 
-  it('says that `when` has declined an event, and rejects with its error', async () => {
+  it('returns `declined` if the `when` filter is false, and rejects if the filter throws', async () => {
     const when = ({ data }: { data: unknown }): boolean => (data as string[]).includes('critical')
     const handler = on('t', 'page', (_, { commit }) => commit([]), { when })
     const nothing = { items: [], events: [], cancels: [] }
@@ -116,7 +116,7 @@ describe('runHandler', () => {
     await expect(aws.runHandler(handler, { data })).rejects.toBeInstanceOf(TypeError)
   })
 
-  it('names the error of a `key`', async () => {
+  it('reports an error thrown by `rateLimit.key`', async () => {
     const key = () => JSON.parse('no tenant')
     await expect(
       aws.runHandler(
@@ -138,18 +138,21 @@ it.each([
     [],
     many(60, (n) => ({ source: 'mail', type: 'one', data, timer: `t${n}`, deliverAt: Date.now() + 86_400_000 })),
   ],
-])('a commit with too many %s names `next`, and has the line of the handler', async (_, items, events) => {
-  const handler = on('t', 'fan', async function tooMuch(_, { commit }) {
-    await commit(items, { events })
-  })
-  await expect(aws.runHandler(handler, { data })).rejects.toMatchObject({
-    code: 'INVALID_TRANSACTION',
-    message: expect.stringContaining('`next`'),
-    stack: expect.stringMatching(/`next`.*tooMuch/s),
-  })
-})
+])(
+  'a commit with too many %s throws an error that suggests `next` and has the handler in its stack trace',
+  async (_, items, events) => {
+    const handler = on('t', 'fan', async function tooMuch(_, { commit }) {
+      await commit(items, { events })
+    })
+    await expect(aws.runHandler(handler, { data })).rejects.toMatchObject({
+      code: 'INVALID_TRANSACTION',
+      message: expect.stringContaining('`next`'),
+      stack: expect.stringMatching(/`next`.*tooMuch/s),
+    })
+  },
+)
 
-it('a process function ends if its handler ignores the time limit, and the next one handles the event', async () => {
+it('the consumer process exits if a handler ignores its timeout, and a new process handles the event', async () => {
   const queue = await aws.createQueue('ignoring.fifo', { deadLetter: true })
   const module = new URL('../testing/fixtures/ignoring-consumer.ts', import.meta.url)
   aws.startConsumer({

@@ -22,7 +22,7 @@ function setup(options: HandlerOptions = {}, table?: Parameters<typeof createFai
   return { pay, kit: createFailureKit({ handlers: [on('order.placed', 'pay', pay, options)] }, table) }
 }
 
-describe('1,000 events in 100 groups are charged once and in order', () => {
+describe('with `retryLater`, up to 1,000 events in 100 groups are handled once and in order', () => {
   const rideOut = async (ms: number, wait: RetryLaterOptions, groups = volume(100, 20)) => {
     const charged = new Map<unknown, unknown[]>()
     const later = retryLater(wait)
@@ -33,7 +33,7 @@ describe('1,000 events in 100 groups are charged once and in order', () => {
       throw later
     }
     const kit = createFailureKit({ handlers: [on('order.placed', 'pay', pay)] })
-    // The SDK would take most of the time.
+    // Change visibility directly on the fake queue, because SDK calls would dominate the test's run time.
     const setVisibility: ConsumerQueue['setVisibility'] = async (_, entries) =>
       entries.map((one) =>
         kit.sqs.queue.changeVisibility(one.receiptHandle, one.seconds * 1000) === 'ok' ? 'changed' : 'lost',
@@ -49,16 +49,19 @@ describe('1,000 events in 100 groups are charged once and in order', () => {
     return { refused, lateMs: kit.clock.now() - START - ms }
   }
 
-  it('within 10 minutes after an outage of 3 hours, with a tenth of the calls if all wait', async () => {
+  it('within 10 minutes after a 3-hour outage, and `all: true` avoids over 90 percent of the failed calls', async () => {
     const each = await rideOut(3 * HOUR, { seconds: 300 })
     const all = await rideOut(3 * HOUR, { seconds: 300, all: true })
     expect(Math.max(each.lateMs, all.lateMs)).toBeLessThan(600_000)
     expect(all.refused).toBeLessThan(each.refused / 10)
   })
 
-  it.each([{ seconds: 60, all: true }, { seconds: 1800 }])('after an outage of 3 days, with %o', async (wait) => {
-    expect((await rideOut(3 * DAY, wait, runs(100).numRuns)).lateMs).toBeLessThan(HOUR)
-  })
+  it.each([{ seconds: 60, all: true }, { seconds: 1800 }])(
+    'within an hour after a 3-day outage, with %o',
+    async (wait) => {
+      expect((await rideOut(3 * DAY, wait, runs(100).numRuns)).lateMs).toBeLessThan(HOUR)
+    },
+  )
 })
 
 describe('retryLater', () => {
@@ -79,7 +82,7 @@ describe('retryLater', () => {
     [Number.NaN, 5],
     [-1, 1],
     [200_000, 200_000],
-  ])('waits for seconds: %j, without using an attempt', async (seconds, least) => {
+  ])('delays the event without using up an attempt when `seconds` is %j', async (seconds, least) => {
     const { kit, pay } = setup({ maxAttempts: 1 })
     pay.mockRejectedValueOnce(retryLater({ seconds, reason: 'answered 429' }))
     await kit.send({ n: 1 })
@@ -90,24 +93,30 @@ describe('retryLater', () => {
     expect((kit.clock.now() - START) / 1000).toSatisfy((waited) => waited >= least && waited <= least * 1.2 + 1)
   })
 
-  it.each([{ seconds: {} }, { seconds: 1e8 }, { all: 1 }, { second: 5 }, 30])('refuses %o', (bad) => {
-    expect(() => retryLater(bad as never)).toThrow(/^retryLater/)
-  })
+  it.each([{ seconds: {} }, { seconds: 1e8 }, { all: 1 }, { second: 5 }, 30])(
+    'rejects the invalid argument %o',
+    (bad) => {
+      expect(() => retryLater(bad as never)).toThrow(/^retryLater/)
+    },
+  )
 
-  it.each(['waits', 'is paused'])('makes dead letters before SQS deletes a group that %s', async (how) => {
-    const { kit, pay } = setup()
-    pay.mockRejectedValue(retryLater({ seconds: 1 }))
-    if (how === 'is paused') await setPause(kit.table, 'shop', { by: 'ada', since: START })
-    await kit.send(...Array.from({ length: 12 }, (_, n) => ({ group: 'a', n: n + 1 })))
-    await kit.drain(13 * DAY)
-    expect([kit.left(), kit.deadLetters()]).toEqual([12, []])
-    await kit.drain(2 * DAY)
-    expect(await kit.list('dead')).toMatchObject(
-      Array(12).fill({ parts: 1, row: { failure: expect.stringContaining('about to delete') } }),
-    )
-  })
+  it.each(['waits', 'is paused'])(
+    "dead-letters a group's events before SQS retention expires if the handler %s indefinitely",
+    async (how) => {
+      const { kit, pay } = setup()
+      pay.mockRejectedValue(retryLater({ seconds: 1 }))
+      if (how === 'is paused') await setPause(kit.table, 'shop', { by: 'ada', since: START })
+      await kit.send(...Array.from({ length: 12 }, (_, n) => ({ group: 'a', n: n + 1 })))
+      await kit.drain(13 * DAY)
+      expect([kit.left(), kit.deadLetters()]).toEqual([12, []])
+      await kit.drain(2 * DAY)
+      expect(await kit.list('dead')).toMatchObject(
+        Array(12).fill({ parts: 1, row: { failure: expect.stringContaining('about to delete') } }),
+      )
+    },
+  )
 
-  it('works in processOnce, and pauses other processes', async () => {
+  it('works in `processOnce`, where `all: true` also pauses the handler in other processes', async () => {
     const { kit } = setup()
     const { clock, logger } = kit.options
     const once = (eventId: string, run: () => unknown) =>
@@ -124,8 +133,8 @@ describe('retryLater', () => {
   })
 })
 
-describeOnBoth('a pause', 'ledgerTable', (open) => {
-  it('of an operator outlasts that of the handler, and holds while it cannot be read', async () => {
+describeOnBoth('a pause set by an operator', 'ledgerTable', (open) => {
+  it('outlasts a pause set by the handler, and stays in effect while the ledger cannot be read', async () => {
     const { kit, pay } = setup({}, await open())
     const operator = { by: 'ada', since: START }
     await setPause(kit.table, 'shop/pay', operator)
@@ -143,7 +152,7 @@ describeOnBoth('a pause', 'ledgerTable', (open) => {
   })
 })
 
-it('an event that succeeds takes two writes, and pauses are read once in 10 seconds', async () => {
+it('a successful event costs two ledger writes, and the pause state is read once every 10 seconds', async () => {
   const { kit } = setup()
   for (let n = 1; n <= 20; n++) {
     await kit.send({ group: 'a', n })
@@ -151,7 +160,7 @@ it('an event that succeeds takes two writes, and pauses are read once in 10 seco
     await kit.clock.advance(1000)
   }
   const tenEvents = ['BatchGetItem', ...Array(20).fill('BatchExecuteStatement')]
-  // The update is the manifest, which a process writes once an hour.
+  // The UpdateItem request stores the consumer's handler manifest, which each process writes once an hour.
   expect(kit.wire.requests).toEqual(['UpdateItem', ...tenEvents, ...tenEvents])
   expect(withoutManifests(kit.fake.table('ledger').items()).map(({ openShard }) => openShard)).toEqual(
     Array(20).fill(undefined),
@@ -167,11 +176,11 @@ describe('a retry', () => {
     return (await kit.list('retrying')).map(({ row }) => ((row?.due ?? 0) - START) / 1000)
   }
 
-  it('waits for a first delay that is longer than the default cap', async () => {
+  it('honors a `firstSeconds` delay that exceeds the default backoff cap', async () => {
     expect(await delays({ firstSeconds: 3600 })).toEqual([3600, 3600, 3600])
   })
 
-  it('is spread by jitter', async () => {
+  it('is delayed by a random 50 to 100 percent of the backoff with `jitter`', async () => {
     const spread = await delays({ firstSeconds: 100, jitter: true })
     expect(new Set(spread.filter((seconds) => seconds >= 50 && seconds <= 100)).size).toBe(3)
   })
@@ -179,16 +188,19 @@ describe('a retry', () => {
   it.each([
     [20, 'done'],
     [40, 'dead'],
-  ])('is free if an earlier event took the time: a handler of %i s is %s', async (seconds, status) => {
-    const { kit, pay } = setup({ maxAttempts: 1 })
-    pay.mockImplementation(async ({ sequence }, { signal }) => {
-      for (let n = 0; n < (sequence === 1 ? 10 : seconds); n++) {
-        await kit.clock.advance(1000)
-        signal.throwIfAborted()
-      }
-    })
-    await kit.send({ group: 'a', n: 1 }, { group: 'a', n: 2 })
-    await kit.drain()
-    expect(await kit.rowOf(kit.key({ group: 'a', n: 2 }))).toMatchObject({ status, runs: 2 })
-  })
+  ])(
+    'uses up no attempt if the event timed out after an earlier one used part of the invocation (a %i s handler ends up %s)',
+    async (seconds, status) => {
+      const { kit, pay } = setup({ maxAttempts: 1 })
+      pay.mockImplementation(async ({ sequence }, { signal }) => {
+        for (let n = 0; n < (sequence === 1 ? 10 : seconds); n++) {
+          await kit.clock.advance(1000)
+          signal.throwIfAborted()
+        }
+      })
+      await kit.send({ group: 'a', n: 1 }, { group: 'a', n: 2 })
+      await kit.drain()
+      expect(await kit.rowOf(kit.key({ group: 'a', n: 2 }))).toMatchObject({ status, runs: 2 })
+    },
+  )
 })

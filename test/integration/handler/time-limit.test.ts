@@ -10,7 +10,7 @@ afterEach(() => {
   mock.timers.reset()
 })
 
-/** Starts two handlers side by side that hang until their signal aborts. */
+/** Starts two concurrent runs of a handler that hangs until its signal aborts. */
 async function startHanging(timeoutSeconds: number) {
   const signals: AbortSignal[] = []
   const hang = (_: unknown, { signal }: HandlerContext) => {
@@ -36,7 +36,7 @@ it.each([
     vi.advanceTimersByTime,
   ],
 ])(
-  'one synchronous jump of the fake timers of %s ends timeoutSeconds, and counts as an attempt',
+  'advancing the fake timers of %s past `timeoutSeconds` in one step aborts the handler and counts an attempt',
   async (_, enable, jump) => {
     enable()
     const { signals, invoked, attempts } = await startHanging(25)
@@ -48,7 +48,7 @@ it.each([
   },
 )
 
-it('a timeout after a really blocked event loop uses up no attempt, and the warning names memory as a cause', async () => {
+it('a timeout after the event loop was blocked uses up no attempt, and logs a warning that mentions `memorySize`', async () => {
   const { invoked, attempts, lines } = await startHanging(1)
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 300)
   await invoked
@@ -56,7 +56,7 @@ it('a timeout after a really blocked event loop uses up no attempt, and the warn
   expect(lines).toContainEqual(expect.objectContaining({ message: expect.stringMatching(/blocked.*memorySize/) }))
 })
 
-it('the event loop counts as blocked even before the overdue timer has fired', () => {
+it('`watchEventLoop` detects a blocked event loop even before its own overdue timer fires', () => {
   const stop = new AbortController()
   const wasBlocked = watchEventLoop(systemClock, 100, stop.signal)
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 30)

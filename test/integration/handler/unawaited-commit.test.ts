@@ -55,7 +55,7 @@ const CASES: [string, (commit: Commit) => unknown, { status: string; written: st
   ],
 ]
 
-it.each(CASES)('no write is lost without notice by a commit without await %s', async (_, handle, expected) => {
+it.each(CASES)('never silently loses the write of an unawaited commit %s', async (_, handle, expected) => {
   const kit = createFailureKit({ handlers: [on('order.placed', 'pay', (_, { commit }) => handle(commit))] })
   await kit.send({ n: 1 })
   await kit.invoke()

@@ -31,14 +31,14 @@ const WAYS: Record<string, (result: () => unknown) => KitOptions> = {
   },
 }
 
-describe.each(Object.entries(WAYS))('if %s returns', (_, optionsOf) => {
-  it.each([later, () => [1, later()]])('retryLater, the event waits: %#', async (result) => {
+describe.each(Object.entries(WAYS))('the return value of %s', (_, optionsOf) => {
+  it.each([later, () => [1, later()]])('defers the event if it is or contains `retryLater()` (%#)', async (result) => {
     const kit = await consume(optionsOf(result))
     expect(kit.row(EVENT, 'h')).toMatchObject({ status: 'failed', attempts: 0, due: START + 33_000 })
     expect(kit.left()).toBe(1)
   })
 
-  it('permanentError, the event is a dead letter', async () => {
+  it('dead-letters the event if it is `permanentError()`', async () => {
     const kit = await consume(optionsOf(() => permanentError('no address')))
     expect(kit.row(EVENT, 'h')).toMatchObject({ status: 'dead', failure: expect.stringContaining('no address') })
   })
@@ -62,7 +62,7 @@ describe.each(Object.entries(WAYS))('if %s returns', (_, optionsOf) => {
       (function* () {})(),
       retryLater,
     ].map((one): unknown[] => (Array.isArray(one) ? one : [one])),
-  )('what looks like a failure, it is handled with a warning: %#', async (result) => {
+  )('causes a warning if it looks like a failure, but the event counts as handled (%#)', async (result) => {
     const kit = await consume(optionsOf(() => result))
     expect([kit.row(EVENT, 'h')?.status, kit.lines]).toMatchObject(['done', [{ level: 'warn', message: WARNING }]])
     expect(JSON.stringify(kit.lines)).not.toContain('SECRET')
@@ -73,13 +73,13 @@ describe.each(Object.entries(WAYS))('if %s returns', (_, optionsOf) => {
     [[{ subscribe() {}, pipe() {} }]],
     [{ [Symbol.for('effect/Effect')]: {} }],
     [{ '~effect/Effect': {} }],
-  ])('an Observable or an Effect, it is handled with one warning: %#', async (result) => {
+  ])('causes a warning if it is an Observable or an Effect, but the event counts as handled (%#)', async (result) => {
     const kit = await consume(optionsOf(() => result))
     expect(kit.row(EVENT, 'h')?.status).toBe('done')
     expect(kit.lines).toMatchObject([{ level: 'warn', message: expect.stringContaining('lastValueFrom') }])
   })
 
-  it('anything else, nothing is logged', async () => {
+  it('causes no warning if it is an ordinary value', async () => {
     const empty = { data: 1, error: null, errors: {}, Failed: [], FailedEntryCount: 0, UnprocessedItems: {} }
     const odd = [new Proxy({}, { getPrototypeOf: () => expect.fail() })]
     for (const result of [
@@ -104,7 +104,7 @@ it.each([
   ['retryLater', () => new Error('x', { cause: later() })],
   ['retryLater', () => new Error('x', { cause: new AggregateError([later()]) })],
   ['permanentError', () => new Error('x', { cause: permanentError('no') })],
-])('a %s inside another error uses up all attempts, with one warning: %#', async (name, error) => {
+])('a %s wrapped in another error is retried like an ordinary failure, with one warning (%#)', async (name, error) => {
   const kit = await consume({ handlers: [on('order.placed', 'h', () => Promise.reject(error()), { maxAttempts: 3 })] })
   await kit.drain()
   expect(kit.row(EVENT, 'h')).toMatchObject({ status: 'dead', attempts: 3 })
@@ -153,7 +153,7 @@ describe('ctx.lambdaContext', () => {
   })
 })
 
-describe('a returned retryLater also counts', () => {
+describe('returning `retryLater()` has the same effect as throwing it', () => {
   it('in a worker', async () => {
     const kit = openWiredWorkers()
     const times: number[] = []
@@ -167,7 +167,7 @@ describe('a returned retryLater also counts', () => {
     expect(times).toEqual([expect.any(Number), expect.toSatisfy((at) => at >= (times[0] ?? 0) + 30_000)])
   })
 
-  it('in processOnce, whose other results belong to its caller', async () => {
+  it('in `processOnce`, which passes other return values through to its caller', async () => {
     const { ledger, clock } = openWiredWorkers()
     const logger = { info: vi.fn(), warn: vi.fn(), error: vi.fn() }
     const once = (eventId: string, result: unknown) =>
@@ -179,7 +179,7 @@ describe('a returned retryLater also counts', () => {
     expect(await once('c', later())).toMatchObject({ status: 'later', due: clock.now() + 33_000 })
   })
 
-  it('in a handler that wraps the one of `on`', async () => {
+  it('in a handler that overrides the `run` method created by `on`', async () => {
     const kit = await consume({
       handlers: [{ ...on('order.placed', 'h', () => {}), run: async () => later() as never }],
     })
@@ -196,7 +196,7 @@ it.each<[string, StandardSchema, StandardSchema]>([
   ['Zod', z.object({ name: z.string() }), z.object({ first: z.string() })],
   ['Valibot', v.object({ name: v.string() }), v.object({ first: v.string() })],
   ['ArkType', type({ '+': 'delete', name: 'string' }), type({ '+': 'delete', first: 'string' })],
-])('of two schemas of %s for one type, the last that fits is used', async (_, ...schemas) => {
+])('uses the last matching schema when an event type has two %s schemas', async (_, ...schemas) => {
   const handled: unknown[] = []
   const versions = schemas.map((schema) => defineEvent({ type: 'order.placed', schema }))
   const kit = createConsumerKit({ handlers: [on(versions, 'h', ({ data }) => handled.push(data))] })
@@ -209,7 +209,7 @@ it.each<[string, StandardSchema, StandardSchema]>([
   })
 })
 
-describe('two handlers each get their own data from decode', () => {
+describe('two handlers get separate copies of an event from a custom `decode`', () => {
   class Cart {
     #count = 0
     add = (): number => ++this.#count
@@ -221,7 +221,7 @@ describe('two handlers each get their own data from decode', () => {
     }
   }
 
-  it.each([Cart, Tally])('with the methods of %o', async (Kind) => {
+  it.each([Cart, Tally])('and instances of %o keep their methods', async (Kind) => {
     const counts: number[] = []
     const decode = () => ({ id: '1', source: 'old', type: 't', data: { cart: new Kind() } })
     const handlers = ['a', 'b'].map((name) => on('t', name, ({ data }) => counts.push(Object(data).cart.add())))
@@ -229,7 +229,7 @@ describe('two handlers each get their own data from decode', () => {
     expect(counts).toEqual([1, 1])
   })
 
-  it('and their own headers, even if a later call of decode throws', async () => {
+  it('with separate headers, even if calling `decode` again throws', async () => {
     const decode = vi.fn((): never => expect.fail('no more'))
     decode.mockReturnValueOnce({ id: '1', source: 'old', type: 't', data: new Tally() } as never)
     const seen: unknown[] = []
@@ -243,7 +243,7 @@ describe('two handlers each get their own data from decode', () => {
     expect(seen).toEqual(Array(2).fill([true, []]))
   })
 
-  it('from one call, if it is plain', async () => {
+  it('with only one `decode` call if the data can be cloned', async () => {
     const decode = vi.fn(() => ({ id: '1', source: 'old', type: 't', data: [new Date(0)] }))
     const lengths: number[] = []
     const handlers = ['a', 'b'].map((name) => on('t', name, ({ data }) => lengths.push(Object(data).push(1))))

@@ -26,8 +26,8 @@ async function replay(shop: WiredShop, more = {}): Promise<ops.ReplaySummary> {
 const show = async (shop: WiredShop, id = '') => (await ops.showEvent(shop.system, { id })) ?? expect.fail('not found')
 const stateOf = async (shop: WiredShop, id = '') => (await show(shop, id)).handlers[0]
 
-describe('an event that `when` declines', () => {
-  it('is handled for `verify`, and `show` and the console say why it did not run', async () => {
+describe('an event that the `when` filter skips', () => {
+  it('counts as handled in `verify`, while `show` and the console explain why it did not run', async () => {
     const shop = open(({ key }) => key === '2')
     const [id = '', other] = await shop.order([1, 2])
     shop.skip(2 * DAY)
@@ -41,7 +41,7 @@ describe('an event that `when` declines', () => {
     ])
   })
 
-  it('is asked again by a replay, and writes its follow-up events in its first real run only', async () => {
+  it('is filtered again on each replay, and writes follow-up events only the first time the handler runs', async () => {
     let answer = false
     const shop = open(() => answer)
     shop.handle = ({ ctx }) => ctx.commit([], { events: [{ source: 'mail', type: 'follow', data: null }] })
@@ -60,7 +60,7 @@ describe('an event that `when` declines', () => {
     ])
   })
 
-  it('is left out by a replay of missing events, which says so', async () => {
+  it('is excluded from a replay with `missing`, with a warning', async () => {
     const shop = open(() => false)
     await shop.order([1, 2])
     shop.deploy({ handler: {} })
@@ -69,7 +69,7 @@ describe('an event that `when` declines', () => {
     expect(summary.warnings).toEqual([expect.stringContaining('`when` was false: 2 events')])
   })
 
-  it('leaves no dead letter after its redrive', async () => {
+  it('during a redrive is removed from the dead letters', async () => {
     const shop = openWiredShop()
     await shop.order([1])
     shop.deploy({ handler: { when: () => false } })
@@ -78,7 +78,7 @@ describe('an event that `when` declines', () => {
     expect([await shop.listed(), shop.runs]).toEqual([[], ['pay 1']])
   })
 
-  it('has not overtaken a dead letter of its group', async () => {
+  it('is not reported as having overtaken a dead letter of its group', async () => {
     const shop = open(({ key }) => key !== '2')
     shop.failOnly('pay 1')
     const seen: unknown[] = []
@@ -90,7 +90,7 @@ describe('an event that `when` declines', () => {
     expect(seen).toEqual([undefined, 'yes'])
   })
 
-  it('stays discarded if that came between its claim and the answer', async () => {
+  it('stays discarded if it was discarded while the filter was running', async () => {
     const world = openFanOut({ pages: 1, perPage: 1 })
     const id = await world.start()
     const when = async (): Promise<boolean> => !(await world.stop(id))
@@ -102,7 +102,7 @@ describe('an event that `when` declines', () => {
     expect((await world.totals(id))?.handlers).toEqual({ 'c/send': { discarded: 1 } })
   })
 
-  it('counts as handled in the totals of its cause, and `discardRelated` leaves it', async () => {
+  it("counts as handled in its parent event's totals, and is not discarded by `discardRelated`", async () => {
     const send = { when: ({ key }: Event) => key !== 'a/0', rateLimit: { runs: 1, perSeconds: 600 } }
     const world = openFanOut({ pages: 1, send })
     const id = await world.start()
@@ -115,7 +115,7 @@ describe('an event that `when` declines', () => {
     ])
   })
 
-  it('waits in a hold like any other', async () => {
+  it('is still parked behind a dead letter, and is filtered only after the redrive', async () => {
     const asked: unknown[] = []
     const shop = open(({ key }) => asked.push(key) && key === '1', { onDeadLetter: 'hold' })
     shop.failOnly('pay 1')
@@ -160,13 +160,13 @@ describe('`when`', () => {
     expect(await stateOf(shop, id)).toMatchObject({ status: 'dead', attempts })
   })
 
-  it('must also answer if the handler is not made by `on`', async () => {
+  it('must return a boolean even on a handler object that was not created by `on`', async () => {
     const shop = openWiredShop({ handlers: [{ ...on('order.placed', 'pay', () => {}), when: (() => {}) as never }] })
     const [id] = await shop.order([1])
     expect((await stateOf(shop, id))?.failure).toContain('has returned undefined')
   })
 
-  it('gets a copy of the event', async () => {
+  it('gets a copy of the event, so its mutations do not reach the handler', async () => {
     const shop = open(({ data }) => (data as number[]).splice(0).length > 0)
     const seen: unknown[] = []
     shop.handle = ({ event }) => seen.push(event.data)
@@ -175,7 +175,7 @@ describe('`when`', () => {
     expect(seen).toEqual([[1, 2]])
   })
 
-  it('gets checked data, and is not asked about data that does not fit', async () => {
+  it("receives the schema's output, and is not called for invalid data", async () => {
     const Raised = defineEvent({ type: 'raised', schema: z.object({ level: z.string().toLowerCase() }) })
     const { when } = on(Raised, 'page', () => {}, {
       when: ({ data }) => {
@@ -187,7 +187,7 @@ describe('`when`', () => {
     await expect(when?.({ type: 'raised', data: {} } as never)).rejects.toMatchObject({ code: 'PERMANENT' })
   })
 
-  it('is refused by the types unless it returns a boolean, and at once unless it is a function', () => {
+  it('is a type error unless it returns a boolean, and makes `on` throw unless it is a function', () => {
     // @ts-expect-error: a promise
     on('t', 'a', () => {}, { when: async () => true })
     // @ts-expect-error: no `return`
@@ -196,7 +196,7 @@ describe('`when`', () => {
     expect(() => on('t', 'a', () => {}, { when: false })).toThrow('when must be a function')
   })
 
-  it('needs a ledger that can note it', () => {
+  it('makes `createConsumer` throw if a custom ledger has no `decline` method', () => {
     const { decline: _, ...ledger } = createLedger({ tableName: 'ledger' })
     const handlers = [on('t', 'a', () => {}, { when: () => true })]
     expect(() => createConsumer({ name: 'c', ledger, handlers })).toThrow('if a handler has `when`')

@@ -15,7 +15,10 @@ import { orderedRow, REGION, unorderedRow } from '../../support/outbox-rows.ts'
 import { silent } from '../../support/pipeline.ts'
 import { SECRET, THROWN, textOf } from './hostile-things.ts'
 
-/** What happens if AWS returns nonsense, or if a client throws any value. */
+/**
+ * Produces a fake client's response to a command. These tests use it to return malformed responses and throw arbitrary
+ * values.
+ */
 
 type Answer = (command: { readonly constructor: { readonly name: string } }) => unknown
 const clientOf = (answer: Answer): never =>
@@ -50,15 +53,15 @@ const statusesOf = async (publisher: Publisher) => {
 }
 const FAILED = ['failed', 'failed', 'failed']
 
-describe.each(NONSENSE)('%s as an answer', (_, answer) => {
-  it('means that a destination accepted nothing', proves('entry-refused-in-200'), async () => {
+describe.each(NONSENSE)('when an AWS client responds with %s', (_, answer) => {
+  it('the SQS and EventBridge publishers report every message as failed', proves('entry-refused-in-200'), async () => {
     expect(await statusesOf(createSqsPublisher({ client: clientOf(answer), queueUrl }))).toEqual(FAILED)
     const isThere: Answer = (command) => (command.constructor.name === 'DescribeEventBusCommand' ? {} : answer())
     for (const client of [clientOf(isThere), clientOf(answer)])
       expect(await statusesOf(createEventBridgePublisher({ client, busName: 'bus' }))).toEqual(FAILED)
   })
 
-  it('does not lose messages of a consumer', async () => {
+  it("the consumer's SQS adapter reports no message as lost, and leaks no data", async () => {
     const queue = createSqsQueue({ client: clientOf(answer), queueUrl, deadLetterQueueUrl })
     const outcomes = await queue.setVisibility(
       '',
@@ -70,19 +73,20 @@ describe.each(NONSENSE)('%s as an answer', (_, answer) => {
     expect(textOf([await queue.deadLetter(copy)])).not.toContain(SECRET)
   })
 
-  it('of the ledger table makes claims unavailable, unless it confirms them', async () => {
+  it('the ledger returns `unavailable` for every claim that the response does not confirm', async () => {
     const ledger = createLedger({ client: clientOf(answer), tableName: 'ledger', clock: testClock() })
     const backoff = { firstSeconds: 5, capSeconds: 300 }
     const claim = { name: 'shop/rerun', round: 1, lease: 2e12, alone: false, maxAttempts: 8, backoff }
     const outcomes = await Promise.all(Array.from({ length: 30 }, (_, n) => ledger.claim({ id: `e${n}`, ...claim })))
-    // An applied statement is answered with an empty object: three answers are for the first three of a request.
+    // DynamoDB returns `{}` for a successful statement, so the response `[{}, {}, {}]` does confirm the first three
+    // claims of a request.
     const claimed = outcomes.filter(({ status }) => status === 'claimed').length
     expect(claimed).toBeLessThan(30)
     expect(outcomes.filter(({ status }) => status === 'unavailable')).toHaveLength(30 - claimed)
     expect(textOf(outcomes)).not.toContain(SECRET)
   })
 
-  it('of the outbox table ends relay and sweeper, and they report only records that they got', async () => {
+  it('the relay and the sweeper terminate, and batch item failures refer only to records in the batch', async () => {
     const images = [unorderedRow('k'), orderedRow('g', 1), unorderedRow('old', { created: 1 })]
     const Records = images.map((image, n) =>
       streamRecord({ newImage: image as never, sequence: n + 1, createdAt: testClock().now() }),
@@ -99,7 +103,7 @@ describe.each(NONSENSE)('%s as an answer', (_, answer) => {
     expect(String(report)).not.toContain(SECRET)
   })
 
-  it('for the newest row of a group never leads to an event without a number', async () => {
+  it('`transact` never writes a grouped event without a sequence number', async () => {
     const outbox = createOutbox({ client: clientOf(answer), tableName: 'outbox', region: REGION, clock: testClock() })
     const auto = { source: 'shop', group: 'g', sequence: 'auto', type: 't', data: 1 } as const
     const sent: unknown[] = []
@@ -118,14 +122,21 @@ it.each<[title: string, answer: object, accepted: readonly number[]]>([
   ['ids that are numbers', { Successful: ids(0, 1) }, []],
   ['an entry in both lists', { Successful: ids('0', '1'), Failed: [{ Id: '1', Code: 'InternalError' }] }, [0]],
   ['a failure without a code', { Successful: ids('0'), Failed: ids('1', '2') }, [0]],
-])('an answer of SQS with %s is read entry by entry', proves('entry-refused-in-200'), async (_, answer, accepted) => {
-  const statuses = await statusesOf(createSqsPublisher({ client: clientOf(() => answer), queueUrl }))
-  expect(statuses).toEqual([0, 1, 2].map((n) => (accepted.includes(n) ? 'accepted' : 'failed')))
-})
+])(
+  'counts only clearly successful entries as accepted when a SendMessageBatch response has %s',
+  proves('entry-refused-in-200'),
+  async (_, answer, accepted) => {
+    const statuses = await statusesOf(createSqsPublisher({ client: clientOf(() => answer), queueUrl }))
+    expect(statuses).toEqual([0, 1, 2].map((n) => (accepted.includes(n) ? 'accepted' : 'failed')))
+  },
+)
 
 describe('a transaction', () => {
   const event = { source: 'shop', key: SECRET.slice(0, 7), type: 't', data: { card: SECRET } }
-  /** The error of a transaction whose request fails like this. */
+  /**
+   * Runs a transaction whose request throws the result of `make`, and returns the error that `transact` rejects with.
+   * `reading` supplies the responses to reads.
+   */
   async function failureOf(make: () => unknown, reading: Answer = () => ({})): Promise<unknown> {
     const outbox = createOutbox({ client: clientOf(reading), tableName: 'outbox', region: REGION, clock: testClock() })
     const error: unknown = await outbox.transact({ events: [event], send: async () => throws(make)() }).then(
@@ -136,10 +147,14 @@ describe('a transaction', () => {
     return error
   }
 
-  it.each(THROWN)('that throws %s has an unknown outcome', proves('commit-reported-as-error'), async (_, make) => {
-    for (const reading of [() => ({}), throws(make)])
-      expect(isOutboxError(await failureOf(make, reading), 'OUTCOME_UNKNOWN')).toBe(true)
-  })
+  it.each(THROWN)(
+    'fails with OUTCOME_UNKNOWN if its request throws %s',
+    proves('commit-reported-as-error'),
+    async (_, make) => {
+      for (const reading of [() => ({}), throws(make)])
+        expect(isOutboxError(await failureOf(make, reading), 'OUTCOME_UNKNOWN')).toBe(true)
+    },
+  )
 
   const withCode = (Code: unknown, Item?: unknown) => [{ Code, Item }]
   it.each<[code: string, reasons: readonly unknown[], message?: unknown]>([
@@ -149,7 +164,7 @@ describe('a transaction', () => {
     ['TRANSACTION_BUSY', [undefined], { reasons: [] }],
     ['EVENT_CONFLICT', [withCode('ConditionalCheckFailed', { body: { S: 5 } })]],
     ['INVALID_TRANSACTION', [undefined], 'reasons [ValidationError]'],
-  ])('that was canceled ends with %s for the reasons %j', async (code, reasons, message = 'x') => {
+  ])('fails with %s for the malformed CancellationReasons %j', async (code, reasons, message = 'x') => {
     for (const CancellationReasons of reasons) {
       const canceled = { name: 'TransactionCanceledException', CancellationReasons, message }
       expect(await failureOf(() => Object.assign(new Error('x'), canceled))).toMatchObject({ code })

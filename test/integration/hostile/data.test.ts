@@ -3,13 +3,19 @@ import { jsonText } from '../../../src/event/json.ts'
 import { proves } from '../../support/cases.ts'
 import { fail, SECRET, untouchable } from './hostile-things.ts'
 
-/** A value that refers twice to the one below it, on each level: a few bytes here, 2^levels as text. */
+/**
+ * Builds a "billion laughs" value: each level refers to the next one twice, so it is tiny in memory but has 2^levels
+ * leaves as JSON.
+ */
 const doubling = (levels: number): unknown => {
   const below = levels === 0 ? 'ha' : doubling(levels - 1)
   return levels % 2 === 0 ? [below, below] : { a: below, b: below }
 }
 const growing = (): object => ({ toJSON: () => ({ again: growing() }) })
-/** Each of its members is the proxy itself again, under another name each time. */
+/**
+ * Returns an infinitely deep proxy. Its only property is the proxy itself, and has a new name each time the keys are
+ * listed.
+ */
 function ownMember(): object {
   let names = 0
   const proxy: object = new Proxy(
@@ -35,7 +41,7 @@ it.each<[title: string, value: unknown]>([
   ['members named __proto__', JSON.parse('{"__proto__":{"polluted":true},"a":{"__proto__":null}}')],
   ['frozen objects', Object.freeze({ a: Object.freeze([1]) })],
   ['all ASCII names', Object.fromEntries(Array.from({ length: 128 }, (_, n) => [String.fromCharCode(n), n]))],
-])('data with %s is written as JSON.stringify does', proves('json-semantics'), (_, value) => {
+])('serializes data with %s exactly like JSON.stringify', proves('json-semantics'), (_, value) => {
   expect(jsonText(value, 'data')).toBe(JSON.stringify(value))
 })
 
@@ -53,7 +59,7 @@ it.each<[title: string, value: unknown]>([
   ['is an Error', new Error(SECRET)],
   ['has a toJSON from toJSON', { toJSON: () => ({ toJSON: () => 1 }) }],
   ['has a BigInt from toJSON', { toJSON: () => 1n }],
-])('data that %s is refused at once, with a short message', proves('not-json'), (_, value) => {
+])('rejects data that %s, with a short error message that leaks no data', proves('not-json'), (_, value) => {
   const message = expect.toSatisfy((text: string) => !text.includes(SECRET) && text.length < 600)
   expect(() => jsonText(value, 'data')).toThrow(expect.objectContaining({ code: 'INVALID_EVENT', message }))
 })
@@ -62,11 +68,11 @@ it.each<[title: string, value: unknown]>([
   ['a getter', Object.defineProperty({}, 'a', { get: fail, enumerable: true })],
   ['a toJSON', { toJSON: fail }],
   ['a proxy', untouchable()],
-])('data with %s that throws is refused with the same error', (_, value) => {
+])('rethrows the error when data has %s that throws', (_, value) => {
   expect(() => jsonText(value, 'data')).toThrow(SECRET)
 })
 
-it('an object that changes when it is read is read only once', () => {
+it('calls a getter only once during serialization', () => {
   let n = 0
   const shifty = Object.defineProperty({}, 'n', { get: () => ++n, enumerable: true })
   expect(jsonText({ shifty }, 'data')).toBe('{"shifty":{"n":1}}')

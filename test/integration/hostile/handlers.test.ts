@@ -12,7 +12,10 @@ const MAX_ATTEMPTS = 3
 
 type Handle = (event: Event, context: HandlerContext) => unknown
 
-/** A handler that misbehaves for a poison event, to which a later one of its group and one of another group come, too. */
+/**
+ * Creates a consumer whose handler calls `misbehave` for the poison event. Queues that event, a later event of the same
+ * group, and an event of another group.
+ */
 async function poisoned(misbehave: Handle) {
   const handled: number[] = []
   let tries = 0
@@ -27,7 +30,10 @@ async function poisoned(misbehave: Handle) {
   return { kit, handled, tries: () => tries }
 }
 
-/** What came of it: how often the handler was tried, and what is in the dead-letter queue. The others were handled once. */
+/**
+ * Drains the queue, and asserts that both healthy events were handled once. Returns the poison event's attempt count
+ * and dead-letter metadata.
+ */
 async function outcomeOf(misbehave: Handle) {
   const { kit, handled, tries } = await poisoned(misbehave)
   await kit.drain()
@@ -37,7 +43,10 @@ async function outcomeOf(misbehave: Handle) {
   return { kit, handled, tries: tries(), notes: kit.deadLetters().map(({ rerun }) => rerun) }
 }
 
-/** Dead-lettered alone after its attempts, with a reason that can be stored. */
+/**
+ * Asserts that only the poison event is dead-lettered, after all its attempts, with a reason of at most 512 bytes and
+ * no control characters.
+ */
 async function diesAlone(misbehave: Handle) {
   const { kit, handled, tries, notes } = await outcomeOf(misbehave)
   expect({ handled, tries }).toEqual({ handled: [NEIGHBOUR.n, FOLLOWER.n], tries: MAX_ATTEMPTS })
@@ -55,7 +64,7 @@ describe('a handler', () => {
     await diesAlone(async () => failing())
   })
 
-  it('that throws an imitation of an OutboxError is judged by the code of the error', async () => {
+  it('that throws a plain object shaped like an OutboxError is treated according to its `code`', async () => {
     const imitation = { name: 'OutboxError', code: 'PERMANENT', message: { toString: () => 'no' } }
     const { tries, notes } = await outcomeOf(() => Promise.reject(imitation))
     expect([tries, notes]).toMatchObject([1, [{ reason: 'no' }]])
@@ -69,7 +78,7 @@ describe('a handler', () => {
     ['a thenable that resolves', thenable((ok) => ok(SECRET))],
     ['a thenable that settles twice', thenable((ok, no) => [ok(), no(SECRET)])],
     ['a thenable that throws after it has settled', thenable((ok) => [ok(), fail()])],
-  ])('that returns %s is done', async (_, value) => {
+  ])('succeeds if it returns %s', async (_, value) => {
     expect(await outcomeOf(() => value)).toMatchObject({ tries: 1, notes: [] })
   })
 
@@ -78,7 +87,7 @@ describe('a handler', () => {
     ['a thenable whose then cannot be read', () => Object.defineProperty({}, 'then', { get: fail })],
     ['a promise that rejects with a thenable', () => Promise.reject(thenable(() => {}))],
     ['an object that cannot be read', untouchable],
-  ])('that returns %s has failed', async (_, make) => {
+  ])('fails if it returns %s', async (_, make) => {
     await diesAlone(make)
   })
 
@@ -99,14 +108,14 @@ describe('a handler', () => {
     expect(kit.left()).toBe(0)
   })
 
-  it('that commits invalid items has failed, and nothing is committed', async () => {
+  it('fails and writes nothing if it commits invalid items', async () => {
     for (const items of [null, 'text', 5, {}, [null]]) {
       const kit = await diesAlone((_, { commit }) => (commit as (...given: unknown[]) => unknown)(items, null))
       expect(kit.committer.requests).toEqual([])
     }
   })
 
-  it('continues if it logs values that cannot be written', async () => {
+  it('succeeds even if it logs values that are not JSON-serializable', async () => {
     const log: Handle = (_, { logger }) => {
       logger.info('odd', { big: 1n })
       logger.warn('odd', undefined as never)

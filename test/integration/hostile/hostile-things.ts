@@ -1,12 +1,15 @@
-/** What code of others may throw, and hand over. `SECRET` stands for data: it must be in no log line and no error of ours. */
+/**
+ * Stands in for customer data in the malformed values below. It must never appear in the library's logs or error
+ * messages.
+ */
 export const SECRET = 'hunter2-4111111111111111'
 
-/** Throws what names the secret. */
+/** Throws an error whose message is `SECRET`. */
 export function fail(): never {
   throw new Error(SECRET)
 }
 
-/** An object whose every member throws when it is read. */
+/** Returns an object that throws on every property read or inspection. */
 export function untouchable(): object {
   return new Proxy({}, { get: fail, has: fail, getPrototypeOf: fail, ownKeys: fail, getOwnPropertyDescriptor: fail })
 }
@@ -68,7 +71,7 @@ function withGetters(): Error {
   return error
 }
 
-/** All that was logged, as one text. */
+/** Serializes log lines into one string, so that a test can search them. */
 export function textOf(lines: readonly unknown[]): string {
   return JSON.stringify(lines, (_, value: unknown) => (typeof value === 'bigint' ? `${value}` : value))
 }

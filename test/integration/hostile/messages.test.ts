@@ -11,7 +11,7 @@ import { bodyOf, createConsumerKit, FUNCTION_MS } from '../../support/consumer-k
 import { SECRET, textOf } from './hostile-things.ts'
 
 const GOOD = { n: 1 }
-/** Nearly as much as SQS accepts. */
+/** The length of the deeply nested test bodies, just under the SQS limit of 1 MiB. */
 const DEEP = 1_000_000
 const wrap = (members: object) =>
   JSON.stringify({ version: '0', 'detail-type': 'order.placed', source: 's', ...members })
@@ -60,7 +60,7 @@ const ODD_PARTS: ReadonlyArray<[title: string, ...parts: object[]]> = [
   ['a rerun of odd attempts and reasons', rerun({ round: 1, handlers: ['shop/rerun'], attempts: {}, reason: 5 })],
 ]
 
-/** Names in a rerun of handlers that cannot exist. */
+/** Invalid lists of handler names for the message attribute that selects the handlers of a redrive or replay. */
 const ODD_NAMES: ReadonlyArray<[title: string, ...handlers: (readonly string[])[]]> = [
   ['impossible handlers', [''], ['shop/no te'], ['shop/😀'], ['shop/\u0000'], [`shop/${'x'.repeat(125)}`]],
   ['too many handlers', ...[101, 250_000].map((length) => Array.from({ length }, (_, n) => `shop/h${n}`))],
@@ -70,10 +70,13 @@ function kit() {
   const handled: unknown[] = []
   const rerun = on('order.placed', 'rerun', (event) => void handled.push(event.data))
   const made = createConsumerKit({ handlers: [rerun] })
-  // Records made by hand have handles that the queue never gave out.
+  // Stub `setVisibility`, because the fake queue would reject the receipt handles of hand-built records.
   const queue: ConsumerQueue = { ...made.options.queue, setVisibility: async (_, all) => all.map(() => 'changed') }
   const consumer = made.consumerWith({ queue })
-  /** Gives the consumer these records without changes, and a valid one of another group. */
+  /**
+   * Invokes the consumer with these records plus a valid record of another group. Returns the ids of the batch item
+   * failures.
+   */
   const hand = async (...odd: readonly unknown[]) => {
     const good = sqsRecord({ body: bodyOf(GOOD), groupId: 'good', messageId: 'good' })
     const context = { getRemainingTimeInMillis: () => FUNCTION_MS }
@@ -89,17 +92,22 @@ const recordOf = (parts: object, body = bodyOf({ n: 2 })) => ({
 })
 
 describe('a message', () => {
-  it.each(UNREADABLE)('of %s is dead-lettered alone, unchanged', proves('poison-record'), async (_, ...bodies) => {
-    for (const body of bodies) {
-      const { hand, handled, deadLetters, lines } = kit()
-      // A queue refuses a copy that it could never have held, and so the message stays: it is still alone.
-      const isKept = body === '' || body.length > 1_048_576 || !body.isWellFormed()
-      expect(await hand(recordOf({}, body))).toEqual(isKept ? ['odd'] : [])
-      expect(handled).toEqual([GOOD])
-      if (!isKept) expect(deadLetters()).toMatchObject([{ body, rerun: { handlers: ['shop/-'] } }])
-      expect(textOf(lines)).not.toContain('order.placed')
-    }
-  })
+  it.each(UNREADABLE)(
+    'whose body is %s is dead-lettered unchanged, without affecting the rest of the batch',
+    proves('poison-record'),
+    async (_, ...bodies) => {
+      for (const body of bodies) {
+        const { hand, handled, deadLetters, lines } = kit()
+        // The DLQ rejects a body that is empty, too large or invalid Unicode. Such a message becomes the only batch item
+        // failure instead.
+        const isKept = body === '' || body.length > 1_048_576 || !body.isWellFormed()
+        expect(await hand(recordOf({}, body))).toEqual(isKept ? ['odd'] : [])
+        expect(handled).toEqual([GOOD])
+        if (!isKept) expect(deadLetters()).toMatchObject([{ body, rerun: { handlers: ['shop/-'] } }])
+        expect(textOf(lines)).not.toContain('order.placed')
+      }
+    },
+  )
 
   it.each(ODD_PARTS)('with %s is handled like any other', async (_, ...odd) => {
     for (const parts of odd) {
@@ -110,17 +118,20 @@ describe('a message', () => {
     }
   })
 
-  it.each(ODD_NAMES)('that names %s goes to the dead-letter queue once, and no handler runs', async (_, ...odd) => {
-    for (const handlers of odd) {
-      const { hand, handled, deadLetters, store } = kit()
-      expect(await hand(recordOf(rerun({ round: 1, handlers })))).toEqual([])
-      expect(handled).toEqual([GOOD])
-      expect(deadLetters()).toMatchObject([{ rerun: { handlers: ['shop/-'] } }])
-      expect(store.all().length).toBe(2)
-    }
-  })
+  it.each(ODD_NAMES)(
+    'whose redrive attribute lists %s goes to the DLQ once, without running a handler',
+    async (_, ...odd) => {
+      for (const handlers of odd) {
+        const { hand, handled, deadLetters, store } = kit()
+        expect(await hand(recordOf(rerun({ round: 1, handlers })))).toEqual([])
+        expect(handled).toEqual([GOOD])
+        expect(deadLetters()).toMatchObject([{ rerun: { handlers: ['shop/-'] } }])
+        expect(store.all().length).toBe(2)
+      }
+    },
+  )
 
-  it('goes to the dead-letter queue only with attributes that a queue accepts', async () => {
+  it('is sent to the DLQ without its malformed message attributes', async () => {
     const { hand, sqs } = kit()
     const odd = { a: null, b: 5, c: {}, d: { dataType: 'String' }, e: { dataType: 'String', stringValue: null } }
     const fine = { dataType: 'String', stringValue: 'x', binaryValue: null, stringListValues: [] }
@@ -129,7 +140,7 @@ describe('a message', () => {
     expect(Object.keys(letter?.attributes ?? {})).toEqual(['fine', RERUN_ATTRIBUTE])
   })
 
-  it('without an id does not run, and makes Lambda repeat the whole batch', async () => {
+  it('without a `messageId` is not handled, and makes Lambda retry the whole batch', async () => {
     for (const record of [null, undefined, 5, ...[undefined, '', 5].map((messageId) => recordOf({ messageId }))]) {
       const { hand, handled, store } = kit()
       expect(await hand(record)).toEqual([''])
@@ -138,7 +149,7 @@ describe('a message', () => {
     }
   })
 
-  it('with strange characters in its id and type does not affect its neighbors', async () => {
+  it('with an unusual event id or type does not affect the rest of the batch', async () => {
     const { hand, handled, deadLetters } = kit()
     const id = '/ :#\u0000😀\u2028__proto__'.repeat(20)
     expect(await hand(recordOf({ messageId: 'm-1' }, cloudEvent({ id, subject: id, data: id })))).toEqual([])
@@ -147,7 +158,7 @@ describe('a message', () => {
     expect(deadLetters()).toMatchObject([{ rerun: { handlers: ['shop/-'] } }])
   })
 
-  it('with data of 100,000 levels becomes a dead letter at once', async () => {
+  it('whose data is nested 100,000 levels deep is dead-lettered without retries', async () => {
     const { hand, handled, deadLetters } = kit()
     const data = `${'['.repeat(1e5)}${']'.repeat(1e5)}`
     expect(await hand(recordOf({}, cloudEvent({ data: 0 }).replace(/0}$/, `${data}}`)))).toEqual([])
@@ -157,7 +168,7 @@ describe('a message', () => {
 })
 
 describe('readMessage', () => {
-  it('never throws, and returns only parts that can be used', () => {
+  it('never throws on arbitrary records, and always returns correctly typed fields', () => {
     const nasty = fc.oneof(json, fc.constant(undefined), fc.string({ unit: 'binary' }))
     const jsonText = json.map((value) => JSON.stringify(value))
     const one = fc.oneof(nasty, fc.record({ dataType: nasty, stringValue: nasty, binaryValue: nasty }))
@@ -183,7 +194,7 @@ describe('readMessage', () => {
 
 describe('an invocation', () => {
   it.each([undefined, null, 5, {}, { Records: null }, { Records: SECRET }])(
-    'with %j is refused in words',
+    'with the payload %j throws an error saying that an SQS event is expected',
     async (event) => {
       const { consumer } = kit()
       const context = { getRemainingTimeInMillis: () => FUNCTION_MS }

@@ -36,12 +36,15 @@ const ODD_VALUES: readonly unknown[] = [
   ],
 ]
 
-/** Expects that a call accepts exactly the `valid` ones of the odd values. It refuses all others with a code, without repeating them. */
+/**
+ * Passes each of `ODD_VALUES` to `call`, and asserts that only those in `valid` are accepted. The others must cause an
+ * OutboxError that does not echo the value.
+ */
 async function expectOnly(valid: readonly unknown[], call: (odd: never) => unknown, place = ''): Promise<void> {
   const accepted: unknown[] = []
   for (const odd of ODD_VALUES) {
     try {
-      // A missing variable is refused at the first use.
+      // Environment variables are read lazily, so force the read to trigger the error for a missing one.
       readVariables((await call(odd as never)) as object)
       accepted.push(odd)
     } catch (error) {
@@ -80,9 +83,9 @@ it.each(
     transact: outbox.transact,
     collect: outbox.collect,
   }),
-)('%s refuses every invalid argument with an error code', (name, call) => expectOnly(VALID[name] ?? [], call))
+)('%s rejects every invalid argument with an OutboxError', (name, call) => expectOnly(VALID[name] ?? [], call))
 
-it('`on` does the same for each of its arguments', async () => {
+it('`on` rejects invalid values for each of its arguments with an OutboxError', async () => {
   const run = () => {}
   await expectOnly([SECRET], (odd) => consumer.on(odd, 'a', run), 'type')
   await expectOnly([SECRET], (odd) => consumer.on('t', odd, run), 'name')
@@ -92,7 +95,7 @@ it('`on` does the same for each of its arguments', async () => {
   await expectOnly(NO_OPTIONS, (backoff) => consumer.on('t', 'a', run, { backoff }), 'backoff')
 })
 
-it('a transaction does the same for each of its parts', async () => {
+it('`transact` and `collect` reject invalid options, event fields and writes with an OutboxError', async () => {
   await expectOnly(NO_OPTIONS, (odd) => outbox.collect(() => {}, odd), 'collect')
   const parts = { writes: [[]], events: [[]], cancels: [[]], onExisting: [], token: [SECRET], send: [FUNCTION] }
   for (const [name, valid] of Object.entries(parts))
@@ -113,7 +116,7 @@ it('a transaction does the same for each of its parts', async () => {
 })
 
 describe('a transaction', () => {
-  it('refuses invalid AttributeValues, at any depth', async () => {
+  it('rejects invalid AttributeValues at any depth', async () => {
     let deep: unknown = { S: 'x' }
     for (let n = 0; n < 50_000; n++) deep = { L: [deep] }
     const cycle: { L: unknown[] } = { L: [] }
@@ -127,7 +130,7 @@ describe('a transaction', () => {
     }
   })
 
-  it('refuses headers that are not a plain object, because they would be lost', async () => {
+  it('rejects headers that are not a plain object, instead of silently dropping them', async () => {
     for (const headers of [new Map([['a', 'b']]), new Headers({ a: 'b' }), new Set(['a']), [['a', 'b']]]) {
       const call = outbox.transact({ events: [{ ...event, headers: headers as never }] })
       await expect(call).rejects.toMatchObject({ code: 'INVALID_EVENT' })
@@ -139,7 +142,7 @@ describe('a transaction', () => {
     ['returns a number', () => 5],
     ['returns a promise', async () => SECRET],
     ['is not a function', 5],
-  ])('is written without a trace if `traceparent` %s', async (_, traceparent) => {
+  ])('is still written if the `traceparent` option %s', async (_, traceparent) => {
     const options = { ...table, traceparent, clock: testClock() }
     const traced = main.createOutbox(options as never)
     expect(await traced.transact({ events: [event] })).toMatchObject({ events: [{ inserted: true }] })
@@ -149,7 +152,7 @@ describe('a transaction', () => {
     ['rejects', async () => fail()],
     ['throws', fail],
     ['is empty', async () => ''],
-  ])('requires a Region if that of the client %s', async (_, region) => {
+  ])('fails with "region is missing" if the client\'s Region provider %s', async (_, region) => {
     const nowhere = main.createOutbox({ client: { ...client, config: { region } } as never, tableName: 'outbox' })
     const refusal = { code: 'INVALID_SETTING', message: expect.stringContaining('region is missing. Set AWS_REGION') }
     await expect(nowhere.transact({ events: [event] })).rejects.toMatchObject(refusal)

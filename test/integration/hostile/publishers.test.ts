@@ -7,7 +7,7 @@ import { fail, SECRET, THROWN, textOf } from './hostile-things.ts'
 
 const ROWS = [unorderedRow('k1'), unorderedRow('k2'), orderedRow('g', 1), orderedRow('g', 2)]
 
-/** Relays the rows to a queue that works, and to a destination that does not. */
+/** Relays `ROWS` to a healthy queue and to a faulty publisher, whose properties are overridden by `odd`. */
 async function relayTo(odd: Partial<Record<keyof Publisher, unknown>>) {
   const world = createRelayWorld({
     routes: (queue, clock) => [{ to: [queue, { ...createFakeQueue('odd', clock), ...odd } as Publisher] }],
@@ -19,7 +19,7 @@ async function relayTo(odd: Partial<Record<keyof Publisher, unknown>>) {
 const answers = (make: (count: number) => unknown) => async (messages: readonly unknown[]) => make(messages.length)
 const each = (outcome: unknown) => answers((count) => Array(count).fill(outcome))
 
-/** None of these says clearly that a message was accepted or refused. So the rows stay pending. */
+/** `publish` implementations that neither clearly accept nor reject a message, so the rows must stay pending. */
 const UNCLEAR: ReadonlyArray<readonly [title: string, publish: unknown]> = [
   ['throws', fail],
   ...THROWN.map(([title, make]) => [`rejects with ${title}`, () => Promise.reject(make())] as const),
@@ -40,19 +40,22 @@ const ACCEPTED = { status: 'accepted' }
 const all = (state: string) => Array(ROWS.length).fill(state)
 
 describe('a destination', () => {
-  it.each(UNCLEAR)('that %s keeps its rows pending, and other destinations get theirs', async (_, publish) => {
-    const { world, states } = await relayTo({ publish })
-    expect(world.queue.delivered).toHaveLength(ROWS.length)
-    expect(states).toEqual(all('pending'))
-    expect(textOf([...world.log, ...world.store.all()])).not.toContain(SECRET)
-  })
+  it.each(UNCLEAR)(
+    'that %s leaves the rows pending, while other destinations still receive the events',
+    async (_, publish) => {
+      const { world, states } = await relayTo({ publish })
+      expect(world.queue.delivered).toHaveLength(ROWS.length)
+      expect(states).toEqual(all('pending'))
+      expect(textOf([...world.log, ...world.store.all()])).not.toContain(SECRET)
+    },
+  )
 
   it.each([
     ['no reason', undefined],
     ['a reason that is not text', { toString: fail }],
     ['an empty reason', ''],
     ['a reason of a megabyte and control characters', `\u0000\ud800${'x'.repeat(1_000_000)}`],
-  ])('that refuses events with %s makes the rows dead, with a valid reason', async (_, reason) => {
+  ])('that rejects events with %s causes dead letters with a sanitized reason', async (_, reason) => {
     const { world, states } = await relayTo({ publish: each({ status: 'refused', reason }) })
     expect(states).toEqual(all('dead'))
     for (const { failure } of world.store.all()) {
@@ -61,7 +64,7 @@ describe('a destination', () => {
     }
   })
 
-  it('gets a message alone if its size is not valid', async () => {
+  it('gets one message per request if its `sizeOf` throws or returns an invalid size', async () => {
     for (const sizeOf of [fail, ...[Number.NaN, -5, undefined, Number.POSITIVE_INFINITY].map((size) => () => size)]) {
       const requests: number[] = []
       const publish = answers((count) => {
@@ -73,7 +76,7 @@ describe('a destination', () => {
     }
   })
 
-  it('gets everything, also if its limits or the number of its answers are not valid', async () => {
+  it('receives every event even if its batch limits are invalid or it returns too many outcomes', async () => {
     for (const limit of [0, Number.NaN]) {
       const odd = { maxEntries: limit, maxBytes: limit, publish: each(ACCEPTED) }
       expect((await relayTo(odd)).states).toEqual(all('relayed'))

@@ -20,7 +20,7 @@ const change = (parts: object): StreamRecord => {
 
 const named = (eventName: unknown) => recordOf(unorderedRow('odd'), { eventName })
 
-/** Records without content, or of something else. */
+/** Stream records that the relay must ignore, because they are malformed or do not describe a new outbox row. */
 const IGNORED: ReadonlyArray<[title: string, ...records: unknown[]]> = [
   ['that is not a record', null, undefined, 'INSERT', 5, {}],
   ['without a change', ...[undefined, null, 'text'].map((dynamodb) => ({ eventName: 'INSERT', dynamodb }))],
@@ -41,7 +41,7 @@ const IGNORED: ReadonlyArray<[title: string, ...records: unknown[]]> = [
   ['of an expired row', streamRecord({ eventName: 'REMOVE', oldImage: unorderedRow('odd') as never, ttl: true })],
 ]
 
-/** Records of a row in the table. The row is sent once, also if other parts of the record are wrong. */
+/** Partly malformed stream records that still identify an outbox row. The relay must send that row exactly once. */
 const TAKEN: ReadonlyArray<[title: string, ...records: StreamRecord[]]> = [
   ['without an image', change({ NewImage: undefined }), change({ NewImage: null })],
   ['without keys beside the image', change({ Keys: undefined })],
@@ -69,7 +69,7 @@ describe('a stream record', () => {
     }
   })
 
-  it('of another outbox leads at most to a duplicate, and changes nothing in this table', async () => {
+  it('from a different outbox table causes no failure, and writes nothing to this table', async () => {
     const world = createRelayWorld()
     expect(await world.relayRecords([recordOf(unorderedRow('not-here')), recordOf(orderedRow('g', 1))])).toEqual([])
     expect(world.store.all()).toEqual([])
@@ -83,7 +83,7 @@ describe('a stream record', () => {
     expect(await world.relayRecords([unnumbered, recordOf(orderedRow('h', 1))])).toEqual(['', numbered(7)])
   })
 
-  it('can always be read without an error', () => {
+  it('with arbitrary content never makes `readRecord` throw', () => {
     const attribute = fc.oneof(json, fc.record({ S: json }), fc.record({ N: json }), fc.constant(undefined))
     const names = fc.constantFrom('pk', 'sk', 'shard', 'region', 'due', 'created')
     const image = fc.oneof(json, fc.dictionary(names, attribute))
@@ -99,10 +99,13 @@ describe('a stream record', () => {
 })
 
 describe('an invocation', () => {
-  it.each([undefined, null, {}, { Records: {} }])('with %j is refused with a clear message', async (event) => {
-    const client = { send: fail, config: { region: async () => REGION } }
-    const to = createFakeQueue('queue', { now: () => 0 })
-    const relay = createRelay({ client: client as never, tableName: 'outbox', routes: [{ to }] })
-    await expect(relay(event as never)).rejects.toMatchObject({ code: 'INVALID_USE' })
-  })
+  it.each([undefined, null, {}, { Records: {} }])(
+    'with the non-stream payload %j throws INVALID_USE',
+    async (event) => {
+      const client = { send: fail, config: { region: async () => REGION } }
+      const to = createFakeQueue('queue', { now: () => 0 })
+      const relay = createRelay({ client: client as never, tableName: 'outbox', routes: [{ to }] })
+      await expect(relay(event as never)).rejects.toMatchObject({ code: 'INVALID_USE' })
+    },
+  )
 })

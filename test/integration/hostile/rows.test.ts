@@ -31,7 +31,10 @@ const keyed = (pk: string, sk = '-') => row({ pk, sk }, {})
 const foreign = (pk: string, sk: string, extra: Record<string, Attribute | undefined> = {}): RowImage =>
   row({ pk, sk }, { extra: { id: undefined, v: undefined, created: undefined, due: undefined, ...extra } })
 
-/** Rows that can never be sent, and the attribute that the reason names. */
+/**
+ * Malformed rows that can never be sent. Each entry starts with the attribute that the dead letter's reason must
+ * mention.
+ */
 const MALFORMED: ReadonlyArray<[names: string, ...images: RowImage[]]> = [
   ['`body`', ...[undefined, text(''), { B: new Uint8Array(3) }].map((body) => odd({ body }))],
   ['`body`', ...[{ M: { a: text('x') } }, number('5'), { NULL: true }].map((body) => odd({ body }))],
@@ -46,7 +49,7 @@ const MALFORMED: ReadonlyArray<[names: string, ...images: RowImage[]]> = [
   ['key', keyed('K#shop/order-1\t5')],
 ]
 
-/** Rows without a version. They are sent with this id. */
+/** Rows written by other programs (they have no format version `v`), each with its expected deduplication id. */
 const FOREIGN: ReadonlyArray<readonly [title: string, image: RowImage, id: string]> = [
   ['any key', foreign('customer 7', 'order|9'), sha256('customer 7|order|9')],
   ['a separator in its key', foreign('a|b', 'c'), sha256(`${sha256('a|b')}|c`)],
@@ -75,8 +78,11 @@ async function sweepLater(world: RelayWorld): Promise<void> {
   await world.sweep()
 }
 
-describe.each(['stream', 'sweeper'] as const)('a row from the %s', (path) => {
-  /** A world in which these rows were relayed, in this way. */
+describe.each(['stream', 'sweeper'] as const)('an outbox row found through the %s', (path) => {
+  /**
+   * Stores these rows, relays them through the stream or the sweeper according to `path`, and returns the test
+   * environment.
+   */
   async function relayed(...images: readonly RowImage[]): Promise<RelayWorld> {
     const world = createRelayWorld()
     if (path === 'stream') await world.relay(images)
@@ -88,13 +94,13 @@ describe.each(['stream', 'sweeper'] as const)('a row from the %s', (path) => {
   }
 
   it.each(MALFORMED)(
-    'with an invalid %s is dead-lettered alone',
+    'is dead-lettered without affecting other rows if its %s is invalid',
     proves('undecodable-row'),
     async (name, ...images) => {
       for (const image of images) {
         const world = await relayed(image, GOOD)
         expect(world.queue.delivered).toMatchObject([{ deduplicationId: GOOD_ID }])
-        // The sweeper reads the 64 shards that exist.
+        // The sweeper queries only the 64 valid shards, so it never finds a row with an invalid `shard`.
         const isSeen = path === 'stream' || name !== '`shard`'
         expect(statesIn(world, [GOOD, image])).toEqual(['relayed', isSeen ? 'dead' : 'pending'])
         if (isSeen) expect(world.store.get(keyOfRow(image))?.['failure']?.S).toContain(name)
@@ -103,14 +109,14 @@ describe.each(['stream', 'sweeper'] as const)('a row from the %s', (path) => {
     },
   )
 
-  it.each(FOREIGN)('from another program, with %s, is sent once', async (_, image, id) => {
+  it.each(FOREIGN)('is sent once if another program wrote it with %s', async (_, image, id) => {
     const world = await relayed(due(image), GOOD)
     expect(new Set(world.queue.delivered.map(({ deduplicationId }) => deduplicationId))).toEqual(new Set([id, GOOD_ID]))
     expect(world.queue.delivered).toHaveLength(2)
     expect(statesIn(world, [image, GOOD])).toEqual(['relayed', 'relayed'])
   })
 
-  it('of a newer version or another Region is not changed, but counted', async () => {
+  it('stays pending if it is from another Region or has a newer format, which the `newerRows` metric counts', async () => {
     const newer = odd({ v: { N: '2' }, body: { M: {} } })
     const elsewhere = unorderedRow('elsewhere', { region: 'eu-west-1', extra: { body: undefined } })
     const world = await relayed(newer, elsewhere, GOOD)
@@ -133,7 +139,7 @@ describe.each(['stream', 'sweeper'] as const)('a row from the %s', (path) => {
     expect(new Set(statesIn(world, rows))).toEqual(new Set(['relayed']))
   })
 
-  it('with a number that is too large for JavaScript is dead-lettered', async () => {
+  it('is dead-lettered if its sequence number exceeds Number.MAX_SAFE_INTEGER', async () => {
     const rows = ['9007199254740992', '9007199254740993', '9999999999999999'].map((sk) => keyed('G#shop/g', sk))
     const world = await relayed(...rows)
     await sweepLater(world)
@@ -147,7 +153,7 @@ it.each([
   ['before its first row', (n: number) => `0000000000000000${n}`],
   ['above all of its rows', (n: number) => `9${n}`],
   ['with keys of 16 characters', (n: number) => `00000000000000${n}x`.slice(-16)],
-])('all events of a group are sent, also with 60 rows of another program %s', async (_, sk) => {
+])('sends all events of a group even if its partition has 60 rows from another program %s', async (_, sk) => {
   const world = createRelayWorld()
   for (let n = 10; n < 70; n++) world.store.put(foreign('G#shop/g', sk(n)))
   const rows = [relayedRow(orderedRow('g', 1)), orderedRow('g', 2)]
@@ -158,7 +164,7 @@ it.each([
   expect(ofGroup).toMatchObject([{ deduplicationId: eventId({ source: 'shop', group: 'g', sequence: 2 }) }])
 })
 
-describe('a row without `due`, which is not in the index', () => {
+describe('a row that is missing from the GSI because it has no `due`', () => {
   it.each(['its mark failed', 'no queue accepted it'])(
     'gets a `due` if %s, so that a sweep finds it',
     async (reason) => {
@@ -175,7 +181,7 @@ describe('a row without `due`, which is not in the index', () => {
     },
   )
 
-  it('is reported if neither is possible', async () => {
+  it('becomes a batch item failure if the relay can neither mark it as relayed nor set `due`', async () => {
     const world = createRelayWorld()
     world.store.fail('markRelayed')
     world.store.fail('schedule')
@@ -196,7 +202,7 @@ describe('readRow', () => {
     )
     const names = 'pk sk shard region v body type accepted redrives id created rerun'.split(' ')
     const any = fc.record(Object.fromEntries(names.map((name) => [name, attribute])), { requiredKeys: [] })
-    // Half of them are rows of ours with a few attributes replaced.
+    // Half of the generated images are valid outbox rows with some attributes replaced by random values.
     const image = fc.oneof(
       any,
       any.map((changes) => ({ ...unorderedRow('k'), ...changes })),
@@ -214,7 +220,7 @@ describe('readRow', () => {
     )
   })
 
-  it('gives each key a different id', () => {
+  it('derives different event ids from different primary keys', () => {
     const part = fc.string({ unit: fc.constantFrom('|', 'a', 'b', ' '), minLength: 1, maxLength: 5 })
     const key = fc.tuple(part, part)
     const idOf = ([pk, sk]: readonly [string, string]) => {
@@ -229,7 +235,7 @@ describe('readRow', () => {
     )
   })
 
-  it('recognizes dead, relayed and workers’ rows, also if something else in them is wrong', () => {
+  it('recognizes dead, relayed and worker rows even if their other attributes are malformed', () => {
     const wrong = { body: undefined, v: { S: 'x' }, region: { N: '1' } }
     const others = unorderedRow('odd', { shard: 'w#shop#1', extra: wrong })
     const kinds = [deadRow(odd(wrong)), relayedRow(odd(wrong)), others].map((image) => readRow(image, regions).kind)

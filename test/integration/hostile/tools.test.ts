@@ -18,7 +18,10 @@ const rejecting = Object.fromEntries(
   Object.keys(throwing).map((name) => [name, () => Promise.reject(new Error(SECRET))]),
 ) as unknown as Logger & Telemetry
 
-/** A consumer of which each handler fails at first, and the one for poison always. */
+/**
+ * Creates a consumer whose `order.placed` handler fails each event's first attempt, and whose `poison` handler always
+ * fails.
+ */
 function start(consumer: Partial<ConsumerOptions> = {}) {
   const handled: number[] = []
   const rerun = on('order.placed', 'rerun', ({ sequence = 0 }, { logger, attempt }) => {
@@ -27,7 +30,7 @@ function start(consumer: Partial<ConsumerOptions> = {}) {
     handled.push(sequence)
   })
   const kit = createConsumerKit({ handlers: [rerun, on('poison', 'die', fail, { maxAttempts: 1 })], consumer })
-  /** In the end each event was handled, and the poison is dead. */
+  /** Drains the queue, and asserts that the normal events were handled and the poison event was dead-lettered. */
   const expectTheEnd = async () => {
     await kit.drain()
     expect(handled.toSorted()).toEqual([1, 2, 3])
@@ -62,7 +65,7 @@ describe('a consumer', () => {
   })
 
   it.each(['claim', 'complete', 'fail', 'markDead'] as const)(
-    'loses nothing if `%s` of its ledger throws',
+    "loses no event if its ledger's `%s` method throws",
     async (method) => {
       const { kit, expectTheEnd } = start()
       const works = kit.ledger[method] as (...given: unknown[]) => unknown
@@ -86,7 +89,7 @@ describe('a consumer', () => {
     expect(textOf(kit.lines)).not.toContain(SECRET)
   })
 
-  it('changes the visibility of a large batch with a few requests at a time', async () => {
+  it('sends at most ten concurrent visibility requests for a batch of 1,000 messages', async () => {
     let running = 0
     let most = 0
     const setVisibility: ConsumerQueue['setVisibility'] = async (_, entries) => {
@@ -105,7 +108,7 @@ describe('a consumer', () => {
 })
 
 describe('the console logger', () => {
-  it('writes all fields that can be converted to JSON', () => {
+  it('logs valid JSON even if fields contain a BigInt, a cycle or a throwing getter', () => {
     const warn = vi.spyOn(console, 'warn').mockImplementation(() => {})
     const cycle: Record<string, unknown> = {}
     cycle['self'] = cycle

@@ -9,7 +9,10 @@ import { createClaimer } from '../../../src/worker/index.ts'
 import build from '../../../tsdown.config.ts'
 import { createApp, someFunction } from '../../support/cdk.ts'
 
-/** Every exported function is found here, also a new one. Unless a list says otherwise, its first argument is the options. */
+/**
+ * An exported function. This test discovers all exports automatically, and passes an unknown option as the first
+ * argument unless `ARGUMENTS` or `WITHOUT_OPTIONS` lists the function.
+ */
 
 type Call = (...args: unknown[]) => unknown
 
@@ -28,7 +31,7 @@ const odd = { misspelled: 1 }
 const id = { id: 'e-1' }
 const select = { all: true }
 
-/** These take data, or names that the user chooses. */
+/** Exports to skip, because they take data or user-chosen names rather than a fixed set of options. */
 const WITHOUT_OPTIONS = [
   'OutboxError',
   'checkDeployment',
@@ -41,7 +44,10 @@ const WITHOUT_OPTIONS = [
   'validateData',
 ]
 
-/** For each place that takes options: the arguments. */
+/**
+ * Argument lists by function name. Each list puts the unknown option in one of the places where the function accepts
+ * options.
+ */
 const ARGUMENTS: Record<string, unknown[][]> = {
   on: [
     ['t', 'a', run, odd],
@@ -158,7 +164,10 @@ const REFUSAL = {
   message: expect.stringMatching(/"misspelled" is not an option|has no options/),
 }
 
-/** A released version accepted unknown options here, so they only get a warning. A number is an index in `ARGUMENTS`. */
+/**
+ * Calls that only warn about unknown options, because an earlier release accepted them. A numeric suffix is an index
+ * into the function's entry in `ARGUMENTS`.
+ */
 const WARNS = [
   'createPublisher',
   'listDeadLetters',
@@ -193,7 +202,7 @@ const CALLS = [
 ]
 
 describe('an unknown option', () => {
-  it.each(CALLS.filter(({ name }) => !WARNS.includes(name)))('is refused by $name', async ({ call }) => {
+  it.each(CALLS.filter(({ name }) => !WARNS.includes(name)))('is rejected by $name', async ({ call }) => {
     await expect(call()).rejects.toMatchObject(REFUSAL)
   })
 
@@ -206,7 +215,7 @@ describe('an unknown option', () => {
   })
 })
 
-it('a publisher with further members works, and warns once without their values', async () => {
+it('`createPublisher` ignores unknown options, and warns once without logging their values', async () => {
   const warn = vi.spyOn(console, 'warn').mockReturnValue()
   onTestFinished(() => warn.mockRestore())
   const config = { name: 'hook', password: 'secret', clock: 'UTC' }

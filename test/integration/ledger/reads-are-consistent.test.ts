@@ -5,7 +5,7 @@ import { ANN, HOUR, openWiredShop, WHY } from '../../support/wired-shop.ts'
 
 const isRead = (request: Request): boolean => /Get|Query/.test(request.action) && !readsIndex(request)
 
-it('consumer and commands read rows, letters, holds and tombstones consistently', async () => {
+it('the consumer and operator commands use strongly consistent reads for event state in the ledger', async () => {
   const shop = openWiredShop({ handler: { onDeadLetter: 'hold', maxAttempts: 2 } })
   const ids = await shop.order([1, 2, 3, 4], 'g')
   await shop.run(HOUR)
@@ -23,10 +23,10 @@ it('consumer and commands read rows, letters, holds and tombstones consistently'
   expect(own.filter(({ text }) => !text.includes('"ConsistentRead":true'))).toEqual([])
 })
 
-/** DynamoDB answers with success, and leaves all keys unread. */
+/** Simulates a throttled BatchGetItem, which succeeds but returns every key in `UnprocessedKeys`. */
 const throttled: Trouble = async (_, { input }) => ({ Responses: {}, UnprocessedKeys: Object(input).RequestItems })
 
-it('a hold that DynamoDB leaves unread does not count as empty', async () => {
+it('a group stays held behind its dead letter when the read of its state returns UnprocessedKeys', async () => {
   const shop = openWiredShop({ handler: { onDeadLetter: 'hold' } })
   await shop.order([1], 'g')
   shop.fix()
@@ -37,7 +37,7 @@ it('a hold that DynamoDB leaves unread does not count as empty', async () => {
   expect([shop.done, await shop.listed()]).toEqual([[], ['1 dead', '2 parked']])
 })
 
-it('a tombstone that DynamoDB leaves unread does not count as missing', async () => {
+it('stores no data of an erased event when the read of its `forget` tombstone returns UnprocessedKeys', async () => {
   const shop = openWiredShop({ handler: { maxAttempts: 8 } })
   await shop.write({ key: 'k' })
   await shop.relayPending()
@@ -47,7 +47,7 @@ it('a tombstone that DynamoDB leaves unread does not count as missing', async ()
   expect([shop.runs, shop.inTables('secret')]).toEqual([['pay k'], []])
 })
 
-it('commands read every page of an event and of a group', async () => {
+it('`forget` follows Query pagination, and erases every item of a group', async () => {
   const shop = openWiredShop({ names: ['mail', 'pay'] })
   await shop.order([1, 2, 3], 'g')
   shop.operator.always(asks('Query'), (_, { input }) => shop.fake.execute('Query', { ...input, Limit: 1 }))

@@ -14,7 +14,7 @@ const LOGGED = {
   detail: 'AccessDenied: not authorized to perform: dynamodb:PartiQLInsert for …',
 }
 
-it('a consumer logs why DynamoDB has refused a statement of the ledger, without the names of the event', async () => {
+it("a consumer logs why DynamoDB rejected a ledger statement, with the event's key redacted", async () => {
   const shop = openWiredShop()
   shop.consumer.once(asks('BatchExecuteStatement'), refusal)
   await shop.order(['ann@example.com'])
@@ -22,7 +22,7 @@ it('a consumer logs why DynamoDB has refused a statement of the ledger, without 
   expect(JSON.stringify(shop.logs)).not.toContain('example')
 })
 
-it.for(['runWorker', 'createClaimer'])('%s logs it too', async (how) => {
+it.for(['runWorker', 'createClaimer'])('%s logs why DynamoDB rejected a ledger statement', async (how) => {
   const { shared, write, until, clock } = openWiredWorkers()
   const wire = createWire()
   wire.once(asks('BatchExecuteStatement'), refusal)
@@ -46,7 +46,7 @@ it.for(['runWorker', 'createClaimer'])('%s logs it too', async (how) => {
   expect(logs).toContainEqual(expect.objectContaining(LOGGED))
 })
 
-it('a value of the statement is also hidden if DynamoDB does not put it in quotes', async () => {
+it('redacts a statement parameter from the logged error even if DynamoDB does not quote it', async () => {
   const shop = openWiredShop()
   const refused = { Error: { Code: 'ValidationError', Message: 'Invalid value ann@example.com' } }
   shop.consumer.once(asks('BatchExecuteStatement'), async () => ({ Responses: [refused] }))

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import { commandLine, inSystem } from '../../../src/ops/command-line.ts'
 import { shellWord } from '../../../src/ops/words.ts'
 
-it('a printed name is text in a terminal, and the same name after a shell has read it', () => {
+it('shellWord quotes names so that they contain no control characters and round-trip through bash', () => {
   const names = [
     'order/17',
     '',
@@ -25,7 +25,7 @@ it('a printed name is text in a terminal, and the same name after a shell has re
 })
 
 it.each(['shop', '-shop', "-it's -- $(here)", '-a\n\\ -- b'])(
-  'the flags of a system are still flags beside %j',
+  'an appended --region is still parsed as a flag when the command has the argument %j',
   (name) => {
     const line = inSystem(commandLine('show', [name], { group: `a -- ${name}`, key: name }), ' --region r')
     const words = execFileSync('bash', ['-c', `printf '%s\\0' ${line}`], { encoding: 'utf8' }).split('\0')

@@ -13,7 +13,7 @@ const of = (handler: string) => ({ ...ANN, select: { handler } })
 const HOLD = { handler: { onDeadLetter: 'hold' } } as const
 const foreign = (source: string, id: string) => JSON.stringify({ specversion: '1.0', source, id, type: 'order.placed' })
 
-describe('the warning of a redrive', () => {
+describe('the out-of-order warning of redrive', () => {
   const warnings = async (shop: WiredShop, more = {}) => {
     const found: unknown[] = []
     await redrive(shop.system, { ...of('c/pay'), ...more, dryRun: true, onOutcome: (one) => found.push(one.overtaken) })
@@ -23,7 +23,7 @@ describe('the warning of a redrive', () => {
   it.each([
     ['counts', {}, 'yes'],
     ['in a held group ignores', HOLD, undefined],
-  ])('%s later events that wait in the queue', async (_, options, warning) => {
+  ])('%s later events of the group that have not been handled yet', async (_, options, warning) => {
     const shop = openWiredShop(options)
     await shop.order([1], 'g')
     await shop.write({ type: 'other', group: 'g' })
@@ -32,7 +32,7 @@ describe('the warning of a redrive', () => {
     expect(await warnings(shop)).toEqual([warning])
   })
 
-  it('counts what a holding handler has done under its new name', async () => {
+  it('is given if a renamed handler with onDeadLetter: hold has already handled a later event', async () => {
     const shop = openWiredShop(HOLD)
     await shop.order([1], 'g')
     shop.fix()
@@ -41,7 +41,7 @@ describe('the warning of a redrive', () => {
     expect(await warnings(shop, { as: 'c/charge' })).toEqual(['yes'])
   })
 
-  it('says that it cannot check a group that only SQS knows', async () => {
+  it('is "unknown" for a FIFO message that did not come from the outbox', async () => {
     const shop = openWiredShop()
     await shop.order([1])
     shop.send(foreign('/billing', '17'), 'g')
@@ -50,7 +50,7 @@ describe('the warning of a redrive', () => {
   })
 })
 
-it('replays a held group only after its redrive', async () => {
+it('rejects the replay of a group that is blocked by a dead letter until that dead letter is redriven', async () => {
   const shop = openWiredShop(HOLD)
   shop.failOnly('pay 2')
   await shop.order([1, 2], 'g')
@@ -66,7 +66,7 @@ it('replays a held group only after its redrive', async () => {
   expect(shop.done).toEqual(['pay 1', 'pay 2', 'pay 1', 'pay 2'])
 })
 
-it('ends with the newest event if a group becomes held during a replay', async () => {
+it("handles a group's newest event last if a dead letter blocks the group during a replay", async () => {
   const shop = openWiredShop(HOLD)
   shop.failOnly('pay 2')
   await shop.order([1], 'g')
@@ -81,7 +81,7 @@ it('ends with the newest event if a group becomes held during a replay', async (
   expect((await listDeadLetters(shop.system)).items).toEqual([])
 })
 
-it('discards by id the dead letter of one handler, and not the parked event of another', async () => {
+it("discard by id removes one handler's dead letter, and keeps the same event parked for another handler", async () => {
   const shop = openWiredShop({ ...HOLD, names: ['pay', 'mail'] })
   shop.failOnly('pay 1', 'mail 2')
   const [, id] = await shop.order([1, 2], 'g')
@@ -92,7 +92,7 @@ it('discards by id the dead letter of one handler, and not the parked event of a
   expect(shop.done).toEqual(['mail 1', 'pay 1', 'pay 2'])
 })
 
-describe('the dead row of a worker', () => {
+describe('an outbox row that a worker has dead-lettered', () => {
   const openWithDeadRow = async (...names: string[]) => {
     const shop = openWiredShop()
     const table = { client: shop.direct.dynamo, tableName: shop.system.outboxTable, clock: shop.clock }
@@ -115,7 +115,7 @@ describe('the dead row of a worker', () => {
     return shop
   }
 
-  it('is selected by each handler that gave it up, and not discarded for only one', async () => {
+  it('matches a filter for any handler that failed, but cannot be discarded for just one of them', async () => {
     const { system } = await openWithDeadRow('pay', 'mail')
     for (const [handler, length] of Object.entries({ w: 1, 'w/pay': 1, 'w/mail': 1, 'w/ship': 0, c: 0 }))
       for (const page of [{}, { limit: 5 }])
@@ -124,7 +124,7 @@ describe('the dead row of a worker', () => {
     expect(await redrive(system, of('w/pay'))).toMatchObject({ done: 1 })
   })
 
-  it('is discarded by its only handler', async () => {
+  it('can be discarded with a handler filter if only that handler failed', async () => {
     expect(await discard((await openWithDeadRow('pay')).system, of('w/pay'))).toMatchObject({ done: 1 })
   })
 
@@ -133,7 +133,7 @@ describe('the dead row of a worker', () => {
   it.each([
     ['before', refused('Error')],
     ['after', unanswered],
-  ])('leaves no handler dead if discard fails %s any one request', async (_, trouble) => {
+  ])('is discarded for all handlers by a rerun if discard fails %s any single request', async (_, trouble) => {
     await atEachRequest(
       () => openWithDeadRow('pay', 'mail'),
       ({ operator }) => operator,
@@ -175,7 +175,7 @@ describe('the dead row of a worker', () => {
         operator.once(asks('TransactWriteItems'), precededBy(change))
       },
     ],
-  ])('never ends before its handlers, even if %s', async (_, handlers, prepare) => {
+  ])("is never discarded without its handlers' ledger rows, even if %s", async (_, handlers, prepare) => {
     const shop = await openWithDeadRow('pay', 'mail')
     prepare(shop)
     shop.operator.always(({ action, text }) => /Update|Write/.test(action) && text.includes('K#shop/1'), unanswered)
@@ -187,7 +187,7 @@ describe('the dead row of a worker', () => {
     expect((await listDeadLetters(shop.system)).items).toEqual([])
   })
 
-  it('keeps its handlers dead if a redrive is faster than the discard', async () => {
+  it('is not discarded in the ledger if a concurrent redrive wins the race', async () => {
     const shop = await openWithDeadRow('pay')
     const { operator, system } = shop
     operator.once(
@@ -198,7 +198,7 @@ describe('the dead row of a worker', () => {
     expect(statesIn(shop)).toEqual(['dead'])
   })
 
-  it('asks for its ledger', async () => {
+  it("makes redrive and forget warn if the worker's ledger table is not configured", async () => {
     const system = { ...(await openWithDeadRow('pay', 'mail')).system, consumers: [] }
     expect(String((await redrive(system, of('w/pay'))).unchecked)).toContain('which handlers gave up')
     expect(String((await forget(system, { source: 'shop', key: '1' }, ANN)).unchecked)).toContain(
@@ -208,7 +208,7 @@ describe('the dead row of a worker', () => {
 })
 
 describe('forget', () => {
-  it('ends an event that has waited in the queue, and was never received', async () => {
+  it('with `undelivered`, prevents a queued event that was never received from running', async () => {
     const shop = openWiredShop()
     shop.fix()
     await shop.write({ key: '1', data: 'secret' })
@@ -220,7 +220,7 @@ describe('forget', () => {
     expect(shop.search('secret')).toEqual([])
   })
 
-  it('costs a batch that has waited one read request, beside that for pauses', async () => {
+  it('adds one tombstone read per delayed batch in the consumer, in addition to the read for pauses', async () => {
     const shop = openWiredShop()
     shop.fix()
     for (const id of ['1', '2', '3']) shop.send(foreign('/a', id))
@@ -229,7 +229,7 @@ describe('forget', () => {
     expect(shop.consumer.requests.filter(asks('BatchGetItem'))).toHaveLength(2)
   })
 
-  it('does not end an event of another source with the same id', async () => {
+  it('does not stop an event from another source that has the same id', async () => {
     const shop = openWiredShop({ handler: { maxAttempts: 2 } })
     const id = shop.clock.id()
     for (const source of ['/a', '/b']) {
@@ -251,7 +251,7 @@ describe('forget', () => {
     expect(shop.search('secret')).toEqual([])
   }
 
-  it('reports a message that still waits for one handler after its pause', async () => {
+  it('reports a message as still queued if a just-resumed handler has yet to receive it', async () => {
     const shop = openWiredShop({ names: ['pay', 'mail'] })
     shop.fix()
     await pause(shop.system, { ...ANN, name: 'c/mail' })
@@ -260,7 +260,7 @@ describe('forget', () => {
     await staysInQueueUntilHandled(shop, id)
   })
 
-  it('reports a message on its way to a renamed handler', async () => {
+  it('reports a message as still queued after a redrive to a renamed handler', async () => {
     const shop = openWiredShop()
     const [id] = await shop.order([1])
     shop.skip(20 * DAY)
@@ -272,7 +272,7 @@ describe('forget', () => {
     expect(shop.search('secret')).toEqual([])
   })
 
-  it('deletes all of a redriven message by its new id, and says so for the old one', async () => {
+  it('erases a message that got a new id in a redrive, and warns if given the old id', async () => {
     const shop = openWiredShop({ decode: (body) => JSON.parse(body) })
     const idOfDead = async () => {
       await shop.run()

@@ -31,8 +31,8 @@ async function outcomesOf(shop: WiredShop, options: Parameters<typeof redrive>[1
   return outcomes
 }
 
-describe('an event with a cursor goes on from it', () => {
-  test('after a redrive on day 40, as the dry run has said', async () => {
+describe('a paginated handler', () => {
+  test('resumes from its cursor after a redrive 40 days later, as the dry run predicts', async () => {
     const { shop, written } = await openDeadCampaign()
     shop.skip(40 * DAY)
     const select = { all: true } as const
@@ -42,19 +42,22 @@ describe('an event with a cursor goes on from it', () => {
     expect(written).toEqual(ALL)
   })
 
-  test.each(['dead', 'discarded'])('after the replay of a %s event, as the dry run has said', async (state) => {
-    const { shop, written, id } = await openDeadCampaign()
-    if (state === 'discarded') await discard(shop.system, { ...WHY, select: { ids: [id] } })
-    shop.skip(MINUTE)
-    const options = { ...REPLAY, withDiscarded: true }
-    const dry = await replay(shop.system, { ...options, dryRun: true })
-    expect([dry.replayed, dry.resumed, dry.repeated]).toEqual([1, 1, undefined])
-    await replay(shop.system, options)
-    await shop.run(MINUTE)
-    expect(written).toEqual(ALL)
-  })
+  test.each(['dead', 'discarded'])(
+    'resumes from its cursor when a %s event is replayed, as the dry run predicts',
+    async (state) => {
+      const { shop, written, id } = await openDeadCampaign()
+      if (state === 'discarded') await discard(shop.system, { ...WHY, select: { ids: [id] } })
+      shop.skip(MINUTE)
+      const options = { ...REPLAY, withDiscarded: true }
+      const dry = await replay(shop.system, { ...options, dryRun: true })
+      expect([dry.replayed, dry.resumed, dry.repeated]).toEqual([1, 1, undefined])
+      await replay(shop.system, options)
+      await shop.run(MINUTE)
+      expect(written).toEqual(ALL)
+    },
+  )
 
-  test('but the replay of a handled event starts anew, and says so', async () => {
+  test('restarts from the first page when a handled event is replayed, and replay counts it as repeated', async () => {
     const { shop, written } = openCampaign()
     await shop.order(['a'], 'g')
     shop.skip(MINUTE)
@@ -64,7 +67,7 @@ describe('an event with a cursor goes on from it', () => {
     expect(written).toEqual([...ALL, ...ALL])
   })
 
-  test('after the repair of a purged queue', async () => {
+  test('resumes from its cursor after `verify --repair` resends a purged message', async () => {
     const campaign = openCampaign({ handler: { maxAttempts: 5 } })
     const { shop, written } = campaign
     campaign.failAt = 3
@@ -78,7 +81,7 @@ describe('an event with a cursor goes on from it', () => {
   })
 })
 
-describe('redrive under a new name', () => {
+describe('redrive to a renamed paginated handler', () => {
   const openRenamed = async (options = {}) => {
     const campaign = await openDeadCampaign(options)
     campaign.shop.deploy({ names: ['send'] })
@@ -89,7 +92,7 @@ describe('redrive under a new name', () => {
     ['a stored letter', {}],
     ['a held group', { handler: { onDeadLetter: 'hold' } }],
     ['only a copy', { withoutLetters: true }],
-  ])('moves the cursor before the consumer can get the message: %s', async (_, options) => {
+  ])('copies the cursor to the new name before sending the message (%s)', async (_, options) => {
     const { shop, written, id } = await openRenamed(options)
     shop.operator.once(asks('SendMessage'), followedBy(shop.run))
     expect(await redrive(shop.system, AS)).toMatchObject({ done: 1 })
@@ -123,7 +126,7 @@ describe('redrive under a new name', () => {
     )
   })
 
-  test('does not set back a cursor that has gone on under the new name', async () => {
+  test('does not rewind a cursor that has already advanced under the new name', async () => {
     const campaign = await openRenamed()
     const { shop, written } = campaign
     shop.operator.once(asks('SendMessage'), unanswered)
@@ -136,7 +139,7 @@ describe('redrive under a new name', () => {
     expect(written).toEqual(RENAMED)
   })
 
-  test('moves the cursor again if the old name has gone on since a refused message', async () => {
+  test('copies the latest cursor if the old handler has made progress since a failed redrive', async () => {
     const campaign = await openDeadCampaign()
     const { shop, written } = campaign
     shop.operator.once(asks('SendMessage'), entriesRefused)
@@ -152,7 +155,7 @@ describe('redrive under a new name', () => {
     expect(written).toEqual([...pagesOf('fan', 1, 2, 3, 4), 'send 5'])
   })
 
-  test('leaves no cursor of an event that is forgotten meanwhile', async () => {
+  test('does not store the cursor if the event is concurrently erased with forget', async () => {
     const { shop, id } = await openRenamed()
     const forgets = () => forget(shop.direct, { id }, ANN)
     shop.operator.once(asks('TransactWriteItems', 'recipient-2@'), precededBy(forgets))
@@ -160,7 +163,7 @@ describe('redrive under a new name', () => {
     expect(shop.inTables('recipient-')).toEqual([])
   })
 
-  test('keeps an event that still writes pages under its old name', async () => {
+  test('skips an event that is still being processed under the old handler name', async () => {
     const campaign = await openDeadCampaign()
     const { shop, written } = campaign
     await redrive(shop.system, { ...ANN, select: AS.select })
@@ -174,31 +177,34 @@ describe('redrive under a new name', () => {
   })
 })
 
-describe('a message without an id of its own', () => {
+describe('a message whose event id is its SQS message id', () => {
   test.each([
     ['a stored letter', false],
     ['only a copy', true],
-  ])('is not redriven once it has a cursor, and the dry run says so too: %s', async (_, withoutLetters) => {
-    const decode = (_: unknown, { messageId }: { messageId: string }) => ({
-      id: messageId,
-      source: 'old',
-      type: 'order.placed',
-      data: {},
-    })
-    const campaign = openCampaign({ decode: decode as never, withoutLetters, perPage: 0 })
-    const { shop, written } = campaign
-    campaign.failAt = 3
-    shop.send('a plain message')
-    await shop.run()
-    campaign.failAt = undefined
-    for (const dryRun of [true, false])
-      expect(await outcomesOf(shop, { ...ANN, select: { all: true }, dryRun })).toMatchObject([
-        { outcome: 'kept', note: expect.stringMatching(/no id of its own.*`show` and --data.*discard/) },
-      ])
-    await shop.run(HOUR)
-    expect(written).toEqual(pagesOf('fan', 1, 2))
-    expect(await shop.listed()).toHaveLength(1)
-  })
+  ])(
+    'is skipped by redrive and its dry run once a paginated handler has saved a cursor (%s)',
+    async (_, withoutLetters) => {
+      const decode = (_: unknown, { messageId }: { messageId: string }) => ({
+        id: messageId,
+        source: 'old',
+        type: 'order.placed',
+        data: {},
+      })
+      const campaign = openCampaign({ decode: decode as never, withoutLetters, perPage: 0 })
+      const { shop, written } = campaign
+      campaign.failAt = 3
+      shop.send('a plain message')
+      await shop.run()
+      campaign.failAt = undefined
+      for (const dryRun of [true, false])
+        expect(await outcomesOf(shop, { ...ANN, select: { all: true }, dryRun })).toMatchObject([
+          { outcome: 'kept', note: expect.stringMatching(/no id of its own.*`show` and --data.*discard/) },
+        ])
+      await shop.run(HOUR)
+      expect(written).toEqual(pagesOf('fan', 1, 2))
+      expect(await shop.listed()).toHaveLength(1)
+    },
+  )
 })
 
 describe.each([
@@ -208,8 +214,11 @@ describe.each([
     (shop: WiredShop, id: string) => discard(shop.system, { ...WHY, select: { ids: [id] }, retrying: true }),
   ],
   ['forget', 'forgotten', (shop: WiredShop, id: string) => forget(shop.system, { id }, { ...ANN, undelivered: true })],
-])('%s of an event that pages', (name, closed, close) => {
-  /** The handler writes one more page before each write of the operator to its row. */
+])('%s racing with a paginated handler', (name, closed, close) => {
+  /**
+   * Runs the command while the handler is working, and lets the handler commit one more page before each of the
+   * command's writes to the ledger row.
+   */
   async function race(options: Parameters<typeof openCampaign>[0], failAt?: number) {
     const campaign = openCampaign({ perPage: 0, ...options })
     const { shop } = campaign
@@ -239,7 +248,7 @@ describe.each([
     return { ...campaign, row }
   }
 
-  test('closes the row although each write finds a later page', async () => {
+  test("stops the handler even if it commits another page before each of the command's writes", async () => {
     const { shop, written, row } = await race({ pages: 50 })
     expect(written).toEqual(pagesOf('fan', 1, 2, 3))
     expect(row).toMatchObject({ closed, pages: 3 })
@@ -247,13 +256,13 @@ describe.each([
     expect(shop.inTables('recipient-')).toEqual(name === 'forget' ? [] : [shop.ledgerTable])
   })
 
-  test('leaves it handled if the last page comes first', async () => {
+  test('leaves the event as handled if the handler commits its last page first', async () => {
     const { written, row } = await race({ pages: 3 })
     expect(written).toHaveLength(3)
     expect([row?.status, row?.closed]).toEqual(['done', undefined])
   })
 
-  test('deletes the letter if it becomes a dead letter first', async () => {
+  test('deletes the stored message if the event becomes a dead letter first', async () => {
     const { shop, row } = await race({ pages: 50 }, 3)
     expect(row).toMatchObject({ closed })
     expect(row?.letter).toBeUndefined()
@@ -261,33 +270,36 @@ describe.each([
   })
 })
 
-describe('the cursor', () => {
-  test.each([1, 5])('is in no result without the data, with %i attempts', async (maxAttempts) => {
-    const { shop, id } = await openDeadCampaign({ handler: { maxAttempts } })
-    const system = checkSystem('test', shop.system)
-    const effect = { source: 'mail', key: 'a/1/0' }
-    const results = [
-      await showEvent(system, { id }),
-      await showEvent(system, effect, { data: true }),
-      await showGroup(system, { source: 'shop', group: 'g' }),
-      await listRetries(system),
-      await listDeadLetters(system),
-      await outcomesOf(shop, { ...ANN, select: { all: true }, dryRun: true }),
-      await forget(system, { id }, { ...ANN, dryRun: true, related: true }),
-      await verify(system, { onEstimate: () => true, afterSeconds: 0 }),
-      await readHealth(system, undefined),
-      await readEventDetails(system, { id }, undefined),
-      shop.logs,
-    ]
-    expect(JSON.stringify(results)).not.toContain('recipient-')
-    const cursor = '{"after":"recipient-2@"}'
-    expect((await showEvent(system, { id }, { data: true }))?.handlers).toMatchObject([{ cursor, pages: 2 }])
-    expect((await readEventDetails(system, { id, data: 'yes' }, undefined))?.timeline[0]?.handlers).toMatchObject([
-      { cursor },
-    ])
-  })
+describe('the cursor of a paginated handler', () => {
+  test.each([1, 5])(
+    "appears in no log or result unless the event's data is requested (maxAttempts: %i)",
+    async (maxAttempts) => {
+      const { shop, id } = await openDeadCampaign({ handler: { maxAttempts } })
+      const system = checkSystem('test', shop.system)
+      const effect = { source: 'mail', key: 'a/1/0' }
+      const results = [
+        await showEvent(system, { id }),
+        await showEvent(system, effect, { data: true }),
+        await showGroup(system, { source: 'shop', group: 'g' }),
+        await listRetries(system),
+        await listDeadLetters(system),
+        await outcomesOf(shop, { ...ANN, select: { all: true }, dryRun: true }),
+        await forget(system, { id }, { ...ANN, dryRun: true, related: true }),
+        await verify(system, { onEstimate: () => true, afterSeconds: 0 }),
+        await readHealth(system, undefined),
+        await readEventDetails(system, { id }, undefined),
+        shop.logs,
+      ]
+      expect(JSON.stringify(results)).not.toContain('recipient-')
+      const cursor = '{"after":"recipient-2@"}'
+      expect((await showEvent(system, { id }, { data: true }))?.handlers).toMatchObject([{ cursor, pages: 2 }])
+      expect((await readEventDetails(system, { id, data: 'yes' }, undefined))?.timeline[0]?.handlers).toMatchObject([
+        { cursor },
+      ])
+    },
+  )
 
-  test.each(['dead', 'discarded'])('of a %s event is deleted by forget', async (state) => {
+  test.each(['dead', 'discarded'])('is erased by forget if the event is %s', async (state) => {
     const { shop, id } = await openDeadCampaign()
     if (state === 'discarded') await discard(shop.system, { ...WHY, select: { ids: [id] } })
     expect(shop.inTables('recipient-2@')).toEqual([shop.ledgerTable])
@@ -296,10 +308,10 @@ describe('the cursor', () => {
   })
 })
 
-describe('the events of all pages', () => {
+describe('follow-up events written by a paginated handler', () => {
   const readsPages = asks('Query', '"pages ')
 
-  test('are forgotten with --related', async () => {
+  test('are all erased by forget --related', async () => {
     const { shop } = openCampaign({ pages: 30 })
     const [id] = await shop.order(['a'])
     const report = await forget(shop.system, { id }, { ...ANN, related: true })
@@ -307,7 +319,7 @@ describe('the events of all pages', () => {
     expect(shop.search('address-')).toEqual([])
   })
 
-  test('are reported if they are in another outbox', async () => {
+  test('are reported as remaining by forget if they are in another outbox table', async () => {
     const { shop } = openCampaign()
     const [id] = await shop.order(['a'])
     shop.fake.createTable(createTableInput('other-outbox', OUTBOX_TABLE))
@@ -316,7 +328,7 @@ describe('the events of all pages', () => {
     expect(remains.filter(({ text }) => text.includes('not in this outbox'))).toHaveLength(10)
   })
 
-  test('are reported if one is scheduled, and its page is no longer known', async () => {
+  test('cause a warning in forget if one is still scheduled but the ledger no longer lists it', async () => {
     const { shop, id } = await openDeadCampaign({ perPage: 0 })
     const headers = { causationid: id, causationdepth: '1' }
     const timer = await shop.write({ key: 'late', headers, deliverAt: new Date(shop.clock.now() + 90 * DAY) } as never)
@@ -325,7 +337,7 @@ describe('the events of all pages', () => {
     expect(unchecked?.join()).toContain(timer)
   })
 
-  test('are in the chain, and an effect of a late page finds its cause and itself', async () => {
+  test('are listed by show, which also links an event from a late page to its parent', async () => {
     const { shop } = openCampaign({ pages: 60 })
     const [id] = await shop.order(['a'])
     const { chain } = (await showEvent(shop.system, { id }, { pageSize: 1000 })) ?? {}
@@ -335,7 +347,7 @@ describe('the events of all pages', () => {
     expect(late?.chain?.events).toMatchObject([{ id }, { key: 'a/55/1', writtenBy: 'c/fan' }, { key: 'a/1/0' }, {}])
   })
 
-  test('are read only as far as they are needed', async () => {
+  test('are queried from the ledger only as far as the command needs them', async () => {
     const { shop } = openCampaign({ pages: 60 })
     const [id] = await shop.order(['a'])
     await showGroup(shop.system, { source: 'shop', group: 'g' })

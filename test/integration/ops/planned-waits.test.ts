@@ -19,7 +19,10 @@ import { openWiredWorkers } from '../../support/wired-workers.ts'
 const LIMIT = { name: 'provider', runs: 1, perSeconds: 60 }
 const textOf = (block: Block) => render(block, { width: 400, systemFlags: '' })
 
-/** No sweeper runs here, so the outbox table is left out. */
+/**
+ * Returns the system with a fixed age for its oldest queued message. It omits the outbox table, because `status` would
+ * warn that no sweeper has run.
+ */
 const watched = (shop: WiredShop, ageMs = 0) =>
   checkSystem('test', { ...shop.system, outboxTable: undefined, readOldestMessage: async () => ageMs } as never)
 
@@ -30,7 +33,7 @@ async function openBacklog(events: number, options: Parameters<typeof openWiredS
 }
 
 describe('a backlog under a rate limit', () => {
-  test('is a note with its limit and its expected end, and no concern', async () => {
+  test('appears in status as a note with the limit and estimated end time, not as a problem', async () => {
     const { shop } = await openBacklog(30)
     await shop.run(10 * MINUTE)
     const system = watched(shop, 10 * MINUTE)
@@ -53,7 +56,7 @@ describe('a backlog under a rate limit', () => {
     expect((await readStatus(system)).notes).toEqual([])
   })
 
-  test('counts the events behind the first of their group for its end', async () => {
+  test('has an estimated end time that includes events queued behind the first event of their group', async () => {
     const { shop } = await openBacklog(30, {}, 'g')
     const { notes, concerns } = await readStatus(watched(shop))
     expect(concerns).toEqual([])
@@ -62,7 +65,7 @@ describe('a backlog under a rate limit', () => {
     )
   })
 
-  test('is a concern once a turn is overdue, unless the handler is paused', async () => {
+  test('is reported as a problem once an event misses its scheduled time, unless the handler is paused', async () => {
     const { shop } = await openBacklog(10)
     shop.queue.purge()
     shop.skip(4 * MINUTE)
@@ -75,7 +78,7 @@ describe('a backlog under a rate limit', () => {
     expect(notes.join()).not.toContain('last turn')
   })
 
-  test('is a concern if the queue does not keep its messages for so long', async () => {
+  test("is reported as a problem if it could outlast the queue's retention period", async () => {
     const rateLimit = { runs: 1, perSeconds: 86_400 }
     const long = await openBacklog(20, { handler: { rateLimit } })
     expect((await readStatus(watched(long.shop))).concerns).toMatchObject([
@@ -85,7 +88,7 @@ describe('a backlog under a rate limit', () => {
     expect((await readStatus(watched(shop, 13 * DAY))).concerns).toMatchObject([{ kind: 'queue', consumer: 'c' }])
   })
 
-  test('does not make one failure overdue, and does not hide a third one', async () => {
+  test('does not make status flag an event after one failed attempt, but status still flags it after three', async () => {
     const { shop } = await openBacklog(5, {
       handler: { rateLimit: LIMIT, maxAttempts: 10, backoff: { firstSeconds: 20 } },
     })
@@ -99,7 +102,7 @@ describe('a backlog under a rate limit', () => {
     }
   })
 
-  test('is not confused with a handler that says the same with retryLater', async () => {
+  test('is not reported for a retryLater call whose reason imitates the rate-limit message', async () => {
     const shop = openWiredShop()
     shop.handle = () => {
       throw retryLater({ seconds: 600, reason: 'waits for its turn under the rate limit provider: 1 runs in 60 s' })
@@ -110,10 +113,10 @@ describe('a backlog under a rate limit', () => {
     expect([planned, concerns.map(({ kind }) => kind)]).toEqual([undefined, ['retrying']])
   })
 
-  test('is read only up to 1,000 events in a shard, and does not hide another handler', async () => {
+  test("is read only up to 1,000 events per GSI shard, and status still finds another handler's retries", async () => {
     const { shop } = await openBacklog(2)
     const row = shop.rows.items().find((item) => item['turn'] !== undefined && item['openShard'] !== undefined)
-    // All in one shard: the other seven would each cost the same.
+    // Put all rows into one GSI shard. Filling the other seven would only repeat the same queries.
     for (const n of upTo(1700)) {
       const place = indexSortKey({ id: `e${n}`, name: 'c/pay' }).replace(/ ../, ' 00')
       const { openShard, openKey } = openKeys('retrying', place)
@@ -131,7 +134,7 @@ describe('a backlog under a rate limit', () => {
     expect(shop.operator.requests.filter(asks('BatchGetItem', '"c/pay"'))).toHaveLength(1)
   })
 
-  test('says in show, in a group, in the list and in the console when an event has its turn', async () => {
+  test("has each event's scheduled time displayed by show, show --group, list and the console", async () => {
     const { shop, ids } = await openBacklog(3, {}, 'g')
     const [, id, behind] = ids
     const turn = { ...LIMIT, at: expect.closeTo(shop.clock.now() + 63_000, -4) }
@@ -158,7 +161,7 @@ describe('a backlog under a rate limit', () => {
     expect(handled && textOf(describeEvent(handled))).not.toContain('turn')
   })
 
-  test('shows a suspect as waiting, also after its lease', async () => {
+  test('lists a crashed event as waiting for the rate limit, even after its lease has expired', async () => {
     const shop = openWiredShop({ handler: { rateLimit: { runs: 1, perSeconds: 86_400 }, maxAttempts: 5 } })
     shop.handle = () => shop.crash()
     const [id] = await shop.order([1])
@@ -171,7 +174,7 @@ describe('a backlog under a rate limit', () => {
     expect(await readStatus(watched(shop))).toMatchObject({ concerns: [], planned: [{ count: 1 }] })
   })
 
-  test.each([undefined, 'g'])('of a worker is no concern either, in group %s', async (group) => {
+  test.each([undefined, 'g'])('is not reported as a problem for a worker (group: %s)', async (group) => {
     const kit = openWiredWorkers()
     await kit.write(...upTo(20).map((data) => ({ data, group })))
     const worker = kit.start([kit.handler('pay', undefined, { rateLimit: LIMIT })])
@@ -183,8 +186,8 @@ describe('a backlog under a rate limit', () => {
   })
 })
 
-describe('an event that writes pages', () => {
-  test('is not called retrying, between two pages or in one, and its pages are counted', async () => {
+describe('the status of an event in a paginated handler', () => {
+  test('shows the page count instead of "retrying", both during and between pages', async () => {
     const campaign = openCampaign({ pages: 4, perPage: 0 })
     const { shop } = campaign
     const id = await shop.write({ key: 'a', group: 'g' })
@@ -210,7 +213,7 @@ describe('an event that writes pages', () => {
     expect(view && textOf(describeEvent(view))).toMatch(/handled since.*\n.*\n +pages +4 written\n$/)
   })
 
-  test('is a concern if its pages have stalled', async () => {
+  test('reports a problem if the handler has stopped making progress', async () => {
     const campaign = openCampaign({ perPage: 0 })
     const { shop } = campaign
     campaign.before = (page) => page === 2 && shop.consumer.once(asks('BatchExecute'), shop.crash)
@@ -221,7 +224,7 @@ describe('an event that writes pages', () => {
     ])
   })
 
-  test('is retrying if a page fails, and overdue only from that failure on', async () => {
+  test('is "retrying" if a page fails, with the time until it is overdue measured from that failure', async () => {
     const campaign = openCampaign({ pages: 9, perPage: 0, handler: { maxAttempts: 9 } })
     const { shop } = campaign
     campaign.before = (page) => (page < 8 ? shop.skip(20_000) : fail({ event: { data: 1 } } as never))

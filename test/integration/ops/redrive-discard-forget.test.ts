@@ -25,7 +25,10 @@ const inGroup = (sequence: number) => ({ source: 'shop', group: 'g', sequence })
 const idOf = (n: number, group?: string) => eventId(rowNames(group === undefined ? { n } : { group, n }))
 const NOTHING = { done: 0, kept: 0, planned: 0, left: 0, hidden: 0 }
 
-/** A full mailbox twice, no stock once, and a row that its destination refused. */
+/**
+ * Creates four dead letters: two "mailbox is full" errors, one "no stock" error, and an outbox row that its destination
+ * rejected.
+ */
 async function dieOfThreeCauses() {
   await world.die({ n: 1 }, 'shop/mail', 'Error: mailbox 7 is full')
   await world.die({ n: 2 }, 'shop/mail', 'Error: mailbox 8 is full')
@@ -34,20 +37,24 @@ async function dieOfThreeCauses() {
 }
 
 describe('redrive', () => {
-  it('moves one cause, leaves the others, and records who did it and why', proves('operate-dead-letters'), async () => {
-    await dieOfThreeCauses()
-    const select = { handler: 'shop/mail', failure: 'is full' }
-    const done: string[] = []
-    const onOutcome = ({ id, outcome }: { id: string; outcome: string }) => done.push(`${id} ${outcome}`)
-    const summary = await redrive(world.system, { select, by: 'ann', reason: 'quota raised', onOutcome })
-    expect(summary).toEqual({ ...NOTHING, done: 2, left: 2, counts: { 'shop/mail': { dead: 2 } } })
-    expect(done.toSorted()).toEqual([`${idOf(1)} done`, `${idOf(2)} done`].toSorted())
-    expect(world.depths()).toMatchObject({ queue: { visible: 2 }, deadLetters: { visible: 1, invisible: 0 } })
-    const act = { action: 'redrive', by: 'ann', reason: 'quota raised', at: expect.any(Number) }
-    expect(await world.entry({ n: 1 }, 'shop/mail')).toMatchObject({ status: 'dead', history: [act] })
-    expect(await world.entry({ n: 3 }, 'shop/stock')).not.toHaveProperty('history')
-    expect(await world.row(event4)).not.toHaveProperty('redrives')
-  })
+  it(
+    'moves only the dead letters that match the handler and error, and records the operator and reason',
+    proves('operate-dead-letters'),
+    async () => {
+      await dieOfThreeCauses()
+      const select = { handler: 'shop/mail', failure: 'is full' }
+      const done: string[] = []
+      const onOutcome = ({ id, outcome }: { id: string; outcome: string }) => done.push(`${id} ${outcome}`)
+      const summary = await redrive(world.system, { select, by: 'ann', reason: 'quota raised', onOutcome })
+      expect(summary).toEqual({ ...NOTHING, done: 2, left: 2, counts: { 'shop/mail': { dead: 2 } } })
+      expect(done.toSorted()).toEqual([`${idOf(1)} done`, `${idOf(2)} done`].toSorted())
+      expect(world.depths()).toMatchObject({ queue: { visible: 2 }, deadLetters: { visible: 1, invisible: 0 } })
+      const act = { action: 'redrive', by: 'ann', reason: 'quota raised', at: expect.any(Number) }
+      expect(await world.entry({ n: 1 }, 'shop/mail')).toMatchObject({ status: 'dead', history: [act] })
+      expect(await world.entry({ n: 3 }, 'shop/stock')).not.toHaveProperty('history')
+      expect(await world.row(event4)).not.toHaveProperty('redrives')
+    },
+  )
 
   it('makes dead rows pending again, in the order of their group', async () => {
     await world.putRow(deadAs(orderedRow('g', 2, { redrives: 1, accepted: ['one'] }), 'no'))
@@ -89,7 +96,7 @@ describe('redrive', () => {
     for (const key of keys) expect(await world.row({ source: 'shop', key })).toMatchObject({ redrives: 1 })
   })
 
-  it('keeps only the last five acts, so that the cost of a delivery does not grow with each redrive', async () => {
+  it('keeps only the last five operator actions in a ledger row, so that the row does not grow with each redrive', async () => {
     await world.die({ n: 1 }, 'shop/mail', 'no')
     const { dynamo: client, ledgerTable: tableName, clock } = world.aws
     const act = (at: number) => ({ at, action: 'redrive', by: 'ann' }) as const
@@ -105,7 +112,7 @@ describe('redrive', () => {
     expect(await world.entry({ n: 2 }, 'shop/mail')).toBeUndefined()
   })
 
-  it('refuses wrong options before it does anything', async () => {
+  it('rejects invalid options before changing anything', async () => {
     await dieOfThreeCauses()
     const selections = [{}, { ids: [] }, { handler: '' }, { all: false }].map((select) => ({ select, by: 'ann' }))
     const others = [{ by: '' }, { by: 'ann\n' }, { by: 'ann', reason: '' }, { by: 'ann', force: true }]
@@ -116,20 +123,24 @@ describe('redrive', () => {
 })
 
 describe('discard', () => {
-  it('lets a row expire without sending it, and records why', proves('operate-dead-letters'), async () => {
-    await dieOfThreeCauses()
-    const sqs = addFaults(world.system.sqs)
-    const options = { select: { handler: 'relay' }, by: 'ann', reason: 'test order' }
-    expect(await discard(world.system, options)).toEqual({ ...NOTHING, counts: { relay: { dead: 1 } }, done: 1 })
-    expect(sqs.calls, 'messages were not selected').toEqual([])
-    const row = await world.row(event4)
-    const history = [{ action: 'discard', by: 'ann', reason: 'test order' }]
-    expect(row).toMatchObject({ failure: 'InvalidMessageContents', expires: expect.any(Number), history })
-    expect(row).not.toHaveProperty('shard')
-    expect(row).not.toHaveProperty('due')
-  })
+  it(
+    'sets a TTL on a dead outbox row without sending it, and records the reason',
+    proves('operate-dead-letters'),
+    async () => {
+      await dieOfThreeCauses()
+      const sqs = addFaults(world.system.sqs)
+      const options = { select: { handler: 'relay' }, by: 'ann', reason: 'test order' }
+      expect(await discard(world.system, options)).toEqual({ ...NOTHING, counts: { relay: { dead: 1 } }, done: 1 })
+      expect(sqs.calls, 'messages were not selected').toEqual([])
+      const row = await world.row(event4)
+      const history = [{ action: 'discard', by: 'ann', reason: 'test order' }]
+      expect(row).toMatchObject({ failure: 'InvalidMessageContents', expires: expect.any(Number), history })
+      expect(row).not.toHaveProperty('shard')
+      expect(row).not.toHaveProperty('due')
+    },
+  )
 
-  it('deletes a message after it has recorded why in the ledger; it needs a reason', async () => {
+  it('requires a reason, records it in the ledger, and deletes the DLQ message', async () => {
     await dieOfThreeCauses()
     const options = { select: { handler: 'shop/stock' }, by: 'ann' }
     await expect(discard(world.system, options)).rejects.toMatchObject({ code: 'INVALID_SETTING' })
@@ -176,11 +187,12 @@ describe('forget', () => {
     expect(await forgetEvent('g 2', { undelivered: true })).toMatchObject({ row: 'forgotten' })
     const row = await world.row(inGroup(2))
     expect(row).not.toHaveProperty('body')
-    // Until its turn has come: else later events of its group could overtake earlier ones.
+    // The erased row stays pending until the relay reaches it. Otherwise later events of its group could overtake
+    // earlier events.
     expect(row).toHaveProperty('shard')
   })
 
-  it('finds an ordered event by its key, which stays taken', async () => {
+  it('finds a grouped event by its idempotency key, which still cannot be reused afterwards', async () => {
     const { dynamo: client, outboxTable: tableName } = world.aws
     const outbox = createOutbox({ client, tableName })
     const event = { source: 'shop', key: 'k', group: 'g', sequence: 1, type: 't', data: 'secret' }
@@ -193,7 +205,7 @@ describe('forget', () => {
     await expect(outbox.transact({ events: [event] })).rejects.toMatchObject({ code: 'EVENT_CONFLICT' })
   })
 
-  it('removes the dead letters of an event of another program, which has its source in their id', async () => {
+  it('deletes the DLQ message of an event that another program wrote, given its id without the source prefix', async () => {
     const body = JSON.stringify({ specversion: '1.0', id: '7', source: '/old', type: 't', data: 'secret' })
     await world.putRow(relayedRow(row({ pk: 'mine', sk: '1' }, { body, extra: { v: undefined, id: { S: '7' } } })))
     const letter = { body, group: 'g', deduplicationId: 'd' }
@@ -202,7 +214,7 @@ describe('forget', () => {
     expect(report).toEqual({ row: 'forgotten', entries: 0, messages: 1 })
   })
 
-  it('reads a row again if it changes meanwhile', async () => {
+  it('rereads the outbox row and retries if the row changes concurrently', async () => {
     await world.putRow(dead4)
     const faults = addFaults(world.system.dynamo)
     faults.next('UpdateItemCommand', { meanwhile: () => world.putRow(relayedRow(dead4)) })
@@ -211,7 +223,7 @@ describe('forget', () => {
     expect(faults.inputs('UpdateItemCommand').length).toBeGreaterThan(1)
   })
 
-  it('finds what is left of an event whose row has expired: by its dead letter, or by the row that keeps its key', async () => {
+  it("finds an event whose outbox row has expired through its dead letter or its idempotency key's row", async () => {
     await world.die({ n: 4 }, 'shop/mail', 'secret')
     await world.die({ group: 'g', n: 9 }, 'shop/mail', 'secret')
     const kept = { group: { S: 'g' }, sequence: { N: '9' }, id: { S: idOf(9, 'g') }, hash: { S: 'secret' } }

@@ -21,7 +21,7 @@ const relayed4 = relayedRow(unorderedRow('k4', { source: 'test', body: bodyOf({ 
 const agree = { onEstimate: () => true }
 
 describe('readStatus', () => {
-  it('counts pending and dead rows with their ages, and reads the sweeper and the queues', async () => {
+  it("returns counts and ages of outbox rows, the sweeper's heartbeat, and queue depths", async () => {
     const now = world.aws.clock.now()
     await world.putRow(unorderedRow('a', { created: now - 60_000 }))
     await world.putRow(orderedRow('g', 1, { created: now - 90_000 }))
@@ -45,7 +45,7 @@ describe('readStatus', () => {
     expect(status.sweepers[0]?.agoMs).toBeGreaterThanOrEqual(30_000)
   })
 
-  it('names a queue that it cannot read, and leaves out ages and sweepers that do not exist', async () => {
+  it('reports an unreadable queue, and omits row ages and sweeper heartbeats for an empty table', async () => {
     const consumers = world.system.consumers.map((shop) => ({
       ...shop,
       deadLetterQueueUrl: shop.deadLetterQueueUrl.replace('.fifo', '-gone.fifo'),
@@ -80,7 +80,7 @@ describe('listRows', () => {
     expect(limited).toMatchObject({ rows: [{ key: 'g 7' }], more: true })
   })
 
-  it('scans the table for relayed rows only if you agree to the estimate', async () => {
+  it('scans the table for relayed rows only if `onEstimate` approves the cost', async () => {
     await world.putRow(relayed4)
     await world.putRow(unorderedRow('pending'))
     await expect(listRows(world.system, { state: 'relayed' })).rejects.toMatchObject({ code: 'INVALID_USE' })
@@ -93,7 +93,7 @@ describe('listRows', () => {
     expect(asked).toEqual([{ rows: expect.any(Number), bytes: expect.any(Number), readUnits: expect.any(Number) }])
   })
 
-  it('refuses wrong options', async () => {
+  it('rejects invalid options', async () => {
     for (const options of [{ state: 'lost' }, { state: 'dead', limit: 0 }, { state: 'dead', all: true }])
       await expect(listRows(world.system, options as never)).rejects.toMatchObject({ code: 'INVALID_SETTING' })
   })
@@ -128,14 +128,14 @@ describe('showEvent', () => {
     expect(await showEvent(world.system, { id: 'unknown' }, agree)).toBeUndefined()
   })
 
-  it('refuses an incomplete name of an event', async () => {
+  it('rejects an incomplete or contradictory event reference', async () => {
     for (const ref of [{ id: '' }, { source: 'test' }, { source: 'test', group: 'a' }, { id: 'x', key: 'y' }])
       await expect(showEvent(world.system, ref as never)).rejects.toMatchObject({ code: 'INVALID_SETTING' })
   })
 })
 
 describe('listDeadLetters', () => {
-  it('lists rows and messages, groups them by handler and kind of failure, and changes nothing', async () => {
+  it('lists dead outbox rows and DLQ messages grouped by handler and error, without changing them', async () => {
     await world.die({ n: 1 }, 'shop/mail', 'Error: mailbox 7 is full')
     await world.die({ n: 2 }, 'shop/mail', 'Error: mailbox 8 is full')
     await world.die({ n: 3 }, 'shop/stock', 'Error: no stock')
@@ -172,7 +172,7 @@ describe('resolveIds', () => {
   }
   const idOf = (key: string) => eventId({ source: 'shop', key })
 
-  it('finds the ids of dead and pending events by their first characters, and refuses an ambiguous beginning', async () => {
+  it('expands id prefixes of dead and pending events, and rejects an ambiguous prefix', async () => {
     const twins = findTwins()
     const [one, other] = twins.map(idOf) as [string, string]
     await world.putRow(deadAs(unorderedRow(twins[0]), 'no'))
@@ -183,7 +183,7 @@ describe('resolveIds', () => {
     await expect(resolve(one.slice(0, 6))).rejects.toThrow(/2 events have an id that starts with .*more characters/)
     expect(await resolve(one.slice(0, 20), other.slice(0, 20))).toEqual([one, other])
     await expect(resolve('ffffffffff')).rejects.toMatchObject({ code: 'INVALID_SETTING' })
-    // Whole ids, and ids of other writers, stay as they are.
+    // Complete ids, and ids from external producers, are returned unchanged.
     expect(await resolve('f'.repeat(64), 'foreign-id/1')).toEqual(['f'.repeat(64), 'foreign-id/1'])
   })
 })

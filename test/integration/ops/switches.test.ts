@@ -16,7 +16,7 @@ const HARMLESS = ['dryRun', 'data', 'listEvents', 'scanLedgers']
 const OFF = ['false', '0', 'no', ' OFF\r', '--dry-run=false', '--retrying=0', '--no-retrying']
 
 it.each([...OFF, {}, 'null', 'undefined', '--dry-run'])(
-  'an option that is on or off refuses %j if that can do harm, and nothing changes',
+  'boolean options reject %j without changing anything if treating it as true could cause harm',
   async (value) => {
     const { system, rows } = await openRetrying()
     const before = JSON.stringify(rows.items())
@@ -49,13 +49,13 @@ it.each([
   [1, 1],
   [0, 0],
   [null, 0],
-])('a program that passes %j keeps working', async (retrying, done) => {
+])('still accepts %j as a boolean option, for backward compatibility', async (retrying, done) => {
   const { system } = await openRetrying()
   expect(await discard(system, { ...ALL, retrying: retrying as never })).toMatchObject({ done })
 })
 
 it.each(['--dry-run', '-n', { name: 'ann' }, ['--dry-run'], 2])(
-  'a harmless option is turned on by %j',
+  'treats %j as true for harmless boolean options such as dryRun',
   async (given) => {
     const { system, rows } = await openRetrying()
     const [value, before] = [given as never, JSON.stringify(rows.items())]

@@ -14,7 +14,7 @@ const HOUR = 3_600_000
 const ref = { source: 'shop', key: 'timeout/1' }
 const order = { source: 'shop', type: 'order.placed', key: 'order/1', data: 1 }
 
-describeOnBoth('events for later', 'outboxTable', (open) => {
+describeOnBoth('events scheduled with `deliverAt`', 'outboxTable', (open) => {
   let clock: TestClock
   let table: OpenTable
   let outbox: Outbox<AttributeWrite>
@@ -34,7 +34,10 @@ describeOnBoth('events for later', 'outboxTable', (open) => {
     const item = await table.get(rowKey({ source, key }))
     return item && rowState(item['shard']?.S, item['canceled'])
   }
-  /** Writes an item of the caller's own, so that it can be seen whether the transaction was applied. */
+  /**
+   * Runs the transaction with an extra application item under `pk`. `isWritten` in the result tells whether that item
+   * exists afterwards.
+   */
   const write = async (pk: string, transaction: Transaction<AttributeWrite>) => {
     const Item: Record<string, AttributeValue> = { pk: { S: pk }, sk: { S: '-' } }
     const writes = [{ Put: { TableName: table.tableName, Item, ConditionExpression: 'attribute_not_exists(pk)' } }]
@@ -47,13 +50,13 @@ describeOnBoth('events for later', 'outboxTable', (open) => {
     return store.fire([{ ...key, shard: waitingShard(key) }], clock.now(), new AbortController().signal)
   }
 
-  it('wait in their own shard, unless their time has come already', async () => {
+  it('are stored as scheduled, or as pending if they are already due', async () => {
     await outbox.transact({ events: [timeout(), { ...order, deliverAt: new Date(clock.now()) }] })
     expect(await table.get(rowKey(ref))).toMatchObject({ due: { N: String(clock.now() + HOUR) } })
     expect([await stateAt(ref), await stateAt(order)]).toEqual(['waiting', 'pending'])
   })
 
-  it('are canceled together with a write, and stay canceled if they are written again', async () => {
+  it('can be canceled atomically with other writes, and stay canceled if they are written again', async () => {
     const [first] = (await write('order', { events: [timeout()] })).events
     expect(await write('payment', { cancels: [ref, ref] })).toMatchObject({ isWritten: true, tooLate: [] })
     expect(await stateAt(ref)).toBe('canceled')
@@ -68,7 +71,7 @@ describeOnBoth('events for later', 'outboxTable', (open) => {
     expect(await fire()).toEqual(['stale'])
   })
 
-  it('cannot be canceled once they are pending. Everything else is written, and the result names them', async () => {
+  it('are reported in `tooLate` if canceled after they fire, and the rest of the transaction is still written', async () => {
     await outbox.transact({ events: [timeout()] })
     expect(await fire()).toEqual(['written'])
     expect(await fire()).toEqual(['stale'])
@@ -84,14 +87,14 @@ describeOnBoth('events for later', 'outboxTable', (open) => {
     })
   })
 
-  it('that were canceled before they were written stay canceled, and the other data is written once', async () => {
+  it('can be canceled before they are written, and the rest of their transaction is still written once', async () => {
     expect(await outbox.transact({ cancels: [ref] })).toMatchObject({ tooLate: [] })
     expect(await write('order', { events: [timeout()] })).toMatchObject({ duplicate: false, isWritten: true })
     expect(await stateAt(ref)).toBe('canceled')
     expect(await write('order', { events: [timeout()] })).toMatchObject({ duplicate: true })
   })
 
-  it('with a group cannot be canceled', async () => {
+  it('differ from grouped events, which cannot be canceled before or after they are written', async () => {
     await outbox.transact({ events: [{ ...order, group: 'g' }] })
     expect(await outbox.transact({ cancels: [order] })).toMatchObject({ tooLate: [{ source: 'shop', key: 'order/1' }] })
     await outbox.transact({ cancels: [ref] })
@@ -99,7 +102,7 @@ describeOnBoth('events for later', 'outboxTable', (open) => {
     expect((await call).events).toMatchObject([{ inserted: true, state: 'pending' }])
   })
 
-  it('are reported as canceled if the answer is lost, because the row proves it', async () => {
+  it("are canceled successfully even if the transaction's response is lost", async () => {
     await outbox.transact({ events: [timeout()] })
     const send = async (input: TransactionInput) => {
       await table.client.send(new TransactWriteItemsCommand(input as TransactWriteItemsInput))
@@ -114,7 +117,7 @@ describeOnBoth('events for later', 'outboxTable', (open) => {
     ['an invalid date', { deliverAt: new Date(Number.NaN) }, 'events[0].deliverAt'],
     ['more than a year ahead', { deliverAt: '2027-02-03T00:00:00Z' }, 'events[0].deliverAt'],
     ['a group', { group: 'g' }, 'events[0].deliverAt'],
-  ])('are refused with %s', async (_, wrong, path) => {
+  ])('are rejected with %s', async (_, wrong, path) => {
     const call = outbox.transact({ events: [{ ...timeout(), ...wrong }] })
     await expect(call).rejects.toMatchObject({ code: 'INVALID_EVENT', details: { path } })
     await expect(outbox.transact({ cancels: [{ source: 'größe', key: 'k' }] })).rejects.toMatchObject({

@@ -8,7 +8,10 @@ const events = [{ source: 'shop', type: 'order.placed', group: 'ann', data: {} }
 const NAMED =
   'User: arn:aws:iam::123456789012:role/writer is not authorized to perform: dynamodb:ConditionCheckItem on resource'
 
-/** A writer whose role allows everything except `denied`. */
+/**
+ * Creates a producer whose clock is at `time`. Any transaction that contains the action `denied` fails with
+ * AccessDeniedException.
+ */
 function start(time: string, message: string, denied = 'ConditionCheck') {
   const clock = createManualClock(Date.parse(time))
   const dynamo = createFakeDynamo({ clock })
@@ -23,7 +26,7 @@ function start(time: string, message: string, denied = 'ConditionCheck') {
 }
 
 it.each([NAMED, 'Access denied'])(
-  'a writer that is denied only around midnight is told the action (%s)',
+  'a write denied around midnight UTC throws an error that asks for dynamodb:ConditionCheckItem (%s)',
   async (said) => {
     await start('2027-01-15T12:00Z', said).outbox.transact({ events })
     await expect(start('2027-01-15T23:58Z', said).outbox.transact({ events })).rejects.toMatchObject({
@@ -33,12 +36,12 @@ it.each([NAMED, 'Access denied'])(
   },
 )
 
-it('another action that AWS names is not blamed on midnight', async () => {
+it('the error does not mention midnight if IAM denied a different action', async () => {
   const { outbox } = start('2027-01-15T23:58Z', NAMED.replace('ConditionCheckItem', 'PutItem'), 'Put')
   await expect(outbox.transact({ events })).rejects.toThrow(/outbox\. Allow dynamodb:PutItem\.$/)
 })
 
-it('the log of a handler whose commit is denied names the action too', async () => {
+it("logs the missing IAM action when a handler's commit is denied around midnight", async () => {
   const { clock, outbox, ledger } = start('2027-01-15T23:58Z', NAMED)
   const lines: object[] = []
   const log = (_: string, fields: object) => void lines.push(fields)

@@ -16,7 +16,7 @@ import { addFaults, type Faults } from '../../support/faults.ts'
 
 type Item = Record<string, unknown>
 
-/** An outbox and a table of orders (key `id`), with one kind of client that can have faults. */
+/** A test fixture with an outbox, an orders table (partition key `id`), and a client that supports fault injection. */
 export type Shop = {
   readonly outbox: Outbox
   readonly clock: TestClock
@@ -25,7 +25,7 @@ export type Shop = {
   readonly outboxTable: string
   /** A second outbox for the same tables, as in another process. It has its own client without faults. */
   readonly other: Outbox
-  /** Puts an order that does not exist yet. */
+  /** Builds a Put that fails if the order already exists. */
   readonly newOrder: (id: string, more?: Item) => ClientWrite
   /** Adds 1 to an order's `count`. */
   readonly increment: (id: string) => ClientWrite
@@ -66,7 +66,8 @@ export async function openShop(dynamo: TestDynamo, { kind, translate }: ShopOpti
     faults,
     outboxTable,
     outbox: createOutbox({ ...choice(), ...options } as never),
-    // With the same clock object, the two would take turns and never conflict.
+    // Copy the clock. Outboxes that share a clock object serialize their writes to a group, so they would never
+    // conflict.
     other: createOutbox({ ...choice(dynamo.client), ...options, clock: { ...clock } } as never),
     newOrder: (id, more = {}) =>
       ({

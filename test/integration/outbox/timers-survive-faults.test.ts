@@ -5,7 +5,10 @@ import { HOUR, openWiredShop } from '../../support/wired-shop.ts'
 
 const TIMER = { source: 'shop', timer: 'reminder' }
 
-/** The timer waits for hour 1. `writer` goes through the operator's wire. */
+/**
+ * Sets a named timer that is due in one hour. Tests can inject faults into the requests of the returned `writer`
+ * through `shop.operator`.
+ */
 async function withTimer() {
   const shop = openWiredShop()
   const start = shop.clock.now()
@@ -25,11 +28,11 @@ describe.each<[string, Trouble]>([
   ['fails', refused()],
   ['is denied', refused('AccessDeniedException')],
   ['loses its answer', unanswered],
-])('if any one request %s', (_, trouble) => {
+])('when any single DynamoDB request %s', (_, trouble) => {
   it.each([
     ['moves', (shop: Awaited<ReturnType<typeof withTimer>>) => shop.writer.transact(shop.at(2)), [2]],
     ['clears', (shop: Awaited<ReturnType<typeof withTimer>>) => shop.writer.transact({ cancels: [TIMER] }), []],
-  ])('a call that %s a timer does all of it, or fails and does nothing', (_, call, waiting) =>
+  ])('a call that %s a timer either succeeds completely, or throws and changes nothing', (_, call, waiting) =>
     atEachRequest(
       withTimer,
       (shop) => shop.operator,
@@ -46,18 +49,18 @@ describe.each<[string, Trouble]>([
   )
 })
 
-it('a timer and its event are read in transactions, which never show one without the other', async () => {
+it('rescheduling a named timer uses only transactional reads and writes', async () => {
   const shop = await withTimer()
   await shop.writer.transact(shop.at(2))
   expect(shop.operator.requests.filter((request) => !asks('Transact')(request))).toEqual([])
 })
 
-describe('a handler that sets its own timer again', () => {
+describe('a handler that reschedules the timer that triggered it', () => {
   it.each([
     ['nothing', undefined, [5]],
     ['a clear', { cancels: [TIMER] }, []],
     ['a move', 3, [3]],
-  ])('gives way to what has happened since it fired: %s', async (_, meanwhile, waiting) => {
+  ])('does not overwrite a change made since the timer fired (change: %s)', async (_, meanwhile, waiting) => {
     const shop = await withTimer()
     const row = shop.outboxRows.items().find(({ shard }) => shard !== undefined)
     shop.skip(HOUR)

@@ -16,7 +16,7 @@ const timeAt = (hours: number) => new Date(START + hours * HOUR).toISOString()
 const keyed = (hours: number, key?: string) => ({ source, type: 'unpaid', key, data: 1, deliverAt: timeAt(hours) })
 const timed = (hours: number, key?: string) => ({ ...keyed(hours, key), ...timer })
 
-describeOnBoth('timers and results', 'outboxTable', (open) => {
+describeOnBoth('named timers and cancellation', 'outboxTable', (open) => {
   let table: OpenTable
   let outbox: Outbox
   const connect = (): Outbox =>
@@ -30,7 +30,7 @@ describeOnBoth('timers and results', 'outboxTable', (open) => {
     (await connect().transact({ events: [timed(hours, key)] })).events[0]
   const cancel = async (key?: string) =>
     (await connect().transact({ cancels: [key ? { source, key } : timer] })).cancels?.[0]?.status
-  /** The hours at which events wait. */
+  /** Returns the due times of all scheduled events, in hours after `START`. */
   const waiting = async () => {
     const { Items = [] } = await table.client.send(
       new ScanCommand({ TableName: table.tableName, ConsistentRead: true }),
@@ -44,7 +44,10 @@ describeOnBoth('timers and results', 'outboxTable', (open) => {
   }
   const apply = (input: TransactionInput) =>
     table.client.send(new TransactWriteItemsCommand(input as TransactWriteItemsInput))
-  /** Runs `meanwhile` between the reads of a call and its first request. */
+  /**
+   * Returns a `send` function that runs `meanwhile` after `transact` has done its reads and before its first write, to
+   * simulate a race.
+   */
   const sendAfter = (meanwhile: () => Promise<unknown>) => {
     let done: Promise<unknown> | undefined
     return async (input: TransactionInput) => {
@@ -54,7 +57,7 @@ describeOnBoth('timers and results', 'outboxTable', (open) => {
     }
   }
 
-  it('a timer moves later and earlier, together with the data', async () => {
+  it('a timer can be rescheduled to a later or earlier time, atomically with other writes', async () => {
     expect(await set(2)).toMatchObject({ inserted: true, state: 'waiting', deliverAt: timeAt(2), previous: 'unknown' })
     const { events } = await outbox.collect((tx) => {
       tx.write({ Put: { TableName: table.tableName, Item: { pk: { S: 'order' }, sk: { S: '-' } } } })
@@ -69,7 +72,7 @@ describeOnBoth('timers and results', 'outboxTable', (open) => {
     expect(await waiting()).toEqual([])
   })
 
-  it('a timer can be cleared in case there is one, and a repeated clear gets the same answer', async () => {
+  it('canceling an unset timer returns `unknown`, and canceling a set timer is idempotent', async () => {
     expect(await cancel()).toBe('unknown')
     await set(1)
     expect(await waiting()).toEqual([1])
@@ -77,7 +80,7 @@ describeOnBoth('timers and results', 'outboxTable', (open) => {
     expect(await waiting()).toEqual([])
   })
 
-  it('after its row has expired, a timer is too late, and does not cancel a new event with the same key', async () => {
+  it('canceling a timer whose event row has expired returns `too-late`, and leaves a new event with the same key scheduled', async () => {
     await set(1, 'a')
     await table.remove(rowKey({ source, key: 'a' }))
     await outbox.transact({ events: [keyed(3, 'a')] })
@@ -86,22 +89,25 @@ describeOnBoth('timers and results', 'outboxTable', (open) => {
     expect(await waiting()).toEqual([3])
   })
 
-  it.each(['cancel', 'commit'] as const)('a stored key does not move the timer, with %s', async (onExisting) => {
-    const states = []
-    for (const [n, key] of ['a', 'b', 'a', 'b'].entries())
-      states.push((await outbox.transact({ events: [timed(n + 1, key)], onExisting })).events[0]?.state)
-    expect(states).toEqual(['waiting', 'waiting', 'canceled', 'waiting'])
-    expect(await waiting()).toEqual([2])
-  })
+  it.each(['cancel', 'commit'] as const)(
+    'reusing an event key does not reschedule the timer (onExisting: %s)',
+    async (onExisting) => {
+      const states = []
+      for (const [n, key] of ['a', 'b', 'a', 'b'].entries())
+        states.push((await outbox.transact({ events: [timed(n + 1, key)], onExisting })).events[0]?.state)
+      expect(states).toEqual(['waiting', 'waiting', 'canceled', 'waiting'])
+      expect(await waiting()).toEqual([2])
+    },
+  )
 
-  it('a call reads the timer again if it was moved, or has fired, in between', async () => {
+  it('`transact` rereads a timer that was rescheduled or fired between its read and its write', async () => {
     await outbox.transact({ events: [timed(3, 'a')], send: sendAfter(() => set(2)) })
     expect(await waiting()).toEqual([3])
     const { cancels } = await outbox.transact({ cancels: [timer], send: sendAfter(() => relay('a')) })
     expect(cancels).toEqual([{ ...timer, status: 'too-late' }])
   })
 
-  it('a call whose answer was lost does not undo a later one, and never says that it wrote nothing', async () => {
+  it('a call whose response was lost does not undo a later reschedule, and never reports that it wrote nothing', async () => {
     const losing = (hours: number) => {
       let done: Promise<unknown> | undefined
       return async (input: TransactionInput) => {
@@ -117,7 +123,7 @@ describeOnBoth('timers and results', 'outboxTable', (open) => {
     expect(await waiting()).toEqual([3])
   })
 
-  it('a duplicate says which time is stored, and that its cancel was not applied', async () => {
+  it('a duplicate transaction returns the stored `deliverAt`, and reports its cancellations as `skipped`', async () => {
     await outbox.transact({ events: [keyed(1, 'a'), keyed(2, 'b'), timed(3)] })
     expect(await outbox.transact({ events: [keyed(9, 'a')], cancels: [{ source, key: 'b' }, timer] })).toMatchObject({
       duplicate: true,
@@ -127,7 +133,7 @@ describeOnBoth('timers and results', 'outboxTable', (open) => {
     expect(await waiting()).toEqual([1, 2, 3])
   })
 
-  it('the cancel of a key is in time, too late or unknown', async () => {
+  it('canceling by key returns `canceled` for a scheduled event, `too-late` for a relayed one, and `unknown` for a missing one', async () => {
     await outbox.transact({ events: [keyed(1, 'a'), keyed(1, 'b')] })
     await relay('b')
     expect([await cancel('a'), await cancel('a'), await cancel('b')]).toEqual(['canceled', 'canceled', 'too-late'])
@@ -135,7 +141,7 @@ describeOnBoth('timers and results', 'outboxTable', (open) => {
     expect([await cancel('b'), await cancel('b')]).toEqual(['unknown', 'unknown'])
   })
 
-  it('a key that was canceled before it was written stops only an event with deliverAt, and says so', async () => {
+  it('canceling a key in advance cancels a later event with that key only if the event has `deliverAt`', async () => {
     await set(1)
     for (const key of ['a', 'b']) await cancel(key)
     const { events } = await outbox.transact({ events: [timed(2, 'a'), { ...keyed(0, 'b'), deliverAt: undefined }] })
@@ -143,7 +149,7 @@ describeOnBoth('timers and results', 'outboxTable', (open) => {
     expect(await waiting()).toEqual([1])
   })
 
-  it('a timer needs a time, is named once in a call, and takes three actions', async () => {
+  it('rejects a timer without `deliverAt`, the same timer twice, and more than 33 timers in one transaction', async () => {
     const many = (length: number) => Array.from({ length }, (_, n) => ({ ...timed(1), timer: `t${n}` }))
     await expect(outbox.transact({ events: [{ ...timed(1), deliverAt: undefined }] })).rejects.toThrow(
       'needs deliverAt',

@@ -27,7 +27,7 @@ const canceled = (...codes: readonly string[]): Fault => ({ before: transactionC
 const otherWriter = (...events: (typeof auto | typeof event)[]): Fault => ({
   meanwhile: () => shop.other.transact({ events }),
 })
-/** Without the list of reasons, which some frameworks drop. */
+/** Builds a TransactionCanceledException without `CancellationReasons`, which some frameworks strip. */
 const canceledWithout = (message: string): Fault => ({
   before: Object.assign(new Error(message), { name: 'TransactionCanceledException' }),
 })
@@ -41,7 +41,10 @@ const UNANSWERED = times(MAX_TRIES.unanswered, NEVER_ARRIVED)
 const tokens = () => shop.faults.inputs(WRITE).map((input) => (input as TransactWriteItemsInput).ClientRequestToken)
 const place = () => shop.outbox.transact({ writes: [shop.newOrder('a')], events: [event] })
 
-/** Sends as if DynamoDB had forgotten the token, which it does after ten minutes, and loses the first answers. */
+/**
+ * Returns a `send` function that loses the first `lost` responses. It uses a new ClientRequestToken each time, to
+ * simulate the token expiring after ten minutes.
+ */
 function forgetfulSend(lost: number) {
   let tries = 0
   return async (input: unknown) => {
@@ -55,7 +58,7 @@ function forgetfulSend(lost: number) {
 
 describe('a transaction', () => {
   const expired = refused('ExpiredTokenException')
-  /** As if the SDK had sent it several times. */
+  /** A throttling error after the SDK's own retries, one of which did apply the transaction. */
   const throttledLate = { after: awsError('ThrottlingException', { $metadata: { httpStatusCode: 400, attempts: 3 } }) }
 
   it.each<[title: string, faults: readonly Fault[], tokenCount?: number]>([
@@ -79,34 +82,46 @@ describe('a transaction', () => {
     ['a later try is refused', [NEVER_ARRIVED, expired]],
     ['the token is known with other content', [NEVER_ARRIVED, refused('IdempotentParameterMismatchException')]],
     ['a condition fails then, and the rows cannot be read', [ANSWER_LOST, CONDITION_FAILED], DENIED],
-  ])('has an unknown outcome, never a failure, if %s', proves('commit-reported-as-error'), async (_, faults, reads) => {
-    shop.faults.next(WRITE, ...faults)
-    if (reads !== undefined) shop.faults.next(READ, reads)
-    await expect(place()).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN', retryable: true })
-  })
+  ])(
+    'throws OUTCOME_UNKNOWN rather than a definite failure if %s',
+    proves('commit-reported-as-error'),
+    async (_, faults, reads) => {
+      shop.faults.next(WRITE, ...faults)
+      if (reads !== undefined) shop.faults.next(READ, reads)
+      await expect(place()).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN', retryable: true })
+    },
+  )
 
-  it('looks for all its rows in one snapshot', async () => {
+  it('checks whether it was written with a single TransactGetItems when no attempt gets a response', async () => {
     shop.faults.next(WRITE, ...UNANSWERED)
     await expect(shop.outbox.transact({ events: [auto] })).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
     expect(shop.faults.inputs(READ)).toHaveLength(1)
     expect(shop.faults.inputs('QueryCommand')).toEqual([expect.objectContaining({ ConsistentRead: true, Limit: 1 })])
   })
 
-  it('recognizes its own rows after the token has expired', proves('token-expired'), async () => {
-    const events = Array.from({ length: 20 }, (_, n) => ({ ...event, key: `k-${n}` }))
-    for (const batch of [[event], [auto], [...events, auto]]) {
-      const result = await shop.outbox.transact({ events: batch, send: forgetfulSend(1) })
-      expect(result).toMatchObject({ duplicate: false, events: batch.map(() => ({ inserted: true })) })
-    }
-    expect(await shop.rows()).toHaveLength(23)
-  })
+  it(
+    'recognizes its own rows on a retry after the ClientRequestToken has expired',
+    proves('token-expired'),
+    async () => {
+      const events = Array.from({ length: 20 }, (_, n) => ({ ...event, key: `k-${n}` }))
+      for (const batch of [[event], [auto], [...events, auto]]) {
+        const result = await shop.outbox.transact({ events: batch, send: forgetfulSend(1) })
+        expect(result).toMatchObject({ duplicate: false, events: batch.map(() => ({ inserted: true })) })
+      }
+      expect(await shop.rows()).toHaveLength(23)
+    },
+  )
 
-  it('is a conflict if a row belongs to another call', proves('token-expired'), async () => {
-    await shop.other.transact({ events: [{ ...event, data: 'other' }] })
-    const call = shop.outbox.transact({ events: [{ ...event, key: 'k-1' }, event], send: forgetfulSend(0) })
-    await expect(call).rejects.toMatchObject({ code: 'EVENT_CONFLICT' })
-    expect(await shop.rows()).toHaveLength(1)
-  })
+  it(
+    'throws EVENT_CONFLICT if another call has stored a different event under one of its keys',
+    proves('token-expired'),
+    async () => {
+      await shop.other.transact({ events: [{ ...event, data: 'other' }] })
+      const call = shop.outbox.transact({ events: [{ ...event, key: 'k-1' }, event], send: forgetfulSend(0) })
+      await expect(call).rejects.toMatchObject({ code: 'EVENT_CONFLICT' })
+      expect(await shop.rows()).toHaveLength(1)
+    },
+  )
 
   it('is a duplicate if another call has stored the event meanwhile', async () => {
     shop.faults.next(WRITE, otherWriter(event), ...UNANSWERED)
@@ -116,22 +131,26 @@ describe('a transaction', () => {
     expect(await shop.outbox.transact({ events: [event] })).toMatchObject({ duplicate: true })
   })
 
-  it("has failed if another call's row shows that it was never applied", async () => {
+  it('reports a definite failure after a network error if another producer has taken its sequence number', async () => {
     shop.faults.next(WRITE, NEVER_ARRIVED, otherWriter(auto), DENIED)
     await expect(shop.outbox.transact({ events: [auto] })).rejects.toMatchObject({ code: 'UNAVAILABLE' })
   })
 
-  it('in progress is awaited, with the same token', proves('transaction-in-progress'), async () => {
-    shop.faults.next(WRITE, ...times(MAX_TRIES.unanswered - 1, refused('TransactionInProgressException')))
-    expect(await place()).toMatchObject({ events: [{ inserted: true }] })
-    expect(new Set(tokens()).size).toBe(1)
-    expect(shop.clock.sleeps.reduce((sum, ms) => sum + ms, 0)).toBeGreaterThan(5000)
-  })
+  it(
+    'retries with the same ClientRequestToken after TransactionInProgressException',
+    proves('transaction-in-progress'),
+    async () => {
+      shop.faults.next(WRITE, ...times(MAX_TRIES.unanswered - 1, refused('TransactionInProgressException')))
+      expect(await place()).toMatchObject({ events: [{ inserted: true }] })
+      expect(new Set(tokens()).size).toBe(1)
+      expect(shop.clock.sleeps.reduce((sum, ms) => sum + ms, 0)).toBeGreaterThan(5000)
+    },
+  )
 })
 
-describe('a conflict or a throttle', () => {
+describe('a transaction that conflicts or is throttled', () => {
   it.each(['TransactionConflict', 'ThrottlingError', 'ProvisionedThroughputExceeded'])(
-    'is retried with a new token, in case DynamoDB remembers the cancellation: %s',
+    'is retried with a new ClientRequestToken after a cancellation with %s',
     proves('cancelled-retried'),
     async (code) => {
       shop.faults.next(WRITE, ...times(3, canceled('None', code)))
@@ -156,20 +175,20 @@ describe('a conflict or a throttle', () => {
     ['the request was throttled without a cancellation', [THROTTLED], {}],
     ['the caller has passed a token', [CONFLICT], { token: 'mine' }],
     ['the caller has passed `send`', [CONFLICT], { send }],
-  ])('keeps its token if %s', async (_, faults, options) => {
+  ])('is retried with the same ClientRequestToken if %s', async (_, faults, options) => {
     shop.faults.next(WRITE, ...faults)
     await shop.outbox.transact({ writes: [shop.newOrder('a')], events: [event], ...options })
     expect(tokens()).toEqual(times(faults.length + 1, tokens()[0]))
   })
 
-  it('keeps its token if the SDK has retried the request, and a sequence number that was taken is free again', async () => {
+  it('keeps its ClientRequestToken after an SDK retry if the conflicting sequence number turns out to be free', async () => {
     const CancellationReasons = [{ Code: 'ConditionalCheckFailed', Item: { call: { S: 'another call' } } }]
     shop.faults.next(WRITE, { before: Object.assign(transactionCanceled(), { CancellationReasons, $metadata }) })
     await shop.outbox.transact({ events: [auto] })
     expect(tokens()).toEqual(times(2, tokens()[0]))
   })
 
-  it('is retried until the deadline if there is one', async () => {
+  it("is retried until the caller's `deadline`", async () => {
     shop.faults.next(WRITE, ...times(500, THROTTLED))
     const deadline = shop.clock.now() + 60_000
     const outcome = await shop.outbox.commit({ writes: [], events: [event], onExisting: 'cancel', deadline })
@@ -178,7 +197,7 @@ describe('a conflict or a throttle', () => {
     expect(tokens().length).toBeGreaterThan(100)
   })
 
-  it('is not retried for so long that other writers use the numbers of the next day', async () => {
+  it("stops retrying near midnight, before other producers switch to the next day's sequence numbers", async () => {
     const now = shop.clock.now()
     shop.clock.advance(86_400_000 - (now % 86_400_000) - 360_000)
     await shop.other.transact({ events: [auto] })
@@ -189,12 +208,12 @@ describe('a conflict or a throttle', () => {
   })
 })
 
-describe("the caller's failed condition", () => {
+describe("a failed condition on the caller's own write", () => {
   it.each<[title: string, fault: Fault]>([
     ['did not report', CONDITION_FAILED],
     ['did not name at all', canceledWithout('any reason')],
   ])(
-    'does not matter if the event is already stored, even if DynamoDB %s',
+    'returns `duplicate` if the event already exists, which DynamoDB %s',
     proves('job-runs-again'),
     async (_, fault) => {
       await place()
@@ -203,7 +222,7 @@ describe("the caller's failed condition", () => {
     },
   )
 
-  it('is reported if no event is stored, and not if that cannot be read', async () => {
+  it('throws CONDITION_FAILED if the event is new, and UNAVAILABLE if the duplicate check fails', async () => {
     await shop.outbox.transact({ writes: [shop.newOrder('a')] })
     const details = { index: 0, item: { id: { S: 'a' } } }
     await expect(place()).rejects.toMatchObject({ code: 'CONDITION_FAILED', details })
@@ -213,33 +232,39 @@ describe("the caller's failed condition", () => {
   })
 })
 
-describe('numbers', () => {
-  it('are taken again with a new token if another writer was faster', proves('interleaved-in-group'), async () => {
-    shop.faults.next(WRITE, otherWriter(auto, auto))
-    const { events } = await shop.outbox.transact({ writes: [shop.newOrder('a')], events: [event, auto] })
-    expect(new Set(tokens()).size).toBe(2)
-    const [keyed, first, , mine] = (await shop.rows()).toSorted((a, b) => (String(a['sk']) < String(b['sk']) ? -1 : 1))
-    const sequence = Number(first?.['sk']) + 2
-    expect(events[1]?.sequence).toBe(sequence)
-    expect(JSON.parse(String(mine?.['body']))).toMatchObject({
-      sequence: String(sequence).padStart(16, '0'),
-      id: events[1]?.id,
-    })
-    expect(mine?.['created']).toEqual(keyed?.['created'])
-  })
+describe('assigning sequence numbers', () => {
+  it(
+    'retries with the next free number and a new ClientRequestToken if another producer wins the race',
+    proves('interleaved-in-group'),
+    async () => {
+      shop.faults.next(WRITE, otherWriter(auto, auto))
+      const { events } = await shop.outbox.transact({ writes: [shop.newOrder('a')], events: [event, auto] })
+      expect(new Set(tokens()).size).toBe(2)
+      const [keyed, first, , mine] = (await shop.rows()).toSorted((a, b) =>
+        String(a['sk']) < String(b['sk']) ? -1 : 1,
+      )
+      const sequence = Number(first?.['sk']) + 2
+      expect(events[1]?.sequence).toBe(sequence)
+      expect(JSON.parse(String(mine?.['body']))).toMatchObject({
+        sequence: String(sequence).padStart(16, '0'),
+        id: events[1]?.id,
+      })
+      expect(mine?.['created']).toEqual(keyed?.['created'])
+    },
+  )
 
-  it('fail after a limited number of collisions', async () => {
+  it('throws TRANSACTION_BUSY after too many collisions', async () => {
     shop.faults.next(WRITE, ...times(MAX_TRIES.busy, otherWriter(auto)))
     await expect(shop.outbox.transact({ events: [auto] })).rejects.toMatchObject({ code: 'TRANSACTION_BUSY' })
   })
 
-  it('that cannot be read lead to an error, and nothing is written', async () => {
+  it("throws UNAVAILABLE and writes nothing if the group's last number cannot be read", async () => {
     shop.faults.next('QueryCommand', DENIED)
     await expect(shop.outbox.transact({ events: [auto] })).rejects.toMatchObject({ code: 'UNAVAILABLE' })
     expect(tokens()).toEqual([])
   })
 
-  it('are taken again without the duplicates that were left out', async () => {
+  it('still skips an already stored event when it retries after a collision', async () => {
     await shop.other.transact({ events: [event] })
     shop.faults.next(WRITE, otherWriter(auto))
     const call = { writes: [shop.newOrder('a')], events: [event, auto], onExisting: 'commit' } as const

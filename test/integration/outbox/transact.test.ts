@@ -68,35 +68,43 @@ describe.each(['client', 'documentClient'] as const)('transact through %s', (kin
     expect(itemSize(row ?? {})).toBeLessThan(1024)
   })
 
-  it('is a duplicate with the same id if an equal event is stored', proves('key-already-stored'), async () => {
-    const { outbox, order, newOrder } = shop
-    const { events } = await outbox.transact({ events: [{ ...placed, key: 'dup', data: { a: 1, b: [2] } }] })
-    const stored = [{ id: events[0]?.id, inserted: false, state: 'pending' }]
-    const again = { events: [{ ...placed, key: 'dup', data: { b: [2], a: 1 } }] }
-    expect(await outbox.transact({ writes: [newOrder('dup-2')], ...again })).toEqual({
-      duplicate: true,
-      tooLate: [],
-      events: stored,
-    })
-    expect(await order('dup-2')).toBeUndefined()
-    const committed = await outbox.transact({ writes: [newOrder('dup-3')], ...again, onExisting: 'commit' })
-    expect(committed).toEqual({ duplicate: false, tooLate: [], events: stored })
-    expect(await order('dup-3')).toBeDefined()
-  })
+  it(
+    'returns `duplicate` and the original id if the same event is already stored',
+    proves('key-already-stored'),
+    async () => {
+      const { outbox, order, newOrder } = shop
+      const { events } = await outbox.transact({ events: [{ ...placed, key: 'dup', data: { a: 1, b: [2] } }] })
+      const stored = [{ id: events[0]?.id, inserted: false, state: 'pending' }]
+      const again = { events: [{ ...placed, key: 'dup', data: { b: [2], a: 1 } }] }
+      expect(await outbox.transact({ writes: [newOrder('dup-2')], ...again })).toEqual({
+        duplicate: true,
+        tooLate: [],
+        events: stored,
+      })
+      expect(await order('dup-2')).toBeUndefined()
+      const committed = await outbox.transact({ writes: [newOrder('dup-3')], ...again, onExisting: 'commit' })
+      expect(committed).toEqual({ duplicate: false, tooLate: [], events: stored })
+      expect(await order('dup-3')).toBeDefined()
+    },
+  )
 
-  it('is a conflict that changes nothing if the stored event differs', proves('key-already-stored'), async () => {
-    const event = { ...placed, key: 'secret-key' }
-    await shop.outbox.transact({ events: [event] })
-    const message = expect.not.stringMatching(/secret|shop|paid/)
-    for (const onExisting of ['cancel', 'commit'] as const)
-      for (const change of [{ data: 2 }, { type: 'order.paid' }, { group: 'g' }]) {
-        const call = { writes: [shop.newOrder('conflict')], events: [{ ...event, ...change }], onExisting }
-        await expect(shop.outbox.transact(call)).rejects.toMatchObject({ code: 'EVENT_CONFLICT', message })
-      }
-    expect(await shop.order('conflict')).toBeUndefined()
-  })
+  it(
+    'throws EVENT_CONFLICT and writes nothing if a different event has the same key',
+    proves('key-already-stored'),
+    async () => {
+      const event = { ...placed, key: 'secret-key' }
+      await shop.outbox.transact({ events: [event] })
+      const message = expect.not.stringMatching(/secret|shop|paid/)
+      for (const onExisting of ['cancel', 'commit'] as const)
+        for (const change of [{ data: 2 }, { type: 'order.paid' }, { group: 'g' }]) {
+          const call = { writes: [shop.newOrder('conflict')], events: [{ ...event, ...change }], onExisting }
+          await expect(shop.outbox.transact(call)).rejects.toMatchObject({ code: 'EVENT_CONFLICT', message })
+        }
+      expect(await shop.order('conflict')).toBeUndefined()
+    },
+  )
 
-  it('is a conflict if only some events are stored, unless the others should be written', async () => {
+  it('throws EVENT_CONFLICT if only some of the events exist, unless `onExisting` is `commit`', async () => {
     const [old, fresh] = [
       { ...placed, key: 'mix-1' },
       { ...placed, key: 'mix-2' },
@@ -139,7 +147,7 @@ describe.each(['client', 'documentClient'] as const)('transact through %s', (kin
     expect(await shop.order('unrelated')).toBeUndefined()
   })
 
-  it('collects writes and events of nested functions and sends them once, or nothing', async () => {
+  it('`collect` sends nested writes and events in one transaction, and sends nothing if its callback throws', async () => {
     shop.faults.reset()
     expect(await shop.outbox.collect(() => 7)).toEqual({ duplicate: false, tooLate: [], events: [], result: 7 })
     expect(shop.faults.calls).toEqual([])
@@ -158,26 +166,30 @@ describe.each(['client', 'documentClient'] as const)('transact through %s', (kin
     expect(await shop.order('dropped')).toBeUndefined()
   })
 
-  it('refuses wrong input before it sends anything', proves('transaction-limits', 'two-actions-one-item'), async () => {
-    shop.faults.reset()
-    const event = { ...placed, key: 'limit' }
-    const orders = (...ids: unknown[]) => ids.map((id) => shop.newOrder(`limit-${id}`))
-    const Item = kind === 'client' ? { id: 'x' } : { id: { S: 'x' } }
-    const refused: [code: string, call: object][] = [
-      ['INVALID_TRANSACTION', { writes: orders(...Array(100).keys()), events: [event] }],
-      ['INVALID_TRANSACTION', { events: [{ ...event, data: randomBytes(420_000).toString('base64') }] }],
-      ['INVALID_EVENT', { events: [{ ...event, data: 'x'.repeat(1_045_000) }] }],
-      ['INVALID_TRANSACTION', { writes: orders('x', 'x') }],
-      ['INVALID_TRANSACTION', { writes: [{ Put: { TableName: 't', Item } }] }],
-      ['EVENT_CONFLICT', { events: [event, { ...event, data: 2 }] }],
-      ['INVALID_EVENT', { events: [{ ...event, data: { total: 1n } }] }],
-    ]
-    for (const [code, call] of refused)
-      await expect(shop.outbox.transact(call as never)).rejects.toMatchObject({ code })
-    expect(shop.faults.calls).toEqual([])
-  })
+  it(
+    'rejects invalid input without sending a request',
+    proves('transaction-limits', 'two-actions-one-item'),
+    async () => {
+      shop.faults.reset()
+      const event = { ...placed, key: 'limit' }
+      const orders = (...ids: unknown[]) => ids.map((id) => shop.newOrder(`limit-${id}`))
+      const Item = kind === 'client' ? { id: 'x' } : { id: { S: 'x' } }
+      const refused: [code: string, call: object][] = [
+        ['INVALID_TRANSACTION', { writes: orders(...Array(100).keys()), events: [event] }],
+        ['INVALID_TRANSACTION', { events: [{ ...event, data: randomBytes(420_000).toString('base64') }] }],
+        ['INVALID_EVENT', { events: [{ ...event, data: 'x'.repeat(1_045_000) }] }],
+        ['INVALID_TRANSACTION', { writes: orders('x', 'x') }],
+        ['INVALID_TRANSACTION', { writes: [{ Put: { TableName: 't', Item } }] }],
+        ['EVENT_CONFLICT', { events: [event, { ...event, data: 2 }] }],
+        ['INVALID_EVENT', { events: [{ ...event, data: { total: 1n } }] }],
+      ]
+      for (const [code, call] of refused)
+        await expect(shop.outbox.transact(call as never)).rejects.toMatchObject({ code })
+      expect(shop.faults.calls).toEqual([])
+    },
+  )
 
-  it('lets a framework send the request, in the form of the client', async () => {
+  it("passes the request to a custom `send` function, with items in the client's format", async () => {
     const inputs: unknown[] = []
     const writes = [shop.newOrder('framework')]
     const send = async (input: unknown) => inputs.push(input)
@@ -188,7 +200,7 @@ describe.each(['client', 'documentClient'] as const)('transact through %s', (kin
   })
 })
 
-describe('the numbers of a group', () => {
+describe("a group's sequence numbers", () => {
   let shop: Shop
   beforeAll(async () => {
     shop = await openShop(dynamo, { kind: 'client' })
@@ -197,7 +209,7 @@ describe('the numbers of a group', () => {
     createOutbox({ client: dynamo.client, tableName: shop.outboxTable, clock: testClock(now) })
   const numbersFrom = (first: number, count: number) => Array.from({ length: count }, (_, n) => first + n)
 
-  it('have no gap for interleaved transactions', proves('interleaved-in-group'), async () => {
+  it('have no gaps when transactions run concurrently', proves('interleaved-in-group'), async () => {
     const auto = autoIn('interleaved')
     const writers = Array.from({ length: 12 }, (_, n) =>
       (n % 2 === 0 ? shop.outbox : shop.other).transact({ events: [auto, auto] }),
@@ -207,7 +219,7 @@ describe('the numbers of a group', () => {
     expect(numbers.every(([a = 0, b]) => a + 1 === b)).toBe(true)
   })
 
-  it('never go back, even if the writers work on both sides of midnight', async () => {
+  it("keep increasing when the producers' clocks are on both sides of midnight", async () => {
     const midnight = Math.ceil(shop.clock.now() / DAY) * DAY
     const taken: number[] = []
     const write = async (_: unknown, n: number) => {
@@ -224,36 +236,40 @@ describe('the numbers of a group', () => {
   })
 })
 
-describe('an ordered event with a key', () => {
+describe('an event with both a group and a key', () => {
   let shop: Shop
   beforeAll(async () => {
     shop = await openShop(dynamo, { kind: 'documentClient' })
   })
   const event = { ...placed, key: 'order-7', group: 'customer-1' }
 
-  it('is written once, and keeps its place', proves('key-already-stored'), async () => {
-    const { events } = await shop.outbox.transact({ events: [event] })
-    await shop.outbox.transact({ events: [{ ...event, key: 'order-8' }] })
-    shop.clock.advance(3_600_000)
-    const again = await shop.other.transact({ events: [event] })
-    expect(again).toEqual({
-      duplicate: true,
-      tooLate: [],
-      events: [{ ...events[0], inserted: false, state: 'stored' }],
-    })
-    expect((await shop.rows()).filter(({ pk }) => pk === 'G#shop/customer-1')).toHaveLength(2)
-    const keyRow = (await shop.rows()).find(({ pk }) => pk === 'K#shop/order-7')
-    expect(keyRow).toMatchObject({ id: events[0]?.id, sequence: events[0]?.sequence, group: 'customer-1' })
-    expect(keyRow).not.toHaveProperty('shard')
-  })
+  it(
+    'is written once, and a duplicate call returns its original sequence number',
+    proves('key-already-stored'),
+    async () => {
+      const { events } = await shop.outbox.transact({ events: [event] })
+      await shop.outbox.transact({ events: [{ ...event, key: 'order-8' }] })
+      shop.clock.advance(3_600_000)
+      const again = await shop.other.transact({ events: [event] })
+      expect(again).toEqual({
+        duplicate: true,
+        tooLate: [],
+        events: [{ ...events[0], inserted: false, state: 'stored' }],
+      })
+      expect((await shop.rows()).filter(({ pk }) => pk === 'G#shop/customer-1')).toHaveLength(2)
+      const keyRow = (await shop.rows()).find(({ pk }) => pk === 'K#shop/order-7')
+      expect(keyRow).toMatchObject({ id: events[0]?.id, sequence: events[0]?.sequence, group: 'customer-1' })
+      expect(keyRow).not.toHaveProperty('shard')
+    },
+  )
 
-  it('shares its key with the unordered events of its source', async () => {
+  it('conflicts with an ungrouped event that has the same source and key', async () => {
     await shop.outbox.transact({ events: [{ ...placed, key: 'shared' }] })
     const call = shop.outbox.transact({ events: [{ ...event, key: 'shared' }] })
     await expect(call).rejects.toMatchObject({ code: 'EVENT_CONFLICT' })
   })
 
-  it('and its own number is skipped if it is already stored', async () => {
+  it('is skipped as a duplicate even if it has an explicit `sequence`', async () => {
     const version = { ...placed, key: 'version-1', group: 'versioned', sequence: 1 }
     await shop.outbox.transact({ events: [version] })
     const next = { ...version, key: 'version-2', sequence: 2 }
@@ -261,7 +277,7 @@ describe('an ordered event with a key', () => {
     expect(insertedOf(result)).toEqual([false, true])
   })
 
-  it('leaves no gap if others are already stored', async () => {
+  it('leaves no gap in the sequence numbers when it is skipped as a duplicate', async () => {
     const keyed = (n: number) => ({ ...event, group: 'holes', key: `hole-${n}` })
     await shop.outbox.transact({ events: [keyed(1)] })
     const call = { events: [keyed(2), keyed(1), keyed(3)], onExisting: 'commit' } as const
@@ -273,7 +289,7 @@ describe('an ordered event with a key', () => {
 
 describe('a document client', () => {
   it(
-    'with its own options stores the same rows, and uses the options for old items',
+    "applies its marshalling options to the caller's items and to returned old items, but not to outbox rows",
     proves('item-forms'),
     async () => {
       const translate = {

@@ -29,7 +29,7 @@ let outboxTable: string
 beforeEach(async () => {
   orders = dynamo.tableName('orders')
   outboxTable = dynamo.tableName('outbox')
-  // The ledger's table has the keys that these libraries need, too.
+  // Create the orders table with the ledger's schema, because these libraries also use `pk` and `sk` as keys.
   await createTables({ client: dynamo.client, outboxTable, ledgerTable: orders })
 })
 
@@ -42,7 +42,10 @@ async function scan(TableName: string): Promise<Record<string, unknown>[]> {
   return Items.map((one: Record<string, AttributeValue>) => unmarshall(one))
 }
 
-/** Both or neither: the second call's write must fail by a condition of the library's own. */
+/**
+ * Asserts that `place` writes the order and the event atomically. The second call fails the library's own condition,
+ * and must write neither.
+ */
 async function provesOneTransaction(place: (orderId: string, total: number, key?: string) => Promise<unknown>) {
   await place('o-1', 42)
   expect(await scan(orders)).toEqual([expect.objectContaining({ total: 42 })])
@@ -70,7 +73,7 @@ const electroOrder = () =>
   )
 
 it.each([{}, { convertClassInstanceToMap: true }])(
-  'a set of ElectroDB is stored as a set, with %j',
+  'stores an ElectroDB set as a DynamoDB set with the marshall options %j',
   async (marshallOptions) => {
     const Order = electroOrder()
     const documentClient = DynamoDBDocumentClient.from(dynamo.client, { marshallOptions })
@@ -88,7 +91,7 @@ it.each([{}, { convertClassInstanceToMap: true }])(
   },
 )
 
-it('an instance that only has `values` is no set', async () => {
+it('does not mistake a class instance with a `values` property for a set', async () => {
   const documentClient = DynamoDBDocumentClient.from(dynamo.client, {
     marshallOptions: { convertClassInstanceToMap: true },
   })
@@ -100,7 +103,7 @@ it('an instance that only has `values` is no set', async () => {
   expect(await scan(orders)).toMatchObject([{ series: { values: [1, 1] } }])
 })
 
-it('actions of ElectroDB compile in a variable and a spread, and mocks still get typed actions', async () => {
+it('ElectroDB params type-check as writes in variables and spreads, and mocks of `commit` still get typed items', async () => {
   const Order = electroOrder()
   const ids = [{ orderId: 'o-1' }, { orderId: 'o-2' }]
   const puts = ids.map((id) => ({ Put: Order.create({ ...id, total: 1 }).params() }))
@@ -126,7 +129,7 @@ it('actions of ElectroDB compile in a variable and a spread, and mocks still get
   expect(seen).toHaveLength(23)
 })
 
-describe('writes of other libraries are one transaction with the event', () => {
+describe('an event is committed atomically with writes built by', () => {
   it('ElectroDB', async () => {
     const Order = electroOrder()
     await provesOneTransaction((orderId, total, key = orderId) =>

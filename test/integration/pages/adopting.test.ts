@@ -4,7 +4,7 @@ import { openPage, writePage } from './open-page.ts'
 
 const PAGE = 'docs/start/adopting.md'
 
-it('an order is placed with an event, and reserved once', async () => {
+it('the sample places an order with an event, and its consumer reserves stock once', async () => {
   const { aws, open, read } = await openPage(PAGE, { orders: ['orderId'], reservations: ['orderId'] })
   await aws.deliverTo((await open('reserve-stock.ts')).handler)
   await (await open('place-order.ts')).placeOrder({ orderId: 'o-1', customerId: 'c-1' })
@@ -12,7 +12,7 @@ it('an order is placed with an event, and reserved once', async () => {
   expect((await read('reservations')).map(({ orderId }) => orderId)).toEqual(['o-1'])
 })
 
-it('the function on a stream skips only changes of writers that use the outbox', async () => {
+it('the sample stream handler skips only the changes that were written through the outbox', async () => {
   const { handler } = await import(join(await writePage(PAGE), 'on-change.ts'))
   const log = vi.spyOn(console, 'log').mockReturnValue()
   onTestFinished(() => log.mockRestore())

@@ -6,10 +6,13 @@ import { ENTRIES, readBlocks, readPages } from '../../support/pages.ts'
 
 const ROOT = join(import.meta.dirname, '../../..')
 
-/** A whole file before and after a change. */
+/** Matches a `diff` code block that starts with a file name, and so shows a whole file before and after a change. */
 const RECIPE = /^```diff\n \/\/ [\w.-]+\n/m
 
-/** Pages with TypeScript on them. `npm run test:recipes` tests that of CONTRIBUTING.md. */
+/**
+ * The documentation pages that contain TypeScript. CONTRIBUTING.md is excluded, because `npm run test:recipes` covers
+ * it.
+ */
 const PAGES = new Map([...(await readPages())].filter(([, text]) => /^```ts$/m.test(text) || RECIPE.test(text)))
 PAGES.delete('CONTRIBUTING.md')
 
@@ -17,7 +20,7 @@ let examples = 0
 let folder: string
 let errors: readonly string[]
 
-/** One run of the compiler for all pages. Each page is a project of its own: a folder with a `package.json`. */
+/** Compiles all pages in a single `tsc` run. Each page gets its own folder and `package.json`. */
 beforeAll(async () => {
   folder = await mkdtemp(join(inject('testFiles'), 'docs-'))
   for (const [page, text] of PAGES) await writeProject(page, text)
@@ -28,7 +31,7 @@ beforeAll(async () => {
   errors = output.split(/\n(?=\S)/).filter((error) => error !== '')
 })
 
-it('the TypeScript on all pages compiles as it is printed', () => {
+it('all TypeScript samples in the documentation compile unmodified', () => {
   expect(PAGES.size).toBeGreaterThan(5)
   expect(errors).toEqual([])
 })
@@ -38,7 +41,7 @@ it('every @example in a doc comment compiles', () => {
   expect(errors.filter((error) => error.startsWith('doc-comments/'))).toEqual([])
 })
 
-it.each([...PAGES])('the test of %s runs every file on the page', async (page, text) => {
+it.each([...PAGES])('the test file for %s covers every sample file on that page', async (page, text) => {
   const test = await readFile(
     join(ROOT, `test/integration/pages/${basename(page, '.md').toLowerCase()}.test.ts`),
     'utf8',
@@ -50,9 +53,11 @@ it.each([...PAGES])('the test of %s runs every file on the page', async (page, t
   expect(left).toEqual([])
 })
 
-/** Writes the code of a page into files: also what a recipe replaces, for that must compile too. */
+/**
+ * Writes a page's code samples to files. For `diff` blocks it also writes the "before" version, which must compile too.
+ */
 async function writeProject(page: string, text: string): Promise<void> {
-  // As `npm init` makes it.
+  // A page that tells the reader to run `npm init` gets a CommonJS project, which is npm's default.
   const type = text.includes('npm init') ? 'commonjs' : 'module'
   const write = async (name: string, code: string): Promise<void> => {
     const file = join(folder, page, name)
@@ -77,7 +82,7 @@ async function writeExamples(): Promise<void> {
   }
 }
 
-/** This project's own strict settings. */
+/** Returns a tsconfig for the samples that extends this repository's strict settings. */
 function compilerConfig(): object {
   return {
     extends: join(ROOT, 'tsconfig.json'),
@@ -88,7 +93,8 @@ function compilerConfig(): object {
       paths: Object.fromEntries(Object.entries(ENTRIES).map(([name, file]) => [name, [file]])),
     },
     include: ['**/*.md/**/*', 'doc-comments'],
-    // They need the types of Pulumi and SST. The part `tools` of the deployment test installs Pulumi.
+    // These samples need the Pulumi and SST types, which are not installed here. The deployment test installs Pulumi in
+    // its `tools` part.
     exclude: ['docs/guides/without-cdk.md/index.ts', 'docs/guides/without-cdk.md/sst.config.ts'],
   }
 }

@@ -3,7 +3,7 @@ import { on, permanentError } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { openPage } from './open-page.ts'
 
-it('a dead letter is sent again to the handler that the code names', async () => {
+it('the sample script redrives a dead letter to the handler that it selects', async () => {
   const { aws, open, text } = await openPage('docs/reference/commands.md')
   const [, name = '', handler = ''] = /handler: '([\w-]+)\/([\w-]+)'/.exec(text) ?? []
   const queue = await aws.createQueue('shop', { deadLetter: true })

@@ -36,7 +36,7 @@ it('routes send events to a bus and to a queue', async () => {
   ])
 })
 
-/** Accepts everything. Returns the endpoint. */
+/** Starts a fake SNS server that accepts every request and records it in `published`. Returns its endpoint URL. */
 async function startSns(published: Record<string, string>[]): Promise<string> {
   const server = createServer(async (request, response) => {
     published.push(Object.fromEntries(new URLSearchParams(await text(request))))
@@ -47,7 +47,7 @@ async function startSns(published: Record<string, string>[]): Promise<string> {
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
 }
 
-it('an SNS topic gets events, and an event that is too large for it becomes dead', async () => {
+it('the sample SNS destination publishes events, and dead-letters one that exceeds the SNS size limit', async () => {
   const folder = await writePage(PAGE)
   const { snsDestination } = await import(join(folder, 'sns-destination.ts'))
   const app = createApp()
@@ -83,7 +83,7 @@ it('an SNS topic gets events, and an event that is too large for it becomes dead
 
 const ARN = `arn:aws:events:eu-west-1:111111111111:event-busv2/shop/${'a'.repeat(25)}`
 
-it('for an ordered bus, relay and sweeper get the permission, and code that starts with their settings', async () => {
+it('an EventBridge v2 destination grants PutRawEvents, and deploys the relay and the sweeper from the v2 bundle', async () => {
   const { addBus } = await import(join(await writePage(PAGE), 'bus.ts'))
   const template = synthesise((stack) => {
     stack.node.setContext('aws:cdk:enable-asset-metadata', true)

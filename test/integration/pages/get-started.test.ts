@@ -5,7 +5,7 @@ import { expectShop, synthesizeApp } from './synthesize-app.ts'
 
 const PAGE = 'docs/start/get-started.md'
 
-it('an order that is placed twice is shipped once, and the second service hears of that', async () => {
+it('an order that is placed twice is shipped once, and the mail service is notified once', async () => {
   const { aws, open, read } = await openPage(PAGE, { shop: ['pk'] })
   const log = vi.spyOn(console, 'log').mockReturnValue()
   await aws.deliverTo((await open('ship-order.ts')).handler, (await open('send-mail.ts')).handler)
@@ -20,7 +20,7 @@ it('an order that is placed twice is shipped once, and the second service hears 
   expect(log.mock.calls).toEqual([['Order order-1 is on its way', expect.stringMatching(/^[0-9a-f]{64}$/)]])
 })
 
-it('the app sends the events of each function to the next', async () => {
+it('the sample CDK app routes events from PlaceOrder to ShipOrder and SendMail', async () => {
   const template = (await synthesizeApp(PAGE, 'app.ts'))('Shop')
   expectShop(template, 'OutboxMailQueue.Arn → SendMail')
   expect(environmentOf(template, 'ShipOrder')['OUTBOX_TABLE']).toBe('OutboxTable')

@@ -14,7 +14,7 @@ import { openPage, writePage } from './open-page.ts'
 
 const PAGE = 'docs/guides/handle-events.md'
 
-it('the handler writes its item and a new event', async () => {
+it('the sample handler commits a shipment and a follow-up event', async () => {
   const { aws, open, read } = await openPage(PAGE, { shipments: ['orderId'] })
   const queue = await aws.createQueue('shop')
   await aws.startRelay({
@@ -50,18 +50,21 @@ const failures = ({ outboxRows }: WiredShop) =>
 it.each([
   [200, 1, 0],
   [500, 2, 1],
-])('a warehouse that answers %i is called %i times, and %i reservations fail', async (status, calls, failed) => {
-  const { open, warehouse } = await prepareWarehouse(status)
-  const shop = await open()
-  await shop.run(HOUR)
-  expect([warehouse.mock.calls.length, failures(shop), await shop.listed()]).toEqual([calls, failed, []])
-})
+])(
+  'on HTTP %i, the saga sample calls the warehouse %i times and emits %i `reservation.failed` events',
+  async (status, calls, failed) => {
+    const { open, warehouse } = await prepareWarehouse(status)
+    const shop = await open()
+    await shop.run(HOUR)
+    expect([warehouse.mock.calls.length, failures(shop), await shop.listed()]).toEqual([calls, failed, []])
+  },
+)
 
 it.each<[string, (shop: WiredShop) => Trouble]>([
   ['fails', () => refused()],
   ['loses its answer', () => unanswered],
   ['is the last of its process', (shop) => followedBy(shop.crash)],
-])('the failure is written exactly once if any one request %s', async (_, trouble) => {
+])('the saga sample emits `reservation.failed` exactly once if any single request %s', async (_, trouble) => {
   const { open } = await prepareWarehouse(500)
   await atEachRequest(
     open,
@@ -81,7 +84,7 @@ async function openWith(file: string, provider: (url: string, init: RequestInit)
   return import(join(await writePage(PAGE), file))
 }
 
-it('a charge waits as long as the provider asks, uses up no attempt, and keeps its key', async () => {
+it('the charge sample honors Retry-After without using up an attempt, and reuses its idempotency key', async () => {
   const answers = [
     new Response('', { status: 429, headers: { 'Retry-After': '900' } }),
     new Response('', { status: 503 }),
@@ -99,7 +102,7 @@ it('a charge waits as long as the provider asks, uses up no attempt, and keeps i
   expect([keys, await shop.listed()]).toEqual([Array(3).fill(keys[0]), []])
 })
 
-it('with a key, each tenant has the whole limit', async () => {
+it('`rateLimit.key` gives each tenant its own quota', async () => {
   const starts: { tenant: string; at: number }[] = []
   const tenantOf = (data: unknown) => (data as { tenant: string }).tenant
   const syncContact = on(
@@ -119,7 +122,7 @@ it('with a key, each tenant has the whole limit', async () => {
   expect(of('small')).toEqual([expect.toSatisfy((at: number) => at < begun + 30_000)])
 })
 
-it('a fan-out requests a mail for each recipient', async () => {
+it('the fan-out sample emits one event per recipient', async () => {
   const { aws, open, put } = await openPage(PAGE, { recipients: ['campaign', 'id'] })
   for (const n of upTo(100)) await put('recipients', { campaign: 'spring', id: `r${n}`, email: `${n}@example.org` })
   const { events } = await aws.runHandler((await open('fan-out.ts')).fanOut, { key: 'spring', data: {} })
@@ -129,7 +132,7 @@ it('a fan-out requests a mail for each recipient', async () => {
 it.each([
   ['hold', [1, 3]],
   ['continue', [3, 2]],
-])('with %s, the price before and after the redrive is %j', async (onDeadLetter, expected) => {
+])('with `onDeadLetter: %s`, the stored prices before and after a redrive are %j', async (onDeadLetter, expected) => {
   const { updatePrice } = await import(join(await writePage(PAGE), 'update-price.ts'))
   const kit = createConsumerKit({
     handlers: [onDeadLetter === 'hold' ? updatePrice : { ...updatePrice, onDeadLetter }],
@@ -145,7 +148,7 @@ it.each([
   }
 })
 
-it('handlers of one name share a hold, so an order is not shipped before it is placed', async () => {
+it('a dead `order.placed` event also holds back `order.shipped` if both handlers have the same name', async () => {
   const track = (status: string) =>
     on(
       `order.${status}`,
@@ -169,7 +172,7 @@ it('handlers of one name share a hold, so an order is not shipped before it is p
   expect(written()).toMatchObject(['placed', 'shipped'].map((status) => ({ Put: { Item: { pk: 'o-1', status } } })))
 })
 
-it('the alarm watches the failures of its consumer', async () => {
+it('the sample alarm watches the HandlerFailed metric', async () => {
   const { alarmOnFailures } = await import(join(await writePage(PAGE), 'failure-alarm.ts'))
   const template = synthesise((stack) => {
     const outbox = new TransactionalOutbox(stack, 'Outbox')

@@ -20,7 +20,7 @@ function startTracing(): InMemorySpanExporter {
   return exporter
 }
 
-it("each run of a handler has a span in the writer's trace, linked to that of its invocation", async () => {
+it("each handler attempt gets a span in the producer's trace, with a link to the Lambda invocation's span", async () => {
   const exporter = startTracing()
   const { around, traceparent } = await import(join(await writePage(PAGE), 'tracing.ts'))
   const writer = trace.getTracer('test').startSpan('place order')
@@ -71,7 +71,7 @@ it.each([true, false])('one trace spans three services (their outboxes have trac
   })
 })
 
-it('a consumer on middy logs with the request id, and counts what it has handled', async () => {
+it('the middy sample logs the Lambda request id, and emits the Handled metric', async () => {
   const { aws, open } = await openPage(PAGE)
   await aws.deliverTo((await open('ship-order.ts')).handler)
   const lines = listenToOutput()

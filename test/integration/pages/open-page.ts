@@ -9,7 +9,10 @@ import { ENTRIES, readBlocks } from '../../support/pages.ts'
 
 const ROOT = join(import.meta.dirname, '../../..')
 
-/** Writes the code of a page into a new folder, where it runs as it is printed. */
+/**
+ * Writes the code samples of a documentation page to a temporary folder, and returns the folder. Only their import
+ * paths are changed.
+ */
 export async function writePage(page: string): Promise<string> {
   const folder = await mkdtemp(join(inject('testFiles'), 'page-'))
   for (const block of await readBlocks(page)) {
@@ -24,8 +27,11 @@ export async function writePage(page: string): Promise<string> {
 }
 
 /**
- * Starts a local AWS for the code of a page. `open` imports a file of the page. After the test, this undoes all that the
- * test has changed with `vi`, and fails if the kit has said that the code would not work when deployed.
+ * Starts the local AWS emulation for the code samples of a documentation page. The returned `open` imports one sample
+ * file.
+ *
+ * After the test, all `vi` mocks and stubs are restored. The test fails if the test kit has warned that the code would
+ * not work when deployed.
  */
 export async function openPage(page: string, tables: NonNullable<LocalAwsOptions['tables']> = {}) {
   const aws = await startLocalAws({ tables })
@@ -53,7 +59,10 @@ export async function openPage(page: string, tables: NonNullable<LocalAwsOptions
   }
 }
 
-/** Runs the test files on a page. Each sets the environment when it is imported, and here all run in one process. */
+/**
+ * Runs the sample test files of a documentation page. Each file gets its own copy of `process.env`, because they all
+ * set environment variables on import and share one process.
+ */
 export async function describeTestsOf(page: string, files: readonly string[]): Promise<void> {
   const folder = await writePage(page)
   describe.each(files)('%s', async (file) => {

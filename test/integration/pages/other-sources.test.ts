@@ -15,9 +15,9 @@ it('a consumer reads the messages of another program, and handles each order onc
   expect(printed.mock.calls).toEqual([[{ orderId: 'o-2' }]])
 })
 
-it('a function that a rule invokes handles an event once, even if Lambda retries it', async () => {
+it('a function invoked by an EventBridge rule handles an event once, even if Lambda retries it', async () => {
   const { aws, open, put, read } = await openPage(PAGE)
-  // Lambda waits a minute. This test only moves the clock on.
+  // Lambda retries an asynchronous invocation after a minute. Fake `Date` to skip that wait.
   vi.useFakeTimers({ toFake: ['Date'] })
   const { handler } = await open('index-photo.ts')
   const event = { id: 'e-1', source: 'aws.s3', detail: { object: { key: 'cat.jpg' } } }

@@ -3,7 +3,7 @@ import { expect, it, vi } from 'vitest'
 import { createOutbox } from '../../../src/index.ts'
 import { openPage } from './open-page.ts'
 
-it('the relay sends new events to a queue and a bus, and the sweeper sends what it missed', async () => {
+it("the sample's relay and sweeper deliver events to an SQS queue and an EventBridge bus", async () => {
   const { aws, open, text } = await openPage('docs/reference/own-resources.md')
   const queue = await aws.createQueue('stock')
   vi.stubEnv('QUEUE_URL', queue.url)

@@ -15,7 +15,7 @@ it('an order is saved and shipped', async () => {
   expect([await read('orders'), log.mock.calls]).toEqual([[{ id: '17' }], [['Shipped', { id: '17' }]]])
 })
 
-it('a payment is saved only when the provider has taken the charge', async () => {
+it('the sample saves a payment only after the provider accepts the charge', async () => {
   const { aws, open, read } = await openPage(PAGE, { payments: ['id'] })
   const { chargeCard } = await open('charge.ts')
   const answered = (status: number) => {
@@ -29,7 +29,7 @@ it('a payment is saved only when the provider has taken the charge', async () =>
   expect(await read('payments')).toHaveLength(1)
 })
 
-it('the app sends the events of one function to the other, and alarms to your team', async () => {
+it('the sample CDK app connects the producer to the consumer, and sends all alarms to one topic', async () => {
   const template = (await synthesizeApp(PAGE, 'app.ts'))('Shop')
   expectShop(template)
   const alarms = Object.values(resourcesOf(template, 'AWS::CloudWatch::Alarm'))

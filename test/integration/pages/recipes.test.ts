@@ -25,11 +25,14 @@ import { openPage, writePage } from './open-page.ts'
 
 const PAGE = 'docs/guides/recipes.md'
 
-/** Each call has its own copy of the file's variables. */
+/** Imports a fresh copy of a sample file, so that tests share no module state. */
 const load = async (file: string) => import(join(await writePage(PAGE), file))
 
-describe('a counter that many events change', () => {
-  /** Refuses a transaction while another one has its counter. */
+describe('the sharded counter recipe', () => {
+  /**
+   * Injects a TransactionConflict whenever another in-flight transaction is updating the same counter item. `count` is
+   * the number of conflicts.
+   */
   function conflicts(): Trouble & { count: number } {
     const held = new Set<string>()
     const trouble: Trouble = async (send, { input }) => {
@@ -49,7 +52,7 @@ describe('a counter that many events change', () => {
     return counted
   }
 
-  it('has the exact total after conflicts, failed commits, lost answers and duplicates', async () => {
+  it('keeps an exact total despite conflicts, failed commits, lost responses and duplicates', async () => {
     const { aws, open } = await openPage(PAGE, { counters: ['pk'] })
     const { countView, readViews } = await open('count-views.ts')
     expect(await readViews()).toBe(0)
@@ -75,7 +78,7 @@ describe('a counter that many events change', () => {
     for (const n of upTo(40)) ids.push(await shop.write({ type: 'page.viewed', group: `visitor-${n}` }))
     await shop.relayPending()
     for (const id of ids.slice(0, 5)) shop.duplicate(id)
-    // More commits at once than the counter has items, so some must conflict.
+    // Run more concurrent commits than the counter has shards, so that some must conflict.
     await Promise.all(upTo(4).map(() => shop.deliver()))
     await shop.run(HOUR)
 
@@ -86,7 +89,7 @@ describe('a counter that many events change', () => {
   })
 })
 
-describe('one call for many events', () => {
+describe('the recipe that combines many events into one API call', () => {
   type Index = (documents: readonly number[], signal: AbortSignal, shop: WiredShop) => Promise<Response>
   const accept: Index = async () => new Response()
 
@@ -106,7 +109,7 @@ describe('one call for many events', () => {
     return { shop, calls, change, sizes: () => calls.map(({ length }) => length) }
   }
 
-  it('makes one call for each batch, also for a batch of one', async () => {
+  it('makes one call per SQS batch, even for a batch of one', async () => {
     const { shop, calls, change, sizes } = await openIndex(accept)
     await change(upTo(21))
     await shop.run()
@@ -114,7 +117,7 @@ describe('one call for many events', () => {
     expect(calls.flat().toSorted((a, b) => a - b)).toEqual(upTo(21))
   })
 
-  it('makes one dead letter of one bad event, whose retries and redrive go alone', async () => {
+  it('retries events individually after a failed call, so that only the bad event is dead-lettered', async () => {
     const index: Index = async (documents) => new Response('', { status: documents.includes(3) ? 400 : 200 })
     const { shop, calls, change, sizes } = await openIndex(index)
     await change(upTo(10))
@@ -136,7 +139,7 @@ describe('one call for many events', () => {
     expect(await shop.listed()).toHaveLength(3)
   })
 
-  // Vitest fails the run if a rejection is not handled.
+  // These cases also check for unhandled rejections, which make Vitest fail the run.
   it.each<[string, Index]>([
     ['throws', () => Promise.reject(new TypeError('fetch failed'))],
     [
@@ -147,7 +150,7 @@ describe('one call for many events', () => {
         throw signal.reason
       },
     ],
-  ])('goes on after a shared call that %s', async (_, trouble) => {
+  ])('recovers after a combined call that %s', async (_, trouble) => {
     const answers = [trouble]
     const { shop, change, sizes } = await openIndex((...call) => (answers.shift() ?? accept)(...call))
     await change(upTo(3))
@@ -157,7 +160,7 @@ describe('one call for many events', () => {
     expect([sizes(), await shop.listed()]).toEqual([[3, 1, 1, 1, 2], []])
   })
 
-  it('gives a call of its own to an invocation that begins while another call runs', async () => {
+  it('makes a separate call for an invocation that starts while another call is in flight', async () => {
     const slow = Promise.withResolvers<Response>()
     const called = Promise.withResolvers<void>()
     const { shop, calls, change } = await openIndex(async () => {
@@ -175,7 +178,7 @@ describe('one call for many events', () => {
     expect(calls).toEqual([[1, 2], [3, 4], [1], [2]])
   })
 
-  it('gains nothing within one group', async () => {
+  it('makes one call per event if the events are in the same group', async () => {
     const { shop, calls, change } = await openIndex(accept)
     await change(upTo(3), 'catalog')
     await shop.run()
@@ -183,8 +186,11 @@ describe('one call for many events', () => {
   })
 })
 
-describe('at most N at once', () => {
-  /** Requests reports, and runs `batches` invocations at a time. Returns the most runs at once, in all and by tenant. */
+describe('the concurrency limit recipes', () => {
+  /**
+   * Handles 12 events for each of two tenants, with `batches` concurrent invocations. Returns the peak handler
+   * concurrency, overall (`all`) and per tenant.
+   */
   async function findPeaks(batches: number, batchSize: number, eventOf: (tenant: string, key: string) => object) {
     const running: string[] = []
     const peaks: Record<string, number> = {}
@@ -209,7 +215,7 @@ describe('at most N at once', () => {
     return peaks
   }
 
-  it('the mapping runs five events at once, which it would exceed with larger batches', async () => {
+  it('MaximumConcurrency 5 limits handling to five concurrent events only with a batch size of 1', async () => {
     const { addReports } = await load('add-reports.ts')
     const template = synthesise((stack) => {
       const outbox = new TransactionalOutbox(stack, 'Outbox', { alarms: false, dashboard: false })
@@ -225,12 +231,12 @@ describe('at most N at once', () => {
     expect(await findPeaks(5, 10, ungrouped)).toMatchObject({ all: 24 })
   })
 
-  it.each([1, 10])('each tenant runs three events at once, in batches of %i', async (batchSize) => {
+  it.each([1, 10])('each tenant is limited to three concurrent events with a batch size of %i', async (batchSize) => {
     const { reportRequested } = await load('request-report.ts')
     expect(await findPeaks(10, batchSize, reportRequested)).toEqual({ all: 6, a: 3, b: 3 })
   })
 
-  it('a repeated request is a duplicate', async () => {
+  it('requesting the same reports again is detected as a duplicate', async () => {
     const { reportRequested } = await load('request-report.ts')
     const { outbox } = openWiredShop()
     const request = () => outbox.transact({ events: upTo(9).map((n) => reportRequested('a', `r-${n}`)) })
@@ -239,8 +245,8 @@ describe('at most N at once', () => {
   })
 })
 
-describe('data above the limit', () => {
-  /** An S3 that only stores objects, by their path. */
+describe('the recipe for large payloads in S3 (claim check)', () => {
+  /** Starts a minimal fake S3 that stores uploaded objects by path. */
   async function startS3() {
     const s3 = { objects: new Map<string, string>(), isDenied: false }
     const server = createServer(async (request, response) => {
@@ -255,7 +261,7 @@ describe('data above the limit', () => {
     return s3
   }
 
-  it('an event names its object, which neither a repeated call nor `forget` changes', async () => {
+  it('the event refers to an S3 object that neither a repeated call nor `forget` changes', async () => {
     const { aws, open } = await openPage(PAGE)
     const s3 = await startS3()
     const { saveScan } = await open('save-scan.ts')
@@ -283,10 +289,13 @@ describe('data above the limit', () => {
   })
 })
 
-describe('events that nobody handles yet', () => {
+describe('an event type that has no handler yet', () => {
   const TYPES = ['page.closed', 'page.viewed']
 
-  /** A relay with the routes that CDK derives gets one event of each type, in one group. Returns a function that waits, and sweeps. */
+  /**
+   * Relays one event of each type in one group, using the routes that the CDK construct derives for `consumer`. Returns
+   * a function that advances the clock, runs the sweeper, and reports the sent and dead events.
+   */
   async function relayWith(consumer: { name: string; handlers: Handler[] }) {
     const template = synthesise((stack) => {
       const outbox = new TransactionalOutbox(stack, 'Outbox', { alarms: false, dashboard: false })
@@ -304,19 +313,19 @@ describe('events that nobody handles yet', () => {
     }
   }
 
-  it('deployed with `ignore`, the group goes on at once', async () => {
+  it('does not delay its group if it is listed in `ignore`', async () => {
     const stateAfter = await relayWith((await load('statistics.ts')).statistics)
     expect(await stateAfter(0)).toEqual({ sent: ['page.viewed'], dead: 0 })
     expect(await stateAfter(2 * HOUR)).toEqual({ sent: ['page.viewed'], dead: 0 })
   })
 
-  it('deployed without it, the group stops for an hour, and the event becomes a dead letter', async () => {
+  it('blocks its group for an hour and is then dead-lettered if it is not listed in `ignore`', async () => {
     const stateAfter = await relayWith({ ...(await load('statistics.ts')).statistics, ignore: [] })
     expect(await stateAfter(59 * MINUTE)).toEqual({ sent: [], dead: 0 })
     expect(await stateAfter(5 * MINUTE)).toEqual({ sent: ['page.viewed'], dead: 1 })
   })
 
-  it('the test kit warns only of a type that is not ignored, and the group goes on', async () => {
+  it('does not block its group in the test kit, which warns unless the type is listed in `ignore`', async () => {
     const { aws, open } = await openPage(PAGE, { counters: ['pk'] })
     await aws.deliverTo((await open('statistics.ts')).handler)
     const events = ['page.printed', ...TYPES].map((type) => ({ source: 'shop', type, group: 'visitor', data: {} }))

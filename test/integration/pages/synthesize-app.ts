@@ -10,8 +10,8 @@ import { environmentOf, relayMay, triggersOf } from '../cdk/kit.ts'
 import { writePage } from './open-page.ts'
 
 /**
- * Runs a CDK app of a page as `cdk synth` does, but bundles none of its functions. Returns the templates of the stacks.
- * `more`: files that are not on the page.
+ * Synthesizes a CDK app from a documentation page, without bundling its Lambda functions. Returns a function that loads
+ * a stack's template by name. `more` maps the paths of additional files to their contents.
  */
 export async function synthesizeApp(page: string, app: string, more: Readonly<Record<string, string>> = {}) {
   ensureBundles()
@@ -28,21 +28,25 @@ export async function synthesizeApp(page: string, app: string, more: Readonly<Re
     process.chdir(cwd)
     vi.unstubAllEnvs()
   })
-  // Outside of a package, the constructs look for their bundles here.
+  // When they run from source instead of an installed package, the constructs load their Lambda bundles from `dist` in
+  // the working directory.
   await symlink(join(cwd, 'dist'), join(folder, 'dist'))
   process.chdir(folder)
   await import(join(folder, app))
-  // An app writes its templates when its process ends.
+  // A CDK app synthesizes automatically on `beforeExit`, so emit that event.
   process.emit('beforeExit', 0)
   checkCycles(join(folder, 'cdk.out'))
-  // Warnings and info are in the manifest, or in a file of their stack.
+  // The CDK writes warning and info annotations either to manifest.json or to each stack's metadata file.
   const notes = readdirSync('cdk.out').filter((name) => /(manifest|metadata)\.json$/.test(name))
   expect(gapsIn(notes.map((name) => readFileSync(join('cdk.out', name), 'utf8')))).toEqual([])
   return (stack: string) =>
     Template.fromJSON(JSON.parse(readFileSync(join(folder, `cdk.out/${stack}.template.json`), 'utf8')))
 }
 
-/** Several pages have the same shop: the events of `PlaceOrder` go to `ShipOrder`. `more`: the page's other triggers. */
+/**
+ * Asserts the wiring of the sample shop that several pages use, in which `PlaceOrder` sends events to `ShipOrder`.
+ * `more` lists additional expected event source mappings.
+ */
 export function expectShop(template: Template, ...more: string[]): void {
   expect(environmentOf(template, 'PlaceOrder')['OUTBOX_TABLE']).toBe('OutboxTable')
   expect(relayMay(template)).toContain('Allow sqs:SendMessage on OutboxShippingQueue.Arn')

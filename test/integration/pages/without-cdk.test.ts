@@ -34,7 +34,7 @@ it.each([
   ['outbox.tf', 'function_response_types = ["ReportBatchItemFailures"]'],
   ['index.ts', "functionResponseTypes: ['ReportBatchItemFailures']"],
   ['sst.config.ts', 'batch: { partialResponses: true }'],
-])('the recipe %s uses the outputs of the template, and has %j', async (file, setting) => {
+])("the sample %s uses the CloudFormation template's outputs, and contains %j", async (file, setting) => {
   const [text = ''] = (await readBlocks(PAGE)).flatMap((one) =>
     one.kind === 'file' && one.name === file ? one.text : [],
   )

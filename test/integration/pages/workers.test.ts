@@ -9,7 +9,7 @@ const placeOrder = (orderId: string) =>
     events: [{ source: 'shop', type: 'order.placed', key: `placed/${orderId}`, data: { orderId } }],
   })
 
-it('a worker handles events until SIGTERM, and a replay copies them', async () => {
+it('the sample worker handles events until SIGTERM, and the sample replay copies them to another table', async () => {
   const { open, read } = await openPage(PAGE, { 'order-copies': ['id'] })
   const log = vi.spyOn(console, 'log').mockReturnValue()
   await placeOrder('o-1')
@@ -21,7 +21,7 @@ it('a worker handles events until SIGTERM, and a replay copies them', async () =
   expect(await read('order-copies')).toEqual([{ id: expect.any(String), order: '{"orderId":"o-1"}' }])
 })
 
-it('a loop of your own gets each event once', async () => {
+it("the sample's custom polling loop receives each event once", async () => {
   const { open } = await openPage(PAGE)
   await placeOrder('o-1')
   const { exportEvents } = await open('export.ts')

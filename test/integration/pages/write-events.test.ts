@@ -4,7 +4,7 @@ import { createConsumer, on } from '../../../src/consumer/index.ts'
 import { defineEvent } from '../../../src/index.ts'
 import { openPage } from './open-page.ts'
 
-/** With a consumer that notes what it gets. */
+/** Loads the page's code samples, and starts a consumer that records each event in `delivered`. */
 async function openNoting(tables: Readonly<Record<string, readonly string[]>>) {
   const page = await openPage('docs/guides/write-events.md', tables)
   const delivered: string[] = []
@@ -14,7 +14,7 @@ async function openNoting(tables: Readonly<Record<string, readonly string[]>>) {
   return { ...page, delivered }
 }
 
-it('events are written with the data, and only once', async () => {
+it('the samples deliver one event per successful write, and none for a retry or a failed condition', async () => {
   const { aws, open, put, delivered } = await openNoting({ orders: ['orderId'], invoices: ['orderId'] })
   const { placeOrder } = await open('orders.ts')
   const { cancelOrder } = await open('cancel-order.ts')
@@ -38,7 +38,7 @@ it('events are written with the data, and only once', async () => {
   ])
 })
 
-it('a date, a bigint and bytes reach the handler, and other members are refused', async () => {
+it('a strict Zod schema restores a Date, a BigInt and a Buffer for the handler, and rejects unknown fields', async () => {
   const { aws, open } = await openPage('docs/guides/write-events.md', {})
   const schema = z.strictObject({
     at: z.coerce.date(),

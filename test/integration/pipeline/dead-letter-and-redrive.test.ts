@@ -25,7 +25,10 @@ const step = (source: string, sequence: number) => ({
   time: '2026-01-31T12:00:00.000Z',
 })
 
-/** Two handlers, of which one fails for event 1 until it is fixed. */
+/**
+ * Starts a consumer with two handlers. `works` always succeeds, and `fails` throws for event 1 until `state.fixed` is
+ * set.
+ */
 function startConsumer(source: string, maxAttempts: number) {
   const { aws, queue } = pipeline
   const state = { fixed: false }
@@ -58,7 +61,7 @@ it(
     expect(ofFirst().map(({ attempt }) => attempt)).toEqual([1, 2, 3, 4, 5, 6, 7, 8])
     for (const [n, { at }] of ofFirst().slice(1).entries())
       expect((at - (ofFirst()[n]?.at ?? 0)) / 1000).toBeGreaterThanOrEqual(retryBackoff(n + 1, DEFAULT_BACKOFF))
-    // The group waited for event 1, then went on.
+    // Event 2 runs only now that event 1 has been dead-lettered.
     await waitFor(() => runs.at(-1)?.event.sequence === 2 && others.length === 2)
     expect(others).toEqual([1, 2])
     expect(await entry(first, 'shop/fails')).toMatchObject({ status: 'dead', attempts: 8 })
@@ -82,7 +85,7 @@ it(
 )
 
 it.each(['tool', 'console'])(
-  'a redrive by the %s runs the named handler again, even several times within five minutes',
+  'a redrive through the %s reruns only the failed handler, even repeatedly within the SQS deduplication window',
   proves('console-redrive', 'redrive-within-dedup'),
   async (source) => {
     const { aws, write, entry, deadLetters } = pipeline

@@ -8,7 +8,7 @@ import { LOCAL_REGION } from '../../../src/testing/lambda-events.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
 import { silent } from '../../support/pipeline.ts'
 
-it('rows of other programs are relayed as docs/start/adopting.md says, or swept if their stream records are lost', async () => {
+it('delivers outbox rows written by other programs, through the sweeper if their stream records are lost', async () => {
   await using aws = await startLocalAws({ speed: 5 })
   const queue = await aws.createQueue('orders', { deadLetter: true })
   const handled: unknown[] = []

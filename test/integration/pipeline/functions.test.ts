@@ -14,7 +14,10 @@ import { waitFor } from '../../../src/testing/wait.ts'
 import { bundleFunctions } from '../../support/bundle-functions.ts'
 import { openSampleShop, type SampleShop } from './sample-shop.ts'
 
-/** The functions as they are deployed: relay and sweeper bundled, each in a process of its own, told all by its environment. */
+/**
+ * Tests the relay and the sweeper as they are deployed: bundled, in separate processes, and configured only through
+ * environment variables.
+ */
 
 const GRACE_MS = 120_000
 const QUIET = { POWERTOOLS_METRICS_DISABLED: 'true', POWERTOOLS_LOG_LEVEL: 'SILENT' }
@@ -27,7 +30,7 @@ let shop: SampleShop
 beforeAll(async () => {
   out = await mkdtemp(join(tmpdir(), 'outbox-functions-'))
   sizes = await bundleFunctions(out)
-  // The end kills what still runs, which is no news.
+  // Ignore function errors, which are expected when teardown kills the functions that are still running.
   aws = await startLocalAws({ tables: { shop: ['pk'] }, onFunctionError: () => {} })
   orders = await aws.createQueue('orders', { deadLetter: true })
   shop = openSampleShop(aws.dynamo, 'shop')
@@ -51,14 +54,14 @@ function sample(name: string, { url: queueUrl, deadLetterUrl: deadLetterQueueUrl
   return processFunction({ module, env: { ...settings, ...QUIET, SHOP_TABLE: 'shop' } })
 }
 
-describe('the functions as they are deployed', () => {
-  it('are not larger than their budget', () => {
+describe('the bundled Lambda functions', () => {
+  it('stay within their size budget', () => {
     expect(sizes).toMatch(
       /^relay\/index\.mjs: [\d.]+ kB \([+-][\d.]+ kB since the last release\), gzip [\d.]+ kB\nsweeper\/.*\nevent-bus-v2\/.*\nverifier\/.*\nrelay, gzip, above its AWS clients: [\d.]+ kB \([+-]/,
     )
   })
 
-  it('the relay sends a burst and a timer by way of its own queues', async () => {
+  it('the relay delivers a burst through its hand-over queue, and a timer through its wake-up queue', async () => {
     const urls = await createHintQueues(aws, 'bundled')
     const handler = bundled('relay', {
       [VARIABLES.handOverQueueUrl]: urls.handOverQueueUrl,

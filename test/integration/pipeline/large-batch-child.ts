@@ -6,7 +6,10 @@ import { createRelay } from '../../../src/relay/relay.ts'
 import type { StreamEvent } from '../../../src/relay/stream-record.ts'
 import { peakKilobytes } from '../../support/peak-memory.ts'
 
-/** Relays the batch on standard input, and prints how many records still failed and the most memory that it held, in MB. */
+/**
+ * This script relays the stream batch that it reads from stdin, and prints the number of failed records and its peak
+ * memory use in MB.
+ */
 const [dynamoEndpoint = '', sqsEndpoint = '', tableName = '', queueUrl = '', region = ''] = process.argv.slice(2)
 const credentials = { accessKeyId: 'test', secretAccessKey: 'test' }
 const sqs = new SQSClient({ endpoint: sqsEndpoint, region, credentials })
@@ -17,7 +20,7 @@ const relay = createRelay({
 })
 const event = (await json(process.stdin)) as StreamEvent
 let failures = event.Records.length
-// As Lambda does, it hands the batch over again: on a busy machine a call may take too long.
+// Retry a failed batch as Lambda would, because requests can time out on a busy test machine.
 for (let tries = 0; tries < 3 && failures > 0; tries++) failures = (await relay(event)).batchItemFailures.length
 const megabytes = peakKilobytes() / 1024
 process.stdout.write(JSON.stringify({ failures, megabytes }), () => process.exit())

@@ -11,7 +11,7 @@ import { TRIES_ALL } from '../../model/runs.ts'
 import { orderedRow, relayedRow, unorderedRow } from '../../support/outbox-rows.ts'
 import { records } from '../../support/relay-world.ts'
 
-/** Lambda hands over at most 6 MB; a relay function has 256 MB in all. */
+/** Lambda's maximum payload size. The relay must process such a batch within its 256 MB of memory. */
 const BATCH_BYTES = 6_000_000
 
 let aws: LocalAws
@@ -20,7 +20,7 @@ beforeAll(async () => {
 })
 afterAll(() => aws.stop())
 
-/** Relays the rows in a process of its own; gives what it reported, and the most memory that it held. */
+/** Relays the rows in a child process. Returns the number of failed records and the peak memory use. */
 async function relayInChild(rows: readonly RowImage[]): Promise<{ failures: number; megabytes: number }> {
   const { url } = await aws.createQueue(`large-${rows.length}`)
   const { dynamoEndpoint, sqsEndpoint } = aws.address
@@ -42,7 +42,7 @@ const options = (bytes: number, n: number) => {
   return { region: LOCAL_REGION, created: Date.now(), body }
 }
 
-it('a batch of 6 MB is relayed in less than 256 MB', async () => {
+it('relays a 6 MB stream batch with less than 256 MB of memory', async () => {
   const rows = Array.from({ length: 15 }, (_, n) => unorderedRow(`k${n}`, options(BATCH_BYTES / 15 - 1_000, n)))
   for (const row of rows) await put(row)
   const { failures, megabytes } = await relayInChild(rows)
@@ -50,7 +50,7 @@ it('a batch of 6 MB is relayed in less than 256 MB', async () => {
   expect(megabytes).toBeLessThan(256)
 })
 
-it('a batch from groups with six more rows of that size needs less than 256 MB too', async () => {
+it('uses less than 256 MB of memory when each group in the batch has six earlier rows of 95 KB', async () => {
   const rows: RowImage[] = []
   for (let group = 0; group < (TRIES_ALL ? 60 : 10); group += 1) {
     const row = (n: number) => orderedRow(`large${group}`, n, options(95_000, n))
@@ -63,7 +63,7 @@ it('a batch from groups with six more rows of that size needs less than 256 MB t
   expect(megabytes).toBeLessThan(256)
 })
 
-it('small compressed rows that unpack to 1 MB each need less than 256 MB too', async () => {
+it('uses less than 256 MB of memory for small rows that decompress to 1 MB each', async () => {
   const body = { B: packBody(JSON.stringify('x'.repeat(1_000_000)), 0) as Uint8Array }
   const rows = Array.from({ length: TRIES_ALL ? 120 : 20 }, (_, n) =>
     unorderedRow(`packed${n}`, { ...options(0, n), extra: { body } }),

@@ -12,7 +12,7 @@ beforeAll(async () => {
 })
 afterAll(() => aws.stop())
 
-/** An order of a million bytes, as real data is: names that repeat, values that do not. */
+/** Builds a 1 MB order that compresses like real data, with repeated field names and varying values. */
 function largeOrder() {
   const lines = Array.from({ length: 12_000 }, (_, n) => ({
     sku: `sku-${(n * 7919) % 9973}`,
@@ -24,7 +24,7 @@ function largeOrder() {
   return { lines, rest: 'é'.repeat((1_000_000 - text.length) / 2) }
 }
 
-it('an event of a million bytes arrives unchanged, also from the dead-letter queue', async () => {
+it('a 1 MB event reaches its handler unchanged, both initially and after a redrive', async () => {
   const data = largeOrder()
   expect(Buffer.byteLength(JSON.stringify(data))).toBeGreaterThanOrEqual(999_999)
   const queue = await aws.createQueue('large', { deadLetter: true })

@@ -17,7 +17,7 @@ afterEach(() => vi.unstubAllEnvs())
 
 const EVENT = { source: 'shop', type: 'order.placed', key: 'o-1', data: { item: 'tea' } }
 
-it('outbox and consumers need no options if the environment names tables and queues', async () => {
+it('the outbox and consumers read their tables and queues from environment variables', async () => {
   await using aws = await startLocalAws({ tables: { shop: ['pk'], ledger: ['account'] } })
   for (const [name, value] of Object.entries({ ...aws.env, LEDGER_KEEP_DAYS: '60' })) vi.stubEnv(name, value)
   const item = (n: number) => ({ pk: `item-${n}`, sizes: new Set([1, 2]), note: { none: undefined } })
@@ -52,7 +52,7 @@ it.each<[string, () => () => Promise<unknown>]>([
   ['OUTBOX_TABLE', () => createClaimer({ source: 'shop', consumer: 'shop', handler: 'ship' }).claim],
   ['LEDGER_TABLE', () => createLedger().look.bind(undefined, [])],
   ['DEAD_LETTER_QUEUE_URL', () => createSqsQueue().setVisibility.bind(undefined, '', [])],
-])('without %s, a factory succeeds, and the first call names the variable', async (variable, create) => {
+])('a missing %s is reported on first use, not by the factory function', async (variable, create) => {
   vi.stubEnv(variable, undefined)
   const call = create()
   await expect(call()).rejects.toThrow(
@@ -60,13 +60,13 @@ it.each<[string, () => () => Promise<unknown>]>([
   )
 })
 
-it('other wrong options are refused at once, also without the variables', () => {
+it('factory functions reject invalid options immediately, even if environment variables are missing', () => {
   expect(() => createOutbox({ region: '' })).toThrow('region must be')
   expect(() => createLedger({ keepDays: 0 })).toThrow('keepDays must be')
   expect(() => createConsumer({ name: 'a/b', handlers: [] })).toThrow('name must be')
 })
 
-it('a missing variable stops an invocation, a worker or processOnce before a handler runs', async () => {
+it('a missing environment variable fails a consumer, a worker or `processOnce` before any handler runs', async () => {
   await using aws = await startLocalAws()
   const handle = vi.fn()
   const options = { name: 'shop', handlers: [on('order.placed', 'ship', handle)] }
@@ -96,7 +96,7 @@ it('a missing variable stops an invocation, a worker or processOnce before a han
   expect(handle).not.toHaveBeenCalled()
 })
 
-it('code that was imported before its variables were set uses them afterwards, also after a failed call', async () => {
+it('picks up environment variables that are set after the outbox and consumers are created, even after a failed call', async () => {
   const outbox = createOutbox()
   const paid: unknown[] = []
   const place = on('order.placed', 'place', (_, ctx) =>
@@ -116,7 +116,7 @@ it('code that was imported before its variables were set uses them afterwards, a
   expect(paid).toEqual(['o-2'])
 })
 
-it('consumers, workers and relays log a name that looks like a pattern', async () => {
+it('consumers, workers and relays warn about a type or source that looks like a wildcard pattern', async () => {
   await using aws = await startLocalAws()
   for (const [name, value] of Object.entries(aws.env)) vi.stubEnv(name, value)
   const warn = vi.fn()

@@ -39,7 +39,7 @@ async function open(handle: HandleFunction = () => {}) {
   return { aws, handled, logger, consumer, outbox: createOutbox() }
 }
 
-it('names reach the handler through routes, and the commands find them', async () => {
+it('sources, keys and groups with spaces, slashes or Unicode work in routes, handlers and the CLI', async () => {
   const { aws, outbox, handled, consumer } = await open((_, { redriven }) => {
     if (!redriven) throw permanentError('not yet')
   })
@@ -74,11 +74,11 @@ it('names reach the handler through routes, and the commands find them', async (
     row: { state: 'waiting', due: timer.deliverAt },
   })
   expect((await runCommand(['show', '/billing', '--timer', 'other'], env)).err).toContain('Timer not found')
-  // A pointer has no shard, like a relayed row, but it is not an event.
+  // The named timer's pointer row must not be listed as an event, although it lacks `shard` just like a relayed row.
   expect((await json('list', '--state', 'relayed', '--scan')).rows).toHaveLength(NAMES.length)
 })
 
-it('names reach a worker, and a row that is too deep does not hold up its group', async () => {
+it('a worker handles keys with special characters, and an event with too deeply nested data does not block its group', async () => {
   const { aws, handled, consumer } = await open()
   const events = NAMES.map((event) => ({ ...event, source: 'https://example.org/my shop#1' }))
   const first = { source: events[0]?.source ?? '', type: 't', group: 'São Paulo', data: 0 }
@@ -103,7 +103,7 @@ it('names reach a worker, and a row that is too deep does not hold up its group'
   expect(inOrder(handled)).toMatchObject(events)
 })
 
-it('events of two sources with one id are both handled, once, and see their envelope', async () => {
+it('handles events with the same id from two sources once each, and exposes their EventBridge envelope', async () => {
   const seen = new Map<string, unknown>()
   const { aws, handled, consumer } = await open((_, ctx) =>
     seen.set(ctx.idempotencyKey, ctx.envelope?.eventBridge?.account),
@@ -133,7 +133,7 @@ it('events of two sources with one id are both handled, once, and see their enve
   expect([...seen.values()]).toEqual(Array(4).fill('42'))
 })
 
-it('an event without deliverAt is delivered after a cancel of its key, and its handler commits low-level items', async () => {
+it('delivers an event without `deliverAt` even if its key was canceled earlier, and its handler can commit AttributeValues', async () => {
   const Item = { pk: { S: 'a' }, total: { N: '9007199254740993' } }
   const items: TransactWriteItem[] = [{ Put: { TableName: 'shop', Item } }]
   const { aws, outbox, consumer } = await open((_, ctx) => ctx.commit(items))
@@ -145,7 +145,7 @@ it('an event without deliverAt is delivered after a cancel of its key, and its h
   expect((await aws.dynamo.send(new GetItemCommand({ TableName: 'shop', Key: { pk: Item.pk } }))).Item).toEqual(Item)
 })
 
-it('a handler that schedules its own key again is told to use a timer', async () => {
+it('logs a warning that suggests `timer` if a handler schedules an event with the key of the event being handled', async () => {
   const event = { source: 'shop', type: 't', key: 'k', data: 1 }
   const { aws, outbox, consumer, logger } = await open((_, ctx) =>
     ctx.commit([], { events: [{ ...event, deliverAt: Date.now() + HOUR }] }),
@@ -159,7 +159,7 @@ it('a handler that schedules its own key again is told to use a timer', async ()
   )
 })
 
-it('a handler repeats its timer, but does not bring it back after it was cleared', async () => {
+it('a handler can reschedule its own timer, unless the timer was canceled in the meantime', async () => {
   const event = { source: 'shop', type: 't', timer: 'poll', data: 1 }
   const states: unknown[] = []
   const { aws, outbox, consumer } = await open(async (_, ctx) => {
@@ -175,14 +175,17 @@ it('a handler repeats its timer, but does not bring it back after it was cleared
   expect(states.at(-1)).toBe('waiting')
 })
 
-it.each([undefined, 'production'])('the environment names no missing profile, if the shell has %s', async (profile) => {
-  vi.stubEnv('AWS_PROFILE', profile)
-  const { aws } = await open()
-  const { AWS_PROFILE, AWS_CONFIG_FILE = '', AWS_DEFAULT_REGION, AWS_REGION } = aws.env
-  expect(AWS_DEFAULT_REGION).toBe(AWS_REGION)
-  expect(AWS_PROFILE).toBe(profile && '')
-  if (profile === undefined) return
-  expect(readFileSync(AWS_CONFIG_FILE, 'utf8')).toBe('[profile ""]\n')
-  await aws.stop()
-  expect(existsSync(AWS_CONFIG_FILE)).toBe(false)
-})
+it.each([undefined, 'production'])(
+  "`aws.env` never refers to a nonexistent profile when the shell's AWS_PROFILE is %s",
+  async (profile) => {
+    vi.stubEnv('AWS_PROFILE', profile)
+    const { aws } = await open()
+    const { AWS_PROFILE, AWS_CONFIG_FILE = '', AWS_DEFAULT_REGION, AWS_REGION } = aws.env
+    expect(AWS_DEFAULT_REGION).toBe(AWS_REGION)
+    expect(AWS_PROFILE).toBe(profile && '')
+    if (profile === undefined) return
+    expect(readFileSync(AWS_CONFIG_FILE, 'utf8')).toBe('[profile ""]\n')
+    await aws.stop()
+    expect(existsSync(AWS_CONFIG_FILE)).toBe(false)
+  },
+)

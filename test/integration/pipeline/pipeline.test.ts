@@ -13,7 +13,9 @@ import { type Pipeline, silent, startPipeline } from '../../support/pipeline.ts'
 
 const SOURCES = ['flow', 'lost', 'late', 'killed', 'follow', 'junk', 'down'] as const
 
-/** Longer than all retries together, by a minute. ms */
+/**
+ * The length of the simulated SQS outage, in milliseconds: one minute longer than all default retry delays combined.
+ */
 const OUTAGE_MS = Array.from({ length: DEFAULT_MAX_ATTEMPTS - 1 }, (_, n) =>
   retryBackoff(n + 1, DEFAULT_BACKOFF),
 ).reduce((sum, seconds) => sum + seconds * 1000, 60_000)
@@ -28,7 +30,7 @@ const JUNK = [
   { pk: 'K#junk/redrives', redrives: -1 },
   { pk: 'K#junk/huge', body: new Uint8Array(300_000) },
 ].map((row) => ({ sk: '-', region: 'us-east-1', shard: 'p#07', v: 1, due: 0, body: '{}', ...row }))
-/** Rows under the key of a group: above, below and between its numbers. */
+/** Non-event items in a group's partition, with sort keys around the group's sequence numbers. */
 const JUNK_IN_GROUP = ['9', '0', '5abc', '00', '~'].map((sk) => ({ pk: 'G#junk/g', sk, rerun: 'not ours' }))
 const JUNK_BODIES = ['x', '[]', '1e999', '{"specversion":"1.0"}', '['.repeat(50_000), '{"detail":1,"detail-type":"x"}']
 
@@ -50,23 +52,27 @@ async function read(TableName: string, { pk, sk }: { readonly pk: string; readon
 const order = (source: string, key: string) => ({ source, type: 'order.placed', key, data: { key } })
 const step = (source: string, sequence: number) => ({ source, type: 'step', group: 'g', sequence, data: sequence })
 
-describe('from the transaction to the effect', () => {
-  it('an event arrives once and unchanged, until its row expires', proves('key-again-after-expiry'), async () => {
-    const { aws, write, row, entry, outbox } = pipeline
-    const handled: Event[] = []
-    const rerun = on('order.placed', 'rerun', (event) => handled.push(event))
-    consume('flow', rerun)
-    const event = { ...order('flow', 'order/1'), headers: { tenant: 'blue' }, time: '2026-01-31T12:00:00.000Z' }
-    const [id] = await write(event)
-    await waitFor(async () => (await entry(event, 'shop/rerun'))?.['status'] === 'done')
-    await waitFor(async () => (await row(event))?.['shard'] === undefined)
-    expect((await row(event))?.['expires']).toBeGreaterThan(aws.clock.now() / 1000)
-    expect(await outbox.transact({ events: [event] })).toMatchObject({ duplicate: true })
-    expect(handled).toEqual([expect.objectContaining({ ...event, id })])
-    await aws.dynamo.send(new DeleteItemCommand({ TableName: aws.outboxTable, Key: marshall(rowKey(event)) }))
-    await write(event)
-    await waitFor(() => handled.length === 2)
-  })
+describe('end-to-end delivery', () => {
+  it(
+    'an event arrives once and unchanged, and its key can be reused after its row expires',
+    proves('key-again-after-expiry'),
+    async () => {
+      const { aws, write, row, entry, outbox } = pipeline
+      const handled: Event[] = []
+      const rerun = on('order.placed', 'rerun', (event) => handled.push(event))
+      consume('flow', rerun)
+      const event = { ...order('flow', 'order/1'), headers: { tenant: 'blue' }, time: '2026-01-31T12:00:00.000Z' }
+      const [id] = await write(event)
+      await waitFor(async () => (await entry(event, 'shop/rerun'))?.['status'] === 'done')
+      await waitFor(async () => (await row(event))?.['shard'] === undefined)
+      expect((await row(event))?.['expires']).toBeGreaterThan(aws.clock.now() / 1000)
+      expect(await outbox.transact({ events: [event] })).toMatchObject({ duplicate: true })
+      expect(handled).toEqual([expect.objectContaining({ ...event, id })])
+      await aws.dynamo.send(new DeleteItemCommand({ TableName: aws.outboxTable, Key: marshall(rowKey(event)) }))
+      await write(event)
+      await waitFor(() => handled.length === 2)
+    },
+  )
 
   it('events of a group arrive in order, follow-up events of a handler included', async () => {
     const seen: unknown[] = []
@@ -81,8 +87,8 @@ describe('from the transaction to the effect', () => {
   })
 })
 
-describe('a failure on the way', () => {
-  it('a lost stream record: the sweeper delivers', proves('records-dropped-or-doubled'), async () => {
+describe('failures during delivery', () => {
+  it('the sweeper delivers an event whose stream record was lost', proves('records-dropped-or-doubled'), async () => {
     const { aws, write, lost } = pipeline
     const times: number[] = []
     lost.add('lost')
@@ -94,40 +100,48 @@ describe('a failure on the way', () => {
     expect((times[0] ?? 0) - began).toBeGreaterThanOrEqual(GRACE_MS)
   })
 
-  it('a missing destination gets the event later', proves('one-destination-down'), async () => {
-    const { aws, queue, write, row } = pipeline
-    const event = order('late', 'a')
-    await write(event)
-    await waitFor(async () => (await row(event))?.['accepted'] !== undefined)
-    const pending = { accepted: new Set(['late.fifo']), shard: expect.stringMatching(/^p#/) }
-    expect(await row(event)).toMatchObject(pending)
-    const late = await aws.createQueue('not-yet', { deadLetter: true })
-    await waitFor(() => aws.queue(late.url).depth().visible === 1)
-    await waitFor(async () => (await row(event))?.['shard'] === undefined)
-    expect(await row(event)).not.toHaveProperty('redrives')
-    expect(aws.queue(queue('late').url).depth()).toEqual({ visible: 1, invisible: 0, delayed: 0 })
-  })
-
-  it('a crashed process: its event is handled within seconds', proves('timeout-mid-handler'), async () => {
-    const { aws, queue, write, entry, deadLetters } = pipeline
-    const { url, deadLetterUrl } = queue('killed')
-    const code = processFunction({
-      module: new URL('./fixtures/counting-consumer.ts', import.meta.url),
-      env: { QUEUE_URL: url, DEAD_LETTER_URL: deadLetterUrl },
-    })
-    const counts = () => read(aws.ledgerTable, { pk: 'counts', sk: '-' })
-    aws.startConsumer({ queue: queue('killed'), consumer: code })
-    const event = order('killed', 'a')
-    await write(event)
-    await waitFor(async () => (await counts())?.['starts'] === 1)
-    expect(code.kill()).toBe(1)
-    await waitFor(async () => (await entry(event, 'shop/count'))?.['status'] === 'done')
-    expect(await counts()).toMatchObject({ starts: 2, effects: 1, attempt: 1 })
-    expect(deadLetters('killed')).toBe(0)
-  })
+  it(
+    'a destination queue that does not exist yet receives the event once it is created',
+    proves('one-destination-down'),
+    async () => {
+      const { aws, queue, write, row } = pipeline
+      const event = order('late', 'a')
+      await write(event)
+      await waitFor(async () => (await row(event))?.['accepted'] !== undefined)
+      const pending = { accepted: new Set(['late.fifo']), shard: expect.stringMatching(/^p#/) }
+      expect(await row(event)).toMatchObject(pending)
+      const late = await aws.createQueue('not-yet', { deadLetter: true })
+      await waitFor(() => aws.queue(late.url).depth().visible === 1)
+      await waitFor(async () => (await row(event))?.['shard'] === undefined)
+      expect(await row(event)).not.toHaveProperty('redrives')
+      expect(aws.queue(queue('late').url).depth()).toEqual({ visible: 1, invisible: 0, delayed: 0 })
+    },
+  )
 
   it(
-    'invalid rows and messages of other programs become dead letters, and nothing else does',
+    'an event is retried and committed once after its consumer process is killed',
+    proves('timeout-mid-handler'),
+    async () => {
+      const { aws, queue, write, entry, deadLetters } = pipeline
+      const { url, deadLetterUrl } = queue('killed')
+      const code = processFunction({
+        module: new URL('./fixtures/counting-consumer.ts', import.meta.url),
+        env: { QUEUE_URL: url, DEAD_LETTER_URL: deadLetterUrl },
+      })
+      const counts = () => read(aws.ledgerTable, { pk: 'counts', sk: '-' })
+      aws.startConsumer({ queue: queue('killed'), consumer: code })
+      const event = order('killed', 'a')
+      await write(event)
+      await waitFor(async () => (await counts())?.['starts'] === 1)
+      expect(code.kill()).toBe(1)
+      await waitFor(async () => (await entry(event, 'shop/count'))?.['status'] === 'done')
+      expect(await counts()).toMatchObject({ starts: 2, effects: 1, attempt: 1 })
+      expect(deadLetters('killed')).toBe(0)
+    },
+  )
+
+  it(
+    'malformed rows and messages become dead letters, while valid events are still handled in order',
     proves('undecodable-row', 'poison-record'),
     async () => {
       const { aws, queue, write, deadLetters } = pipeline
@@ -150,7 +164,7 @@ describe('a failure on the way', () => {
     },
   )
 
-  it('an outage of SQS uses up no attempt and makes no row dead', proves('sqs-down-for-an-hour'), async () => {
+  it('a long SQS outage uses up no attempt and causes no dead letters', proves('sqs-down-for-an-hour'), async () => {
     const { aws, write, row, deadLetters } = pipeline
     const handled: unknown[] = []
     const attempts = new Set<number>()

@@ -32,7 +32,8 @@ it('two services with their own tables can use the same source, keys and groups 
   expect(all()).toEqual(['order-1', 'order-1', 'order-2', 'order-2'])
   await write(first, 'order-3', 'customer-1')
   await first.idle()
-  // The empty queue forgets its deduplication ids, as SQS does after five minutes.
+  // Purging the local queue clears its deduplication ids, which simulates the end of the five-minute SQS deduplication
+  // window.
   first.queue(queue.url).purge()
   await write(second, 'order-3', 'customer-1')
   await waitFor(() => handled.length === 6)

@@ -43,7 +43,10 @@ async function start(speed = 1) {
 
 type Program = () => ConsumerOptions
 
-/** Runs consumers in the kit, and returns its lines. */
+/**
+ * Runs the consumers in the test kit with one event per entry of `types`. Returns the kit's warnings about what would
+ * fail after deployment.
+ */
 async function linesOfKit(programs: readonly Program[], ...types: string[]): Promise<string[]> {
   const { aws, write } = await start()
   const warn = vi.spyOn(console, 'warn').mockClear().mockReturnValue()
@@ -133,7 +136,7 @@ it('a handler that commits an event needs `emits`', async () => {
   ])
 })
 
-it('options with their own ledger need their own outbox', async () => {
+it('a consumer with a custom `ledger` also needs `outbox` to commit events', async () => {
   const withLedger = shipping({ emits: ['shipped'] }, () => ({ ledger: createLedger() }))
   const cure = ['fails in shipping/ship', '`outbox: createOutbox()`']
   expect(await linesOfKit([withLedger], 'placed')).toEqual([holds('has replaced the `ledger` of shipping', ...cure)])
@@ -147,7 +150,7 @@ it('options with their own ledger need their own outbox', async () => {
   await expectShipped(await deploy((add) => add(fixed)))
 })
 
-it('a type without a handler stops its group, unless a consumer ignores it', async () => {
+it('an event type without a handler blocks its group, unless a consumer lists it in `ignore`', async () => {
   const ran: string[] = []
   const orders =
     (ignore: string[]): Program =>
@@ -173,7 +176,7 @@ it('a type without a handler stops its group, unless a consumer ignores it', asy
   expect(ran).toEqual(['placed', 'packed'])
 })
 
-it('a type without a handler goes on once it has one', async () => {
+it('a group is not blocked when each of its event types has a handler', async () => {
   const ran: string[] = []
   const orders: Program = () => ({
     name: 'orders',
@@ -185,7 +188,7 @@ it('a type without a handler goes on once it has one', async () => {
   expect([after.lines, ran]).toEqual([[], ['placed', 'paid', 'packed']])
 })
 
-it('the variable of a table must be in the `environment` of the function', async () => {
+it("a handler can write to its table only if the table name is in the function's `environment`", async () => {
   const lend = on(
     'placed',
     'lend',
@@ -205,7 +208,7 @@ it('the variable of a table must be in the `environment` of the function', async
   expect(await run({ LOANS_TABLE: 'loans' })).toEqual({ saved: 1, dead: 0 })
 })
 
-it('a handler of 4 seconds needs a function with a timeout', async () => {
+it("a 4-second handler is aborted unless the function overrides Lambda's default 3-second timeout", async () => {
   const run = async (settings: Partial<FunctionProps>) => {
     let outcome: string | undefined
     const wait = on('placed', 'wait', async (_, { signal }) => {
@@ -234,7 +237,7 @@ const taking =
     handlers: [on(type, 'send', handle, options)],
   })
 
-it('two consumers need `consumer`, or each gets the types of the other', async () => {
+it("without the `consumer` prop, each of two consumers also receives the other's event types", async () => {
   const both = [taking('mail', 'placed'), taking('news', 'paid')]
   const before = await deploy((add) => both.map((program) => add(program, {})))
   expect(before.lines).toEqual([

@@ -19,7 +19,7 @@ beforeAll(async () => {
 })
 afterAll(() => aws.stop())
 
-/** A sweeper with these rows in a table of its own. */
+/** Creates a new outbox table with these rows, and a sweeper for that table. */
 async function given(tableName: string, images: readonly RowImage[]) {
   await createTables({ client: aws.dynamo, outboxTable: tableName })
   const { url: queueUrl } = await aws.createQueue(tableName)
@@ -35,7 +35,7 @@ async function given(tableName: string, images: readonly RowImage[]) {
 const old = () => ({ region: LOCAL_REGION, created: Date.now() - 3_600_000 })
 const numbers = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, n) => from + n)
 
-it('sends what the relay missed and what was redriven, and makes a row dead if SQS refuses it', async () => {
+it('sends missed and redriven rows, and dead-letters a row that SQS rejects', async () => {
   const TableName = 'missed'
   const { sweep } = await given(TableName, [
     ...numbers(41, 43).map((n) => orderedRow('g', n, old())),
@@ -59,7 +59,8 @@ it('reads only pending rows, not those that were relayed', proves('sweep-reads-p
   const { put, sweep } = await given('costs', relayed.map(relayedRow))
   const used = meterDynamo(aws.dynamo)
   await sweep()
-  // 64 shards of pending rows, 8 of dead ones and 8 of those for later, each a Query for half a unit, and the heartbeat.
+  // An empty sweep queries 80 shards (64 pending, 8 dead, 8 scheduled) at half a read unit each, and reads the
+  // heartbeat item.
   expect(used().readUnits).toBeLessThanOrEqual(41)
   const body = JSON.stringify({ data: 'x'.repeat(800) })
   await put(numbers(1, 10).map((n) => unorderedRow(`p${n}`, { ...old(), body })))

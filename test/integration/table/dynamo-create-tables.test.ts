@@ -23,49 +23,45 @@ const describeTable = async (TableName: string) =>
 const expiryOf = async (TableName: string) =>
   (await dynamo.client.send(new DescribeTimeToLiveCommand({ TableName }))).TimeToLiveDescription?.AttributeName
 
-/** A client with faults, a clock, and the name of a table that does not exist yet. */
+/** Returns `createTables` options for a new table, and a fault injector for their client. */
 function given() {
   const client = dynamo.newClient()
   return { faults: addFaults(client), options: { client, outboxTable: dynamo.tableName('outbox'), clock: testClock() } }
 }
-it(
-  'creates both tables, even if it runs in several processes at once or a second time',
-  proves('ttl-unit'),
-  async () => {
-    const [outboxTable, ledgerTable] = [dynamo.tableName('outbox'), dynamo.tableName('ledger')]
-    const run = () => createTables({ client: dynamo.newClient(), outboxTable, ledgerTable })
-    await Promise.all([run(), run(), run()])
-    await run()
-    expect(await describeTable(outboxTable)).toMatchObject({
-      KeySchema: [
-        { AttributeName: 'pk', KeyType: 'HASH' },
-        { AttributeName: 'sk', KeyType: 'RANGE' },
-      ],
-      StreamSpecification: { StreamEnabled: true, StreamViewType: 'NEW_IMAGE' },
-      GlobalSecondaryIndexes: [
-        {
-          IndexName: 'pending',
-          Projection: { ProjectionType: 'INCLUDE', NonKeyAttributes: ['id', 'created', 'type'] },
-        },
-      ],
-    })
-    expect((await describeTable(ledgerTable))?.GlobalSecondaryIndexes).toMatchObject([{ IndexName: 'open' }])
-    expect([await expiryOf(outboxTable), await expiryOf(ledgerTable)]).toEqual(['expires', 'expires'])
-  },
-)
+it('creates both tables, and is safe to call concurrently or repeatedly', proves('ttl-unit'), async () => {
+  const [outboxTable, ledgerTable] = [dynamo.tableName('outbox'), dynamo.tableName('ledger')]
+  const run = () => createTables({ client: dynamo.newClient(), outboxTable, ledgerTable })
+  await Promise.all([run(), run(), run()])
+  await run()
+  expect(await describeTable(outboxTable)).toMatchObject({
+    KeySchema: [
+      { AttributeName: 'pk', KeyType: 'HASH' },
+      { AttributeName: 'sk', KeyType: 'RANGE' },
+    ],
+    StreamSpecification: { StreamEnabled: true, StreamViewType: 'NEW_IMAGE' },
+    GlobalSecondaryIndexes: [
+      {
+        IndexName: 'pending',
+        Projection: { ProjectionType: 'INCLUDE', NonKeyAttributes: ['id', 'created', 'type'] },
+      },
+    ],
+  })
+  expect((await describeTable(ledgerTable))?.GlobalSecondaryIndexes).toMatchObject([{ IndexName: 'open' }])
+  expect([await expiryOf(outboxTable), await expiryOf(ledgerTable)]).toEqual(['expires', 'expires'])
+})
 
-it('checks again if another process enables expiry at the same time', async () => {
+it('succeeds if another process enables TTL at the same time', async () => {
   const { faults, options } = given()
   const TimeToLiveSpecification = { Enabled: true, AttributeName: 'expires' }
   const enable = new UpdateTimeToLiveCommand({ TableName: options.outboxTable, TimeToLiveSpecification })
-  // AWS refuses to enable it again, and the engine does not.
+  // DynamoDB rejects enabling TTL twice, but the emulator does not, so inject that error.
   faults.next('UpdateTimeToLiveCommand', { after: awsError('ValidationException') })
   faults.next('DescribeTimeToLiveCommand', 'none', { meanwhile: () => dynamo.client.send(enable) })
   await createTables(options)
   expect(faults.inputs('UpdateTimeToLiveCommand')).toHaveLength(1)
 })
 
-it('refuses an existing table if something is missing, and changes nothing', async () => {
+it('rejects an existing table that has no stream, and leaves it unchanged', async () => {
   const outboxTable = dynamo.tableName('outbox')
   const { stream: _, ...withoutStream } = OUTBOX_TABLE
   await dynamo.client.send(new CreateTableCommand(createTableInput(outboxTable, withoutStream)))

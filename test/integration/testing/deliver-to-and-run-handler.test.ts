@@ -23,7 +23,7 @@ async function start(options: LocalAwsOptions = {}) {
 
 const event = (type: string) => ({ source: 'shop', type, data: { order: 17 } })
 
-it('deliverTo gives each consumer its own types, also inside middleware, and reports the others', async () => {
+it('deliverTo routes each event type to its consumer, even one wrapped in middy, and reports unhandled types', async () => {
   const { aws, outbox, consumer } = await start()
   const warn = vi.spyOn(console, 'warn').mockImplementation(() => {})
   onTestFinished(() => warn.mockRestore())
@@ -44,7 +44,7 @@ it('deliverTo gives each consumer its own types, also inside middleware, and rep
   expect(warn).toHaveBeenCalledWith('No handler takes the type shipped. Your handlers take: paid, placed.')
 })
 
-it('deliverTo gives every event to a function with a loop of its own', async () => {
+it('deliverTo sends every event to a plain SQS handler function', async () => {
   const { aws, outbox } = await start()
   const types: string[] = []
   await aws.deliverTo(async ({ Records }) => void types.push(...Records.map(({ body }) => JSON.parse(body).type)))
@@ -53,7 +53,7 @@ it('deliverTo gives every event to a function with a loop of its own', async () 
   expect(types.sort()).toEqual(['paid', 'placed'])
 })
 
-it('runHandler returns what was committed, to a table with numeric keys and an index', async () => {
+it('runHandler returns the committed items and events, and writes to a table with a numeric key and a GSI', async () => {
   const { aws } = await start({
     tables: { bills: { keys: ['order:N'], indexes: { byCustomer: ['customer', 'order'] } } },
   })
@@ -88,11 +88,11 @@ it.each([
   [[], 'one or two keys'],
   [{ keys: ['id:N'], indexes: { other: ['id:S'] } }, 'two different types'],
   [{ keys: ['id'], index: {} }, 'index'],
-])('refuses the table %j', async (shop, message) => {
+])('startLocalAws rejects the invalid table definition %j', async (shop, message) => {
   await expect(startLocalAws({ tables: { shop } })).rejects.toThrow(message)
 })
 
-it('deliverTo takes the options of a consumer, which then runs on the local clock', async () => {
+it("deliverTo accepts consumer options, and runs that consumer on the test kit's accelerated clock", async () => {
   const { aws, outbox } = await start({ speed: 30 })
   const fail = vi.fn(() => Promise.reject(new Error('no')))
   const handlers = [on('placed', 'ship', fail, { maxAttempts: 2, backoff: { firstSeconds: 20 } })]
@@ -102,7 +102,7 @@ it('deliverTo takes the options of a consumer, which then runs on the local cloc
   expect([fail.mock.calls.length, aws.queue('dead-letters.fifo').depth().visible]).toEqual([2, 1])
 })
 
-it('deliverTo says what it takes if it gets a list, or options without handlers', async () => {
+it('deliverTo throws a usage error for an array, or for options without `handlers`', async () => {
   const { aws } = await start()
   const handlers = [on('placed', 'ship', () => {})]
   for (const wrong of [[{ name: 'shipping', handlers }], { name: 'shipping', handler: handlers }, undefined])

@@ -4,11 +4,14 @@ import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { engineFor, findEngine, startDynamoEngine } from '../../../src/testing/dynamodb/dynamo-engine.ts'
 
-describe('the DynamoDB engine', () => {
-  it.each(['http://127.0.0.1:9', 'localhost:8000'])('reports that no DynamoDB answers at %s', async (endpoint) => {
-    const message = expect.stringContaining(`No DynamoDB answers at ${endpoint}`)
-    await expect(startDynamoEngine(endpoint)).rejects.toMatchObject({ code: 'ENGINE_MISSING', message })
-  })
+describe('the DynamoDB emulator', () => {
+  it.each(['http://127.0.0.1:9', 'localhost:8000'])(
+    'fails with ENGINE_MISSING if the endpoint %s is unreachable',
+    async (endpoint) => {
+      const message = expect.stringContaining(`No DynamoDB answers at ${endpoint}`)
+      await expect(startDynamoEngine(endpoint)).rejects.toMatchObject({ code: 'ENGINE_MISSING', message })
+    },
+  )
 
   it.each([
     ['darwin', 'arm64', '@dynoxide/darwin-arm64', 'dynoxide'],
@@ -20,7 +23,7 @@ describe('the DynamoDB engine', () => {
     expect(engineFor(platform, arch)).toEqual({ package: name, file })
   })
 
-  it('is found even if only the package dynoxide can see it', async () => {
+  it('is found when its binary is nested in the node_modules of the dynoxide package', async () => {
     const project = await mkdtemp(join(tmpdir(), 'outbox-engine-'))
     const launcher = join(project, 'node_modules/dynoxide')
     const engine = engineFor(process.platform, process.arch)
@@ -31,7 +34,7 @@ describe('the DynamoDB engine', () => {
     await rm(project, { recursive: true })
   })
 
-  it('tells you what to install if there is none', () => {
+  it('is reported as missing with installation instructions if it is not installed', () => {
     const find = () => findEngine([tmpdir()])
     expect(find).toThrow(expect.objectContaining({ code: 'ENGINE_MISSING' }))
     expect(find).toThrow('npm install --save-dev dynoxide')

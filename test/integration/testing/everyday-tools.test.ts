@@ -20,7 +20,7 @@ const order = (data: unknown, more: object = {}) => ({ source: 'shop', type: 'or
 const outboxOf = (aws: LocalAws) => createOutbox({ client: aws.dynamo, tableName: aws.outboxTable })
 
 describe('under fake timers', () => {
-  it('runHandler ends, and the handler sees the fake time', async () => {
+  it('runHandler does not hang, and the handler sees the fake time', async () => {
     vi.useFakeTimers({ now: Date.UTC(2031, 0) })
     await using aws = await startLocalAws({ tables: { days: ['day'] } })
     const ship = on('order.placed', 'ship', async (_, { commit }) => {
@@ -38,7 +38,7 @@ describe('under fake timers', () => {
     ).rejects.toThrow(RangeError)
   })
 
-  it('events are delivered, a retry comes when the test moves the time, and a wait times out', async () => {
+  it('events are delivered, `idle` still times out, and advancing the timers triggers a retry', async () => {
     await using aws = await startLocalAws()
     const queue = await aws.createQueue('shop', { deadLetter: true })
     vi.useFakeTimers()
@@ -60,7 +60,7 @@ describe('under fake timers', () => {
 it.each([
   ['fake timers', () => vi.useFakeTimers()],
   ['a fetch that answers everything', () => vi.stubGlobal('fetch', async () => Response.json({}))],
-])('with %s, from before or after the start, events are delivered', async (_, replace) => {
+])('delivers events with %s installed before or after startLocalAws', async (_, replace) => {
   for (const isEarly of [true, false]) {
     if (isEarly) replace()
     await using aws = await startLocalAws()
@@ -77,7 +77,7 @@ it.each([
   }
 })
 
-it('a table has local indexes, which can be read consistently', async () => {
+it('creates local secondary indexes that support consistent reads, and rejects invalid ones', async () => {
   const orders = { keys: ['customer', 'id'], localIndexes: { byTotal: ['total:N'], byDay: ['customer', 'day'] } }
   await using aws = await startLocalAws({ tables: { orders } })
   const put = (id: string, total: string) => ({
@@ -99,7 +99,7 @@ it('a table has local indexes, which can be read consistently', async () => {
   await expect(create(['a', 'b'], ['b', 'day'])).rejects.toThrow('must have the same partition key')
 })
 
-it('events returns what a producer wrote, in order and each once, with or without a relay', async () => {
+it('`aws.events()` returns each written event once and in order, with or without a relay', async () => {
   await using aws = await startLocalAws()
   expect(await aws.events()).toEqual([])
   const { transact } = outboxOf(aws)
@@ -120,10 +120,10 @@ it('events returns what a producer wrote, in order and each once, with or withou
 })
 
 it.each(['client', 'documentClient'] as const)(
-  'a mock of the %s gets the commands that the manual names',
+  'a mocked %s receives the documented QueryCommand and TransactWriteItemsCommand',
   async (kind) => {
     await using aws = await startLocalAws()
-    // aws-sdk-client-mock replaces this method too.
+    // Stub `send` on the prototype, as aws-sdk-client-mock does.
     const send = vi.spyOn((kind === 'client' ? DynamoDBClient : DynamoDBDocumentClient).prototype, 'send')
     send.mockResolvedValue({} as never)
     const client = new DynamoDBClient({ region: 'eu-west-1', endpoint: aws.address.dynamoEndpoint })
@@ -135,8 +135,11 @@ it.each(['client', 'documentClient'] as const)(
   },
 )
 
-describe('a DynamoDB that is already running', () => {
-  /** Passes requests on to an engine, but answers PartiQL itself if `answer` is set. */
+describe('an external DynamoDB emulator', () => {
+  /**
+   * Starts the test kit behind a proxy to a DynamoDB emulator. If `answer` is set, the proxy returns it for all PartiQL
+   * requests.
+   */
   async function startBehind(answer?: readonly [status: number, body: string]) {
     const engine = await startLocalAws()
     const server = createServer(async (request, response) => {
@@ -161,7 +164,7 @@ describe('a DynamoDB that is already running', () => {
   it.each([
     ['fails with an HTML page, as moto 5.2 does', [500, '<!doctype html>']],
     ['lets a second INSERT succeed', [200, '{"Responses":[{}]}']],
-  ] as const)('is reported if its PartiQL %s, and still serves a producer', async (_, answer) => {
+  ] as const)('causes a warning, but still works for producers, if its PartiQL %s', async (_, answer) => {
     const { aws, warn } = await startBehind(answer)
     const lack = expect.stringMatching(/lacks the PartiQL.*moto.*Use dynoxide/)
     expect(warn.mock.calls).toEqual([[lack]])
@@ -170,14 +173,14 @@ describe('a DynamoDB that is already running', () => {
     expect(await aws.events()).toMatchObject([{ data: 1 }])
   })
 
-  it('is named in the log of a ledger that gets an HTML page', async () => {
+  it('is logged as the likely cause when a ledger request gets an HTML error page', async () => {
     const { aws, warn } = await startBehind([500, '<!doctype html>'])
     const ledger = createLedger({ client: aws.dynamo, tableName: aws.ledgerTable })
     await processOnce(ledger, { consumer: 'shop', handler: 'ship', eventId: 'e-1' }, () => {})
     expect(warn).toHaveBeenLastCalledWith(expect.stringMatching(/ledger unavailable.*moto.*PartiQL/))
   })
 
-  it('is used without a word if it has PartiQL', async () => {
+  it('causes no warning if it supports PartiQL', async () => {
     const { aws, warn } = await startBehind()
     await aws.runHandler(ship, { data: {} })
     expect(warn).not.toHaveBeenCalled()

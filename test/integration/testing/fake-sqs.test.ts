@@ -14,7 +14,7 @@ const sendBatch = ({ client, queueUrl }: FakeSqs, ...Entries: ReturnType<typeof 
   client.send(new SendMessageBatchCommand({ QueueUrl: queueUrl, Entries }))
 
 describe('the fake SQS', () => {
-  it('can refuse a single entry and accept later ones of the same group', async () => {
+  it('can reject a single batch entry and accept later entries of the same group', async () => {
     const fake = createFakeSqs({
       refuseEntry: ({ Id }) => (Id === '1' ? fault('InternalError', 'try again', false) : undefined),
     })
@@ -24,7 +24,7 @@ describe('the fake SQS', () => {
     expect(fake.queue.depth().visible).toBe(2)
   })
 
-  it('can refuse whole requests, and records them', async () => {
+  it('can fail a whole request, and still records it', async () => {
     const fake = createFakeSqs({ failRequest: () => fault('KmsAccessDenied', 'no key') })
     await expect(sendBatch(fake, entry('0'), entry('1'))).rejects.toMatchObject({ name: 'KmsAccessDenied' })
     expect(fake.requests).toEqual([{ action: 'SendMessageBatch', entries: 2 }])
@@ -52,7 +52,7 @@ describe('the fake SQS', () => {
     expect(fake.queue.depth().visible).toBe(messages)
   })
 
-  it('uses the body as deduplication id if the queue is set to do that', async () => {
+  it('deduplicates by body when ContentBasedDeduplication is enabled', async () => {
     const fake = createFakeSqs({ attributes: { ContentBasedDeduplication: 'true' } })
     const send = (MessageBody: string) =>
       fake.client.send(new SendMessageCommand({ QueueUrl: fake.queueUrl, MessageBody, MessageGroupId: 'g' }))
@@ -69,8 +69,8 @@ describe('the fake SQS', () => {
   })
 })
 
-/** Beside those that the contract of SQS shows. */
-describe("SQS's rules for a send", () => {
+/** Covers the validation rules that contract/sqs.test.ts does not. */
+describe('SendMessageBatch validation in the fake SQS', () => {
   const oneMiB = 1_048_576
   const text = (StringValue: string) => ({ DataType: 'String', StringValue })
   const large = { ...entry('0'), MessageBody: 'x'.repeat(oneMiB) }
@@ -80,7 +80,7 @@ describe("SQS's rules for a send", () => {
     ['an entry id of 81 characters', 'InvalidBatchEntryId', [entry('x'.repeat(81))]],
     ['1 MiB and 2 bytes', 'BatchRequestTooLong', [{ ...large, MessageBody: 'é'.repeat(oneMiB / 2 + 1) }]],
     ['an attribute beside 1 MiB', 'BatchRequestTooLong', [{ ...large, MessageAttributes: { a: text('x') } }]],
-  ])('refuse a whole batch with %s', async (_, name, entries) => {
+  ])('rejects a whole batch with %s', async (_, name, entries) => {
     await expect(sendBatch(createFakeSqs(), ...(entries as never[]))).rejects.toMatchObject({ name })
   })
 
@@ -112,7 +112,7 @@ describe("SQS's rules for a send", () => {
       { MessageGroupId: undefined },
       { queueName: 'standard' },
     ],
-  ])('refuse an entry with %s, and accept the other one', async (_, Code, bad, options) => {
+  ])('rejects an entry with %s, and accepts the valid entry', async (_, Code, bad, options) => {
     const fake = createFakeSqs(options)
     const good = fake.queue.fifo ? entry('9') : { Id: '9', MessageBody: 'x' }
     const { Successful, Failed } = await sendBatch(fake, { ...entry('0'), ...bad }, good as never)
@@ -120,14 +120,17 @@ describe("SQS's rules for a send", () => {
     expect(Successful).toMatchObject([{ Id: '9' }])
   })
 
-  it('refuse a whole batch if one entry has no deduplication id', async () => {
+  it('rejects a whole batch if one entry has no deduplication id', async () => {
     const fake = createFakeSqs()
     const sent = sendBatch(fake, entry('0'), { ...entry('1'), MessageDeduplicationId: undefined } as never)
     await expect(sent).rejects.toMatchObject({ name: 'InvalidParameterValue' })
     expect(fake.queue.depth().visible).toBe(0)
   })
 
-  it.each(['\t\n\r \uD7FF\uE000\uFFFD\u{10000}\u{10FFFF}😀', large.MessageBody])('take %.20s', async (MessageBody) => {
-    expect((await sendBatch(createFakeSqs(), { ...entry('0'), MessageBody })).Successful).toHaveLength(1)
-  })
+  it.each(['\t\n\r \uD7FF\uE000\uFFFD\u{10000}\u{10FFFF}😀', large.MessageBody])(
+    'accepts a body at the limit of the allowed characters or size: %.20s',
+    async (MessageBody) => {
+      expect((await sendBatch(createFakeSqs(), { ...entry('0'), MessageBody })).Successful).toHaveLength(1)
+    },
+  )
 })

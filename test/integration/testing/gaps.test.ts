@@ -23,7 +23,7 @@ async function start() {
 
 const event = (type: string) => ({ source: 'shop', type, data: {} })
 
-it('runHandler names the timers, cancels and pages that a handler has not declared, once', async () => {
+it('runHandler warns once about each timer, cancellation or paginated event that a handler commits without `emits`', async () => {
   const { aws, said } = await start()
   const timer = { ...event('due'), timer: 't', deliverAt: Date.now() + 60_000 }
   const handlers = (options: (...emits: string[]) => HandlerOptions) => [
@@ -49,7 +49,7 @@ it('runHandler names the timers, cancels and pages that a handler has not declar
   expect(said()).toEqual([])
 })
 
-it('a type that is missing in `emits` is written, and named once for a function and its handler, not in the log', async () => {
+it("writes an event whose type is missing from `emits`, and warns once on the console instead of the consumer's logger", async () => {
   const { aws, said, write } = await start()
   const logger = { info: vi.fn(), warn: vi.fn(), error: vi.fn() }
   const ship = on('placed', 'ship', (_, ctx) => ctx.commit([], { events: [event('b')] }), { emits: ['a'] })
@@ -62,7 +62,7 @@ it('a type that is missing in `emits` is written, and named once for a function 
   expect([(await aws.events()).length, logger.warn.mock.calls]).toEqual([3, []])
 })
 
-it('names the event of a commit whose condition has failed, because a deployment refuses that commit too', async () => {
+it("warns about a missing `emits` even if the commit's condition failed", async () => {
   const { aws, said } = await start()
   const ConditionCheck = { TableName: 'loans', Key: { id: '1' }, ConditionExpression: 'attribute_exists(id)' }
   const lend = on('a', 'lend', (_, ctx) =>
@@ -72,7 +72,7 @@ it('names the event of a commit whose condition has failed, because a deployment
   expect(said()).toEqual([expect.stringMatching(/^lend commits 'lent' /)])
 })
 
-it('names all consumers of a rate limit in one line, and not the handlers of one consumer', async () => {
+it('warns once about a rate limit shared by several consumers, but not about one shared within a consumer', async () => {
   const { aws, said } = await start()
   const send = (name: string, limit: string) =>
     on('a', name, () => {}, { rateLimit: { name: limit, runs: 1, perSeconds: 1 } })
@@ -84,7 +84,7 @@ it('names all consumers of a rate limit in one line, and not the handlers of one
   expect(said()).toEqual([expect.stringMatching(/^a\/send, b\/send and c\/send have the rate limit 'mail'.* 3 times/)])
 })
 
-it('names the different rates of one rate limit', async () => {
+it('warns if handlers configure different rates for the same rate limit', async () => {
   const { aws, said } = await start()
   const send = (runs: number) => on('a', 'send', () => {}, { rateLimit: { name: 'mail', runs, perSeconds: 1 } })
   await aws.deliverTo({ name: 'a', handlers: [send(1)] }, { name: 'b', handlers: [send(5)] })
@@ -93,7 +93,7 @@ it('names the different rates of one rate limit', async () => {
   )
 })
 
-it('runs options whose ledger and outbox have a plain client, as its line advises', async () => {
+it('deliverTo runs a consumer without warnings if its custom ledger and outbox both use a low-level client', async () => {
   const { aws, said, write } = await start()
   const client = aws.dynamo
   const ship = on('placed', 'ship', (_, ctx) => ctx.commit([], { events: [event('b')] }), { emits: ['b'] })

@@ -30,7 +30,7 @@ const failing = () => {
   throw new Error('no')
 }
 
-describe('a local AWS', () => {
+describe('the local AWS emulation', () => {
   it('delivers rows to a consumer, and is idle when all follow-up work is done', async () => {
     const queue = await aws.createQueue('flow')
     const received: string[] = []
@@ -54,7 +54,7 @@ describe('a local AWS', () => {
     expect(received.toSorted()).toEqual(['flow-1', 'flow-1x', 'flow-2', 'flow-2x'])
   })
 
-  it('moves a message to the dead-letter queue after its last receive, and reports it as unfinished until then', async () => {
+  it('moves a message to the DLQ after `maxReceiveCount`, and is not idle until then', async () => {
     const options = { deadLetter: true, visibilityTimeoutSeconds: 60, maxReceiveCount: 3 }
     const queue = await aws.createQueue('retries', options)
     const consumer = aws.connectQueue({ queue, handler: failing })
@@ -71,7 +71,7 @@ describe('a local AWS', () => {
     expect(Messages).toMatchObject([{ Body: 'x', Attributes: { DeadLetterQueueSourceArn: queue.arn } }])
   })
 
-  it('answers with 503 during an outage of SQS, and neither accepts nor delivers messages', async () => {
+  it('returns 503 during a simulated SQS outage, and neither accepts nor delivers messages', async () => {
     const queue = await aws.createQueue('outage')
     const received: string[] = []
     await send(queue, 'before')
@@ -79,7 +79,7 @@ describe('a local AWS', () => {
     await expect(send(queue, 'lost')).rejects.toMatchObject({ $metadata: { httpStatusCode: 503 } })
     const handler = async ({ Records }: SqsEvent) => void received.push(...Records.map(({ body }) => body))
     aws.connectQueue({ queue, handler })
-    // Five round trips to another service: a source that polled would have delivered it.
+    // Let five DynamoDB round trips pass, which is enough time for an active poller to deliver the message.
     for (let n = 0; n < 5; n += 1) await putRow(`outage-${n}`)
     expect(received).toEqual([])
     aws.setSqsOutage(false)
@@ -94,14 +94,14 @@ describe('a local AWS', () => {
     const schedule = aws.schedule({ everyMs: 10_000, handler: () => void times.push(aws.clock.now()) })
     await waitFor(() => times.length >= 3)
     await schedule.stop()
-    // A timer may end a millisecond early by the machine's clock: 100 of this one.
+    // A real timer can fire 1 ms early, which is 100 ms on this clock at 100 times real speed.
     expect((times[2] ?? 0) - began).toBeGreaterThanOrEqual(30_000 - 100)
     const { length } = times
     expect((await schedule.run()).status).toBe('ok')
     expect(times).toHaveLength(length + 1)
   })
 
-  it('refuses wrong options', async () => {
+  it('rejects invalid options', async () => {
     const queue = await aws.createQueue('settings', { visibilityTimeoutSeconds: 30 })
     const filter = { body: { n: [{ numeric: ['>', 1] } as never] } }
     const handlers = [on('order.placed', 'rerun', () => {})]
@@ -124,14 +124,14 @@ describe('a local AWS', () => {
   })
 })
 
-describe('the parts of the package on a local AWS', () => {
-  it('let handlers commit native values and cancel events', async () => {
+describe('the relay and a consumer on the local AWS emulation', () => {
+  it('let handlers commit plain JavaScript values and cancel scheduled events', async () => {
     await using aws = await startLocalAws()
     const documentClient = DynamoDBDocumentClient.from(aws.dynamo)
     const queue = await aws.createQueue('orders', { deadLetter: true })
     const outbox = createOutbox({ documentClient, tableName: aws.outboxTable })
     await aws.startRelay({ queue })
-    // The ledger table serves as a table for an effect, too.
+    // Write the handler's item to the ledger table, to avoid creating another table.
     const effect = { TableName: aws.ledgerTable, Item: { pk: 'effect', sk: '-', total: 42 } }
     const reminder = { source: 'shop', key: 'reminder' }
     const committed: unknown[] = []
@@ -152,35 +152,39 @@ describe('the parts of the package on a local AWS', () => {
     expect(Item).toEqual(effect.Item)
   })
 
-  it('deliver all events in order from a faulty stream', proves('records-dropped-or-doubled'), async () => {
-    await using aws = await startLocalAws({ speed: 30, onFunctionError: () => {} })
-    const queue = await aws.createQueue('orders', { deadLetter: true })
-    let read = 0
-    const faults = <Record>(records: Record[]) => {
-      const kept = records.filter(() => ++read % 3 !== 0)
-      return [...kept, ...kept].reverse()
-    }
-    await aws.startRelay({ queue, logger: silent, mapping: { faults } })
-    aws.startSweeper({ queue, logger: silent })
-    const handled: [group: string | undefined, n: unknown][] = []
-    const rerun = on('step', 'rerun', ({ group, data }) => handled.push([group, data]))
-    aws.startConsumer({ queue, name: 'shop', handlers: [rerun], logger: silent })
-    const outbox = createOutbox({ client: aws.dynamo, tableName: aws.outboxTable, clock: aws.clock })
-    const groups = ['g0', 'g1', 'g2']
-    const step = { source: 'shop', type: 'step', sequence: 'auto' } as const
-    const numbers = Array.from({ length: 10 }, (_, n) => n)
-    for (const data of numbers)
-      for (const group of groups) await outbox.transact({ events: [{ ...step, group, data }] })
-    await waitFor(() => handled.length >= 30)
-    await aws.idle()
-    for (const group of groups) expect(handled.filter(([one]) => one === group).map(([, n]) => n)).toEqual(numbers)
-  })
+  it(
+    'deliver all events in order when stream records are dropped, duplicated and reordered',
+    proves('records-dropped-or-doubled'),
+    async () => {
+      await using aws = await startLocalAws({ speed: 30, onFunctionError: () => {} })
+      const queue = await aws.createQueue('orders', { deadLetter: true })
+      let read = 0
+      const faults = <Record>(records: Record[]) => {
+        const kept = records.filter(() => ++read % 3 !== 0)
+        return [...kept, ...kept].reverse()
+      }
+      await aws.startRelay({ queue, logger: silent, mapping: { faults } })
+      aws.startSweeper({ queue, logger: silent })
+      const handled: [group: string | undefined, n: unknown][] = []
+      const rerun = on('step', 'rerun', ({ group, data }) => handled.push([group, data]))
+      aws.startConsumer({ queue, name: 'shop', handlers: [rerun], logger: silent })
+      const outbox = createOutbox({ client: aws.dynamo, tableName: aws.outboxTable, clock: aws.clock })
+      const groups = ['g0', 'g1', 'g2']
+      const step = { source: 'shop', type: 'step', sequence: 'auto' } as const
+      const numbers = Array.from({ length: 10 }, (_, n) => n)
+      for (const data of numbers)
+        for (const group of groups) await outbox.transact({ events: [{ ...step, group, data }] })
+      await waitFor(() => handled.length >= 30)
+      await aws.idle()
+      for (const group of groups) expect(handled.filter(([one]) => one === group).map(([, n]) => n)).toEqual(numbers)
+    },
+  )
 })
 
-describe('several local AWS at the same time', () => {
+describe('instances of the local AWS emulation', () => {
   const answers = (endpoint: string) => fetch(endpoint).then(Boolean, () => false)
 
-  it('are separate, and close their ports when they stop', async () => {
+  it('are isolated from each other, and close their ports when they stop', async () => {
     const [first, second] = [await startLocalAws({ dynamoEndpoint: '' }), await startLocalAws({ dynamoEndpoint: '' })]
     const endpoints = [first, second].flatMap(({ address }) => [address.dynamoEndpoint, address.sqsEndpoint])
     expect(new Set(endpoints).size).toBe(4)
@@ -191,7 +195,7 @@ describe('several local AWS at the same time', () => {
     expect(await Promise.all(endpoints.map(answers))).toEqual([false, false, false, false])
   })
 
-  it('can share one DynamoDB, each with its own tables, and delete them at the end', async () => {
+  it('can share one DynamoDB emulator, and each deletes its own tables when it stops', async () => {
     const engine = await startDynamoEngine('')
     const options = { dynamoEndpoint: engine.endpoint }
     const [first, second] = [await startLocalAws(options), await startLocalAws(options)]
@@ -203,7 +207,7 @@ describe('several local AWS at the same time', () => {
     await engine.stop()
   })
 
-  it('stop when their process is killed', async () => {
+  it('shut down their DynamoDB emulator when the parent process is killed', async () => {
     const module = new URL('../../../src/testing/kit/local-aws.ts', import.meta.url).href
     const script = `
       const { startLocalAws } = await import(${JSON.stringify(module)})

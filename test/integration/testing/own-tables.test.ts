@@ -4,7 +4,10 @@ import { startDev } from '../../../src/console/dev/start-dev.ts'
 import { type LocalAws, startLocalAws } from '../../../src/testing/index.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
 
-/** A database that the user runs. Each test must leave it with the tables that it had. */
+/**
+ * Stands in for a DynamoDB emulator that the user runs. Every test asserts that its list of tables is unchanged
+ * afterwards.
+ */
 let database: LocalAws
 let dynamoEndpoint: string
 let before: unknown
@@ -17,7 +20,7 @@ beforeAll(async () => {
 afterEach(() => vi.unstubAllEnvs())
 afterAll(() => database.stop())
 
-it('dev names an existing table and the variable, and leaves the database as it was', async () => {
+it('`dev` fails if a requested table already exists at DYNAMODB_ENDPOINT, and leaves the database unchanged', async () => {
   vi.stubEnv('DYNAMODB_ENDPOINT', dynamoEndpoint)
   const { code, err } = await runCommand(['dev', 'src/base/pool.ts', '--table', 'fresh=pk', 'shop=pk'])
   expect([code, err]).toEqual([EXIT.refused, expect.stringContaining('DYNAMODB_ENDPOINT already has the table shop.')])
@@ -52,7 +55,7 @@ it('stop succeeds after a test has deleted one of its tables', async () => {
   expect(await listTables()).toEqual(before)
 })
 
-it('dev deletes the ledger of each consumer when it stops', async () => {
+it("`dev` deletes each consumer's ledger table when it stops", async () => {
   vi.stubEnv('DYNAMODB_ENDPOINT', dynamoEndpoint)
   const files = ['src/base/pool.ts', 'src/base/chunks.ts']
   const options = { port: 0, command: [], print: () => {}, page: new URL('file:///'), explain: String }

@@ -26,16 +26,16 @@ function start(name: string, timeoutMs = 300_000) {
   return { code, target }
 }
 
-/** What `whoami` says. */
+/** Invokes the `whoami` fixture, and returns its response. */
 async function ask(target: LocalFunction<object>) {
   const outcome = await target.invoke({})
   expect(outcome.status).toBe('ok')
   return (outcome as { response: { pid: number; left: number; name: string; rerun: string } }).response
 }
 
-/** The id of the process that has begun to hang. */
+/** Waits until the `hang` fixture has written its process id to the file `rerun`, and returns that id. */
 async function begun(rerun: string): Promise<number> {
-  // A file that has just been created is empty.
+  // Keep waiting if the file exists but the process id has not been written yet.
   return waitFor(() => existsSync(rerun) && (Number(readFileSync(rerun, 'utf8')) || false))
 }
 
@@ -47,17 +47,18 @@ function isAlive(pid: number): boolean {
   }
 }
 
-describe('a function in child processes', () => {
-  it('runs in another process, with its own environment and remaining time', async () => {
+describe('processFunction', () => {
+  it('runs the handler in a child process, with its own environment variables and remaining time', async () => {
     const { pid, left, ...rest } = await ask(start('whoami', 60_000).target)
     expect(rest).toEqual({ name: 'whoami', rerun: 'added' })
     expect(pid).not.toBe(process.pid)
-    // Starting the process takes more than 100 ms: 1,000 ms of the clock.
+    // Process startup must not count toward the timeout. It takes over 100 ms, which would be over 1,000 ms on this
+    // accelerated clock.
     expect(left).toBeGreaterThan(59_000)
     expect(left).toBeLessThan(60_000)
   })
 
-  it('uses a process again, and starts another one only if the first is busy', async () => {
+  it('reuses an idle process, and starts another only if the first is busy', async () => {
     const { target } = start('whoami')
     const { pid } = await ask(target)
     expect((await ask(target)).pid).toBe(pid)

@@ -69,7 +69,7 @@ describe('the local SQS', () => {
     await expect(find()).rejects.toMatchObject({ name: 'QueueDoesNotExist', Code })
   })
 
-  it('creates a queue once, and refuses a different one with the same name', async () => {
+  it('treats an identical CreateQueue as a no-op, and rejects the same name with different attributes', async () => {
     const url = await create('twice', { DelaySeconds: '1' })
     expect(await create('twice', { DelaySeconds: '1' })).toBe(url)
     await expect(create('twice', { DelaySeconds: '2' })).rejects.toMatchObject({ name: 'QueueNameExists' })
@@ -91,7 +91,7 @@ describe('the local SQS', () => {
     const QueueUrl = await create('given-up', { ReceiveMessageWaitTimeSeconds: '20' })
     const poll = new AbortController()
     const polled = client.send(new ReceiveMessageCommand({ QueueUrl }), { abortSignal: poll.signal })
-    // What was sent before this request has reached the server when its answer comes.
+    // Acts as a barrier: once this request returns, everything sent before it has reached the server.
     const roundTrip = () => client.send(new GetQueueUrlCommand({ QueueName: 'given-up' }))
     await roundTrip()
     poll.abort()
@@ -117,19 +117,19 @@ describe('the local SQS', () => {
     await expect(show(again?.ReceiptHandle)).rejects.toThrow('Message does not exist or is not available')
   })
 
-  it('lists queues by the start of their name', async () => {
+  it('filters ListQueues by QueueNamePrefix', async () => {
     const { QueueUrl } = await client.send(new CreateQueueCommand({ QueueName: 'listed' }))
     await client.send(new CreateQueueCommand({ QueueName: 'unlisted' }))
     expect((await client.send(new ListQueuesCommand({ QueueNamePrefix: 'list' }))).QueueUrls).toEqual([QueueUrl])
   })
 
-  it('names an action that it does not support', async () => {
+  it('rejects an unsupported action with an error that includes its name', async () => {
     await expect(client.send(new ListQueueTagsCommand({ QueueUrl: undefined }))).rejects.toThrow(
       'does not support ListQueueTags',
     )
   })
 
-  it('stops at once, even if a client still polls', async () => {
+  it('stops without waiting for an open long poll', async () => {
     const stopping = await startSqsServer(systemClock)
     const other = connect(stopping)
     const { QueueUrl } = await other.send(new CreateQueueCommand({ QueueName: 'polled' }))

@@ -26,7 +26,7 @@ afterEach(async () => {
   await aws.stop()
 })
 
-it('after a skip, a timer that is set from Date.now() waits for the next skip', async () => {
+it('a handler that reschedules its timer relative to Date.now() runs once per `skipToNextEvent`', async () => {
   await createOutbox().transact({ events: [inAnHour(1)] })
   for (const expected of [[1], [1, 2], [1, 2, 3]]) {
     await aws.skipToNextEvent()
@@ -36,14 +36,14 @@ it('after a skip, a timer that is set from Date.now() waits for the next skip', 
   expect((await createOutbox().transact({ cancels: [timer] })).cancels).toMatchObject([{ status: 'canceled' }])
 })
 
-it('runHandler leaves at most one event under a timer, however often it runs', async () => {
+it('repeated runHandler calls leave only one scheduled event for a named timer', async () => {
   await createOutbox().transact({ events: [inAnHour(1)] })
   for (const data of [1, 2]) await aws.runHandler(check, { ...timer, data })
   expect((await createOutbox().transact({ cancels: [timer] })).cancels).toMatchObject([{ status: 'canceled' }])
   expect(await aws.skipToNextEvent()).toBe(false)
 })
 
-it('deliverTo sends an event whose key was canceled before, without a sweeper', async () => {
+it('deliverTo needs no sweeper to deliver an immediate event whose key was canceled earlier', async () => {
   const names = { source: 'shop', key: 'k' }
   await createOutbox().transact({ cancels: [names] })
   await createOutbox().transact({ events: [Check.create({ ...names, data: 1 })] })
@@ -51,7 +51,7 @@ it('deliverTo sends an event whose key was canceled before, without a sweeper', 
   expect(checked).toEqual([1])
 })
 
-it('commit cancels what its list had at the time of the call', async () => {
+it('`ctx.commit` ignores changes made to its `cancels` array after the call', async () => {
   await createOutbox().transact({ events: [inAnHour(1)] })
   const clear = on(Check, 'clear', async (_, ctx) => {
     const cancel = { ...timer }

@@ -5,7 +5,7 @@ import { createOutbox } from '../../../src/index.ts'
 import { verify } from '../../../src/ops/index.ts'
 import { startLocalAws } from '../../../src/testing/index.ts'
 
-it('verify follows each event of deliverTo to the queues that really got it', async () => {
+it('`verify` checks each event only against the consumers that `deliverTo` routed it to', async () => {
   await using aws = await startLocalAws()
   for (const [name, value] of Object.entries(aws.env)) vi.stubEnv(name, value)
   const warn = vi.spyOn(console, 'warn').mockImplementation(() => {})

@@ -8,12 +8,14 @@ import { checkEnd, checkListing, watch } from './rules.ts'
 import { openWorld, type World } from './world.ts'
 
 it.for(RUNNERS)(
-  'a %s loses, doubles and brings back nothing while operators redrive, discard, forget and pause',
+  'a %s never loses, duplicates or revives an event while operators run redrive, discard, forget and pause',
   { timeout: 600_000 },
   (runner) => holds(plansFor(runner), runner === 'worker' ? 40 : 160, play),
 )
 
-it('a held group goes on in order when operators act on its first events', { timeout: 600_000 }, () => {
+it('a group held behind a dead letter resumes in order when operators run commands on its first two events', {
+  timeout: 600_000,
+}, () => {
   const held = plansFor('Lambda consumer').map(
     (plan): Plan => ({
       ...plan,
@@ -51,7 +53,10 @@ async function play(plan: Plan): Promise<World> {
   return world
 }
 
-/** Everything that can make progress does so in bounded time. */
+/**
+ * Waits until the queue and the workers' backlog are empty. Records a violation if that takes more than 20 simulated
+ * minutes.
+ */
 async function settle({ until, pass, queue, outbox, breach }: World): Promise<void> {
   const isQuiet = (): boolean =>
     queue.depth().visible + queue.depth().invisible === 0 &&

@@ -5,13 +5,16 @@ import { type Command, plans, type Step } from './plan.ts'
 import { play } from './play.ts'
 
 it(
-  'an event ends unhandled only if an operator selected it in that state, and the dry run counted it',
+  'an operator command drops only the events that the operator selected and that its dry run reported',
   { timeout: 600_000 },
   () => holds(plans, 160, play),
 )
 
 const wait: Step = { do: 'wait', seconds: 60 }
-/** `strict` holds g2 and g3 behind g1. `loose` has given up g2. */
+/**
+ * Steps that write events g1 to g3. For the handler `strict`, g1 is a dead letter with g2 and g3 parked behind it. For
+ * the handler `loose`, only g2 is a dead letter.
+ */
 const HELD: readonly Step[] = [
   { do: 'write', group: 'g', strict: ['permanent'] },
   { do: 'write', group: 'g', loose: ['permanent'] },
@@ -31,21 +34,25 @@ it.for<[string, readonly Step[], Command]>([
   ['replay', HANDLED, { do: 'replay', lane: 'strict', group: 'g' }],
   ['pause', HELD, { do: 'pause', lane: 'strict' }],
   ['resume', [...HELD, { do: 'pause', lane: 'strict' }], { do: 'resume', lane: 'strict' }],
-])('%s can be interrupted at each request, and run again', { timeout: 600_000 }, async ([, before, command]) => {
-  for (const [how, againAfterSeconds] of sweep([
-    ['after', 0],
-    ['lost', 400],
-  ] as const)) {
-    let at = 0
-    for (; ; at += SWEEP_STEP) {
-      const { breaches, story, cuts } = await play({
-        seed: 1,
-        batch: 10,
-        steps: [...before, { ...command, cut: { at, how, againAfterSeconds } }],
-      })
-      if (breaches.length > 0) expect.fail(`${how} request ${at}: ${breaches.join('\n')}\n\n${story.text()}`)
-      if (cuts === 0) break
+])(
+  '%s can safely be rerun after an interruption at any of its AWS requests',
+  { timeout: 600_000 },
+  async ([, before, command]) => {
+    for (const [how, againAfterSeconds] of sweep([
+      ['after', 0],
+      ['lost', 400],
+    ] as const)) {
+      let at = 0
+      for (; ; at += SWEEP_STEP) {
+        const { breaches, story, cuts } = await play({
+          seed: 1,
+          batch: 10,
+          steps: [...before, { ...command, cut: { at, how, againAfterSeconds } }],
+        })
+        if (breaches.length > 0) expect.fail(`${how} request ${at}: ${breaches.join('\n')}\n\n${story.text()}`)
+        if (cuts === 0) break
+      }
+      expect(at).toBeGreaterThan(0)
     }
-    expect(at).toBeGreaterThan(0)
-  }
-})
+  },
+)

@@ -5,8 +5,8 @@ import { planOf } from './arbitraries.ts'
 import { FOCI } from './foci.ts'
 import { play } from './play.ts'
 
-describe('the model of the whole', { timeout: 600_000 }, () => {
-  it('writers get the true result, and each transaction is written completely or not at all', () =>
+describe('simulation of the whole pipeline with random faults', { timeout: 600_000 }, () => {
+  it('each transaction is atomic, and the result that the producer gets matches what was written', () =>
     holds(planOf(FOCI.writers), 120, play))
 
   it(
@@ -16,33 +16,37 @@ describe('the model of the whole', { timeout: 600_000 }, () => {
   )
 
   it(
-    'no event is lost if the stream loses, doubles, shuffles or repeats its records',
+    'no event is lost if the stream drops, duplicates, reorders or replays its records',
     proves('records-shuffled', 'records-dropped-or-doubled'),
     () => holds(planOf(FOCI.stream), 90, play),
   )
 
-  it('rows that become dead and are redriven are sent in their new round', () => holds(planOf(FOCI.rounds), 200, play))
+  it('dead outbox rows are sent again after a redrive', () => holds(planOf(FOCI.rounds), 200, play))
 
-  it('a stream record of an earlier round does not mark a row of a later one', () =>
+  it('a stale stream record from before a redrive does not change the state of the redriven row', () =>
     holds(planOf(FOCI.returns), 120, play))
 
-  it('a group begins with its first row, also if the index shows a later one first', () =>
+  it("a group's first row is sent first, even if clock skew makes the index list a later row first", () =>
     holds(planOf(FOCI.clocks), 50, play))
 
-  it('a refused row of a group becomes dead when it is its turn', proves('refused-for-content'), () =>
-    holds(planOf(FOCI.graves), 170, play),
+  it(
+    'a row that a queue rejects is marked as dead only after the earlier rows of its group are relayed or dead',
+    proves('refused-for-content'),
+    () => holds(planOf(FOCI.graves), 170, play),
   )
 
-  it('a group for two queues is marked up to the first row that one of them does not have', () =>
+  it('a group routed to two queues is marked as relayed only up to the first row that a queue has not accepted', () =>
     holds(planOf(FOCI.wide), 16, play))
 
-  it('a queue that is down delays no event of a healthy one', () => holds(planOf(FOCI.oneDown), 24, play))
+  it('an outage of one queue does not delay the events for a healthy queue', () =>
+    holds(planOf(FOCI.oneDown), 24, play))
 
   it('a group with many pending rows keeps its order', () => holds(planOf(FOCI.backlog), 6, play))
 
-  it('a writer that is faster than the queue does not block an invocation', () => holds(planOf(FOCI.pace), 10, play))
+  it('a relay invocation finishes even if a producer writes faster than the relay can send', () =>
+    holds(planOf(FOCI.pace), 10, play))
 
-  it('what a handler commits is written once, also if the handler fails or the answer is lost', () =>
+  it("a handler's commit is applied exactly once, even if the handler fails or DynamoDB's response is lost", () =>
     holds(planOf(FOCI.commits), 130, play))
 
   it(
@@ -51,14 +55,15 @@ describe('the model of the whole', { timeout: 600_000 }, () => {
     () => holds(planOf(FOCI.crashes), 150, play),
   )
 
-  it('an answer for several rows counts for each of them, also if the next read fails', () =>
+  it('the successful writes of a ledger batch are honored, even if the follow-up read of its other rows fails', () =>
     holds(planOf(FOCI.rereads), 60, play))
 
-  it('a message that another process has received is not touched', () => holds(planOf(FOCI.hidden), 70, play))
+  it('a consumer does not change the visibility of a message that another process has since received', () =>
+    holds(planOf(FOCI.hidden), 70, play))
 
-  it('dead letters are neither lost nor doubled if a process crashes', () => holds(planOf(FOCI.letters), 100, play))
+  it('dead letters are neither lost nor duplicated if a process crashes', () => holds(planOf(FOCI.letters), 100, play))
 
-  it('dead letters are redriven although the dead-letter queue has refused all their copies', async () => {
+  it('dead letters can be redriven even if every send to the DLQ was denied', async () => {
     const { breaches } = await play({
       seed: 0,
       chapters: [
@@ -81,7 +86,9 @@ describe('the model of the whole', { timeout: 600_000 }, () => {
     expect(breaches).toEqual([])
   })
 
-  it('an event that comes again after its row has expired is a new event', () => holds(planOf(FOCI.expiry), 90, play))
+  it('an event that is written again after its outbox row has expired is treated as a new event', () =>
+    holds(planOf(FOCI.expiry), 90, play))
 
-  it('everything together ends, and keeps every promise', () => holds(planOf(FOCI.all), 70, play))
+  it('delivery finishes and every guarantee holds when all kinds of fault are combined', () =>
+    holds(planOf(FOCI.all), 70, play))
 })

@@ -11,13 +11,16 @@ import { faultsOf } from './arbitraries.ts'
 import type { Plan } from './plan.ts'
 import { createWorld } from './world.ts'
 
-/** Entries that are given to one sender at once or apart, several of a group among them: more than any relay does. */
+/**
+ * Random messages, each submitted to the sender after `at` ms. Several messages of one group can overlap, which is
+ * harsher than what the real relay does.
+ */
 const entries = fc.array(fc.record({ group: fc.constantFrom('g', 'h', 'i'), at: fc.nat({ max: 500 }) }), {
   maxLength: 15,
 })
 
-describe('the model of a sender', () => {
-  it('never sends two events of a group at the same time, also if requests fail', async () => {
+describe("the relay's sender with random faults", () => {
+  it('never sends two events of a group concurrently, even if requests fail', async () => {
     const property = fc.asyncProperty(
       entries,
       fc.array(faultsOf('relay'), { maxLength: 4 }),

@@ -3,11 +3,12 @@ import { holds } from '../stage/holds.ts'
 import { FOCI, planOf } from './plan.ts'
 import { play } from './play.ts'
 
-describe('a redrive of dead letters that may crash', { timeout: 600_000 }, () => {
-  it('neither loses nor doubles any, never sends a later one of a group first, and reports those that it leaves', () =>
+describe('a redrive that can crash at any point', { timeout: 600_000 }, () => {
+  it('never loses, duplicates or reorders dead letters, and reports those that it has not sent', () =>
     holds(planOf(FOCI.any), 350, play))
 
   it('keeps each group in order', () => holds(planOf(FOCI.order), 250, play))
 
-  it('reaches all of them, also if it takes long', () => holds(planOf(FOCI.many), 40, play))
+  it('sends every dead letter of a large backlog, even if that takes a long time', () =>
+    holds(planOf(FOCI.many), 40, play))
 })

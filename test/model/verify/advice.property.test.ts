@@ -15,7 +15,7 @@ const PAUSED = ['c', 'c/ship', 'c/mail', 'c/track']
 type Story = {
   readonly world: World
   readonly warned: Set<string>
-  /** When the plan began, in ms since 1970. */
+  /** When the simulation started, in epoch milliseconds. */
   readonly began: number
 }
 
@@ -41,7 +41,8 @@ async function take({ world, warned, began }: Story, step: AdviceStep): Promise<
     case 'redrive':
       return redrive(system, { select: { all: true }, ...WHO })
     case 'wait': {
-      // Two days before its row expires, any waiting event is reported.
+      // Skips further waits after 72 hours. `verify` reports any unfinished event whose outbox row expires within two
+      // days, even if it is not lost.
       if (world.now() - began > 72 * HOUR) return undefined
       await runFor(world, 7)
       if ([...record.values()].some(({ wasPurged }) => wasPurged)) return undefined
@@ -54,7 +55,10 @@ async function take({ world, warned, began }: Story, step: AdviceStep): Promise<
   }
 }
 
-/** Redrives only what has died, so that it makes up for no repair. */
+/**
+ * Redrives only the dead letters that were not redriven before. Redriving the others again could hide a lost event that
+ * the repair has missed. Returns whether there were any.
+ */
 async function redriveDead({ system }: World): Promise<boolean> {
   const { items } = await listDeadLetters(system)
   const dead = items.filter(({ state, redriven }) => state === 'dead' && !redriven)
@@ -62,7 +66,9 @@ async function redriveDead({ system }: World): Promise<boolean> {
   return dead.length > 0
 }
 
-/** The groups in which an event has finished after a later one, although no dead letter explains that. */
+/**
+ * Returns the groups whose events finished out of order, except where an event was allowed to overtake a dead letter.
+ */
 function reordered({ finished, record }: World): readonly string[] {
   const entries = [...record.values()]
   const hasDied = (name: string, one: Entry): boolean =>
@@ -70,17 +76,20 @@ function reordered({ finished, record }: World): readonly string[] {
   return finished.flatMap(({ name, entry }, n) => {
     const isLater = (other: Entry) => other.group === entry.group && entries.indexOf(other) > entries.indexOf(entry)
     const before = finished.slice(0, n).filter((one) => isLater(one.entry))
-    // `ship` holds its group, so it keeps its own order even behind a dead letter.
+    // The handler `ship` has `onDeadLetter: 'hold'`, so its events must stay in order even after a dead letter.
     const counted = hasDied(name, entry) ? before.filter((one) => name === 'ship' && one.name === name) : before
     return entry.group !== undefined && counted.length > 0 ? [entry.group] : []
   })
 }
 
-/** Returns whether something was lost, and whether a group was reordered. */
+/**
+ * Runs one scenario and checks its outcome. Returns whether a queue purge dropped an event, and whether a group was
+ * reordered.
+ */
 async function play(steps: readonly AdviceStep[], isSlow: boolean): Promise<readonly [boolean, boolean]> {
   const world = openWorld(EVERY_HANDLER, { isSlow })
   const story = { world, warned: new Set<string>(), began: world.now() }
-  // A consumer that has never run is not `ok`.
+  // Handles one event first, because `verify` does not report `ok` for a consumer that has never run.
   await world.write({ type: 'a', group: undefined, handler: 'ship', trouble: undefined })
   await run(world)
   const ending = [{ do: 'advice', line: 'verify' }, { do: 'fix' }, { do: 'resume' }] as const
@@ -99,7 +108,7 @@ async function play(steps: readonly AdviceStep[], isSlow: boolean): Promise<read
   return [[...world.record.values()].some(({ wasPurged }) => wasPurged), groups.length > 0]
 }
 
-it('an operator who follows all advice loses nothing, counts nothing twice, and is warned of each reordered group', {
+it('running the commands that the CLI suggests gets every event handled exactly once, with a warning for each reordered group', {
   timeout: 600_000,
 }, async () => {
   const played: (readonly [boolean, boolean])[] = []
@@ -107,7 +116,8 @@ it('an operator who follows all advice loses nothing, counts nothing twice, and 
     fc.asyncProperty(advicePlans, fc.boolean(), async (steps, isSlow) => void played.push(await play(steps, isSlow))),
     runs(40),
   )
-  // Otherwise some of the rules would check nothing.
+  // In a full run, checks that enough random scenarios had no loss, and enough had a reordering. Otherwise some
+  // assertions would pass vacuously.
   if (played.length < 40) return
   expect(played.filter(([wasLost]) => !wasLost).length).toBeGreaterThan(played.length / 10)
   expect(played.filter(([, wasReordered]) => wasReordered).length).toBeGreaterThan(played.length / 20)

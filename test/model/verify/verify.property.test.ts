@@ -4,7 +4,7 @@ import { runs } from '../runs.ts'
 import { plans } from './plan.ts'
 import { play } from './play.ts'
 
-it('verify reports each loss and nothing else, and its repair runs no handler again', {
+it('verify reports exactly the lost events, and its repair never reruns a handler that has finished', {
   timeout: 600_000,
 }, async () => {
   const losses: number[] = []
@@ -12,7 +12,8 @@ it('verify reports each loss and nothing else, and its repair runs no handler ag
     fc.asyncProperty(plans, async (plan) => void losses.push(await play(plan))),
     runs(200),
   )
-  // Otherwise half of the rules would check nothing.
+  // Checks that the random scenarios include enough runs with and without lost events. Otherwise some assertions would
+  // pass vacuously.
   expect(losses.filter((count) => count > 0).length).toBeGreaterThan(losses.length / 5)
   expect(losses.filter((count) => count === 0).length).toBeGreaterThan(losses.length / 5)
 })

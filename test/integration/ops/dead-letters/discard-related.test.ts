@@ -28,7 +28,10 @@ const later = (): never => {
 }
 const of = (campaign: string, keys: readonly string[]) => keys.filter((key) => key.startsWith(campaign))
 
-/** The first mail of each campaign is dead, and its other mails are parked. */
+/**
+ * Sets up two campaigns whose mail events share one group. The first mail is a dead letter, and all the others are
+ * parked behind it.
+ */
 async function openHeld() {
   const world = openFanOut({ pages: 1, send: { onDeadLetter: 'hold' }, mail: () => ({ group: 'g' }) })
   world.onSend = broken
@@ -40,7 +43,7 @@ async function openHeld() {
 }
 
 describe('discardRelated', () => {
-  it('stops queued, waiting and pending mails, and leaves another campaign in the same groups alone', async () => {
+  it('discards the queued, deferred and unsent events of one fan-out, without affecting another fan-out in the same groups', async () => {
     const world = openFanOut({ mail: (n) => ({ group: `g${n % 2}`, source: 'https://mail.example/a' }) })
     const { shop } = world
     world.onSend = (key) => ['a/0', 'a/1'].includes(key) || later()
@@ -64,7 +67,7 @@ describe('discardRelated', () => {
     })
   })
 
-  it('stops a mail that is due months later', async () => {
+  it('keeps the discard record of a scheduled event until 30 days after the event is due', async () => {
     const world = openFanOut({ pages: 1, mail: () => ({ deliverAt: new Date(world.shop.clock.now() + 200 * DAY) }) })
     const id = await world.start()
     expect(await world.totals(id)).toMatchObject({ unfinished: 5, outbox: { scheduled: 5 } })
@@ -74,7 +77,7 @@ describe('discardRelated', () => {
     expect(days).toEqual(Array(5).fill(230))
   })
 
-  it('finds a page that is written between its read and its write', async () => {
+  it('also discards follow-up events that a paginated handler commits while the command is running', async () => {
     const world = openFanOut()
     const { shop } = world
     world.beforePage = (page) => page === 1 && later()
@@ -92,7 +95,7 @@ describe('discardRelated', () => {
     expect([world.started, (await world.totals(id))?.effects]).toEqual([[], 15])
   })
 
-  it('counts a running handler, which can no longer commit', async () => {
+  it('reports a handler that is currently running, and prevents it from committing', async () => {
     const world = openFanOut()
     const results: unknown[] = []
     const id = await world.shop.write({ key: 'a' })
@@ -102,7 +105,7 @@ describe('discardRelated', () => {
     expect([world.started, (await world.totals(id))?.effects]).toEqual([[], 10])
   })
 
-  it('ignores an event that only names the campaign in its headers', async () => {
+  it('does not discard an unrelated event whose correlation headers refer to the parent event', async () => {
     const world = openFanOut({ pages: 1 })
     const id = await world.start()
     await world.shop.write({ type: 'mail.due', key: 'reset', headers: { correlationid: id, causationid: id } })
@@ -111,7 +114,7 @@ describe('discardRelated', () => {
     expect(world.started).toEqual(['reset'])
   })
 
-  it('never lets a parked mail run, wherever it is interrupted, and wakes the other campaign', async () => {
+  it('never runs a parked event of the fan-out if interrupted at any request, and unblocks other events in the group', async () => {
     await atEachRequest(
       openHeld,
       ({ shop }) => shop.operator,
@@ -129,23 +132,26 @@ describe('discardRelated', () => {
     )
   })
 
-  it.each(['dead', 'redriven'])('keeps the %s head of a hold while a parked mail is not closed', async (state) => {
-    const world = openFanOut({ pages: 1, perPage: 30, send: { onDeadLetter: 'hold' }, mail: () => ({ group: 'g' }) })
-    const { shop } = world
-    world.onSend = broken
-    const id = await world.start()
-    await shop.run()
-    const [head] = (await listDeadLetters(shop.direct)).items.filter(({ key }) => key === 'a/0')
-    if (state === 'redriven') await redrive(shop.direct, { select: { ids: [head?.id ?? ''] }, ...ANN })
-    const [last] = (await listDeadLetters(shop.direct)).items.filter(({ key }) => key === 'a/29')
-    shop.operator.once(asks('TransactWrite', last?.id ?? ''), refused('AccessDeniedException'))
-    await expect(world.stop(id)).rejects.toThrow()
-    await world.start('b')
-    await shop.run(HOUR)
-    expect(new Set(world.started)).toEqual(new Set(['a/0']))
-  })
+  it.each(['dead', 'redriven'])(
+    'keeps the %s event that blocks a group if discarding an event parked behind it fails',
+    async (state) => {
+      const world = openFanOut({ pages: 1, perPage: 30, send: { onDeadLetter: 'hold' }, mail: () => ({ group: 'g' }) })
+      const { shop } = world
+      world.onSend = broken
+      const id = await world.start()
+      await shop.run()
+      const [head] = (await listDeadLetters(shop.direct)).items.filter(({ key }) => key === 'a/0')
+      if (state === 'redriven') await redrive(shop.direct, { select: { ids: [head?.id ?? ''] }, ...ANN })
+      const [last] = (await listDeadLetters(shop.direct)).items.filter(({ key }) => key === 'a/29')
+      shop.operator.once(asks('TransactWrite', last?.id ?? ''), refused('AccessDeniedException'))
+      await expect(world.stop(id)).rejects.toThrow()
+      await world.start('b')
+      await shop.run(HOUR)
+      expect(new Set(world.started)).toEqual(new Set(['a/0']))
+    },
+  )
 
-  it('with a handler, lets the audit get everything', async () => {
+  it('discards events only for the given handler, so that other handlers still receive them', async () => {
     const world = openFanOut({ audit: true })
     const result = await world.stop(await world.start(), { handler: 'c/send' })
     expect(result).toMatchObject({ stopped: true, rows: 20, spared: { 'c/audit': { 'not started': 20 } } })
@@ -153,7 +159,7 @@ describe('discardRelated', () => {
     expect([world.started.length, world.audited.length]).toEqual([0, 20])
   })
 
-  it('is not stopped if a spared handler still writes effects, or the name matches nothing', async () => {
+  it('returns stopped: false if an unselected handler is still writing follow-up events, or the handler name is unknown', async () => {
     const world = openFanOut()
     world.beforePage = (page) => page === 1 && later()
     const id = await world.start()
@@ -162,7 +168,7 @@ describe('discardRelated', () => {
     expect(await world.stop(id, { handler: 'c/send' })).toMatchObject(failure('c/fan is spared'))
   })
 
-  it('is not stopped if a destination is unknown, or a consumer has never stored its handlers', async () => {
+  it("returns stopped: false if an event went to an unknown destination, or a consumer's handlers are unknown", async () => {
     const world = openFanOut()
     const first = await world.shop.write({ key: 'first' })
     await world.shop.relayPending()
@@ -181,7 +187,7 @@ describe('discardRelated', () => {
     })
   })
 
-  it('leaves rows from which forget knows that the message is still queued, and verify that nothing is lost', async () => {
+  it('lets forget report a discarded event as still queued, and does not make verify report it as lost', async () => {
     const world = openFanOut({ pages: 1 })
     const id = await world.start()
     await world.shop.relayPending()
@@ -194,7 +200,7 @@ describe('discardRelated', () => {
     expect(await verify(world.shop.system, { onEstimate: () => true })).toMatchObject({ ok: true })
   })
 
-  it('notes in the row of a running mail that its message can come back', async () => {
+  it('records that the message of an event discarded while running can still be redelivered', async () => {
     const world = openFanOut({ pages: 1, perPage: 1 })
     const { shop } = world
     const id = await world.start()
@@ -208,7 +214,7 @@ describe('discardRelated', () => {
     )
   })
 
-  it('stops a forgotten mail that is still queued', async () => {
+  it('discards a follow-up event that was erased with forget but is still queued', async () => {
     const world = openFanOut({ pages: 1 })
     const id = await world.start()
     await world.shop.relayPending()
@@ -218,7 +224,7 @@ describe('discardRelated', () => {
     expect(world.started).toEqual([])
   })
 
-  it('finds the first page of an effect that is written between its read and its write', async () => {
+  it('also discards a grandchild event that is committed while the command is running', async () => {
     const sent: unknown[] = []
     const writes = (from: string, type: string, isPaged: boolean) =>
       on(from, type, (_, ctx) =>
@@ -238,7 +244,7 @@ describe('discardRelated', () => {
     expect(sent).toEqual([])
   })
 
-  it('closes a handler that was deployed while the mails waited', async () => {
+  it('also discards the events for a handler that was deployed while they were waiting', async () => {
     const world = openFanOut({ pages: 1 })
     const { shop } = world
     world.onSend = later
@@ -254,7 +260,7 @@ describe('discardRelated', () => {
     expect(world.audited).toEqual(['other'])
   })
 
-  it('closes every handler of the type for a mail whose outbox row is gone', async () => {
+  it('discards an event for every handler of its type if its outbox row is unavailable', async () => {
     const world = openFanOut({ pages: 1 })
     const { shop } = world
     const id = await world.start()
@@ -265,7 +271,7 @@ describe('discardRelated', () => {
     expect(world.started).toEqual([])
   })
 
-  it('is not stopped if nothing says where an effect went', async () => {
+  it('returns stopped: false if there is no record of where a follow-up event was sent', async () => {
     const world = openFanOut({ pages: 1, mail: () => ({ type: 'for.others' }) })
     const id = await world.start()
     const { outboxTable: _, ...withoutOutbox } = world.shop.system
@@ -275,7 +281,7 @@ describe('discardRelated', () => {
     })
   })
 
-  it('stops the events of workers, whose rows then leave the outbox', async () => {
+  it('discards follow-up events that a worker polls from the outbox table, so that the worker skips them', async () => {
     const world = openWiredWorkers()
     const mails = [1, 2, 3].map((n) => ({ source: 'shop', type: 'mail.due', group: 'g', data: n }))
     const fan = world.handler('fan', (_, ctx) => ctx.commit([], { events: mails }))
@@ -333,17 +339,17 @@ describe('discardRelated', () => {
     expect([result.stopped, result.rows, texted]).toEqual([true, 5, []])
   })
 
-  it('is not stopped if the fifth pass still finds something', async () => {
+  it('returns stopped: false if it still finds unfinished events after five passes', async () => {
     const world = openFanOut({ pages: 1 })
     const { rows, operator } = world.shop
     const id = await world.start()
-    // Each write is answered, and none has an effect.
+    // Every transaction reports success without changing anything.
     operator.always(asks('TransactWrite'), async () => ({}))
     rows.put({ ...rows.items().find(({ sk }) => sk?.S === 'c/fan'), status: { S: 'failed' } })
     expect(await world.stop(id)).toMatchObject({ stopped: false, problems: [expect.stringContaining('5 passes')] })
   })
 
-  it('reports its progress, and is not stopped if the signal aborts', async () => {
+  it('reports progress, and returns stopped: false when aborted', async () => {
     const world = openFanOut({ pages: 3, perPage: 50 })
     const id = await world.start()
     const stop = new AbortController()
@@ -354,23 +360,25 @@ describe('discardRelated', () => {
     expect([...new Set(seen)]).toEqual([100, 150])
   })
 
-  it('refuses an event that does not exist', async () => {
+  it('throws if the event does not exist', async () => {
     const { shop } = openFanOut()
     for (const ref of [{ id: shop.clock.id() }, { source: 'shop', key: 'typo' }])
       await expect(discardRelated(shop.system, ref, WHY)).rejects.toThrow('Event not found')
   })
 
   it.each([{ reason: undefined }, { handler: '' }, { handler: ['a'] }, { dryRun: 'no' }, { related: true }])(
-    'refuses %o',
+    'rejects the invalid options %o',
     async (options) => {
       const world = openFanOut({ pages: 1 })
       await expect(world.stop(await world.start(), options as never)).rejects.toMatchObject({ code: 'INVALID_SETTING' })
     },
   )
 
-  // FAN_OUT_PAGES=2000 tries 100,000 effects.
+  // Set FAN_OUT_PAGES=2000 to test with 100,000 follow-up events.
   const pages = Number(process.env['FAN_OUT_PAGES'] ?? (TRIES_ALL ? 200 : 20))
-  it('needs at most 1,500 requests for 10,000 effects, and the totals 600', { timeout: 600_000 }, async () => {
+  it('needs at most 1,500 requests to discard 10,000 follow-up events, and 600 to count them', {
+    timeout: 600_000,
+  }, async () => {
     const world = openFanOut({ pages, perPage: 50 })
     const id = await world.start()
     await world.shop.relayPending()
@@ -380,14 +388,15 @@ describe('discardRelated', () => {
     expect([totals?.effects, totals?.more]).toEqual(pages > 1000 ? [50_000, true] : [pages * 50, undefined])
     const forTotals = requests.splice(0).length
     expect(await world.stop(id)).toMatchObject({ stopped: true, rows: pages * 50 })
-    // The first page of the chain takes about 150 requests at any size.
+    // Subtract a fixed cost: reading the first page of related events takes about 150 requests, whatever the size of
+    // the fan-out.
     expect(forTotals - 150).toBeLessThanOrEqual(450 * share)
     expect(requests.length).toBeLessThanOrEqual(1500 * share)
   })
 })
 
-describe('the dead letters of a cause', () => {
-  it('are counted, listed with their data, and redriven without those of another campaign', async () => {
+describe('selecting dead letters by their parent event', () => {
+  it("counts, lists and redrives only the dead letters of that event's fan-out", async () => {
     const world = openFanOut()
     const { system } = world.shop
     world.onSend = (key) => key.endsWith('7') && broken()
@@ -413,7 +422,7 @@ describe('the dead letters of a cause', () => {
     expect(await world.shop.listed()).toEqual(['b/17 dead', 'b/7 dead'])
   })
 
-  it('include dead rows, with their data', async () => {
+  it('includes dead outbox rows and their data', async () => {
     const world = openFanOut({ pages: 1, perPage: 1 })
     const { shop } = world
     const id = await world.start()
@@ -425,14 +434,14 @@ describe('the dead letters of a cause', () => {
     expect(await shop.listed()).toEqual([])
   })
 
-  it('are not said to be none if no ledger knows the cause', async () => {
+  it('reports the result as unchecked if the parent event is in no ledger', async () => {
     const { shop } = openFanOut()
     const { unchecked } = await listDeadLetters(shop.system, { select: { cause: shop.clock.id() } })
     expect(unchecked).toEqual([expect.stringContaining('no ledger knows this id')])
   })
 })
 
-it('discard with retrying says how many messages it cannot see', async () => {
+it('discard with `retrying` reports how many messages it missed because they are queued and have never run', async () => {
   const world = openFanOut({ mail: (n) => ({ group: `g${n % 2}` }) })
   world.onSend = later
   await world.start()
@@ -441,7 +450,7 @@ it('discard with retrying says how many messages it cannot see', async () => {
   expect(summary).toMatchObject({ done: 2, onlyQueued: [{ consumer: 'c', messages: 18 }] })
 })
 
-it('the walk of effects says that it has stopped counting', async () => {
+it('walkAllEffects reports an incomplete result when there are more follow-up events than its limit', async () => {
   const world = openFanOut()
   const id = await world.start()
   const system = checkSystem('test', world.shop.system)
@@ -451,7 +460,7 @@ it('the walk of effects says that it has stopped counting', async () => {
   expect(walked.map(({ ids, isWhole }) => `${ids.size} ${isWhole}`)).toEqual(['19 false', '20 true'])
 })
 
-it('show works without totals if the role may not read them', async () => {
+it('show omits the fan-out totals instead of failing when reading them is denied', async () => {
   const world = openFanOut({ pages: 1 })
   const id = await world.start()
   world.shop.operator.always(asks('BatchGet', 'c/send'), refused('AccessDeniedException'))

@@ -5,24 +5,27 @@ import { upTo } from '../../../support/up-to.ts'
 import { asks, createWire } from '../../../support/wire.ts'
 import { openWiredShop } from '../../../support/wired-shop.ts'
 
-it.each([20, 160])('of %i dead letters, each page but the last has a fixed cost', async (total) => {
-  const shop = openWiredShop()
-  for (const n of upTo(total)) shop.send(bodyFor({ source: 'shop', key: `k${n}` }))
-  await shop.run()
-  const [dynamo, sqs] = [createWire(), createWire()]
-  const system = { ...shop.direct, dynamo: dynamo.tap(shop.direct.dynamo), sqs: sqs.tap(shop.direct.sqs) }
-  const sleep = vi.spyOn(system.clock, 'sleep')
-  let page = await listDeadLetters(system, { limit: 10 })
-  let pages = 1
-  for (let before = 0; page.next !== undefined; pages += 1) {
-    // At most one query for each shard of dead rows and of letters.
-    expect(dynamo.requests.length - before).toBeLessThanOrEqual(16)
-    for (const { input } of dynamo.requests.filter(asks('Query')))
-      expect(Reflect.get(input, 'Limit')).toBeLessThanOrEqual(22)
-    expect([sqs.requests, sleep.mock.calls]).toEqual([[], []])
-    before = dynamo.requests.length
-    page = await listDeadLetters(system, { limit: 10, after: page.next })
-  }
-  expect(pages).toBe(total / 10)
-  expect(sqs.requests.length).toBeLessThanOrEqual(total / 5 + 20)
-})
+it.each([20, 160])(
+  'lists %i dead letters with a bounded number of requests for every page except the last',
+  async (total) => {
+    const shop = openWiredShop()
+    for (const n of upTo(total)) shop.send(bodyFor({ source: 'shop', key: `k${n}` }))
+    await shop.run()
+    const [dynamo, sqs] = [createWire(), createWire()]
+    const system = { ...shop.direct, dynamo: dynamo.tap(shop.direct.dynamo), sqs: sqs.tap(shop.direct.sqs) }
+    const sleep = vi.spyOn(system.clock, 'sleep')
+    let page = await listDeadLetters(system, { limit: 10 })
+    let pages = 1
+    for (let before = 0; page.next !== undefined; pages += 1) {
+      // At most one query per GSI shard: eight for dead outbox rows, and eight for dead letters in the ledger.
+      expect(dynamo.requests.length - before).toBeLessThanOrEqual(16)
+      for (const { input } of dynamo.requests.filter(asks('Query')))
+        expect(Reflect.get(input, 'Limit')).toBeLessThanOrEqual(22)
+      expect([sqs.requests, sleep.mock.calls]).toEqual([[], []])
+      before = dynamo.requests.length
+      page = await listDeadLetters(system, { limit: 10, after: page.next })
+    }
+    expect(pages).toBe(total / 10)
+    expect(sqs.requests.length).toBeLessThanOrEqual(total / 5 + 20)
+  },
+)

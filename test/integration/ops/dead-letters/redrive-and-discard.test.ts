@@ -22,7 +22,7 @@ const ALL = { ...WHY, select: { all: true } } as const
 const HOLD = { handler: { onDeadLetter: 'hold' } } as const
 const named = (...ids: string[]) => ({ ...WHY, select: { ids } })
 const upTo = (last: number): number[] => Array.from({ length: last }, (_, n) => n + 1)
-/** Spares the many queries for dead rows. */
+/** Returns the system without its outbox table, so that commands skip the many queries for dead outbox rows. */
 const messagesOf = ({ system: { outboxTable: _, ...system } }: WiredShop) => system
 const ledgerOf = ({ direct }: WiredShop) => ({ client: direct.dynamo, tableName: 'ledger-c', clock: direct.clock })
 const rowOf = async (shop: WiredShop, id: string, name = 'c/pay') => (await readRows(ledgerOf(shop), [{ id, name }]))[0]
@@ -33,26 +33,30 @@ const dropRow = (shop: WiredShop, id: string): Promise<unknown> =>
   shop.direct.dynamo.send(new DeleteItemCommand({ TableName: 'ledger-c', Key: { pk: { S: id }, sk: { S: 'c/pay' } } }))
 
 describe('discard without ids', () => {
-  it.for([{}, { withoutLetters: true }])('leaves what was redriven and has not run yet: %j', async (options) => {
-    const shop = openWiredShop(options)
-    const ids = await shop.order(upTo(10))
-    shop.fix()
-    // Without letters, only a copy that stays can lead a discard to a redriven event.
-    const restore = options.withoutLetters && shop.operator.always(asks('DeleteMessage'), entriesRefused)
-    await redrive(shop.system, named(...ids.slice(1)))
-    if (restore) restore()
-    const { items } = await listDeadLetters(shop.system)
-    expect(items.filter(({ state = 'dead', redriven }) => state === 'dead' && redriven)).toHaveLength(9)
+  it.for([{}, { withoutLetters: true }])(
+    'skips events that were redriven but have not run yet (options: %j)',
+    async (options) => {
+      const shop = openWiredShop(options)
+      const ids = await shop.order(upTo(10))
+      shop.fix()
+      // If the ledger stores no messages, discard can find a redriven event only through its DLQ message. So make
+      // deleting that message fail.
+      const restore = options.withoutLetters && shop.operator.always(asks('DeleteMessage'), entriesRefused)
+      await redrive(shop.system, named(...ids.slice(1)))
+      if (restore) restore()
+      const { items } = await listDeadLetters(shop.system)
+      expect(items.filter(({ state = 'dead', redriven }) => state === 'dead' && redriven)).toHaveLength(9)
 
-    const counts = { left: 9, kept: 0, counts: { 'c/pay': { dead: 1 } }, spared: { 'c/pay': { redriven: 9 } } }
-    expect(await discard(shop.system, { ...ALL, dryRun: true })).toMatchObject({ ...counts, planned: 1 })
-    expect(await discard(shop.system, ALL)).toMatchObject({ ...counts, done: 1 })
-    await shop.run()
-    expect(shop.done).toHaveLength(9)
-    expect(await shop.listed()).toEqual([])
-  })
+      const counts = { left: 9, kept: 0, counts: { 'c/pay': { dead: 1 } }, spared: { 'c/pay': { redriven: 9 } } }
+      expect(await discard(shop.system, { ...ALL, dryRun: true })).toMatchObject({ ...counts, planned: 1 })
+      expect(await discard(shop.system, ALL)).toMatchObject({ ...counts, done: 1 })
+      await shop.run()
+      expect(shop.done).toHaveLength(9)
+      expect(await shop.listed()).toEqual([])
+    },
+  )
 
-  it('leaves a redriven event that is being retried, and takes it after it has died again', async () => {
+  it('skips a redriven event while it is retrying, and discards it once it is a dead letter again', async () => {
     const shop = openWiredShop({ handler: { maxAttempts: 2 } })
     await shop.order([1])
     await shop.run(MINUTE)
@@ -63,34 +67,41 @@ describe('discard without ids', () => {
     expect(await discard(shop.system, ALL)).toMatchObject({ done: 1, left: 0 })
   })
 
-  it.for(['with retrying', 'by its id'])('takes a redriven event %s, and its message runs nothing', async (how) => {
-    const shop = openWiredShop()
-    const [id] = await shop.order([1])
-    shop.fix()
-    await redrive(shop.system, ALL)
-    const options = how === 'by its id' ? named(id) : { ...ALL, retrying: true }
-    expect(await discard(shop.system, options)).toMatchObject({ done: 1, counts: { 'c/pay': { redriven: 1 } } })
-    await shop.run()
-    expect(shop.done).toEqual([])
-  })
+  it.for(['with retrying', 'by its id'])(
+    'discards a redriven event when explicitly selected (%s), so that its queued message runs no handler',
+    async (how) => {
+      const shop = openWiredShop()
+      const [id] = await shop.order([1])
+      shop.fix()
+      await redrive(shop.system, ALL)
+      const options = how === 'by its id' ? named(id) : { ...ALL, retrying: true }
+      expect(await discard(shop.system, options)).toMatchObject({ done: 1, counts: { 'c/pay': { redriven: 1 } } })
+      await shop.run()
+      expect(shop.done).toEqual([])
+    },
+  )
 
-  it.for(['a letter', 'only a copy', 'a letter without a row'])('checks again at the write, for %s', async (kind) => {
-    const shop = openWiredShop({ withoutLetters: kind === 'only a copy' })
-    const [id] = await shop.order([1])
-    if (kind === 'a letter without a row') await dropRow(shop, id)
-    shop.fix()
-    const other = async () => {
-      // The copy comes back to the queue while the discard is frozen.
-      shop.skip(3 * MINUTE)
-      expect(await redrive(shop.direct, named(id))).toMatchObject({ done: 1 })
-    }
-    shop.operator.once(asks('TransactWrite'), precededBy(other))
-    expect(await discard(shop.system, ALL)).toMatchObject({ done: 0, left: 1 })
-    await shop.run()
-    expect(shop.done).toEqual(['pay 1'])
-  })
+  it.for(['a letter', 'only a copy', 'a letter without a row'])(
+    'skips a dead letter that is redriven just before the discard is written (stored as: %s)',
+    async (kind) => {
+      const shop = openWiredShop({ withoutLetters: kind === 'only a copy' })
+      const [id] = await shop.order([1])
+      if (kind === 'a letter without a row') await dropRow(shop, id)
+      shop.fix()
+      const other = async () => {
+        // While the discard is suspended, let the DLQ message's visibility timeout expire so that the redrive can receive
+        // it.
+        shop.skip(3 * MINUTE)
+        expect(await redrive(shop.direct, named(id))).toMatchObject({ done: 1 })
+      }
+      shop.operator.once(asks('TransactWrite'), precededBy(other))
+      expect(await discard(shop.system, ALL)).toMatchObject({ done: 0, left: 1 })
+      await shop.run()
+      expect(shop.done).toEqual(['pay 1'])
+    },
+  )
 
-  it('leaves an event that has died of another cause since it was listed', async () => {
+  it('skips an event that matched the failure filter, but has since failed with a different error', async () => {
     const shop = openWiredShop()
     const [id] = await shop.order([1])
     const other = async () => {
@@ -103,7 +114,7 @@ describe('discard without ids', () => {
     expect(await shop.listed()).toEqual(['1 dead'])
   })
 
-  it('ends all that a removed handler holds with `parked`, and lets the hold expire', async () => {
+  it('with `parked`, also discards the parked events of a removed handler, and lets all its ledger rows expire', async () => {
     const shop = openWiredShop(HOLD)
     await shop.order(upTo(50), 'g')
     shop.deploy({ names: ['mail'] })
@@ -126,8 +137,8 @@ describe('discard without ids', () => {
   })
 })
 
-describe('the mark of a redrive', () => {
-  it('is written before the message is sent, and keeps the row in its round', async () => {
+describe('the "redriven" state of a ledger row', () => {
+  it("is written before the SQS message is sent, and leaves the row's round number unchanged", async () => {
     const shop = openWiredShop(HOLD)
     const [id] = await shop.order([1, 2], 'g')
     shop.fix()
@@ -144,7 +155,7 @@ describe('the mark of a redrive', () => {
     expect(shop.done).toEqual(['pay 1', 'pay 2', 'pay 3'])
   })
 
-  it('stops the redrive if it cannot be written', async () => {
+  it('must be written successfully, or redrive throws and sends nothing', async () => {
     const shop = openWiredShop()
     await shop.order([1])
     shop.operator.once(asks('TransactWrite'), refused('AccessDeniedException'))
@@ -152,7 +163,7 @@ describe('the mark of a redrive', () => {
     expect(shop.queue.receive(1)).toEqual([])
   })
 
-  it('is taken back if the queue refuses the message, unless an earlier redrive has sent it', async () => {
+  it('is reverted if SQS rejects the message, unless an earlier redrive has already sent the event', async () => {
     const shop = openWiredShop()
     const [, , sent] = await shop.order([1, 2, 3], 'g')
     await redrive(shop.system, named(sent))
@@ -165,7 +176,7 @@ describe('the mark of a redrive', () => {
     ])
   })
 
-  it('does not keep a second redrive from sending the event again after a purge', async () => {
+  it('does not prevent a second redrive from resending the event after a queue purge', async () => {
     const shop = openWiredShop()
     await shop.order([1])
     shop.fix()
@@ -176,7 +187,7 @@ describe('the mark of a redrive', () => {
     expect(shop.done).toEqual(['pay 1'])
   })
 
-  it('makes an exhausted row dead, and the consumer then acknowledges its message', async () => {
+  it('can be set while the consumer is still sending the event to the DLQ, and the event is then handled once', async () => {
     const shop = openWiredShop()
     shop.consumer.once(
       asks('SendMessage'),
@@ -191,7 +202,7 @@ describe('the mark of a redrive', () => {
     expect([shop.done, await shop.listed()]).toEqual([['pay 1'], []])
   })
 
-  it('is not written, and nothing is sent, if a discard was faster', async () => {
+  it('is not written, and no message is sent, if a concurrent discard wins the race', async () => {
     const shop = openWiredShop()
     const [id] = await shop.order([1])
     shop.operator.once(
@@ -211,7 +222,7 @@ describe('discard of an id that is dead in one handler and parked in another', (
     return { shop, id }
   }
 
-  it('takes only the failure, however often it is run', async () => {
+  it('discards only the dead letter and keeps the parked event, even when repeated', async () => {
     const { shop, id } = await open()
     expect(await discard(shop.system, named(id))).toMatchObject({ done: 1, counts: { 'c/pay': { dead: 1 } } })
     for (const select of [{ ids: [id] }, { ids: [id], handler: 'c' }])
@@ -222,14 +233,17 @@ describe('discard of an id that is dead in one handler and parked in another', (
     expect(stateOf(await rowOf(shop, id, 'c/mail'))).toBe('parked')
   })
 
-  it.for([{ handler: 'c/mail' }, { parked: true }])('takes the parked one with %j', async ({ handler, parked }) => {
-    const { shop, id } = await open()
-    await discard(shop.system, named(id))
-    const options = { ...WHY, select: { ids: [id], ...(handler && { handler }) }, ...(parked && { parked }) }
-    expect(await discard(shop.system, options)).toMatchObject({ done: 1, counts: { 'c/mail': { parked: 1 } } })
-  })
+  it.for([{ handler: 'c/mail' }, { parked: true }])(
+    'discards the parked event when given %j',
+    async ({ handler, parked }) => {
+      const { shop, id } = await open()
+      await discard(shop.system, named(id))
+      const options = { ...WHY, select: { ids: [id], ...(handler && { handler }) }, ...(parked && { parked }) }
+      expect(await discard(shop.system, options)).toMatchObject({ done: 1, counts: { 'c/mail': { parked: 1 } } })
+    },
+  )
 
-  it('takes an event that was only parked everywhere', async () => {
+  it('needs no extra option if the event was parked in every handler and dead in none', async () => {
     const shop = openWiredShop({ ...HOLD, names: ['pay', 'mail'] })
     const [, id] = await shop.order([1, 2], 'g')
     await discard(shop.system, { ...WHY, select: { ids: [id], handler: 'c/pay' } })
@@ -237,10 +251,10 @@ describe('discard of an id that is dead in one handler and parked in another', (
   })
 })
 
-describe('a discard holds', () => {
+describe('discard combined with replay', () => {
   const REPLAY = { ...ANN, source: 'shop', handlers: ['c/pay'], onEstimate: () => true }
 
-  it('against a replay that is in the queue', async () => {
+  it('blocks a replay message that is already in the queue', async () => {
     const shop = openWiredShop()
     const [id] = await shop.order([1])
     shop.fix()
@@ -251,7 +265,7 @@ describe('a discard holds', () => {
     expect(shop.done).toEqual([])
   })
 
-  it('but not against the next rebuild, if only a rebuild had failed', async () => {
+  it('does not block a replay if the event was originally handled and only an earlier replay failed', async () => {
     const shop = openWiredShop()
     shop.fix()
     const [id] = await shop.order([1])
@@ -268,7 +282,7 @@ describe('a discard holds', () => {
     expect(shop.done).toEqual(['pay 1', 'pay 1'])
   })
 
-  it('but not against a later event with the same hashed id', async () => {
+  it('raises the round number by only 1 for a legacy hashed id, so that a later event with the same id can run', async () => {
     const shop = openWiredShop()
     const row = await rowOf(shop, (await shop.order([1]))[0])
     const hashed = row && { ...row, id: hashedId('shop', '1'), round: 500 }
@@ -276,28 +290,31 @@ describe('a discard holds', () => {
     expect(change?.set['round']).toBe(501)
   })
 
-  it.for(['c', 'TheConstruct'])('for a message that SQS moved before any handler of %s had a row', async (name) => {
-    const shop = openWiredShop()
-    shop.fix()
-    await shop.order([1])
-    await shop.write({ key: '2' })
-    await shop.relayPending()
-    for (const { body, groupId, handle = '' } of shop.queue.receive(1)) {
-      shop.deadLetters.accept({ MessageBody: body, MessageGroupId: groupId, MessageDeduplicationId: 'moved' })
-      shop.queue.delete(handle)
-    }
-    const system = { ...shop.system, consumers: shop.system.consumers.map((one) => ({ ...one, name })) }
-    shop.operator.once(asks('TransactWrite'), refused())
-    await expect(discard(system, ALL), 'the message stays until the row is written').rejects.toThrow()
-    expect(await discard(system, ALL)).toMatchObject({ done: 1, counts: { sqs: { dead: 1 } } })
-    shop.skip(HOUR)
-    expect(await replay(shop.system, { ...REPLAY, missing: true })).toMatchObject({ replayed: 0 })
-    await shop.run()
-    expect(shop.done).toEqual(['pay 1'])
-  })
+  it.for(['c', 'TheConstruct'])(
+    'keeps `replay --missing` from resending a discarded message that SQS moved to the DLQ before any handler ran (consumer: %s)',
+    async (name) => {
+      const shop = openWiredShop()
+      shop.fix()
+      await shop.order([1])
+      await shop.write({ key: '2' })
+      await shop.relayPending()
+      for (const { body, groupId, handle = '' } of shop.queue.receive(1)) {
+        shop.deadLetters.accept({ MessageBody: body, MessageGroupId: groupId, MessageDeduplicationId: 'moved' })
+        shop.queue.delete(handle)
+      }
+      const system = { ...shop.system, consumers: shop.system.consumers.map((one) => ({ ...one, name })) }
+      shop.operator.once(asks('TransactWrite'), refused())
+      await expect(discard(system, ALL), 'the message stays until the row is written').rejects.toThrow()
+      expect(await discard(system, ALL)).toMatchObject({ done: 1, counts: { sqs: { dead: 1 } } })
+      shop.skip(HOUR)
+      expect(await replay(shop.system, { ...REPLAY, missing: true })).toMatchObject({ replayed: 0 })
+      await shop.run()
+      expect(shop.done).toEqual(['pay 1'])
+    },
+  )
 })
 
-describe('a held group goes on', () => {
+describe('a group that is blocked by a dead letter', () => {
   const open = async () => {
     const shop = openWiredShop(HOLD)
     const [id] = await shop.order([1, 2, 3], 'g')
@@ -312,7 +329,7 @@ describe('a held group goes on', () => {
     forget: ({ shop, id }) => forget(shop.system, { id }, ANN),
   }
 
-  it.for(Object.entries(COMMANDS))('if a %s fails at any request, and is run again', async ([, act]) => {
+  it.for(Object.entries(COMMANDS))('resumes when a %s fails at any request and is run again', async ([, act]) => {
     for (const trouble of [refused(), unanswered])
       await atEachRequest(
         open,
@@ -329,7 +346,7 @@ describe('a held group goes on', () => {
       )
   })
 
-  it('only if the selection names its handler and group, and never by a redrive or a dry run', async () => {
+  it('resumes after an interrupted discard only when a discard that selects its handler and group is run again', async () => {
     const { shop, id } = await open()
     shop.operator.once(asks('SendMessage'), entriesRefused)
     await expect(discard(shop.system, named(id))).rejects.toThrow('its next event was not sent to queue c.fifo')
@@ -343,7 +360,7 @@ describe('a held group goes on', () => {
   })
 })
 
-describe('redrive with a new name', () => {
+describe('redrive to a renamed handler', () => {
   const open = async () => {
     const shop = openWiredShop(HOLD)
     const [id] = await shop.order([1, 2, 3], 'g')
@@ -356,7 +373,7 @@ describe('redrive with a new name', () => {
   const move = (select: object) => ({ ...ANN, select: { handler: 'c/pay', ...select }, as: 'c/charge' })
   const IN_ORDER = ['charge 1', 'charge 2', 'charge 3']
 
-  it('takes the whole hold, and lists its events until they are handled, even after a purge', async () => {
+  it('also moves the events parked behind the dead letter, and keeps them recoverable after a queue purge', async () => {
     const { shop, id } = await open()
     const counts = { 'c/pay': { dead: 1, parked: 2 } }
     expect(await redrive(shop.system, { ...move({ ids: [id] }), dryRun: true })).toMatchObject({ planned: 3, counts })
@@ -370,7 +387,7 @@ describe('redrive with a new name', () => {
     expect([shop.done, await shop.listed()]).toEqual([IN_ORDER, ['4 dead']])
   })
 
-  it('holds the group under the new name if its first event dies again', async () => {
+  it('blocks the group again if its first event also fails under the new name', async () => {
     const { shop, id } = await open()
     shop.handle = fail
     await redrive(shop.system, move({ ids: [id] }))
@@ -382,7 +399,7 @@ describe('redrive with a new name', () => {
     expect(shop.done).toEqual(IN_ORDER)
   })
 
-  it('does not bring back an event that the consumer has handled before the old row was closed', async () => {
+  it('does not recreate a dead letter for an event that is handled before the redrive has finished', async () => {
     const { shop, id } = await open()
     shop.operator.once(
       asks('TransactWrite', 'movedTo'),
@@ -394,7 +411,7 @@ describe('redrive with a new name', () => {
   })
 
   it.for(['id', 'failure'])(
-    'runs each event once and in order if it fails at any request, selected by %s',
+    'handles each event once and in order when rerun after a failure at any request (selected by %s)',
     async (by) => {
       const act = ({ shop, id }: World) =>
         redrive(messagesOf(shop), move(by === 'id' ? { ids: [id] } : { failure: 'secret-1' }))
@@ -416,7 +433,7 @@ describe('redrive with a new name', () => {
   )
 })
 
-describe('a redrive behind a waiting event', () => {
+describe('a redrive into a group that a deferred event is blocking', () => {
   const open = async () => {
     const shop = openWiredShop({ names: ['place', 'ship'] })
     let isFixed = false
@@ -431,18 +448,21 @@ describe('a redrive behind a waiting event', () => {
     return { shop, placed, shipped }
   }
 
-  it.for([true, false])('warns, and only for that group. Dry run: %s', async (dryRun) => {
-    const { shop, placed, shipped } = await open()
-    for (const select of [{ ids: [placed] }, { all: true } as const]) {
-      const warned: object[] = []
-      const onOutcome = ({ id, queuedBehind }: RedriveOutcome) =>
-        void (queuedBehind && warned.push({ id, queuedBehind }))
-      await redrive(shop.system, { ...ANN, select, dryRun, onOutcome })
-      expect(warned).toEqual([{ id: placed, queuedBehind: { id: shipped, handler: 'c/ship' } }])
-    }
-  })
+  it.for([true, false])(
+    'warns that the event will queue behind the deferred event, and does not warn for other groups (dry run: %s)',
+    async (dryRun) => {
+      const { shop, placed, shipped } = await open()
+      for (const select of [{ ids: [placed] }, { all: true } as const]) {
+        const warned: object[] = []
+        const onOutcome = ({ id, queuedBehind }: RedriveOutcome) =>
+          void (queuedBehind && warned.push({ id, queuedBehind }))
+        await redrive(shop.system, { ...ANN, select, dryRun, onOutcome })
+        expect(warned).toEqual([{ id: placed, queuedBehind: { id: shipped, handler: 'c/ship' } }])
+      }
+    },
+  )
 
-  it('runs after the steps of the runbook', async () => {
+  it('is handled once the blocking event is discarded and replayed, as the runbook describes', async () => {
     const { shop, placed, shipped } = await open()
     await redrive(shop.system, named(placed))
     await shop.run(HOUR)

@@ -8,19 +8,19 @@ import { ANN, entriesRefused, openWiredShop, WHY, type WiredShop } from '../../.
 const ALL = { ...WHY, select: { all: true } } as const
 const RENAME = { ...ANN, select: { handler: 'c/pay' }, as: 'c/charge' }
 
-/** The listed dead letters, as `handler key`, that have the mark of a redrive. */
+/** Returns the dead letters that are marked as redriven, as `<handler> <key>` strings. */
 async function marked({ direct }: WiredShop): Promise<string[]> {
   const { items } = await listDeadLetters(direct)
   return items.flatMap(({ handler, key, redriven }) => (redriven ? `${handler} ${key}` : [])).sort()
 }
 
-/** The SDK's first try has arrived, and its second one is throttled. */
+/** Simulates a request whose first attempt takes effect, but whose SDK retry is throttled. */
 const throttledLater: Trouble = async (send) => {
   await send()
   throw awsError('ThrottlingException', { $metadata: { httpStatusCode: 400, attempts: 2 } })
 }
 
-describe.each([{}, { withoutLetters: true }])('the mark of a redrive, with %j', (options) => {
+describe.each([{}, { withoutLetters: true }])('the "redriven" state of a dead letter (options: %j)', (options) => {
   const open = async () => {
     const shop = openWiredShop(options)
     const ids = await shop.order([1, 2])
@@ -31,7 +31,7 @@ describe.each([{}, { withoutLetters: true }])('the mark of a redrive, with %j', 
   it.for([
     ['each entry', entriesRefused],
     ['the request', refused('AccessDenied')],
-  ] as const)('is taken back if SQS refuses %s', async ([, trouble]) => {
+  ] as const)('is reverted if SQS rejects %s', async ([, trouble]) => {
     const { shop } = await open()
     shop.operator.once(asks('SendMessage'), trouble)
     await redrive(shop.system, ALL).catch((error) => expect(error.name).toBe('AccessDenied'))
@@ -42,7 +42,7 @@ describe.each([{}, { withoutLetters: true }])('the mark of a redrive, with %j', 
   it.for([
     ['does not answer', unanswered],
     ['refuses only a repeated request', throttledLater],
-  ] as const)('stays if SQS %s', async ([, trouble]) => {
+  ] as const)('is kept if the message may have been sent, because SQS %s', async ([, trouble]) => {
     const { shop } = await open()
     shop.operator.once(asks('SendMessage'), trouble)
     await expect(redrive(shop.system, ALL)).rejects.toThrow()
@@ -51,14 +51,14 @@ describe.each([{}, { withoutLetters: true }])('the mark of a redrive, with %j', 
     expect(shop.done.sort()).toEqual(['pay 1', 'pay 2'])
   })
 
-  it('is taken back if that of another letter cannot be written', async () => {
+  it('is reverted if marking another dead letter in the same batch fails', async () => {
     const { shop, ids } = await open()
     shop.operator.once(asks('TransactWrite', ids[1]), refused('AccessDeniedException'))
     await expect(redrive(shop.system, ALL)).rejects.toThrow('AccessDeniedException')
     expect([await marked(shop), shop.queue.receive(1)]).toEqual([[], []])
   })
 
-  it('is taken back under the new name, where the event has died too', async () => {
+  it("is reverted on the target handler's own dead letter if SQS rejects a redrive to a renamed handler", async () => {
     const shop = openWiredShop({ ...options, names: ['pay', 'charge'] })
     await shop.order([1])
     shop.operator.once(asks('SendMessage'), entriesRefused)
@@ -69,7 +69,7 @@ describe.each([{}, { withoutLetters: true }])('the mark of a redrive, with %j', 
   })
 })
 
-it('a refused redrive leaves the mark of another one that has sent the event meanwhile', async () => {
+it('a redrive that SQS rejects keeps the "redriven" state if a concurrent redrive has sent the event', async () => {
   const shop = openWiredShop()
   const ids = await shop.order([1])
   shop.operator.once(asks('SendMessage'), async (send, request) => {
@@ -80,7 +80,7 @@ it('a refused redrive leaves the mark of another one that has sent the event mea
   expect(await marked(shop)).toEqual(['c/pay 1'])
 })
 
-it('a slow redrive does not mark an event that has died again', async () => {
+it('a slow redrive skips an event that was concurrently redriven and has become a dead letter again', async () => {
   const shop = openWiredShop()
   const ids = await shop.order([1])
   const other = async () => {
@@ -92,7 +92,7 @@ it('a slow redrive does not mark an event that has died again', async () => {
   expect([await marked(shop), await shop.listed()]).toEqual([[], ['1 dead']])
 })
 
-it('a letter is not stored under the new name if its event was forgotten meanwhile', async () => {
+it('a redrive to a renamed handler does not store the message if the event is concurrently erased with forget', async () => {
   const shop = openWiredShop()
   const [id] = await shop.order([1])
   const { dynamo: client, clock } = shop.direct

@@ -22,7 +22,7 @@ const copyId = (event: TestEvent, rerun: Rerun) => sha256(`${idOf(event)} ${reru
 const numbers = (messages: readonly { readonly body: string }[]) => messages.map(({ body }) => JSON.parse(body).data.n)
 const upTo = (count: number) => Array.from({ length: count }, (_, n) => n + 1)
 
-/** A queue and its dead-letter queue in memory. Waiting moves their clock on. */
+/** Creates an in-memory queue and DLQ on a fake clock, which advances whenever the code sleeps. */
 function open(options: FakeSqsOptions = {}) {
   const clock = testClock()
   const refused = new Set<number>()
@@ -37,7 +37,7 @@ function open(options: FakeSqsOptions = {}) {
     clock,
     queue: { dynamo, sqs: sqs.client, clock, ledgerTable, url: queueUrl, deadLetterUrl },
     faults: addFaults(sqs.client),
-    /** Numbers of events that the queue refuses from now on. */
+    /** Add an event's number `n` to this set to make SQS reject its messages. */
     refused,
     putDeadLetter,
     /** Puts a copy of the event into the dead-letter queue, as a consumer does. */
@@ -70,7 +70,7 @@ const ofGroup = (group: string, messages: ReturnType<typeof drain>) =>
 
 describe('redrive', () => {
   it(
-    'moves the dead letter of one event and handler unchanged, and the others stay visible',
+    'moves only the DLQ message of the selected event and handler, unchanged, and leaves the others visible',
     proves('ids-on-every-path', 'redrive-within-dedup'),
     async () => {
       const { queue, sqs, die, visible } = open()
@@ -99,7 +99,7 @@ describe('redrive', () => {
     expect(await redriveAll(queue, { ids: ['unknown'] })).toMatchObject({ done: 0, kept: 0, left: 1 })
   })
 
-  it('gives them to the new name of a handler that was renamed', async () => {
+  it("addresses the messages to a handler's new name when `as` is given", async () => {
     const { queue, sqs, die } = open()
     await die({ n: 1 }, rerunOf('shop/mail'))
     await die({ n: 2 }, rerunOf('shop/reserve'))
@@ -129,7 +129,7 @@ describe('redrive', () => {
     expect(ofGroup('long', drain(sqs.queue))).toEqual(upTo(25))
   })
 
-  it('keeps requests below their limit of bytes', proves('request-limits'), async () => {
+  it('splits batches to stay below the SQS request size limit', proves('request-limits'), async () => {
     const { queue, sqs, putDeadLetter } = open()
     for (const id of ['a', 'b', 'c']) await putDeadLetter({ body: 'é'.repeat(200_000), group: id, deduplicationId: id })
     expect(await redriveAll(queue)).toMatchObject({ done: 3, kept: 0, left: 0 })
@@ -175,7 +175,7 @@ describe('redrive', () => {
     expect(new Set(numbers(drain(sqs.queue))).size).toBe(30)
   })
 
-  it('moves an event only once if its handler fails again at once', async () => {
+  it('moves an event only once per run, even if it immediately returns to the DLQ', async () => {
     const { queue, die, clock, faults, visible } = open()
     await die({ n: 1 })
     let round = 2000
@@ -201,7 +201,7 @@ describe('redrive', () => {
     expect(visible().dead).toBe(2)
   })
 
-  it('handles each message once, even if it takes longer than their visibility timeout', async () => {
+  it('counts each DLQ message once, even if the run outlasts the visibility timeout', async () => {
     const { queue, die, clock, faults, visible } = open()
     for (const n of upTo(35)) await die({ n })
     const tooSlow = { meanwhile: async () => clock.advance(121_000) }
@@ -213,7 +213,7 @@ describe('redrive', () => {
 
 describe('a redrive that fails', () => {
   it(
-    'keeps a refused message and the later ones of its group, and moves the others',
+    'leaves a rejected message and the rest of its group in the DLQ, and moves the other messages',
     proves('entry-refused-in-200', 'group-never-overtaken'),
     async () => {
       const { queue, die, sqs, refused, visible } = open()
@@ -228,9 +228,9 @@ describe('a redrive that fails', () => {
     },
   )
 
-  it('also keeps later messages of the group if it receives them afterwards', async () => {
+  it("leaves the rest of a rejected message's group in the DLQ, even if it arrives in a later batch", async () => {
     const { queue, die, sqs, refused } = open()
-    // The first request receives nine others, and only the first message of the group.
+    // The first ReceiveMessage call returns nine unrelated messages, and only the first message of group `g`.
     for (const n of upTo(9)) await die({ n: 10 + n })
     for (const n of upTo(3)) await die({ group: 'g', n })
     refused.add(1)
@@ -240,7 +240,7 @@ describe('a redrive that fails', () => {
     expect(ofGroup('g', drain(sqs.queue))).toEqual(upTo(3))
   })
 
-  it('keeps a message that the answer does not mention', async () => {
+  it('leaves a message in the DLQ if the SendMessageBatch response does not list it', async () => {
     const { queue, die, sqs, visible } = open()
     for (const n of upTo(3)) await die({ n })
     type Output = { output: { Successful?: readonly unknown[] } }
@@ -254,7 +254,7 @@ describe('a redrive that fails', () => {
     sqs.client.middlewareStack.add(forgetFirst as never, { step: 'initialize', name: 'forgetFirst' })
     expect(await redriveAll(queue)).toMatchObject({ done: 2, kept: 1, left: 0 })
     expect(visible()).toEqual({ queue: 3, dead: 1 })
-    // The queue had accepted it after all, and drops the duplicate.
+    // SQS did accept the message in the first redrive, so it deduplicates the second send.
     expect(await redriveAll(queue)).toMatchObject({ done: 0, kept: 1 })
     expect(visible().queue).toBe(3)
   })
@@ -281,7 +281,7 @@ describe('a redrive that fails', () => {
   )
 
   it.each(['ReceiveMessageCommand', 'SendMessageBatchCommand', 'DeleteMessageBatchCommand'])(
-    'throws an error of %s; the messages that remain are visible at once',
+    'rethrows an error from %s, and immediately makes the remaining DLQ messages visible',
     async (command) => {
       const { queue, die, faults, visible } = open()
       for (const n of upTo(12)) await die({ n })
@@ -293,7 +293,7 @@ describe('a redrive that fails', () => {
     },
   )
 
-  it('sends no duplicates when it runs again after the answer to a send was lost', async () => {
+  it('sends no duplicates when rerun after a lost SendMessageBatch response', async () => {
     const { queue, die, faults, visible } = open()
     for (const n of upTo(2)) await die({ n })
     faults.next('SendMessageBatchCommand', { after: networkError() })

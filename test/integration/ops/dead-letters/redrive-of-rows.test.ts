@@ -37,7 +37,7 @@ async function writeDeadOrder(): Promise<string> {
   return id
 }
 
-describe('redrive of a dead row', () => {
+describe('redrive of a dead outbox row', () => {
   it(
     'sends a dead row again, under a new deduplication id, to the destinations that have not accepted it',
     proves('redrive-within-dedup', 'refused-for-content', 'no-ttl-on-pending', 'ids-on-every-path'),
@@ -68,7 +68,7 @@ describe('redrive of a dead row', () => {
     },
   )
 
-  it('counts redrives, and a row that is refused again becomes dead again', async () => {
+  it('increments the redrive count, and the row becomes dead again if the destination rejects it again', async () => {
     const id = await writeDeadOrder()
     for (const redrives of [1, 2]) {
       expect(await redriveRow(id)).toBe(1)
@@ -91,7 +91,7 @@ describe('redrive of a dead row', () => {
     expect(await world.row(order)).toHaveProperty('expires')
   })
 
-  it('throws errors of the AWS SDK, and the row is pending even if the answer was lost', async () => {
+  it("rethrows AWS SDK errors, and redrives the row only once if the update's response is lost", async () => {
     const id = await writeDeadOrder()
     const client = dynamo.newClient()
     const faults = addFaults(client)
@@ -104,7 +104,7 @@ describe('redrive of a dead row', () => {
     expect(await world.row(order)).toMatchObject({ redrives: 1 })
   })
 
-  it('finds a foreign row by the id in its message', async () => {
+  it('finds a row written by another program by the id that the relay sent it with', async () => {
     const { table, queues, sweep } = world
     const { client, tableName: TableName } = table
     const region = { S: await client.config.region() }
@@ -116,7 +116,8 @@ describe('redrive of a dead row', () => {
     await put('bare', {})
     await put('named', { id: { S: 'my-id' } })
     await put('odd', { id: { S: 'my id' } })
-    // These have keys like our own rows, but no `v`: they are sent under ids of their own too.
+    // These rows have keys in this library's format but no version attribute `v`, so they also count as written by
+    // another program.
     const likeOurs = { sk: { S: '-' }, created: { N: '1' }, type: { S: 't' } }
     await put('K#shop/like-ours', likeOurs)
     await put('K#shop/named', { ...likeOurs, id: { S: 'your-id' } })

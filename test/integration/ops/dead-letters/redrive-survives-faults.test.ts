@@ -16,27 +16,30 @@ import {
 const ALL = { ...ANN, select: { all: true } } as const
 const RENAME = { ...ANN, select: { handler: 'c/pay' }, as: 'c/charge' }
 
-describe('a letter that is going to run under another name or id', () => {
+describe('a dead letter that is redriven under a new handler name or event id', () => {
   describe.each([
     ['its entry', entriesRefused],
     ['the request', refused()],
-  ])('is not lost if SQS refuses %s', (_, trouble) => {
-    it.each([false, true])('for a renamed handler (without letters: %s)', async (withoutLetters) => {
-      const shop = openWiredShop({ withoutLetters })
-      await shop.order([1, 2], 'g')
-      shop.fix()
-      shop.deploy({ names: ['charge'] })
-      shop.operator.once(asks('SendMessage'), trouble)
-      const first = await redrive(shop.system, RENAME).catch(() => ({ done: 0 }))
-      await shop.run(HOUR)
-      expect([first.done, shop.done]).toEqual([0, []])
-      expect(await shop.listed()).toHaveLength(2)
-      expect(await redrive(shop.system, RENAME)).toMatchObject({ done: 2, kept: 0 })
-      await shop.run()
-      expect([shop.done, await shop.listed()]).toEqual([['charge 1', 'charge 2'], []])
-    })
+  ])('is not lost if SQS rejects %s', (_, trouble) => {
+    it.each([false, true])(
+      'keeps dead letters for a renamed handler until a later redrive succeeds (DLQ only: %s)',
+      async (withoutLetters) => {
+        const shop = openWiredShop({ withoutLetters })
+        await shop.order([1, 2], 'g')
+        shop.fix()
+        shop.deploy({ names: ['charge'] })
+        shop.operator.once(asks('SendMessage'), trouble)
+        const first = await redrive(shop.system, RENAME).catch(() => ({ done: 0 }))
+        await shop.run(HOUR)
+        expect([first.done, shop.done]).toEqual([0, []])
+        expect(await shop.listed()).toHaveLength(2)
+        expect(await redrive(shop.system, RENAME)).toMatchObject({ done: 2, kept: 0 })
+        await shop.run()
+        expect([shop.done, await shop.listed()]).toEqual([['charge 1', 'charge 2'], []])
+      },
+    )
 
-    it('for a message without an id of its own', async () => {
+    it('keeps the dead letter of a message that has no event id', async () => {
       const shop = openWiredShop()
       shop.send('not an event')
       await shop.run()
@@ -48,7 +51,7 @@ describe('a letter that is going to run under another name or id', () => {
   })
 })
 
-describe('a letter of unknown outcome', () => {
+describe('a stored message whose ledger row is missing, so that it may have been handled', () => {
   async function withoutRow() {
     const shop = openWiredShop()
     const [id] = await shop.order([1], 'g')
@@ -63,7 +66,7 @@ describe('a letter of unknown outcome', () => {
     { handler: 'c' },
     { source: 'shop', group: 'g' },
     { failure: 'unknown' },
-  ] as const)('is kept by a redrive of %j', async (select) => {
+  ] as const)('is skipped by a redrive with the filter %j', async (select) => {
     const { shop } = await withoutRow()
     expect(await redrive(shop.system, { ...ANN, select, dryRun: true })).toMatchObject({ planned: 0, kept: 1 })
     expect(await redrive(shop.system, { ...ANN, select })).toMatchObject({ done: 0, kept: 1 })
@@ -71,7 +74,7 @@ describe('a letter of unknown outcome', () => {
     expect([shop.done, await shop.listed()]).toEqual([[], ['1 unknown']])
   })
 
-  it('is kept by a redrive to a renamed handler', async () => {
+  it('is skipped by a redrive to a renamed handler', async () => {
     const { shop } = await withoutRow()
     shop.deploy({ names: ['charge'] })
     expect(await redrive(shop.system, RENAME)).toMatchObject({ done: 0, kept: 1 })
@@ -86,7 +89,7 @@ describe('a letter of unknown outcome', () => {
     expect([shop.done, await shop.listed()]).toEqual([['pay 1'], []])
   })
 
-  it('is not run by its copy after a discard', async () => {
+  it('does not run after a discard, even if its DLQ copy is moved back to the queue', async () => {
     const { shop, id } = await withoutRow()
     shop.operator.once(asks('DeleteMessage'), entriesRefused)
     await discard(shop.system, { ...WHY, select: { ids: [id] } })
@@ -96,7 +99,7 @@ describe('a letter of unknown outcome', () => {
   })
 })
 
-/** Two dead letters of one group. The handler is fixed. */
+/** Sets up two dead letters in one group, and then makes the handler succeed. */
 async function twoDead(options?: Parameters<typeof openWiredShop>[0]) {
   const shop = openWiredShop(options)
   const ids = await shop.order([1, 2], 'g')
@@ -110,12 +113,12 @@ const copies = ({ deadLetters }: WiredShop): number => deadLetters.depth().visib
 describe.each([
   ['fails', refused()],
   ['loses its answer', unanswered],
-])('if any one request %s', (_, trouble) => {
+])('if any single AWS request %s', (_, trouble) => {
   it.each([
     ['letters', {}, ALL],
     ['copies without letters', { withoutLetters: true }, ALL],
     ['letters of a renamed handler', {}, RENAME],
-  ])('the alarm stays on for the %s that a redrive has left, and the next one ends the work', (_, options, select) => {
+  ])('a redrive of %s leaves unsent events in the DLQ, and a second redrive sends them', (_, options, select) => {
     const name = select === RENAME ? 'charge' : 'pay'
     return atEachRequest(
       async () => {
@@ -139,26 +142,28 @@ describe.each([
     )
   })
 
-  it.each([false, true])('a discard reports only what it has done (without letters: %s)', (withoutLetters) =>
-    atEachRequest(
-      () => twoDead({ withoutLetters }),
-      (shop) => shop.operator,
-      (shop) => discard(shop.system, { ...ALL, ...WHY }),
-      async (shop, match, where) => {
-        shop.operator.once(match, trouble)
-        const first = await discard(shop.system, { ...ALL, ...WHY }).catch(() => undefined)
-        shop.skip(10 * MINUTE)
-        const left = await shop.listed()
-        expect(left.length, where).toBeLessThanOrEqual(Math.min(copies(shop), 2 - (first?.done ?? 0)))
-        await discard(shop.system, { ...ALL, ...WHY })
-        expect([await shop.listed(), copies(shop)], where).toEqual([[], 0])
-        expect(
-          shop.rows.items().filter(({ closed }) => closed?.S === 'discarded'),
-          where,
-        ).toHaveLength(2)
-      },
-      readsIndex,
-    ),
+  it.each([false, true])(
+    'discard never overstates how many events it discarded, and a second run discards the rest (DLQ only: %s)',
+    (withoutLetters) =>
+      atEachRequest(
+        () => twoDead({ withoutLetters }),
+        (shop) => shop.operator,
+        (shop) => discard(shop.system, { ...ALL, ...WHY }),
+        async (shop, match, where) => {
+          shop.operator.once(match, trouble)
+          const first = await discard(shop.system, { ...ALL, ...WHY }).catch(() => undefined)
+          shop.skip(10 * MINUTE)
+          const left = await shop.listed()
+          expect(left.length, where).toBeLessThanOrEqual(Math.min(copies(shop), 2 - (first?.done ?? 0)))
+          await discard(shop.system, { ...ALL, ...WHY })
+          expect([await shop.listed(), copies(shop)], where).toEqual([[], 0])
+          expect(
+            shop.rows.items().filter(({ closed }) => closed?.S === 'discarded'),
+            where,
+          ).toHaveLength(2)
+        },
+        readsIndex,
+      ),
   )
 })
 
@@ -184,23 +189,26 @@ describe('while a redrive runs', () => {
   it('an event that is discarded before its handler starts does not run', () =>
     during((shop) => discard(shop.direct, { ...WHY, select: { ids: [shop.ids[0]] } }), [['pay 2']]))
 
-  it('an event that is forgotten does not run', () =>
+  it('an event that is erased with forget does not run', () =>
     during((shop) => forget(shop.direct, { id: shop.ids[0] }, { ...ANN, undelivered: true }), [['pay 2']]))
 
-  it('another redrive and its handlers cause no second run', () =>
+  it('a concurrent second redrive does not make any event run twice', () =>
     during((shop) => redrive(shop.direct, ALL).then(() => shop.run()), [['pay 1', 'pay 2']]))
 })
 
 describe('a redrive', () => {
-  it.each([false, true])('sends nothing behind an event that SQS has refused (copies are gone: %s)', async (gone) => {
-    const shop = await twoDead()
-    if (gone) shop.deadLetters.purge()
-    shop.operator.once(asks('SendMessage', 'secret-1'), entriesRefused)
-    expect(await redrive(shop.system, { ...ALL, perSecond: 1 })).toMatchObject({ done: 0, kept: 2 })
-    expect([shop.queue.depth().visible, copies(shop)]).toEqual([0, gone ? 0 : 2])
-  })
+  it.each([false, true])(
+    'does not send the later events of a group after SQS rejects an earlier event (DLQ purged: %s)',
+    async (gone) => {
+      const shop = await twoDead()
+      if (gone) shop.deadLetters.purge()
+      shop.operator.once(asks('SendMessage', 'secret-1'), entriesRefused)
+      expect(await redrive(shop.system, { ...ALL, perSecond: 1 })).toMatchObject({ done: 0, kept: 2 })
+      expect([shop.queue.depth().visible, copies(shop)]).toEqual([0, gone ? 0 : 2])
+    },
+  )
 
-  it('sends a letter whose copy is gone before the later one that has a copy', async () => {
+  it('keeps a group in order when its first dead letter is in the ledger but no longer in the DLQ', async () => {
     const shop = await twoDead()
     shop.deadLetters.delete(shop.deadLetters.receive(1)[0]?.handle ?? '')
     await redrive(shop.system, ALL)
@@ -208,7 +216,7 @@ describe('a redrive', () => {
     expect(shop.runs).toEqual(['pay 1', 'pay 2'])
   })
 
-  it('keeps the letter of an interrupted `forget`', async () => {
+  it('skips a dead letter that an interrupted `forget` has started to erase', async () => {
     const shop = await twoDead()
     shop.operator.once(asks('TransactWriteItems', 'c/pay'), refused())
     await expect(forget(shop.system, { id: shop.ids[1] }, ANN)).rejects.toThrow()
@@ -217,7 +225,7 @@ describe('a redrive', () => {
     expect(shop.runs).toEqual(['pay 1'])
   })
 
-  it('reports a copy that SQS did not delete, and a later one deletes it without a run', async () => {
+  it('reports DLQ copies that it failed to delete, and the next redrive deletes them without rerunning the events', async () => {
     const shop = await twoDead()
     const end = shop.operator.always(asks('DeleteMessage'), entriesRefused)
     expect(await redrive(shop.system, ALL)).toMatchObject({ done: 2, leftover: 2 })
@@ -229,7 +237,7 @@ describe('a redrive', () => {
     expect([shop.runs, copies(shop)]).toEqual([['pay 1', 'pay 2'], 0])
   })
 
-  it('leaves an event that has died again since it was listed', async () => {
+  it('skips an event that was concurrently redriven and has become a dead letter again', async () => {
     const shop = openWiredShop()
     await shop.order([1])
     shop.operator.once(
@@ -241,7 +249,7 @@ describe('a redrive', () => {
     expect([shop.runs.length, await shop.listed(), copies(shop)]).toEqual([2, ['1 dead'], 1])
   })
 
-  it('of a message without room for its round counts it only if it runs, even if any one write is refused', () =>
+  it('counts a 1 MiB message as done only if it will run, whichever conditional write fails', () =>
     atEachRequest(
       async () => {
         const shop = openWiredShop({ decode: (data) => ({ id: '7', source: 'crm', type: 'order.placed', data }) })
@@ -261,14 +269,14 @@ describe('a redrive', () => {
       (request) => !asks('TransactWriteItems')(request),
     ))
 
-  it('says that messages may be hidden if SQS does not count them', async () => {
+  it('reports that it may have missed DLQ messages when GetQueueAttributes is denied', async () => {
     const shop = openWiredShop({ withoutLetters: true })
     await shop.order([...Array(11).keys()], 'g')
     shop.operator.always(asks('GetQueueAttributes'), refused('AccessDenied'))
     expect((await redrive(shop.system, { ...ALL, dryRun: true })).hidden).toBeGreaterThan(0)
   })
 
-  it('gives an event that is being retried no new attempts', async () => {
+  it('does not reset the attempts of an event that is already retrying', async () => {
     const shop = openWiredShop({ handler: { maxAttempts: 2, backoff: { firstSeconds: 600 } } })
     await shop.order([1])
     await shop.run(HOUR)
@@ -279,7 +287,7 @@ describe('a redrive', () => {
     expect([shop.runs.length, await shop.listed()]).toEqual([4, ['1 dead']])
   })
 
-  it('reports success for a renamed handler only if the event runs, also after a rename back', async () => {
+  it('runs the event when its handler was renamed and then renamed back', async () => {
     const shop = openWiredShop()
     await shop.order([1])
     shop.deploy({ names: ['charge'] })
@@ -292,7 +300,7 @@ describe('a redrive', () => {
     expect([shop.done, await shop.listed()]).toEqual([['pay 1'], []])
   })
 
-  it('leaves the letters of a queue that is not part of the system', async () => {
+  it("skips dead letters whose consumer's queue is not configured in the system", async () => {
     const shop = await twoDead({ consumers: ['c', 'd'] })
     const system = { ...shop.system, consumers: shop.system.consumers.slice(0, 1), ledgerTables: ['ledger-d'] }
     expect(await discard(system, { ...ALL, ...WHY })).toMatchObject({ done: 2, kept: 2 })
@@ -301,11 +309,11 @@ describe('a redrive', () => {
   })
 })
 
-describe('a copy without a letter', () => {
+describe('a dead letter whose message is only in the DLQ', () => {
   const NOTHING = { ...ANN, select: { handler: 'c/other' } }
   const letters = ({ rows }: WiredShop): number => rows.items().filter(({ data }) => data !== undefined).length
 
-  it('is not stored by a dry run or a listing', async () => {
+  it('is saved to the ledger by a redrive, but not by a dry run or a listing', async () => {
     const shop = await twoDead({ withoutLetters: true })
     await redrive(shop.system, { ...NOTHING, dryRun: true })
     await listDeadLetters(shop.system)
@@ -314,7 +322,7 @@ describe('a copy without a letter', () => {
     expect(letters(shop)).toBe(2)
   })
 
-  it('is not stored if its event is forgotten or discarded just before', async () => {
+  it('is not saved to the ledger if its event is erased or discarded just before the write', async () => {
     for (const end of [
       (shop: WiredShop, id: string) => forget(shop.direct, { id }, ANN),
       (shop: WiredShop, id: string) => shop.rows.put({ ...shop.rows.get(id, 'c/pay'), status: { S: 'done' } }),
@@ -329,7 +337,7 @@ describe('a copy without a letter', () => {
     }
   })
 
-  it('is not stored while its event runs again, or after its row has expired', async () => {
+  it('is not saved to the ledger while its event is running, or after its ledger row has expired', async () => {
     const shop = await twoDead({ withoutLetters: true })
     shop.rows.delete(shop.ids[0], 'c/pay')
     shop.rows.put({ ...shop.rows.get(shop.ids[1], 'c/pay'), status: { S: 'running' } })
@@ -337,7 +345,7 @@ describe('a copy without a letter', () => {
     expect([letters(shop), copies(shop)]).toEqual([0, 2])
   })
 
-  it('of a forgotten event is deleted, and not sent, even if its row has expired', async () => {
+  it('is deleted instead of redriven if its event was erased, even after its ledger row has expired', async () => {
     const shop = await twoDead({ withoutLetters: true })
     shop.operator.once(asks('DeleteMessage'), entriesRefused)
     await forget(shop.system, { id: shop.ids[0] }, ANN)
@@ -349,7 +357,7 @@ describe('a copy without a letter', () => {
 })
 
 describe('a discard', () => {
-  it('stops the handler that is running, and the copy', async () => {
+  it('prevents a running handler from committing, and the event from running again', async () => {
     const shop = await twoDead()
     const [id] = shop.ids
     shop.handle = async ({ event, ctx }) => {
@@ -371,7 +379,7 @@ describe('a discard', () => {
     expect(shop.rows.get(shop.ids[0], 'c/pay')?.['closed']?.S).toBeUndefined()
   })
 
-  it('lets the row and the emptied letter expire, the row not before its copy', async () => {
+  it('expires the stored message immediately, and the ledger row after 30 days', async () => {
     const shop = await twoDead()
     shop.skip(40 * DAY)
     await discard(shop.system, { ...ALL, ...WHY })

@@ -7,7 +7,7 @@ import { HOUR, MINUTE } from '../../../support/wired-shop.ts'
 const MAILS = volume(60, 20)
 const restart = asks('UpdateItem', '"line ')
 
-/** The mails of the campaigns `a` and `b` take turns under a limit of one a minute. */
+/** Sets up two campaigns, `a` and `b`, whose mail events are interleaved under a rate limit of one per minute. */
 async function openMixed() {
   const world = openFanOut({ pages: MAILS, perPage: 1, send: { rateLimit: { runs: 1, perSeconds: 60 } } })
   const { shop } = world
@@ -23,7 +23,7 @@ async function openMixed() {
   return { ...world, id, startedAt, expectShortWait }
 }
 
-test('after a stop, a new event does not wait for discarded ones, and the other campaign keeps the limit', async () => {
+test('discarding a fan-out frees its rate-limit reservations for new events, without exceeding the limit', async () => {
   const { shop, id, stop, started, startedAt, expectShortWait } = await openMixed()
   await stop(id, { dryRun: true })
   expect(shop.operator.requests.filter(restart)).toEqual([])
@@ -34,13 +34,14 @@ test('after a stop, a new event does not wait for discarded ones, and the other 
   expect(started.filter((key) => key.startsWith('b'))).toHaveLength(MAILS)
   expect(startedAt.filter((at, n) => at - (startedAt[n - 1] ?? 0) < MINUTE)).toEqual([])
 
-  // The discarded turns have passed, so there is nothing to free.
+  // Three hours later, the times reserved for the discarded events are in the past, so another discard has nothing to
+  // free.
   shop.skip(3 * HOUR)
   await stop(id)
   expect(shop.operator.requests.filter(restart)).toHaveLength(1)
 })
 
-test('a repeated stop restarts the line if the first one failed to', async () => {
+test('a second discardRelated frees the rate-limit reservations if the first call failed to free them', async () => {
   const { shop, id, stop, expectShortWait } = await openMixed()
   shop.operator.once(restart, refused())
   await expect(stop(id)).rejects.toThrow()

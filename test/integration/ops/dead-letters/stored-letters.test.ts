@@ -24,7 +24,7 @@ const NONE = { items: [], groups: [], hidden: 0 }
 const paid = (keys: readonly number[]) => keys.map((key) => `pay ${key}`)
 
 describe('redrive', () => {
-  it('takes its round from the row, after a second death in a consumer that stores no letters', async () => {
+  it('works after the event has failed again in an older consumer that does not update the stored message', async () => {
     const shop = openWiredShop()
     await shop.order([1])
     shop.deploy({ withoutLetters: true })
@@ -56,7 +56,7 @@ describe('redrive', () => {
     expect(shop.done).toEqual(['pay 1'])
   })
 
-  it('closes the old row of a renamed handler only when the queue has the message', async () => {
+  it("keeps the dead letter under a renamed handler's old name until SQS has confirmed the send", async () => {
     const shop = openWiredShop()
     const [id] = await shop.order([1])
     shop.deploy({ names: ['charge'] })
@@ -75,7 +75,7 @@ describe('redrive', () => {
     })
   })
 
-  it('sends a letter that has lost its row only if its id is named', async () => {
+  it('sends a stored message whose ledger row is missing only when selected by id', async () => {
     const shop = openWiredShop()
     const [id] = await shop.order([1])
     shop.rows.delete(id, 'c/pay')
@@ -91,36 +91,39 @@ describe('redrive', () => {
   it.each([
     ['its content', true],
     ['its message id', false],
-  ])('knows the copy of a message of 1 MiB, whose id comes from %s', async (_, fifo) => {
-    const shop = openWiredShop({
-      fifo,
-      decode: (body, { messageId }) => ({
-        id: fifo ? body.slice(0, 9) : messageId,
-        source: 's3',
-        type: 'order.placed',
-        key: 'big',
-        data: 1,
-      }),
-    })
-    shop.send(randomBytes(786_432).toString('base64'))
-    await shop.run()
-    expect((await listDeadLetters(shop.system)).items).toMatchObject([{ handler: 'c/pay' }])
-    shop.fix()
-    expect(await redrive(shop.system, ALL)).toEqual({
-      done: 1,
-      kept: 0,
-      planned: 0,
-      left: 0,
-      hidden: 0,
-      counts: { 'c/pay': { dead: 1 } },
-    })
-    await redrive(shop.system, ALL)
-    await shop.run()
-    expect(shop.done).toEqual(['pay big'])
-    expect(await listDeadLetters(shop.system)).toEqual(NONE)
-  })
+  ])(
+    'matches a 1 MiB DLQ message to its dead letter in the ledger when the event id comes from %s',
+    async (_, fifo) => {
+      const shop = openWiredShop({
+        fifo,
+        decode: (body, { messageId }) => ({
+          id: fifo ? body.slice(0, 9) : messageId,
+          source: 's3',
+          type: 'order.placed',
+          key: 'big',
+          data: 1,
+        }),
+      })
+      shop.send(randomBytes(786_432).toString('base64'))
+      await shop.run()
+      expect((await listDeadLetters(shop.system)).items).toMatchObject([{ handler: 'c/pay' }])
+      shop.fix()
+      expect(await redrive(shop.system, ALL)).toEqual({
+        done: 1,
+        kept: 0,
+        planned: 0,
+        left: 0,
+        hidden: 0,
+        counts: { 'c/pay': { dead: 1 } },
+      })
+      await redrive(shop.system, ALL)
+      await shop.run()
+      expect(shop.done).toEqual(['pay big'])
+      expect(await listDeadLetters(shop.system)).toEqual(NONE)
+    },
+  )
 
-  it('keeps a damaged letter and the rest of its group, and sends the others', async () => {
+  it('skips a corrupt stored message and the rest of its group, and sends the others', async () => {
     const shop = openWiredShop()
     const [id] = await shop.order([1, 2], 'g')
     await shop.order([3])
@@ -129,7 +132,7 @@ describe('redrive', () => {
     expect(await discard(shop.system, only(id))).toMatchObject({ done: 1 })
   })
 
-  it('takes one group at a pace, and leaves the copies of what an abort has not sent', async () => {
+  it('sends the selected group at the `perSecond` rate, and leaves unsent events in the DLQ when aborted', async () => {
     const shop = openWiredShop()
     await shop.order(upTo(8), 'São Paulo')
     await shop.order([9], 'Lima')
@@ -142,7 +145,7 @@ describe('redrive', () => {
     expect(shop.deadLetters.depth().visible).toBe(3)
   })
 
-  it('warns only of events that later ones have overtaken, or may have', async () => {
+  it('warns about ordering only if a later event of the group was handled, or if that cannot be checked', async () => {
     const shop = openWiredShop()
     shop.failOnly('pay 1', 'pay 3')
     await shop.order([1, 2, 3], 'g')
@@ -173,7 +176,7 @@ describe('discard', () => {
     expect(await showEvent(shop.system, { id })).toMatchObject({ handlers: [{ closed: 'discarded' }], deadLetters: [] })
   })
 
-  it('ends a first retry only on request, and its group goes on', async () => {
+  it('discards a retrying event only with the `retrying` option, which unblocks its group', async () => {
     const shop = openWiredShop({ handler: { maxAttempts: 8 } })
     const [id] = await shop.order([1, 2], 'g')
     expect(await discard(shop.system, only(id))).toMatchObject({ done: 0, missing: [id] })
@@ -183,7 +186,7 @@ describe('discard', () => {
     expect(shop.done).toEqual(['pay 2'])
   })
 
-  it('says that a hidden copy stays, which then runs nothing in a redrive of the AWS console', async () => {
+  it('reports a DLQ copy that it cannot reach, and that copy runs no handler if redriven from the AWS console', async () => {
     const shop = openWiredShop()
     const ids = await shop.order(upTo(11), 'g')
     expect(await discard(shop.system, only(ids[10] ?? ''))).toMatchObject({ done: 1, leftover: 1 })
@@ -195,8 +198,8 @@ describe('discard', () => {
   })
 })
 
-describe('copies without a letter', () => {
-  it('are stored by a command that changes things, and then outlive their queue', async () => {
+describe('dead letters whose message is only in the DLQ', () => {
+  it('are saved to the ledger when discard reads them, and then survive a purge of the DLQ', async () => {
     const shop = openWiredShop({ withoutLetters: true })
     const [first, second] = await shop.order([1, 2])
     await discard(shop.system, only(first))
@@ -209,7 +212,7 @@ describe('copies without a letter', () => {
     expect(shop.done).toEqual(['pay 2'])
   })
 
-  it('are counted if SQS hides them, and keep their place among stored letters', async () => {
+  it('are counted even if SQS does not return them, and are redriven in order with the messages in the ledger', async () => {
     const shop = openWiredShop()
     await shop.order([1], 'g')
     shop.deadLetters.purge()
@@ -232,7 +235,7 @@ describe('copies without a letter', () => {
     expect(shop.done).toEqual(paid(upTo(14)))
   })
 
-  it('are counted while somebody else reads them', async () => {
+  it('are counted as hidden while they are in flight for another reader', async () => {
     const shop = openWiredShop({ withoutLetters: true, fifo: false })
     await shop.order([1])
     shop.deadLetters.receive(1)
@@ -240,7 +243,7 @@ describe('copies without a letter', () => {
   })
 })
 
-describe('a held group', () => {
+describe('a group that is blocked by a dead letter', () => {
   const openHeld = async () => {
     const shop = openWiredShop({ handler: { onDeadLetter: 'hold' } })
     const ids = await shop.order([1, 2, 3], 'g')
@@ -249,7 +252,7 @@ describe('a held group', () => {
   }
 
   it.each(['discard', 'forget'])(
-    'goes on after %s, even if its next event was just redriven in vain',
+    'resumes after %s of the dead letter, even if the next parked event was just redriven without effect',
     async (command) => {
       const { shop, ids } = await openHeld()
       await redrive(shop.system, only(ids[1]))
@@ -262,7 +265,7 @@ describe('a held group', () => {
     },
   )
 
-  it('stays listed if the command dies before its message, and a redrive lets it go on', async () => {
+  it('is reported by status if discard fails before sending the next event, and resumes after a redrive', async () => {
     const { shop, ids } = await openHeld()
     shop.operator.once(asks('SendMessageBatch'), refused('TimeoutError'))
     await expect(discard(shop.system, ALL)).rejects.toThrow()
@@ -274,7 +277,7 @@ describe('a held group', () => {
     expect(shop.done).toEqual(paid([2, 3]))
   })
 
-  it('loses a parked event only by its id', async () => {
+  it('skips a parked event that is discarded by id, whereas forget rejects that event', async () => {
     const { shop, ids } = await openHeld()
     await expect(forget(shop.system, { id: ids[1] }, { by: 'ann' })).rejects.toMatchObject({ code: 'INVALID_USE' })
     await discard(shop.system, only(ids[1]))
@@ -284,7 +287,7 @@ describe('a held group', () => {
   })
 })
 
-it('pages list each dead row, letter and message once', async () => {
+it('paginated listing returns each dead letter once, whether it is in the outbox, the ledger or the DLQ', async () => {
   const shop = openWiredShop()
   await shop.order(upTo(5))
   shop.deploy({ withoutLetters: true })

@@ -17,13 +17,13 @@ export async function openSweptTable({ client, tableName: newName }: TestDynamo)
   await createTables({ client, outboxTable: tableName })
   const queues = [createFakeQueue('one', systemClock), createFakeQueue('two', systemClock)] as const
   const sweeper = createSweeper({ client, tableName, routes: [{ to: queues }], logger })
-  // The sweeper takes only rows that are older than the grace period.
+  // Backdate the producer's clock, because the sweeper only sends rows that are older than the grace period.
   const clock = { ...systemClock, now: () => systemClock.now() - GRACE_MS - 1000 }
   const outbox = createOutbox({ client, tableName, clock })
   return {
     table: { client, tableName },
     queues,
-    /** Gives the ids of the events. */
+    /** Writes the events, and returns their ids. */
     write: async (...events: readonly NewEvent[]) =>
       (await outbox.transact({ events })).events.map(({ id = '' }) => id),
     sweep: () => sweeper({}, { getRemainingTimeInMillis: () => 60_000 }),

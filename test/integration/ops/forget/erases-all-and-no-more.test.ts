@@ -19,7 +19,7 @@ const expireOutbox = ({ outboxRows }: WiredShop): void => {
   for (const { pk, sk } of outboxRows.items()) outboxRows.delete(pk?.S ?? '', sk?.S)
 }
 
-/** `k` causes `kk`, which causes `kkk`. All have the same data. */
+/** Sets up a chain of three events with the same data: the handler of `k` writes `kk`, whose handler writes `kkk`. */
 async function withChain(shop = openWiredShop()) {
   shop.handle = ({ event: { key = '', data }, ctx }) =>
     ctx.commit([], { events: key.length < 3 ? [{ source: 'shop', type: 'order.placed', key: `${key}k`, data }] : [] })
@@ -30,7 +30,7 @@ async function withChain(shop = openWiredShop()) {
 describe.each([
   ['fails', refused()],
   ['loses its answer', unanswered],
-])('if any one request %s, `forget` does not claim success, and a second run deletes all', (_, trouble) => {
+])('`forget`, run again if it is incomplete because any single request %s,', (_, trouble) => {
   const interrupt = (open: () => Promise<WiredShop>, ref: Parameters<typeof forget>[1], options = ANN) =>
     atEachRequest(
       open,
@@ -39,7 +39,7 @@ describe.each([
       async (shop, match, where) => {
         shop.operator.once(match, trouble)
         const first = await forget(shop.system, ref, options).catch(() => undefined)
-        // Messages that the first run has received come back.
+        // Let the visibility timeout expire on the DLQ messages that the first run received.
         shop.skip(3 * MINUTE)
         if (!isComplete(first)) expect(isComplete(await forget(shop.system, ref, options)), where).toBe(true)
         expect([shop.search('secret'), shop.inTables('"hash"')], where).toEqual([[], []])
@@ -47,16 +47,16 @@ describe.each([
       readsIndex,
     )
 
-  it('of a group with dead letters of two handlers', () =>
+  it('erases a group that has dead letters in two handlers', () =>
     interrupt(async () => {
       const shop = openWiredShop({ names: ['mail', 'pay'] })
       await shop.order([1, 2], 'g')
       return shop
     }, G))
 
-  it('of an event and its effects', () => interrupt(withChain, K, RELATED))
+  it('erases an event and its follow-up events', () => interrupt(withChain, K, RELATED))
 
-  it('of a foreign row, whose body has the only link to the ledger', () =>
+  it('erases an outbox row written by another program, whose event id is only in its body', () =>
     interrupt(async () => {
       const shop = openWiredShop()
       shop.outboxRows.put(unorderedRow('k', { body: cloudEvent('crm', '7', 'secret') }) as never)
@@ -65,7 +65,7 @@ describe.each([
     }, K))
 })
 
-describe('an event that is not finished', () => {
+describe('forget of an unfinished event', () => {
   const STATES: Record<string, () => Promise<WiredShop>> = {
     pending: async (shop = openWiredShop()) => shop.write({ key: 'k' }).then(() => shop),
     'waiting for its time': async (shop = openWiredShop()) =>
@@ -83,7 +83,7 @@ describe('an event that is not finished', () => {
       shop.order(['head', 'k'], 'g').then(() => shop),
   }
 
-  it.each(Object.entries(STATES))('is refused, and nothing changes: %s', async (_, open) => {
+  it.each(Object.entries(STATES))('throws and changes nothing by default if the event is %s', async (_, open) => {
     const shop = await open()
     const before = stored(shop)
     await expect(forget(shop.system, K, ANN)).rejects.toMatchObject({ code: 'INVALID_USE' })
@@ -94,22 +94,25 @@ describe('an event that is not finished', () => {
     expect(stored(shop)).toBe(before)
   })
 
-  it.each(Object.entries(STATES))('never runs again after `undelivered`, and leaves nothing: %s', async (_, open) => {
-    const shop = await open()
-    await forget(shop.system, K, UNDELIVERED)
-    expect(shop.inTables('secret-k')).toEqual([])
-    expect(JSON.stringify(await readStatus(shop.direct))).not.toContain('secret-k')
-    shop.fix()
-    shop.runs.length = 0
-    await redrive(shop.direct, { ...ANN, select: { all: true } })
-    await shop.run(2 * HOUR)
-    expect(shop.runs).not.toContain('pay k')
-    expect(shop.outboxRows.items().filter(({ shard }) => shard !== undefined)).toEqual([])
-    expect(isComplete(await forget(shop.system, K, ANN))).toBe(true)
-    expect(shop.search('secret-k')).toEqual([])
-  })
+  it.each(Object.entries(STATES))(
+    'with `undelivered`, erases all data and prevents further runs if the event is %s',
+    async (_, open) => {
+      const shop = await open()
+      await forget(shop.system, K, UNDELIVERED)
+      expect(shop.inTables('secret-k')).toEqual([])
+      expect(JSON.stringify(await readStatus(shop.direct))).not.toContain('secret-k')
+      shop.fix()
+      shop.runs.length = 0
+      await redrive(shop.direct, { ...ANN, select: { all: true } })
+      await shop.run(2 * HOUR)
+      expect(shop.runs).not.toContain('pay k')
+      expect(shop.outboxRows.items().filter(({ shard }) => shard !== undefined)).toEqual([])
+      expect(isComplete(await forget(shop.system, K, ANN))).toBe(true)
+      expect(shop.search('secret-k')).toEqual([])
+    },
+  )
 
-  it('is not dropped if it is redriven while `forget` runs', async () => {
+  it('throws and lets the event run if it is redriven concurrently', async () => {
     const shop = openWiredShop()
     shop.fix()
     shop.outboxRows.put(deadAs(unorderedRow('k', { body: cloudEvent('shop', '7', 'secret') }), 'refused') as never)
@@ -122,7 +125,7 @@ describe('an event that is not finished', () => {
     expect(shop.done).toHaveLength(1)
   })
 
-  it('is reported, and not dropped, if its handler starts while `forget` runs', async () => {
+  it('reports remaining data and lets the event finish if its handler starts concurrently', async () => {
     const shop = openWiredShop({ handler: { maxAttempts: 8 } })
     await shop.write({ key: 'k' })
     await shop.relayPending()
@@ -137,7 +140,7 @@ describe('an event that is not finished', () => {
     expect(shop.done).toEqual(['pay k'])
   })
 
-  it('cannot commit in the handler that is running', async () => {
+  it('with `undelivered`, prevents the running handler from committing', async () => {
     const shop = openWiredShop()
     shop.handle = async ({ event: { data }, ctx }) => {
       await forget(shop.system, K, UNDELIVERED)
@@ -155,7 +158,7 @@ describe('a message that is still in the queue', () => {
     [[UNDELIVERED], []],
     [[ANN, UNDELIVERED], []],
     [[UNDELIVERED, ANN], []],
-  ])('after `forget` with %j runs in %j', async (calls, consumers) => {
+  ])('after `forget` calls with the options %j, is handled by the consumers %j', async (calls, consumers) => {
     const shop = openWiredShop({ consumers: ['c', 'd'] })
     shop.fix()
     await shop.write({ key: 'k' })
@@ -166,7 +169,7 @@ describe('a message that is still in the queue', () => {
     expect([shop.runs.length, shop.search('secret')]).toEqual([consumers.length, []])
   })
 
-  it('meets a tombstone for 30 days', async () => {
+  it('is covered by a tombstone that forget keeps in the ledger for 30 days', async () => {
     const shop = openWiredShop()
     const [id] = await shop.order(['k'])
     await forget(shop.system, K, ANN)
@@ -175,8 +178,8 @@ describe('a message that is still in the queue', () => {
   })
 })
 
-describe('the data goes', () => {
-  it('from a dead row, with its hash, its failure and the reasons of operators', async () => {
+describe('forget', () => {
+  it("erases a dead outbox row's body, hash, error message and operator reasons", async () => {
     const shop = openWiredShop()
     const extra = { hash: { S: 'secret hash' } }
     const row = unorderedRow('k', { body: cloudEvent('shop', '7', 'secret'), extra })
@@ -188,7 +191,7 @@ describe('the data goes', () => {
     expect(shop.outboxRows.get('K#shop/k', '-')).toHaveProperty('expires')
   })
 
-  it('from a discarded letter, with its errors and the reason of the operator', async () => {
+  it("erases the error messages and the operator's reason of a discarded dead letter", async () => {
     const shop = openWiredShop()
     await shop.order(['k'])
     await discard(shop.system, { ...ANN, reason: 'secret', select: { all: true } })
@@ -197,7 +200,7 @@ describe('the data goes', () => {
     expect((await showEvent(shop.system, K))?.handlers).toMatchObject([{ history: [{ action: 'forget', ...WHY }] }])
   })
 
-  it('from the row that keeps its key, however the event is named', async () => {
+  it("erases the data hash from the idempotency key's row, whether the event is selected by id, group or key", async () => {
     for (const by of ['id', 'group', 'key after the row has expired']) {
       const shop = openWiredShop()
       const [id] = await shop.order(['k'], 'g')
@@ -211,24 +214,27 @@ describe('the data goes', () => {
     }
   })
 
-  it.each([true, false])('from each part of a large letter, and with its copy (FIFO: %s)', async (fifo) => {
-    const shop = openWiredShop({ fifo, decode: (data) => ({ id: '7', source: 'crm', type: 'order.placed', data }) })
-    // The copy has no room for the attribute that names its event.
-    shop.send(`secret ${randomBytes(800_000).toString('base64')}`.slice(0, 1_048_576))
-    await shop.run()
-    expect(await forget(shop.system, { id: 'crm/7' }, { ...ANN, onEstimate: () => true })).toEqual({
-      row: 'not-found',
-      entries: 1,
-      messages: 1,
-    })
-    expect(shop.rows.items().filter(({ data }) => data !== undefined)).toEqual([])
-    expect(shop.deadLetters.depth().visible).toBe(0)
-  })
+  it.each([true, false])(
+    'erases every chunk of a large stored message, and deletes its DLQ copy (FIFO: %s)',
+    async (fifo) => {
+      const shop = openWiredShop({ fifo, decode: (data) => ({ id: '7', source: 'crm', type: 'order.placed', data }) })
+      // At 1 MiB, the DLQ message has no room for the message attribute that identifies its event.
+      shop.send(`secret ${randomBytes(800_000).toString('base64')}`.slice(0, 1_048_576))
+      await shop.run()
+      expect(await forget(shop.system, { id: 'crm/7' }, { ...ANN, onEstimate: () => true })).toEqual({
+        row: 'not-found',
+        entries: 1,
+        messages: 1,
+      })
+      expect(shop.rows.items().filter(({ data }) => data !== undefined)).toEqual([])
+      expect(shop.deadLetters.depth().visible).toBe(0)
+    },
+  )
 
   it.each([
     ['a finished row with an error text', { handler: { maxAttempts: 8 } }],
     ['a copy without a letter', { withoutLetters: true }],
-  ])('with its group, if only %s is left of the event', async (_, options) => {
+  ])('finds and erases an event by its group when all that remains is %s', async (_, options) => {
     const shop = openWiredShop(options)
     await shop.order([1], 'g')
     shop.fix()
@@ -239,7 +245,7 @@ describe('the data goes', () => {
     expect(shop.search('secret')).toEqual([])
   })
 
-  it('from both ids of an event, if only one handler has seen another source with its id first', async () => {
+  it('erases an event that two handlers recorded under different ids because of an id collision with another source', async () => {
     const shop = openWiredShop({ names: ['pay'] })
     const id = await shop.write({ key: 'k', group: 'g' })
     shop.send(cloudEvent('crm', id, 'of-crm'))
@@ -250,7 +256,7 @@ describe('the data goes', () => {
     expect([shop.inTables('of-crm'), shop.search('secret')]).toEqual([['ledger-c'], []])
   })
 
-  it('from an event that has a longer id, because another source had its id first', async () => {
+  it('erases an event whose id collides with an earlier event from another source, and keeps that earlier event', async () => {
     const shop = openWiredShop()
     const id = await shop.write({ key: 'k' })
     shop.send(cloudEvent('crm', id, 'of-crm'))
@@ -261,8 +267,8 @@ describe('the data goes', () => {
   })
 })
 
-describe('nothing else goes:', () => {
-  it('other groups, and the same group of another source, keep their letters and copies', async () => {
+describe('the scope of forget', () => {
+  it('keeps the dead letters of other groups, and of the same group name in another source', async () => {
     const shop = openWiredShop()
     await shop.write({ source: 'crm', key: 'crm', group: 'g' })
     await shop.order(['other'], 'g2')
@@ -285,7 +291,7 @@ describe('nothing else goes:', () => {
     expect([stored(shop), shop.deadLetters.depth().visible]).toEqual([before, 2])
   })
 
-  it('a new event that takes the key while `forget` runs keeps its data', async () => {
+  it('keeps the data of a new event that reuses the key while `forget` is running', async () => {
     const shop = openWiredShop()
     await shop.order(['k'])
     const takeKey = () => {
@@ -297,7 +303,7 @@ describe('nothing else goes:', () => {
     expect(shop.inTables('of-new')).toEqual(['outbox'])
   })
 
-  it('a new event with the key of an old one keeps its hash', async () => {
+  it("keeps the hash of a new event that reuses the erased event's key", async () => {
     const shop = openWiredShop()
     const [id] = await shop.order(['k'], 'g')
     expireOutbox(shop)
@@ -309,18 +315,21 @@ describe('nothing else goes:', () => {
   it.each([
     ['head', ['pay 2', 'pay 3'], []],
     ['2', [], ['3 parked', 'head dead']],
-  ])('if `%s` of a held group is forgotten, %j run', async (key, done, listed) => {
-    const shop = openWiredShop({ handler: { onDeadLetter: 'hold' } })
-    await shop.order(['head', 2, 3], 'g')
-    shop.fix()
-    await forget(shop.system, { source: 'shop', key }, UNDELIVERED)
-    await shop.run(HOUR)
-    expect([shop.done, await shop.listed()]).toEqual([done, listed])
-  })
+  ])(
+    'after erasing event `%s` of a group blocked by a dead letter, the handled events are %j',
+    async (key, done, listed) => {
+      const shop = openWiredShop({ handler: { onDeadLetter: 'hold' } })
+      await shop.order(['head', 2, 3], 'g')
+      shop.fix()
+      await forget(shop.system, { source: 'shop', key }, UNDELIVERED)
+      await shop.run(HOUR)
+      expect([shop.done, await shop.listed()]).toEqual([done, listed])
+    },
+  )
 })
 
-describe('effects', () => {
-  it('are only listed without `related`, and no longer once they are forgotten', async () => {
+describe('follow-up events in forget', () => {
+  it('are listed but not erased unless `related` is set, and are no longer listed once erased', async () => {
     const shop = await withChain()
     const KK = { source: 'shop', key: 'kk' }
     expect((await forget(shop.system, KK, ANN)).related).toMatchObject([
@@ -333,7 +342,7 @@ describe('effects', () => {
     expect(shop.search('secret')).toEqual([])
   })
 
-  it('that are not delivered stop the whole call', async () => {
+  it('make the call throw without changing anything if they are undelivered', async () => {
     const shop = openWiredShop()
     shop.handle = ({ ctx }) => ctx.commit([], { events: [{ source: 'shop', type: 'order.placed', data: {} }] })
     await shop.write({ key: 'k' })
@@ -344,7 +353,7 @@ describe('effects', () => {
     expect(stored(shop)).toBe(before)
   })
 
-  it('that are written while `forget` runs are reported', async () => {
+  it('are reported as remaining if they are written while `forget` is running', async () => {
     const shop = openWiredShop()
     shop.handle = ({ event, ctx }) =>
       ctx.commit([], { events: [{ source: 'shop', type: 'order.placed', data: event.data }] })
@@ -354,14 +363,14 @@ describe('effects', () => {
     expect((await forget(shop.system, K, RELATED)).remains).toMatchObject([{ where: 'outbox', name: 'outbox' }])
   })
 
-  it('of every event of a group are found', async () => {
+  it('are erased for every event of the selected group', async () => {
     const shop = await withChain()
     await shop.order(['ab', 'cd'], 'g')
     expect((await forget(shop.system, G, RELATED)).events).toHaveLength(4)
     expect(shop.inTables('secret-cd')).toEqual([])
   })
 
-  it('of every handler and consumer are found', async () => {
+  it('are erased no matter which handler or consumer wrote them', async () => {
     const shop = openWiredShop({ consumers: ['c', 'd'], names: ['mail', 'pay'] })
     shop.handle = (run) =>
       run.event.key === 'k'

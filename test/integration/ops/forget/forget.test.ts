@@ -14,7 +14,7 @@ const K = { source: 'shop', key: 'k' }
 const cloudEvent = (source: string, id: string, more = {}) =>
   JSON.stringify({ specversion: '1.0', id, source, type: 'order.placed', data: `of-${source}`, ...more })
 
-it('an event that dies after it was forgotten leaves nothing', async () => {
+it('stores no data when a queued event fails its last attempt after being erased', async () => {
   const shop = openWiredShop()
   await shop.write({ key: 'k', data: 'secret' })
   await shop.relayPending()
@@ -27,7 +27,7 @@ it('an event that dies after it was forgotten leaves nothing', async () => {
   expect(shop.search('secret')).toEqual([])
 })
 
-it('a message that was just sent is reported until its consumer has received it', async () => {
+it('reports that data remains in the queue until the consumer has received the message', async () => {
   const shop = openWiredShop()
   shop.fix()
   await shop.write({ key: 'k' })
@@ -37,7 +37,7 @@ it('a message that was just sent is reported until its consumer has received it'
   expect(await forget(shop.system, K, UNDELIVERED)).not.toHaveProperty('remains')
 })
 
-it('a pending event is reported, because the relay may have read it already', async () => {
+it("reports that a pending event's data may remain, because the relay may already have read the row", async () => {
   const shop = openWiredShop()
   await shop.write({ key: 'k', data: 'secret' })
   let report: ForgetReport | undefined
@@ -53,7 +53,7 @@ it('a pending event is reported, because the relay may have read it already', as
   expect(await forget(shop.system, K, UNDELIVERED)).not.toHaveProperty('remains')
 })
 
-it('an event that stays pending is reported while a relay can send it, or a queue may have it', async () => {
+it('keeps reporting remaining data for a pending event while the relay could still send it or a queue may contain it', async () => {
   const shop = openWiredShop()
   await shop.write({ key: 'k' })
   const placesAfter = async (ms: number) => {
@@ -67,7 +67,7 @@ it('an event that stays pending is reported while a relay can send it, or a queu
   expect(await placesAfter(0)).toEqual(['queue'])
 })
 
-it('consumers that share a ledger are told apart by their manifests, or else by their names, and a wrong name is reported', async () => {
+it('distinguishes consumers that share a ledger by their stored handler lists or their names, and reports a name mismatch', async () => {
   const shop = openWiredShop()
   shop.fix()
   await shop.order(['k'])
@@ -93,7 +93,7 @@ it('consumers that share a ledger are told apart by their manifests, or else by 
 })
 
 it.each([false, true])(
-  'a hidden copy is reported each time, and never stored again (without letters: %s)',
+  'reports an unreachable DLQ message on every run, and never saves it back to the ledger (DLQ only: %s)',
   async (withoutLetters) => {
     const shop = openWiredShop({ withoutLetters })
     const ids = await shop.order(upTo(11), 'g')
@@ -108,7 +108,7 @@ it.each([false, true])(
   },
 )
 
-it('the message of a paused handler is reported, although another handler is done', async () => {
+it('reports that the message is still queued for a paused handler, even if another handler has finished', async () => {
   const shop = openWiredShop({ names: ['mail', 'pay'] })
   shop.fix()
   await pause(shop.system, { ...ANN, name: 'c/pay' })
@@ -116,7 +116,7 @@ it('the message of a paused handler is reported, although another handler is don
   expect((await forget(shop.system, { id }, { ...ANN, undelivered: true })).remains).toMatchObject([{ where: 'queue' }])
 })
 
-it('the error text of an attempt is deleted, although a later one succeeded', async () => {
+it('erases the error message of a failed attempt, even if a later attempt succeeded', async () => {
   const shop = openWiredShop({ handler: { maxAttempts: 8 } })
   const [id] = await shop.order([1])
   shop.fix()
@@ -125,7 +125,7 @@ it('the error text of an attempt is deleted, although a later one succeeded', as
   expect(shop.search('secret')).toEqual([])
 })
 
-it('an event with the same key or the same id stays', async () => {
+it('does not erase a different event that has the same key or id', async () => {
   const shop = openWiredShop()
   const [id] = await shop.order(['k'])
   shop.send(cloudEvent('shop', 'other', { subject: 'k' }))
@@ -141,7 +141,7 @@ it('an event with the same key or the same id stays', async () => {
   expect(shop.search('of-crm')).toEqual(['ledger-c', 'c-dead.fifo'])
 })
 
-it('a stored letter is found by its key or group after its row and its copy are gone', async () => {
+it('finds a dead letter in the ledger by key or group after its outbox row and DLQ copy have expired', async () => {
   const shop = openWiredShop()
   await shop.order(['zoë 1'])
   await shop.order([2, 3], 'g')
@@ -159,7 +159,7 @@ it('a stored letter is found by its key or group after its row and its copy are 
   expect((await listDeadLetters(shop.system)).items).toMatchObject([{ key: '4' }])
 })
 
-it('a row that only a scan would find is reported', async () => {
+it('reports that data may remain if finding the outbox row by id needs a table scan that was not confirmed', async () => {
   const shop = openWiredShop()
   const id = await shop.write({ key: 'k' })
   await shop.relayPending()
@@ -173,7 +173,7 @@ it('a row that only a scan would find is reported', async () => {
   })
 })
 
-it('a group is refused as a whole if one event is not finished, and a missing sequence names no group', async () => {
+it('rejects a whole group if one event is unfinished, and does not treat `sequence: undefined` as the whole group', async () => {
   const shop = openWiredShop()
   await shop.order([1], 'g')
   await shop.write({ group: 'g' })
@@ -185,7 +185,7 @@ it('a group is refused as a whole if one event is not finished, and a missing se
   expect(shop.search('secret')).toEqual(['outbox', 'ledger-c', 'c-dead.fifo'])
 })
 
-it('a foreign row that only `decode` can read is found by the id in the log', async () => {
+it('finds an outbox row in a custom format by the event id that `decode` gave it', async () => {
   const shop = openWiredShop({
     decode: (data) => ({ id: data.slice(0, 1), source: 'csv', type: 'order.placed', data }),
   })
@@ -202,7 +202,7 @@ it('a foreign row that only `decode` can read is found by the id in the log', as
   expect([shop.search('secret'), shop.search('other')]).toEqual([[], ['outbox', 'ledger-c']])
 })
 
-it('an effect in another outbox is reported, and a cause is only listed', async () => {
+it('with `related`, reports a follow-up event that is not in this outbox, and lists the parent event without erasing it', async () => {
   const next = on('order.placed', 'next', ({ key = '' }, ctx) =>
     ctx.commit([], {
       events: key.length < 3 ? [{ source: 'shop', type: 'order.placed', key: `${key}k`, data: {} }] : [],

@@ -20,8 +20,8 @@ describe.each([
   ['dies', {}],
   ['dies and holds its group', { handler: { onDeadLetter: 'hold' } }],
   ['dies in two consumers', { consumers: ['c', 'd'] }],
-] as const)('an event that %s', (_, options) => {
-  it('during any request of `forget` keeps no data that the report hides', () =>
+] as const)('forget racing with an event that %s', (_, options) => {
+  it('erases or reports all data if the event becomes a dead letter at any point during `forget`', () =>
     atEachRequest(
       queued(options),
       (shop) => shop.operator,
@@ -36,7 +36,7 @@ describe.each([
       readsIndex,
     ))
 
-  it('after a `forget` that has returned, although one of its requests failed, leaves nothing', () =>
+  it('leaves no data if the event becomes a dead letter after a `forget` in which one request failed', () =>
     atEachRequest(
       queued(options),
       (shop) => shop.operator,
@@ -50,7 +50,7 @@ describe.each([
       readsIndex,
     ))
 
-  it('and is forgotten during any request of the consumer leaves nothing in the tables', () =>
+  it("leaves no data in the tables if `forget` runs before any one of the consumer's requests", () =>
     atEachRequest(
       queued(options),
       (shop) => shop.consumer,
@@ -68,7 +68,7 @@ describe.each([
     ))
 })
 
-describe('the handler of a forgotten event', () => {
+describe('the consumer of an event that was erased with forget', () => {
   const wait = ({ event }: Run) => Promise.reject(retryLater({ reason: `for ${event.data}`, all: true }))
   const watch = (shop: WiredShop): unknown[] => {
     const written: unknown[] = []
@@ -80,24 +80,27 @@ describe('the handler of a forgotten event', () => {
     ['fails', fail, 8],
     ['fails for the last time', fail, 1],
     ['asks to wait', wait, 8],
-  ])('stores no text if it %s, even while the tombstone cannot be read', async (_, act, maxAttempts) => {
-    const shop = await queued({ handler: { maxAttempts } })()
-    await forget(shop.system, K, ANN)
-    const written = watch(shop)
-    const end = shop.consumer.always(
-      (request) => shop.runs.length > 0 && asks('BatchGetItem', '! forgotten')(request),
-      refused(),
-    )
-    shop.handle = act
-    await shop.deliver()
-    end()
-    await shop.run(HOUR)
-    expect(shop.runs.length).toBeGreaterThan(1)
-    expect(written).toEqual([])
-    expect(shop.deadLetters.depth().visible).toBe(0)
-  })
+  ])(
+    'stores no error message when the handler %s, even if reading the tombstone fails',
+    async (_, act, maxAttempts) => {
+      const shop = await queued({ handler: { maxAttempts } })()
+      await forget(shop.system, K, ANN)
+      const written = watch(shop)
+      const end = shop.consumer.always(
+        (request) => shop.runs.length > 0 && asks('BatchGetItem', '! forgotten')(request),
+        refused(),
+      )
+      shop.handle = act
+      await shop.deliver()
+      end()
+      await shop.run(HOUR)
+      expect(shop.runs.length).toBeGreaterThan(1)
+      expect(written).toEqual([])
+      expect(shop.deadLetters.depth().visible).toBe(0)
+    },
+  )
 
-  it('stores no text if `forget` comes right after its read of the tombstone', async () => {
+  it('stores no error message if `forget` runs right after the consumer has checked for a tombstone', async () => {
     const shop = await queued({ handler: { maxAttempts: 8 } })()
     const written = watch(shop)
     shop.consumer.once(
@@ -111,7 +114,7 @@ describe('the handler of a forgotten event', () => {
   it.each([
     ['fails', refused()],
     ['loses its answer', unanswered],
-  ])('leaves no text, letter or copy if any one request %s', (_, trouble) =>
+  ])('writes no event data to the ledger or the DLQ if any single request %s', (_, trouble) =>
     atEachRequest(
       async () => {
         const shop = await queued({ handler: { maxAttempts: 2 } })()
@@ -131,7 +134,7 @@ describe('the handler of a forgotten event', () => {
   )
 
   it.each([true, false])(
-    'gets no copy from a role that may not store letters (the tombstone can be read: %s)',
+    'does not fall back to the DLQ when storing the dead letter in the ledger is denied (tombstone readable: %s)',
     async (canRead) => {
       const shop = await queued()()
       await forget(shop.system, K, ANN)

@@ -15,7 +15,7 @@ const EVERY = { ...ANN, select: { all: true } } as const
 const isComplete = ({ remains, unchecked }: ForgetReport) => remains === undefined && unchecked === undefined
 const order = (more: Partial<NewEvent>): NewEvent => ({ source: 'shop', type: 'order.placed', data: 'secret', ...more })
 
-/** Lets the time pass, and deletes what DynamoDB would. Then sends and handles all that is due. */
+/** Advances the clock and deletes the rows whose TTL has passed. Then sends and handles all events that are due. */
 async function pass(shop: WiredShop, ms: number): Promise<void> {
   const { clock, direct, queue } = shop
   shop.skip(ms)
@@ -30,7 +30,10 @@ async function pass(shop: WiredShop, ms: number): Promise<void> {
   await shop.run()
 }
 
-/** The handler of each key in `effects` writes these events. `dies` fails. */
+/**
+ * Creates a shop whose handler commits the follow-up events that `effects` lists under the current event's key. It
+ * throws for the key `dies`.
+ */
 function shopWith(effects: (now: number) => Record<string, readonly Partial<NewEvent>[]>): WiredShop {
   const shop = openWiredShop()
   shop.handle = (run) =>
@@ -48,7 +51,7 @@ const reminding = () =>
     ],
   }))
 
-describe('a handler has set a timer for day 90', () => {
+describe('a timer that a handler has scheduled 90 days ahead', () => {
   const forgetsReminder = async (shop: WiredShop) => {
     await pass(shop, 40 * DAY)
     await expect(forget(shop.system, GROUP, RELATED)).rejects.toMatchObject({ code: 'INVALID_USE' })
@@ -60,13 +63,13 @@ describe('a handler has set a timer for day 90', () => {
     expect([shop.runs.includes('pay reminder'), shop.search('secret')]).toEqual([false, []])
   }
 
-  it('`forget` of its group ends it on day 40', async () => {
+  it("is erased on day 40 by `forget --related` of the parent event's group", async () => {
     const shop = reminding()
     await shop.order([1], 'zoë')
     await forgetsReminder(shop)
   })
 
-  it('also if the handler has set it in a redrive', async () => {
+  it('is erased by `forget --related` if it was scheduled during a redrive', async () => {
     const shop = reminding()
     const { handle } = shop
     shop.handle = fail
@@ -78,7 +81,7 @@ describe('a handler has set a timer for day 90', () => {
     await forgetsReminder(shop)
   })
 
-  it('a row with a letter does not expire, if the process stops after that commit', async () => {
+  it("does not make the parent's ledger row expire if the process crashes before deleting the redriven dead letter", async () => {
     const shop = reminding()
     const { handle } = shop
     shop.handle = fail
@@ -89,7 +92,7 @@ describe('a handler has set a timer for day 90', () => {
     expect(shop.rows.get(id, 'c/pay')).toMatchObject({ status: { S: 'done' }, expires: { N: String(FOREVER) } })
   })
 
-  it('also after a replay', async () => {
+  it('is erased by `forget --related` after the parent event was replayed', async () => {
     const shop = reminding()
     await shop.order([1], 'zoë')
     shop.skip(HOUR)
@@ -99,14 +102,14 @@ describe('a handler has set a timer for day 90', () => {
     await forgetsReminder(shop)
   })
 
-  it('also after a `forget` without its effects', async () => {
+  it('is erased by `forget --related` after an earlier `forget` erased only the parent event', async () => {
     const shop = reminding()
     await shop.order([1], 'zoë')
     await forget(shop.system, GROUP, ANN)
     await forgetsReminder(shop)
   })
 
-  it('the row of its cause expires 30 days after it, and does not lengthen the memory of the ledger', async () => {
+  it("keeps the parent's ledger row until day 120, without changing the detected ledger retention", async () => {
     const shop = reminding()
     const [id] = await shop.order([1], 'zoë')
     const expires = Math.floor((shop.clock.now() + 120 * DAY) / 1000)
@@ -115,12 +118,12 @@ describe('a handler has set a timer for day 90', () => {
   })
 })
 
-describe('an effect that has outlived the row of a cause', () => {
+describe("forget with `related`, when a follow-up event has outlived an ancestor's ledger row,", () => {
   const uncheckedOn = async (shop: WiredShop, ref: Parameters<typeof forget>[1] = GROUP) =>
     (await forget(shop.system, ref, ALL)).unchecked?.join()
   const idOf = (shop: WiredShop, key: string) => shop.outboxRows.get(`K#shop/${key}`, '-')?.['id']?.S ?? 'no row'
 
-  it('is reported: a timer whose cause an older version has handled', async () => {
+  it('warns about a timer whose parent event was handled by an older release', async () => {
     const shop = reminding()
     const [id] = await shop.order([1], 'zoë')
     await pass(shop, 40 * DAY)
@@ -131,14 +134,14 @@ describe('an effect that has outlived the row of a cause', () => {
     expect(await uncheckedOn(shop)).toBeUndefined()
   })
 
-  it('is reported: the timer of an effect', async () => {
+  it('warns about a timer that is a grandchild of the erased event', async () => {
     const shop = shopWith((now) => ({ 1: [{ key: '2' }], 2: [{ key: 'reminder', deliverAt: now + 90 * DAY }] }))
     await shop.order([1], 'zoë')
     await pass(shop, 40 * DAY)
     expect(await uncheckedOn(shop)).toContain(idOf(shop, 'reminder'))
   })
 
-  it('is reported: a dead letter', async () => {
+  it('warns about a follow-up event that is a dead letter', async () => {
     const shop = shopWith(() => ({ 1: [{ key: 'dies' }] }))
     await shop.order([1], 'zoë')
     const id = idOf(shop, 'dies')
@@ -146,7 +149,7 @@ describe('an effect that has outlived the row of a cause', () => {
     expect(await uncheckedOn(shop)).toContain(id)
   })
 
-  it('is reported: a dead row', async () => {
+  it('warns about a follow-up event that is dead in the outbox', async () => {
     const shop = shopWith(() => ({ 1: [{ key: 'refused' }] }))
     await shop.order([1], 'zoë')
     const { expires: _, ...row } = shop.outboxRows.get('K#shop/refused', '-') ?? {}
@@ -155,7 +158,7 @@ describe('an effect that has outlived the row of a cause', () => {
     expect(await uncheckedOn(shop)).toContain(idOf(shop, 'refused'))
   })
 
-  it('is not reported for an event that is younger', async () => {
+  it('does not warn if the erased event is newer than the orphaned event', async () => {
     const shop = shopWith(() => ({ 1: [{ key: 'dies' }] }))
     await shop.order([1], 'zoë')
     await pass(shop, 40 * DAY)
@@ -166,7 +169,7 @@ describe('an effect that has outlived the row of a cause', () => {
     expect(await uncheckedOn(shop, { id })).toBeUndefined()
   })
 
-  it('is none if no handler wrote it, although it has a `causationid`', async () => {
+  it('does not warn about an event that has a `causationid` header but was not written by a handler', async () => {
     const shop = reminding()
     await shop.write({ key: 'own', deliverAt: shop.clock.now() + 90 * DAY, headers: { causationid: 'request-7' } })
     await shop.order([2], 'zoë')
@@ -175,7 +178,7 @@ describe('an effect that has outlived the row of a cause', () => {
     expect(await uncheckedOn(shop)).toBeUndefined()
   })
 
-  it('is none if its causes lead to another group, or to another service', async () => {
+  it('does not warn about events that descend from another group or another service', async () => {
     const shop = reminding()
     await shop.order([1], 'other')
     await pass(shop, 40 * DAY)
@@ -187,9 +190,11 @@ describe('an effect that has outlived the row of a cause', () => {
   })
 })
 
-describe('a timer that was moved 20 times', () => {
+describe('a named timer that was rescheduled 20 times', () => {
   const timer = { source: 'shop', timer: 'draft' }
-  /** `older`: leaves the table as a version that keeps the data of a canceled event. */
+  /**
+   * Sets a timer and reschedules it 20 times. With `older`, the canceled rows keep their payload, as in older releases.
+   */
   async function moved({ older = false } = {}) {
     const shop = openWiredShop()
     const { outboxRows } = shop
@@ -207,19 +212,19 @@ describe('a timer that was moved 20 times', () => {
   }
   const SCAN = { ...UNDELIVERED, onEstimate: () => true }
 
-  it('has no data after `forget` of its last event, which needs no scan', async () => {
+  it('is fully erased by `forget` of its latest event, without a table scan', async () => {
     const { shop, ref } = await moved()
     expect(isComplete(await forget(shop.system, ref, UNDELIVERED))).toBe(true)
     expect(shop.inTables('secret')).toEqual([])
   })
 
-  it('has no data once it is cleared', async () => {
+  it('leaves no payload in the table once it is canceled', async () => {
     const { shop } = await moved()
     await shop.outbox.transact({ cancels: [timer] })
     expect(shop.inTables('secret')).toEqual([])
   })
 
-  it('by an older version is reported, and a scan erases it and no other timer', async () => {
+  it('by an older release needs `forget --scan`, which erases all its events and no other timer', async () => {
     const { shop, ref } = await moved({ older: true })
     const other = await shop.write({ timer: 'other', data: 'kept', deliverAt: shop.clock.now() + DAY })
     shop.outboxRows.put({ ...shop.outboxRows.get(`K#shop/${other}`, '-'), canceled: { S: 'a call' } })
@@ -229,7 +234,7 @@ describe('a timer that was moved 20 times', () => {
     expect([shop.inTables('secret'), shop.inTables('kept')]).toEqual([[], [shop.direct.outboxTable]])
   })
 
-  it('by an older version, and then by this one, is reported for 30 days', async () => {
+  it('by an older release, and then by the current one, makes forget warn about old payloads for 30 days', async () => {
     const { shop, move } = await moved({ older: true })
     await move()
     const ref = { source: 'shop', key: await move() }
@@ -240,7 +245,7 @@ describe('a timer that was moved 20 times', () => {
   })
 })
 
-it('a canceled key has no data, and its event is still recognized as a duplicate', async () => {
+it('a canceled event keeps no payload, but writing it again is still recognized as a duplicate', async () => {
   const shop = openWiredShop()
   const later = (key: string, data = 'secret') => order({ key, data, deliverAt: shop.clock.now() + DAY })
   await shop.outbox.transact({ events: [later('written first')] })
@@ -255,7 +260,7 @@ it('a canceled key has no data, and its event is still recognized as a duplicate
   }
 })
 
-describe('a timer that sets itself has died', () => {
+describe('a self-rescheduling timer whose event has become a dead letter', () => {
   const timer = { source: 'shop', timer: 'check' }
   async function died() {
     const shop = openWiredShop()
@@ -276,25 +281,25 @@ describe('a timer that sets itself has died', () => {
     return { shop, redriveAfter }
   }
 
-  it('and fires again after a redrive on day 31', async () => {
+  it('continues to fire after a redrive on day 31', async () => {
     const { redriveAfter } = await died()
     expect(await redriveAfter(31 * DAY)).toEqual(['waiting', 'waiting'])
   })
 
-  it('and stays cleared after a redrive on day 300, if it was cleared meanwhile', async () => {
+  it('is not restarted by a redrive on day 300 if it was canceled in the meantime', async () => {
     const { shop, redriveAfter } = await died()
     await shop.outbox.transact({ cancels: [timer] })
     expect(await redriveAfter(300 * DAY)).toEqual(['superseded'])
   })
 
-  it('and stays cleared after a redrive on day 300, if it was cleared after its pointer had expired', async () => {
+  it("is not restarted by a redrive on day 300 if it was canceled after the timer's own row had expired", async () => {
     const { shop, redriveAfter } = await died()
     await pass(shop, 31 * DAY)
     expect(await shop.outbox.transact({ cancels: [timer] })).toMatchObject({ cancels: [{ status: 'unknown' }] })
     expect(await redriveAfter(269 * DAY)).toEqual(['superseded'])
   })
 
-  it('and stays cleared if it was set again before that', async () => {
+  it('is not restarted by a redrive if it was rescheduled and then canceled', async () => {
     const { shop, redriveAfter } = await died()
     await shop.write({ ...timer, deliverAt: shop.clock.now() + HOUR })
     await shop.outbox.transact({ cancels: [timer] })

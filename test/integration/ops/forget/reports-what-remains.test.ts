@@ -21,31 +21,31 @@ async function withLetter(options?: Parameters<typeof openWiredShop>[0]) {
   return shop
 }
 
-describe('`forget` says what it has not checked', () => {
-  it('without a ledger', async () => {
+describe('`forget` warns that its check is incomplete', () => {
+  it('if no ledger table is configured', async () => {
     const { system } = await withLetter()
     expect((await forget({ ...system, consumers: [] }, K, ANN)).unchecked).toEqual([expect.stringContaining('ledger')])
   })
 
-  it('without the outbox table', async () => {
+  it('if no outbox table is configured', async () => {
     const { outboxTable: _, ...system } = (await withLetter()).system
     expect((await forget(system, K, ANN)).unchecked).toContainEqual(expect.stringContaining('outbox table'))
   })
 
-  it('if it may not scan a ledger for the old events of a group', async () => {
+  it("if scanning a ledger for a group's old events is denied", async () => {
     const shop = await withLetter({ consumers: ['c', 'd'] })
     shop.operator.always(asks('Scan', 'ledger-c'), refused('AccessDeniedException'))
     expect((await forget(shop.system, G, ANN)).unchecked).toEqual([expect.stringContaining('--scan')])
   })
 
-  it('if a ledger has more than one page, unless it may scan all', async () => {
+  it('if a ledger exceeds one Scan page and `scanLedgers` is not set', async () => {
     const shop = await withLetter()
     shop.operator.always(asks('Scan', 'ledger-c'), (_, { input }) => shop.fake.execute('Scan', { ...input, Limit: 1 }))
     expect((await forget(shop.system, G, ANN)).unchecked).toEqual([expect.stringContaining('--scan')])
     expect(await forget(shop.system, G, { ...ANN, scanLedgers: true })).not.toHaveProperty('unchecked')
   })
 
-  it('after an abort, and then changes nothing more', async () => {
+  it('if it is aborted, and makes no further changes', async () => {
     const shop = await withLetter()
     const stop = new AbortController()
     shop.operator.once(
@@ -59,14 +59,14 @@ describe('`forget` says what it has not checked', () => {
     expect(shop.inTables('secret')).toEqual(['outbox', 'ledger-c'])
   })
 
-  it('if only `decode` can tell the id of a row', async () => {
+  it("if a row's event id can only be derived by the consumer's custom `decode` function", async () => {
     const shop = openWiredShop({ decode: (data) => ({ id: '1', source: 'csv', type: 'order.placed', data }) })
     shop.outboxRows.put(unorderedRow('k', { body: '1;secret' }) as never)
     await shop.run()
     expect((await forget(shop.system, K, ANN)).unchecked).toEqual([expect.stringContaining('`decode`')])
   })
 
-  it('if the ledger of workers is not named, and deletes their error texts if it is', async () => {
+  it("if the workers' ledger table is not configured, and otherwise erases their error messages", async () => {
     const kit = openWiredWorkers()
     await kit.write({ key: 'k', data: 'k' })
     const worker = kit.start([kit.handler('h', () => Promise.reject(permanentError('secret')))])
@@ -81,21 +81,21 @@ describe('`forget` says what it has not checked', () => {
   })
 })
 
-describe('`forget` refuses', () => {
-  it('an event that waits for a worker', async () => {
+describe('`forget` throws', () => {
+  it('if a worker has yet to handle the event', async () => {
     const kit = openWiredWorkers()
     await kit.write({ key: 'k', data: 'k' })
     await expect(forget(kit.system, K, ANN)).rejects.toMatchObject({ code: 'INVALID_USE' })
     expect(kit.row('k')).toBeDefined()
   })
 
-  it('to go on if the outbox row keeps changing', async () => {
+  it('if the conditional write to the outbox row keeps failing', async () => {
     const shop = await withLetter()
     shop.operator.always(asks('UpdateItem', 'G#shop/g'), refused('ConditionalCheckFailedException'))
     await expect(forget(shop.system, K, ANN)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
   })
 
-  it('to go on if a ledger row keeps changing', async () => {
+  it('if the conditional write to a ledger row keeps failing', async () => {
     const shop = await withLetter()
     shop.operator.always(asks('TransactWriteItems', 'c/pay'), (_, { input }) => {
       const CancellationReasons = Object(input).TransactItems.map(() => ({ Code: 'ConditionalCheckFailed' }))
@@ -105,8 +105,8 @@ describe('`forget` refuses', () => {
   })
 })
 
-describe('a copy is reported', () => {
-  it('if SQS does not delete it', async () => {
+describe('`forget` reports that data remains in the DLQ', () => {
+  it('if deleting the message fails', async () => {
     const shop = await withLetter()
     shop.skip(4 * DAY)
     shop.operator.once(asks('DeleteMessage'), entriesRefused)
@@ -116,7 +116,7 @@ describe('a copy is reported', () => {
     expect(await forget(shop.system, K, ANN)).toEqual({ row: 'forgotten', entries: 1, messages: 1 })
   })
 
-  it('while somebody else reads the dead-letter queue', async () => {
+  it('while the message is in flight for another reader', async () => {
     const shop = await withLetter()
     shop.deadLetters.receive(1, MINUTE)
     expect(await places(shop)).toEqual(['dead-letter queue'])
@@ -125,32 +125,33 @@ describe('a copy is reported', () => {
   })
 })
 
-describe('a message is reported until the consumer has dropped it', () => {
+describe("`forget` reports that data remains in the consumer's queue", () => {
   const isDropped = async (shop: WiredShop, ms: number): Promise<void> => {
     expect(await places(shop)).toEqual(['queue'])
     expect(await places(shop)).toEqual(['queue'])
     await shop.run(ms)
-    // Until then, a count of 0 may be out of date.
+    // For two minutes, `forget` does not trust a message count of 0, because SQS counts can be stale.
     shop.skip(2 * MINUTE)
     expect([await places(shop), shop.search('secret')]).toEqual([undefined, []])
   }
 
-  it('that waits for its retry', async () => isDropped(await withLetter({ handler: { maxAttempts: 8 } }), MINUTE))
+  it('while the message is waiting for a retry', async () =>
+    isDropped(await withLetter({ handler: { maxAttempts: 8 } }), MINUTE))
 
-  it('that was redriven', async () => {
+  it('until a redriven message has been consumed', async () => {
     const shop = await withLetter()
     await redrive(shop.system, { ...ANN, select: { all: true } })
     await isDropped(shop, MINUTE)
   })
 
-  it('whose process has crashed', async () => {
+  it('until the message is redelivered after a crash', async () => {
     const shop = openWiredShop()
     shop.handle = shop.crash
     await shop.order(['k'])
     await isDropped(shop, 2 * MINUTE)
   })
 
-  it('that waits for hours', async () => {
+  it('while retryLater defers the message for hours', async () => {
     const shop = openWiredShop()
     shop.handle = () => Promise.reject(retryLater({ seconds: 4 * 3600 }))
     await shop.order(['k'])
@@ -159,14 +160,14 @@ describe('a message is reported until the consumer has dropped it', () => {
     await isDropped(shop, 2 * HOUR)
   })
 
-  it('that stands in a backlog long after its time', async () => {
+  it('while the message is still queued a day after its retry was due', async () => {
     const shop = await withLetter({ handler: { maxAttempts: 8 } })
     expect(await places(shop)).toEqual(['queue'])
     shop.skip(DAY)
     await isDropped(shop, MINUTE)
   })
 
-  it('in a queue that cannot be read', async () => {
+  it('for up to 14 days if GetQueueAttributes is denied', async () => {
     const shop = openWiredShop()
     await shop.write({ key: 'k' })
     await shop.relayPending()
@@ -175,7 +176,7 @@ describe('a message is reported until the consumer has dropped it', () => {
     expect([remains, daysUntil(shop, remains[0]?.until)]).toMatchObject([[{ where: 'queue' }], 14])
   })
 
-  it('in the queue of the one consumer that has not got it', async () => {
+  it('only for the consumer that has not received the event', async () => {
     const shop = openWiredShop({ consumers: ['c', 'd'] })
     shop.fix()
     shop.queue.setOutage(true)
@@ -183,7 +184,7 @@ describe('a message is reported until the consumer has dropped it', () => {
     expect((await forget(shop.system, K, ANN)).remains).toMatchObject([{ where: 'queue', name: 'c.fifo' }])
   })
 
-  it('of a dead row that one destination has accepted', async () => {
+  it('if one destination accepted the event before its outbox row became dead', async () => {
     const shop = openWiredShop()
     shop.outboxRows.put(deadAs(unorderedRow('k', { accepted: ['c'] }), 'refused') as never)
     shop.send('the message')
@@ -191,8 +192,8 @@ describe('a message is reported until the consumer has dropped it', () => {
   })
 })
 
-describe('a busy queue is not reported', () => {
-  it('for an event that was handled or has died, also long after a pause', async () => {
+describe('`forget` does not report remaining data in a non-empty queue', () => {
+  it('if the event was handled or dead-lettered, even if a handler was paused hours ago', async () => {
     for (const isHandled of [true, false]) {
       const shop = openWiredShop()
       await pause(shop.system, { ...ANN, name: 'c/other' })
@@ -205,7 +206,7 @@ describe('a busy queue is not reported', () => {
     }
   })
 
-  it('for an event that was never sent, or is older than the retention', async () => {
+  it("if the event was never sent, or is older than the queue's retention period", async () => {
     const shop = openWiredShop({ retentionSeconds: 3600 })
     await shop.write({ key: 'k' })
     await shop.relayPending()

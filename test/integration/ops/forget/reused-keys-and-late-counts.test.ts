@@ -13,14 +13,14 @@ import { ANN, DAY, fail, HOUR, MINUTE, openWiredShop } from '../../../support/wi
 const K = { source: 'shop', key: 'k' }
 
 describe.each([false, true])(
-  'a key was used twice, and its first event is dead (only a copy: %s)',
+  'two events with the same key, of which the first is a dead letter (DLQ only: %s)',
   (withoutLetters) => {
     async function usedTwice() {
       const shop = openWiredShop({ withoutLetters })
       const [first] = await shop.order(['k', 'other'])
       shop.skip(8 * DAY)
       shop.outboxRows.delete('K#shop/k', '-')
-      // The rows of the first version do not name their event.
+      // Imitate the first release, whose ledger rows have no `event` attribute.
       for (const { event: _, ...row } of withoutLetters ? shop.rows.items() : []) shop.rows.put(row)
       shop.fix()
       const [second] = await shop.order(['k'])
@@ -40,7 +40,7 @@ describe.each([false, true])(
       expect(shop.search('secret-k!')).toEqual([])
     })
 
-    it('`forget` by an id takes only that event', async () => {
+    it('`forget` by id erases only the event with that id', async () => {
       const { shop, second } = await usedTwice()
       await forget(shop.system, { id: second }, ANN)
       expect(await shop.listed()).toHaveLength(2)
@@ -53,7 +53,7 @@ it.each([
   [true, 'group'],
   [false, 'short form'],
 ])(
-  '`forget` by a sequence erases an older dead letter that had it too (only a copy: %s, by %s)',
+  '`forget` by sequence number also erases an older dead letter with the same number (DLQ only: %s, selected by %s)',
   async (withoutLetters, form) => {
     const shop = openWiredShop({ withoutLetters })
     const [first] = await shop.order(['old'], 'g')
@@ -70,7 +70,7 @@ it.each([
   },
 )
 
-it('the dry run marks an effect that is a dead letter, also after its redrive', async () => {
+it('a dry run of forget flags a follow-up event as a dead letter, even if it has just been redriven', async () => {
   const shop = openWiredShop()
   const events = ['refund', 'mail'].map((key) => ({ source: 'shop', type: 'order.placed', key, data: 1 }))
   shop.handle = (run) => {
@@ -91,11 +91,11 @@ it('the dry run marks an effect that is a dead letter, also after its redrive', 
   expect((await marks())?.[1]?.[1]).toBe(true)
 })
 
-describe('while SQS still counts 0 messages', () => {
+describe('forget, when the approximate message count of SQS is 0,', () => {
   const places = async (shop: ReturnType<typeof openWiredShop>) =>
     (await forget(shop.system, K, ANN)).remains?.map(({ where }) => where)
 
-  it.each([0, HOUR])('an event that was just sent, %i ms after it was written, is reported', async (late) => {
+  it.each([0, HOUR])('reports a just-sent event as possibly queued (sent %i ms after it was written)', async (late) => {
     const shop = openWiredShop()
     shop.queue.setCountLag(MINUTE)
     await shop.write({ key: 'k' })
@@ -110,7 +110,7 @@ describe('while SQS still counts 0 messages', () => {
   it.each([
     ['by its age', 0],
     ['by the heartbeat', HOUR],
-  ])('an event that a relay keeps for 30 days is known to be just sent %s', async (_, late) => {
+  ])('recognizes a just-sent event %s when the outbox retention is set to 30 days', async (_, late) => {
     const shop = openWiredShop()
     const { clock, direct, queue } = shop
     queue.setCountLag(MINUTE)
@@ -130,7 +130,7 @@ describe('while SQS still counts 0 messages', () => {
     expect(await places(shop)).toEqual(['queue'])
   })
 
-  it('the copy of an earlier event with the same key is reported', async () => {
+  it('reports that an earlier event with the same key may remain in the DLQ', async () => {
     const shop = openWiredShop({ withoutLetters: true })
     shop.deadLetters.setCountLag(MINUTE)
     const [id] = await shop.order(['k'])
@@ -141,7 +141,7 @@ describe('while SQS still counts 0 messages', () => {
     expect((await forget(shop.system, K, ANN)).remains).toMatchObject([{ where: 'dead-letter queue', id }])
   })
 
-  it('a dead letter that was just redriven is reported', async () => {
+  it('reports a just-redriven dead letter as possibly queued', async () => {
     const shop = openWiredShop()
     await shop.order(['k'])
     shop.skip(HOUR)
@@ -150,7 +150,7 @@ describe('while SQS still counts 0 messages', () => {
     expect(await places(shop)).toEqual(['queue'])
   })
 
-  it('an event that was sent two minutes ago is not in the queue', async () => {
+  it('trusts the count for an event that was sent two minutes ago', async () => {
     const shop = openWiredShop()
     await shop.write({ key: 'k' })
     await shop.relayPending()
@@ -162,16 +162,19 @@ describe('while SQS still counts 0 messages', () => {
   it.each([
     [MINUTE, ['queue']],
     [3 * MINUTE, undefined],
-  ])('a dead row that one destination accepted %i ms ago is reported in %j', async (ago, expected) => {
-    const shop = openWiredShop()
-    shop.queue.setCountLag(MINUTE)
-    const row = deadAs(unorderedRow('k', { accepted: ['c'] }), 'refused')
-    shop.outboxRows.put({ ...row, due: { N: String(shop.clock.now() - ago + GRACE_MS) } } as never)
-    if (expected) shop.send('the message')
-    for (const call of ['first', 'second']) expect(await places(shop), call).toEqual(expected)
-  })
+  ])(
+    'reports a partly delivered dead outbox row as queued only if it was sent recently (%i ms ago: %j)',
+    async (ago, expected) => {
+      const shop = openWiredShop()
+      shop.queue.setCountLag(MINUTE)
+      const row = deadAs(unorderedRow('k', { accepted: ['c'] }), 'refused')
+      shop.outboxRows.put({ ...row, due: { N: String(shop.clock.now() - ago + GRACE_MS) } } as never)
+      if (expected) shop.send('the message')
+      for (const call of ['first', 'second']) expect(await places(shop), call).toEqual(expected)
+    },
+  )
 
-  it('an event that was forgotten in the second of its sending is reported again', async () => {
+  it('still reports an event as queued on a second call if it was sent and erased within the same second', async () => {
     const shop = openWiredShop()
     shop.queue.setCountLag(MINUTE)
     await shop.write({ key: 'k' })
@@ -179,7 +182,7 @@ describe('while SQS still counts 0 messages', () => {
     for (const call of ['first', 'second']) expect(await places(shop), call).toEqual(['queue'])
   })
 
-  it('a timer that never fired is not in the queue', async () => {
+  it('does not report a timer that never fired as queued', async () => {
     const shop = openWiredShop()
     await shop.write({ key: 'k', deliverAt: shop.clock.now() + DAY })
     await forget(shop.system, K, { ...ANN, undelivered: true })

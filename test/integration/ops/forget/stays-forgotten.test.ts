@@ -7,8 +7,8 @@ const K = { source: 'shop', key: 'k' }
 const UNDELIVERED = { ...ANN, undelivered: true }
 const TOMBSTONE = '! forgotten'
 
-describe('a handler without a ledger row does not start a forgotten event', () => {
-  it('whose message comes back at once', async () => {
+describe('a handler does not start an event that was erased with `forget --undelivered`', () => {
+  it('if its message is redelivered immediately', async () => {
     const shop = openWiredShop()
     shop.fix()
     await shop.write({ key: 'k' })
@@ -19,7 +19,7 @@ describe('a handler without a ledger row does not start a forgotten event', () =
     expect([shop.runs, shop.search('secret')]).toEqual([[], []])
   })
 
-  it('that was replayed a moment ago', async () => {
+  it('if it was replayed to a new handler just before the erasure', async () => {
     const shop = openWiredShop()
     shop.fix()
     await shop.order(['k'], 'g')
@@ -36,7 +36,7 @@ describe('a handler without a ledger row does not start a forgotten event', () =
   })
 })
 
-it('a redrive under a new name stores no letter after a `forget` that got no further than its tombstone', async () => {
+it('a redrive to a renamed handler stores no message if a concurrent `forget` fails right after writing its tombstone', async () => {
   const shop = openWiredShop({ handler: { onDeadLetter: 'hold' } })
   const [id] = await shop.order(['k'], 'g')
   shop.deploy({ names: ['charge'] })
@@ -49,8 +49,10 @@ it('a redrive under a new name stores no letter after a `forget` that got no fur
   expect([shop.rows.get(id, TOMBSTONE)?.['forgotten'], await shop.listed()]).toEqual([expect.anything(), []])
 })
 
-describe('after the `forget` of an older version, which leaves no tombstone,', () => {
-  /** SQS has moved a message of the event to the dead-letter queue. */
+describe('after `forget` by an older release, which writes no tombstone,', () => {
+  /**
+   * Erases an event and removes its tombstone. Then puts its message into the DLQ, as the queue's redrive policy would.
+   */
   const openWithMovedMessage = async (): Promise<[WiredShop, string]> => {
     const shop = openWiredShop()
     const [id] = await shop.order(['k'])
@@ -61,16 +63,16 @@ describe('after the `forget` of an older version, which leaves no tombstone,', (
     return [shop, id]
   }
 
-  it('a message of the event is no dead letter, and is not redriven', async () => {
+  it('a DLQ message of the erased event is neither listed nor redriven', async () => {
     const [shop] = await openWithMovedMessage()
     expect((await listDeadLetters(shop.system)).items).toEqual([])
     await redrive(shop.system, { ...ANN, select: { all: true } })
     expect(shop.queue.receive(1)).toEqual([])
   })
 
-  it('a later event with the same hashed id is not forgotten', async () => {
+  it('a later event that reuses the id is not treated as erased', async () => {
     const [shop, id] = await openWithMovedMessage()
-    // The rounds of such an event begin at the time when it was written.
+    // Imitate a newer event with the same legacy hashed id. Its round number in the ledger starts at its creation time.
     shop.rows.put({ ...shop.rows.get(id, 'c/pay'), round: { N: String(shop.clock.now() + 1) } })
     expect((await listDeadLetters(shop.system)).items).toMatchObject([{ id }])
   })

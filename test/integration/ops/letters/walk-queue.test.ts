@@ -7,14 +7,14 @@ const upTo = (last: number): number[] => Array.from({ length: last }, (_, n) => 
 const moved = (shop: WiredShop, MessageGroupId: string) =>
   shop.deadLetters.accept({ MessageBody: 'moved', MessageGroupId, MessageDeduplicationId: shop.clock.id() })
 
-describe('while SQS still counts 0 messages', () => {
+describe("while the DLQ's approximate message count is still 0", () => {
   const open = (options = {}) => {
     const shop = openWiredShop(options)
     shop.deadLetters.setCountLag(10 * MINUTE)
     return shop
   }
 
-  it('a listing finds the messages that its first pass has missed', async () => {
+  it('listDeadLetters finds messages that its first pass over the FIFO queue missed', async () => {
     const shop = open({ withoutLetters: true })
     for (const group of ['a', 'b', 'c'])
       await shop.order(
@@ -24,20 +24,20 @@ describe('while SQS still counts 0 messages', () => {
     expect(await listDeadLetters(shop.system)).toMatchObject({ items: { length: 21 }, hidden: 0 })
   })
 
-  it('a listing says that a long group may hide more', async () => {
+  it('listDeadLetters reports possible unread messages if a group has more than ten', async () => {
     const shop = open({ withoutLetters: true })
     await shop.order(upTo(12), 'g')
     expect(await listDeadLetters(shop.system)).toMatchObject({ items: { length: 10 }, hidden: 1 })
   })
 
-  it('a listing asks each group that ended a page, however many there are', async () => {
+  it('listDeadLetters rereads every group that may have been cut off at the end of a receive batch', async () => {
     const shop = open()
     for (const n of upTo(200)) moved(shop, `g${Math.ceil(n / 5)}`)
     moved(shop, 'g40')
     expect(await listDeadLetters(shop.system)).toMatchObject({ items: { length: 201 }, hidden: 0 })
   })
 
-  it('a redrive notes the copy that it cannot reach', async () => {
+  it('redrive reports a DLQ copy that it cannot delete because ten messages of its group are ahead of it', async () => {
     const shop = open()
     const ids = await shop.order(upTo(12), 'g')
     expect(await redrive(shop.system, { ...ANN, select: { ids: ids.slice(-1) } })).toMatchObject({
@@ -47,7 +47,7 @@ describe('while SQS still counts 0 messages', () => {
   })
 })
 
-it('the ledger outweighs a count that is old, but not too low for the messages in hand', async () => {
+it('redrive trusts the ledger over a stale SQS count, even if that count matches the number of received messages', async () => {
   const shop = openWiredShop()
   await shop.order(upTo(10), 'g')
   shop.deadLetters.setCountLag(10 * MINUTE)
@@ -55,7 +55,7 @@ it('the ledger outweighs a count that is old, but not too low for the messages i
   expect(await redrive(shop.system, { ...ANN, select: { ids } })).toMatchObject({ done: 1, leftover: 1 })
 })
 
-it('a listing of many groups costs at most twice as much, whatever hides a message', async () => {
+it('searching 300 FIFO groups for a missed DLQ message at most doubles the number of requests', async () => {
   const shop = openWiredShop()
   for (const n of upTo(300)) await shop.write({ key: String(n), group: `g${n}` })
   await shop.run()
@@ -66,7 +66,7 @@ it('a listing of many groups costs at most twice as much, whatever hides a messa
       shop.operator.requests.slice(first).filter(asks('ReceiveMessage')).length === 30
     if (meanwhile) shop.operator.once(isLastPage, followedBy(meanwhile))
     const { items, hidden } = await listDeadLetters(shop.system)
-    // The queries for dead rows are the same for any number of dead letters.
+    // Exclude the outbox table's queries, whose number does not depend on the number of dead letters.
     const cost = shop.operator.requests
       .slice(first)
       .filter(({ text }) => !text.includes(shop.system.outboxTable)).length
@@ -74,7 +74,7 @@ it('a listing of many groups costs at most twice as much, whatever hides a messa
   }
   const calm = await list()
   const cases = [await list(() => shop.order(['late'], 'g299')), await list(() => moved(shop, 'shop/g1'))]
-  // Somebody else reads the first copy of g1, which also hides the message behind it.
+  // Another reader receives the first DLQ message of group g1, so SQS also withholds the message behind it.
   shop.deadLetters.receive(1)
   cases.push(await list())
   expect(cases).toMatchObject([
@@ -85,14 +85,14 @@ it('a listing of many groups costs at most twice as much, whatever hides a messa
   for (const { cost } of cases) expect(cost).toBeLessThanOrEqual(2 * calm.cost)
 })
 
-it('redriven letters, whose copies are gone, neither cost a search nor explain a hidden message', async () => {
+it('listDeadLetters does not search the DLQ for redriven events, and still reports an unread message', async () => {
   const shop = openWiredShop()
   const ids = []
   for (const n of upTo(120)) ids.push(await shop.write({ key: String(n), group: `g${Math.ceil(n / 2)}` }))
   await shop.run()
   await redrive(shop.direct, { ...ANN, select: { ids: ids.filter((_, n) => n % 2 === 1) } })
   moved(shop, 'other')
-  // Somebody else reads the only message that has no letter.
+  // Leave one message in flight, as if another reader had it: the only message that is not stored in the ledger.
   const received = upTo(7).flatMap(() => shop.deadLetters.receive(10))
   for (const { body, handle = '' } of received) if (body !== 'moved') shop.deadLetters.changeVisibility(handle, 0)
 
@@ -100,7 +100,7 @@ it('redriven letters, whose copies are gone, neither cost a search nor explain a
   expect(shop.operator.requests.filter(asks('ReceiveMessage')).length).toBeLessThan(20)
 })
 
-it('a repeated redrive notes the copy that an interrupted one could not reach', async () => {
+it('a redrive that is rerun after an interruption still records the DLQ copy that it cannot delete', async () => {
   const shop = openWiredShop()
   shop.handle = ({ event }) => Promise.reject(new Error(event.key === '12' ? 'another cause' : 'refused'))
   await shop.order(upTo(12), 'g')

@@ -3,7 +3,7 @@ import { on, retryLater } from '../../../../src/consumer/index.ts'
 import { listRetries, pause, readStatus, resume, showEvent } from '../../../../src/ops/index.ts'
 import { DAY, MINUTE, openWiredShop } from '../../../support/wired-shop.ts'
 
-it('the pause of a consumer stops all its handlers until its time, and its deadline follows the oldest message', async () => {
+it('pausing a consumer stops all its handlers until the given time, and reports when the oldest queued message expires', async () => {
   const shop = openWiredShop({ names: ['mail', 'pay'] })
   shop.fix()
   const now = shop.clock.now()
@@ -32,7 +32,7 @@ it('a handler that has paused itself is shown as waiting, and can be resumed', a
   expect((await readStatus(shop.system)).pauses).toEqual([])
 })
 
-it('a retry whose message is gone is reported as late', async () => {
+it('status reports a retry as late if its SQS message was purged', async () => {
   const shop = openWiredShop({ handler: { maxAttempts: 8 } })
   await shop.order([1])
   shop.queue.purge()
@@ -40,7 +40,7 @@ it('a retry whose message is gone is reported as late', async () => {
   expect((await readStatus(shop.system)).concerns.map(({ kind }) => kind)).toContain('late')
 })
 
-it('a pause needs a valid name, a time in the future and a ledger, which may be that of workers', async () => {
+it('pause validates its options and requires a ledger table, which can belong to a worker', async () => {
   const { system, ledgerTable } = openWiredShop()
   const valid = { name: 'jobs/run', by: 'ann' }
   for (const wrong of [{ name: '' }, { name: 'a/b/c' }, { until: 1 }, { by: '' }, { force: true }])

@@ -18,7 +18,7 @@ beforeAll(async () => {
 })
 afterAll(() => world.aws.stop())
 
-/** Each test has a source of its own. */
+/** Each test uses a different event source, so that the tests can share one table. */
 let source = ''
 let tests = 0
 beforeEach(() => {
@@ -36,7 +36,7 @@ const start = (options: Partial<ReplayOptions> = {}, system: Partial<Operated['s
     { ...world.system, clock: systemClock, ...system },
     { source, handlers: ['shop/count'], by: 'me', perSecond: 1000, onEstimate: () => true, ...options },
   )
-/** What the queue gives, until it is empty. */
+/** Drains the queue, and returns its messages. */
 const arrived = () => {
   const all = []
   for (let some = world.arrived(); some.length > 0; some = world.arrived()) {
@@ -76,7 +76,7 @@ describe('a replay', () => {
     expect(arrived()).toEqual([])
   })
 
-  it('ends a group with its newest event, also one that is written meanwhile or still on its way', async () => {
+  it('sends a group up to its newest event, including events written or relayed while the replay runs', async () => {
     await put(...numbers(3).map((n) => step('g', n)))
     const { dynamo } = world.system
     const news: RowImage[] = [
@@ -84,7 +84,7 @@ describe('a replay', () => {
       step('g', 4),
       step('g', 5),
     ]
-    // Before each read that follows the scan, the group moves on.
+    // Before each read after the initial scan, write or relay another event of the group.
     const send = async (command: object) => {
       if (/^(Query|BatchGetItem)/.test(command.constructor.name)) await put(...news.splice(0, 1))
       return dynamo.send(command as never)
@@ -93,13 +93,13 @@ describe('a replay', () => {
     expect(sequencesOf('g')).toEqual(numbers(5))
   })
 
-  it('killed at any request and run again, sends each event of a group in order, and none is left out', async () => {
+  it('sends every event of a group in order when it is repeatedly killed and rerun', async () => {
     await put(...numbers(5).flatMap((n) => [step('a', n), step('b', n)]), keyed('k'))
     for (const requests of [1, 2, 3, 4, 5, 6, 7]) {
       await expect(start({}, { dynamo: mortal(requests) })).rejects.toThrow('socket hang up')
     }
     expect((await start()).whole).toBe(true)
-    // The queue drops what comes twice within five minutes.
+    // SQS deduplicates messages that were sent twice within five minutes.
     const all = arrived()
     expect(all).toHaveLength(11)
     for (const group of ['a', 'b']) {
@@ -121,7 +121,7 @@ describe('a replay', () => {
     expect(arrived()).toHaveLength(3)
   })
 
-  it('gives the events to a function of your own, those of a group in order, and goes on where that failed', async () => {
+  it('passes events to a custom `handle` function in group order, and resumes after that function throws', async () => {
     const event = (n: number) => ({ body: bodyFor({ source, group: 'g', sequence: n }, { data: n }) })
     await put(...numbers(4).map((n) => step('g', n, event(n))))
     const seen: unknown[] = []
@@ -137,7 +137,7 @@ describe('a replay', () => {
     await expect(start({ handle })).rejects.toMatchObject({ code: 'INVALID_SETTING' })
   })
 
-  it('keeps to its rate', async () => {
+  it('does not exceed the `perSecond` rate', async () => {
     await put(...numbers(20).map((n) => keyed(`k${n}`)))
     const began = systemClock.now()
     await start({ perSecond: 50 })
@@ -145,7 +145,7 @@ describe('a replay', () => {
     arrived()
   })
 
-  it('stops between two events when it is aborted, and goes on when it is run again', async () => {
+  it('stops between two events when aborted, and resumes when run again', async () => {
     await put(...numbers(10).map((n) => step('g', n)))
     const stop = new AbortController()
     world.aws.queue(world.queue.url).onChange(() => stop.abort())
@@ -154,7 +154,7 @@ describe('a replay', () => {
     expect(sequencesOf('g')).toEqual(numbers(10))
   })
 
-  it('asks before it reads the table, and refuses wrong options', async () => {
+  it('asks `onEstimate` for confirmation before scanning the table, and rejects invalid options', async () => {
     const estimates: unknown[] = []
     const declined = await start({ onEstimate: (estimate) => !estimates.push(estimate) })
     expect(declined).toEqual({ replayed: 0, left: 0, whole: false })
@@ -172,7 +172,7 @@ describe('a replay', () => {
   })
 })
 
-it('with `missing`, a replay repairs a purged queue, and no handler runs again that has finished', async () => {
+it('a replay with `missing` resends events lost in a queue purge, without rerunning handlers that have finished', async () => {
   const { aws, write, row, queue } = await startPipeline({ speed: 20, sources: ['shop'] })
   const { url: queueUrl, deadLetterUrl: deadLetterQueueUrl } = queue('shop')
   const event = (n: number) => ({ source: 'shop', type: 'step', key: `k${n}`, data: {} })
@@ -209,7 +209,7 @@ it('with `missing`, a replay repairs a purged queue, and no handler runs again t
     const system = { dynamo, sqs, clock, outboxTable, consumers }
     expect(await replay(system, { ...options, dryRun: true })).toEqual(repaired)
     expect(await replay(system, options)).toMatchObject(repaired)
-    // A second one sends them once more, since they were not handled yet.
+    // A second replay sends the same events again, because they have not been handled yet.
     expect(await replay(system, options)).toMatchObject(repaired)
     isBroken = false
     startConsumer()
@@ -221,7 +221,7 @@ it('with `missing`, a replay repairs a purged queue, and no handler runs again t
   }
 })
 
-/** A client of a process that is killed at its n-th request. */
+/** Returns a DynamoDB client that simulates a killed process: request number `requests` and all later requests fail. */
 function mortal(requests: number): Operated['system']['dynamo'] {
   const { dynamo } = world.system
   let sent = 0

@@ -5,7 +5,10 @@ import { ANN, entriesRefused, MINUTE, openWiredShop } from '../../../support/wir
 
 const REPLAY = { ...ANN, source: 'shop', consumer: 'c', handlers: ['c/pay'], onEstimate: () => true }
 
-/** Three events of a group are relayed. The first `handled` of them have reached their handler. */
+/**
+ * Relays three events of one group, delivers the first `handled` of them to the handler, and purges the rest from the
+ * queue.
+ */
 async function relayed(handled: number) {
   const shop = openWiredShop()
   shop.fix()
@@ -20,11 +23,11 @@ async function relayed(handled: number) {
 describe.each([
   ['fails', refused()],
   ['loses its answer', unanswered],
-])('if any one request %s, a replay is whole only when each event has run once, in order', (_, trouble) => {
+])('a replay that is rerun after any single request %s', (_, trouble) => {
   it.each([
     [{}, 3, ['pay 1', 'pay 2', 'pay 3']],
     [{ missing: true }, 1, ['pay 2', 'pay 3']],
-  ])('with %j', (more, handled, runs) =>
+  ])('runs each event once and in order, with the options %j', (more, handled, runs) =>
     atEachRequest(
       () => relayed(handled),
       (shop) => shop.operator,
@@ -32,7 +35,7 @@ describe.each([
       async (shop, match, where) => {
         shop.operator.once(match, trouble)
         const first = await replay(shop.system, { ...REPLAY, ...more }).catch(() => undefined)
-        // SQS drops no duplicate after this time.
+        // Wait out the five-minute deduplication window, so that SQS cannot mask a duplicate send.
         await shop.run(6 * MINUTE)
         if (!first?.whole)
           expect(await replay(shop.system, { ...REPLAY, ...more }), where).toMatchObject({ whole: true })
@@ -44,7 +47,7 @@ describe.each([
   )
 })
 
-it('a replay stops at an event that SQS keeps refusing, and goes on there', async () => {
+it('a replay stops at an event that SQS keeps rejecting, and resumes from that event', async () => {
   const shop = await relayed(3)
   const end = shop.operator.always(asks('SendMessage', 'secret-2'), entriesRefused)
   await expect(replay(shop.system, REPLAY)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
@@ -56,7 +59,7 @@ it('a replay stops at an event that SQS keeps refusing, and goes on there', asyn
   expect(shop.runs).toEqual(['pay 1', 'pay 2', 'pay 3'])
 })
 
-it('a replay sends no old read of a row that it cannot read again', async () => {
+it('a replay throws rather than send stale, possibly erased data when rereading a row fails', async () => {
   const shop = await relayed(3)
   let isForgotten = false
   shop.operator.once(asks('SendMessage', 'secret-1'), async (send) => {
@@ -67,13 +70,14 @@ it('a replay sends no old read of a row that it cannot read again', async () => 
     return answer
   })
   shop.operator.always((request) => isForgotten && asks('BatchGetItem', 'G#shop/g')(request), refused())
-  // With the progress report, the read becomes older than five seconds.
+  // `onProgress` advances the clock so that the row was read more than five seconds ago, which forces the replay to
+  // read it again.
   await expect(replay(shop.system, { ...REPLAY, onProgress: () => shop.skip(2000), group: 'g' })).rejects.toThrow()
   await shop.run()
   expect(shop.runs).not.toContain('pay 2')
 })
 
-it('a replay sends no redriven row while it cannot read how long rows are kept', async () => {
+it('a replay throws instead of sending a redriven outbox row if it cannot read the outbox retention period', async () => {
   const shop = openWiredShop()
   shop.fix()
   await shop.order([1], 'g')

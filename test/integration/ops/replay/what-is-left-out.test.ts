@@ -17,7 +17,10 @@ beforeAll(async () => {
 })
 afterAll(() => engine.stop())
 
-/** The handlers `shop/view` and `shop/mail` note each event that they finish. `shop/view` fails for `failing`. */
+/**
+ * Writes one event per key, all in one group. The handlers `shop/view` and `shop/mail` record each event that they
+ * finish. `shop/view` throws for the keys in `failing`.
+ */
 async function openShop(...keys: readonly string[]) {
   const ran = { view: [] as string[], mail: [] as string[] }
   const failing = new Set<string>()
@@ -41,7 +44,7 @@ async function openShop(...keys: readonly string[]) {
     world.skip(1000)
     return replay({ ...system, dynamo, clock: world.clock }, { ...request, ...options })
   }
-  /** Delivers, and returns what the handlers have finished since the last call. */
+  /** Delivers all messages, and returns the keys of the events that each handler has finished since the last call. */
   const run = async () => {
     await world.run()
     return { view: ran.view.splice(0), mail: ran.mail.splice(0) }
@@ -52,13 +55,13 @@ async function openShop(...keys: readonly string[]) {
     failing,
     start,
     run,
-    /** Gives up the dead letters, and fixes the handler. */
+    /** Discards the dead letter, and makes the handler succeed from now on. */
     giveUp: async () => {
       world.skip(1000)
       expect(await discard(system, { select: { all: true }, by: 'ann', reason: 'test' })).toMatchObject({ done: 1 })
       failing.clear()
     },
-    /** As DynamoDB's time to live does. */
+    /** Deletes the event's outbox row, to simulate TTL expiry. */
     deleteRow: async (key: string) => system.dynamo.send(new DeleteItemCommand(await rowKey(key))),
     changeRow: async (key: string, UpdateExpression: string, ExpressionAttributeValues: object) =>
       system.dynamo.send(
@@ -88,7 +91,7 @@ async function withDiscardedSecond() {
   return shop
 }
 
-it('an event counts as repeated if the ledger cannot tell whether it was finished', async () => {
+it('a dry run counts an event as already handled if the ledger cannot show whether it was handled', async () => {
   const { start, relayPending, queue, refusing, skip } = await openShop('1')
   await relayPending()
   queue.purge()
@@ -98,8 +101,8 @@ it('an event counts as repeated if the ledger cannot tell whether it was finishe
   expect(await start({ dryRun: true })).toMatchObject({ repeated: 1 })
 })
 
-describe('a discarded event', () => {
-  it('is left out for its handler, and counted', async () => {
+describe('replay of a discarded event', () => {
+  it('skips the event for the handler that it was discarded for, and counts it as discarded', async () => {
     const { start, run } = await withDiscardedSecond()
     const counts = {
       replayed: 2,
@@ -114,14 +117,14 @@ describe('a discarded event', () => {
     expect(await start({ missing: true })).toMatchObject({ ...counts, replayed: 0 })
   })
 
-  it('still goes to the other handlers', async () => {
+  it('still sends the event to the other handlers', async () => {
     const { start, run } = await withDiscardedSecond()
     const summary = await start({ handlers: ['shop/view', 'shop/mail'], group: 'g' })
     expect(summary).toMatchObject({ replayed: 3, left: 0, discarded: { 'shop/view': 1 } })
     expect(await run()).toEqual({ view: ['1', '3'], mail: ['1', '2', '3'] })
   })
 
-  it('is sent with `withDiscarded`, which is another replay than the one without it', async () => {
+  it('sends the event with `withDiscarded`, even if the same replay without that option has already finished', async () => {
     const { start, run } = await withDiscardedSecond()
     await start()
     await run()
@@ -130,7 +133,7 @@ describe('a discarded event', () => {
     await expect(start({ withDiscarded: true, missing: true })).rejects.toMatchObject({ code: 'INVALID_SETTING' })
   })
 
-  it('is part of later rebuilds if only a failed rebuild was discarded', async () => {
+  it('sends the event if it was originally handled and only a failed replay of it was discarded', async () => {
     const { start, run, failing, giveUp } = await openShop('1', '2')
     await run()
     failing.add('2')
@@ -141,7 +144,7 @@ describe('a discarded event', () => {
     expect((await run()).view).toEqual(['1', '2'])
   })
 
-  it('is not revived by a replay that was queued before the discard', async () => {
+  it('does not run the event if the replay message was queued before the discard', async () => {
     const { start, run, failing, giveUp } = await openShop('1', '2', '3')
     failing.add('2')
     await run()
@@ -150,7 +153,7 @@ describe('a discarded event', () => {
     expect((await run()).view).toEqual(['1', '3'])
   })
 
-  it('is left out, also with `missing`, if SQS had moved it before any handler ran', async () => {
+  it('skips an event that SQS moved to the DLQ before any handler ran, with or without `missing`', async () => {
     const { start, run, write, relayPending, queue, deadLetters, giveUp } = await openShop('1')
     await run()
     await write({ key: '2', group: 'g' })
@@ -164,7 +167,7 @@ describe('a discarded event', () => {
     expect((await run()).view).toEqual(['1'])
   })
 
-  it('is only sent with `withDiscarded` if it was a dead row, and not if it has outlived its group', async () => {
+  it('sends a discarded outbox row only with `withDiscarded`, and only within the outbox retention period', async () => {
     const { start, run, changeRow, giveUp, skip } = await openShop('1')
     await run()
     await changeRow('1', 'SET #shard = :dead REMOVE expires', { ':dead': { S: 'd#0' } })
@@ -176,7 +179,7 @@ describe('a discarded event', () => {
     expect(await start({ withDiscarded: true })).toMatchObject({ replayed: 0, leftBecause: { expired: 1 } })
   })
 
-  it('stops the replay if the ledger does not answer, and is left out when that is run again', async () => {
+  it('throws if reading the ledger fails, and skips the event when run again', async () => {
     const { start, run, refusing } = await withDiscardedSecond()
     await expect(start({}, refusing('InternalServerError'))).rejects.toThrow()
     expect((await run()).view).toEqual([])
@@ -184,13 +187,13 @@ describe('a discarded event', () => {
     expect((await run()).view).toEqual(['1', '3'])
   })
 
-  it('cannot be seen by a role that may not read the ledger, and the result says so', async () => {
+  it('sends the event with a warning if reading the ledger is denied', async () => {
     const { start, refusing } = await withDiscardedSecond()
     const summary = await start({}, refusing('AccessDeniedException'))
     expect(summary).toMatchObject({ replayed: 3, unchecked: [expect.stringMatching(/discarded.*BatchGetItem/)] })
   })
 
-  it('is named by the command, with the counts of each handler', async () => {
+  it('mentions the skipped event in the CLI output, with counts for each handler', async () => {
     const { where } = await withDiscardedSecond()
     const line = 'replay --source shop --group g --handler shop/view shop/mail shop/new'.split(' ')
     const { out } = await runCommand([...line, ...where])
@@ -201,10 +204,10 @@ describe('a discarded event', () => {
   })
 })
 
-describe.each([{}, { group: 'g' }])('the start of a group, with %j', (selection) => {
+describe.each([{}, { group: 'g' }])('replay of a group with expired rows (selection: %j)', (selection) => {
   const EXPIRED = { replayed: 0, left: 1, leftBecause: { expired: 1 }, whole: true }
 
-  it('is left out if DynamoDB has deleted only the later of two expired rows', async () => {
+  it('skips an expired row when TTL has already deleted a later row of the group', async () => {
     const { start, run, skip, deleteRow } = await openShop('1', '2')
     await run()
     skip(8 * DAY)
@@ -214,7 +217,7 @@ describe.each([{}, { group: 'g' }])('the start of a group, with %j', (selection)
     expect((await run()).view).toEqual([])
   })
 
-  it('is the first row that has not expired', async () => {
+  it('starts at the first row that has not expired', async () => {
     const { start, run, skip, write } = await openShop('1', '2')
     await run()
     skip(8 * DAY)
@@ -227,7 +230,7 @@ describe.each([{}, { group: 'g' }])('the start of a group, with %j', (selection)
   it.each([
     ['redriven', 'SET redrives = :one, expires = :late', { ':one': { N: '1' }, ':late': { N: '4000000000' } }],
     ['dead', 'SET #shard = :dead, accepted = :one REMOVE expires', { ':dead': { S: 'd#0' }, ':one': { SS: ['q'] } }],
-  ])('is not a %s row that has outlived the later ones', async (_, change, values) => {
+  ])('skips a %s row that has outlived the later rows of its group', async (_, change, values) => {
     const { start, run, skip, deleteRow, changeRow } = await openShop('1', '2')
     await run()
     await changeRow('1', change, values)
@@ -238,7 +241,7 @@ describe.each([{}, { group: 'g' }])('the start of a group, with %j', (selection)
     expect(await start(selection)).toMatchObject(EXPIRED)
   })
 
-  it('does not matter once it was sent: an interrupted replay goes on with rows that have expired since', async () => {
+  it('finishes the group after an interruption, even if the remaining rows have expired in the meantime', async () => {
     const { start, run, skip } = await openShop('1', '2', '3')
     await run()
     const stop = new AbortController()
@@ -251,7 +254,7 @@ describe.each([{}, { group: 'g' }])('the start of a group, with %j', (selection)
   })
 })
 
-it('leaves out the second expired row of a group too, if it is interrupted after the first', async () => {
+it("keeps skipping a group's expired rows when the replay is interrupted and resumed", async () => {
   const { start, run, skip, deleteRow } = await openShop('1', '2', '3')
   await run()
   await deleteRow('3')
@@ -262,7 +265,7 @@ it('leaves out the second expired row of a group too, if it is interrupted after
   expect(await start({ group: 'g' })).toMatchObject({ replayed: 0, left: 1, whole: true })
 })
 
-it('judges a redriven row by the time for which the sweeper says that rows are kept', async () => {
+it("uses the retention period in the sweeper's heartbeat to decide whether a redriven row is too old to replay", async () => {
   const { start, run, skip, changeRow, system } = await openShop('1')
   await run()
   await changeRow('1', 'SET redrives = :one, expires = :late', { ':one': { N: '1' }, ':late': { N: '4000000000' } })
@@ -274,7 +277,7 @@ it('judges a redriven row by the time for which the sweeper says that rows are k
   expect(await start({ dryRun: true })).toMatchObject({ replayed: 0, leftBecause: { expired: 1 } })
 })
 
-it('sends old events without a group, such as a timer that fired today', async () => {
+it('replays ungrouped events regardless of their age, including a timer that was set 90 days ago', async () => {
   const { start, run, skip, write, ids, changeRow, clock } = await openShop()
   ids['timer'] = await write({ key: 'timer' })
   await write({ key: 'expired' })
@@ -287,7 +290,7 @@ it('sends old events without a group, such as a timer that fired today', async (
   expect((await run()).view.sort()).toEqual(['expired', 'timer'])
 })
 
-it('with `missing`, sends an expired row that no handler has had', async () => {
+it('with `missing`, sends a row that is past its TTL if no handler has received it', async () => {
   const { start, run, skip, write, relayPending, queue } = await openShop('1')
   await run()
   await write({ key: '2', group: 'lost' })

@@ -11,7 +11,7 @@ import { ANN, createRecorder, openVerified } from '../../../support/verified.ts'
 
 const GROUP = { source: 'shop', group: 'customer-9' }
 
-/** `shop/pay` holds its group behind a dead letter. */
+/** Sets up two consumers. After a dead letter, the handler `shop/pay` parks the later events of the group. */
 async function openShop() {
   const recorder = createRecorder()
   const world = await openVerified({
@@ -57,7 +57,7 @@ it('lists the events of one group in order, with the state of each handler and w
   expect((await shop.show({ data: true })).events.filter(({ body }) => body?.includes('zoe'))).toHaveLength(5)
 })
 
-it('lists dead, parked and retried events whose rows have expired, once and on the right page', async () => {
+it('includes dead, parked and retrying events whose outbox rows have expired, each once and in order across pages', async () => {
   const shop = await openShop()
   shop.refusing.add('pay customer-9/2').add('pay other/1')
   shop.retrying.add('send customer-9/3')
@@ -84,7 +84,7 @@ it('lists dead, parked and retried events whose rows have expired, once and on t
   expect(await shop.show({ limit: 1 })).toMatchObject({ events: [{ id: ids[1] }, { id: again }], next: '2' })
 })
 
-it('the cost of a page does not grow with the group, or with the dead letters of others', async () => {
+it("the read cost of a result page does not grow with the group's size or with other groups' dead letters", async () => {
   const shop = await openShop()
   const cost = async (after: number) => {
     const used = { requests: 0, items: 0 }
@@ -111,7 +111,7 @@ it('the cost of a page does not grow with the group, or with the dead letters of
   expect([await cost(2), await cost(25)]).toEqual([before, before])
 })
 
-it('a forgotten event stays in the list, and no handler owes it', async () => {
+it('still lists an erased event, without its data or any pending handler', async () => {
   const shop = await openShop()
   await shop.order(1)
   await shop.run()
@@ -122,7 +122,7 @@ it('a forgotten event stays in the list, and no handler owes it', async () => {
   expect(JSON.stringify(view)).not.toContain('zoe')
 })
 
-it('finds the handlers of a hashed id, and not those of an earlier event with that id', async () => {
+it('ignores the ledger rows of an earlier event that had the same legacy hashed id', async () => {
   const shop = await openShop()
   await shop.deliver({})
   const [names, id, life] = [{ ...GROUP, sequence: 1 }, hashedId('shop', 'customer-9 1'), shop.clock.now()]
@@ -147,7 +147,7 @@ it('finds the handlers of a hashed id, and not those of an earlier event with th
   expect(lines(view)).toEqual(['1 dead, mail/send not started, shop/pay handled'])
 })
 
-it('lists the other handlers if a ledger may not be read, and says so', async () => {
+it('warns when reading one ledger is denied, and still lists the handlers of other ledgers', async () => {
   const shop = await openShop()
   const id = await shop.order(1)
   await shop.run()
@@ -160,7 +160,7 @@ it('lists the other handlers if a ledger may not be read, and says so', async ()
   }
 })
 
-it('names a handler once if two consumers share its queue and ledger', async () => {
+it('lists a handler once if two consumers share its queue and ledger', async () => {
   const shop = await openShop()
   await shop.deliver({})
   await shop.order(1)
@@ -170,7 +170,7 @@ it('names a handler once if two consumers share its queue and ledger', async () 
   ])
 })
 
-it('an unknown group is empty, and wrong input is refused', async () => {
+it('returns no events for an unknown group, and rejects invalid input', async () => {
   const shop = await openShop()
   expect(await shop.show()).toEqual({ ...GROUP, events: [] })
   const refusal = { code: 'INVALID_SETTING' }

@@ -11,7 +11,10 @@ import { change, storeRoutes } from '../../../support/shown.ts'
 import { deny } from '../../../support/through.ts'
 import { ANN, createRecorder, HOUR, LATER, openVerified } from '../../../support/verified.ts'
 
-/** `shop` has the handlers `mail` and `pay`, and `stock` takes another type. Both have run. */
+/**
+ * Sets up two consumers that have each handled one event: `shop`, with the handlers `mail` and `pay`, and `stock`,
+ * which subscribes to another event type.
+ */
 async function openShop() {
   const recorder = createRecorder()
   const [mail, pay] = [recorder.handler('mail'), recorder.handler('pay')]
@@ -31,7 +34,7 @@ async function openShop() {
 
 const BOTH = ['shop/mail not started', 'shop/pay not started']
 
-it('names the handlers that verify names, also while the event is young', async () => {
+it('show lists the same unfinished handlers as verify, and also lists them for a just-sent event', async () => {
   const shop = await openShop()
   const id = await shop.lose({ key: 'lost' })
   expect(await shop.owed('lost')).toEqual(BOTH)
@@ -41,7 +44,7 @@ it('names the handlers that verify names, also while the event is young', async 
   expect((await shop.check()).events).toEqual([{ id, consumer: 'shop', handlers: ['shop/mail', 'shop/pay'] }])
 })
 
-it('a retrying and a paused handler owe the event, and one that has given up does not', async () => {
+it('show lists retrying and paused handlers as unfinished, but not a handler that has dead-lettered the event', async () => {
   const shop = await openShop()
   shop.retrying.add('mail slow')
   shop.refusing.add('mail bad')
@@ -57,7 +60,7 @@ it('a retrying and a paused handler owe the event, and one that has given up doe
   expect((await shop.show('slow'))?.owedBy[1]).not.toHaveProperty('reason')
 })
 
-it('a new or renamed handler does not owe older events, and a rollback skips it', async () => {
+it('show does not expect a new handler to run older events, and reports it as skipped for events during a rollback', async () => {
   const shop = await openShop()
   const newer = { handlers: [shop.mail, shop.handler('charge')] }
   shop.release(newer)
@@ -75,7 +78,7 @@ it('a new or renamed handler does not owe older events, and a rollback skips it'
   expect(await shop.show('rolled back')).toMatchObject({ owedBy: [], skippedBy: [{ name: 'shop/charge' }] })
 })
 
-it('only the consumers that the event was sent to owe it', async () => {
+it('show lists unfinished handlers only for the consumers that the event was sent to', async () => {
   const shop = await openShop()
   await shop.lose({ key: 'lost' })
   await shop.write({ key: 'elsewhere', type: 'item.sold' })
@@ -92,7 +95,7 @@ it('only the consumers that the event was sent to owe it', async () => {
   ])
 })
 
-it('an event that is not sent yet is owed where the routes lead', async () => {
+it('show uses the current routes to list the expected handlers of an unsent event', async () => {
   const shop = await openShop()
   await shop.write({ key: 'pending' })
   await shop.write({ key: 'later', deliverAt: shop.clock.now() + DAY })
@@ -110,7 +113,7 @@ it('an event that is not sent yet is owed where the routes lead', async () => {
   expect(await shop.owed('pending')).toEqual([])
 })
 
-it('the handlers of a worker owe its row, unless the row names them as finished', async () => {
+it("show lists a worker's handlers as unfinished until the outbox row records that they have finished", async () => {
   const shop = await openShop()
   const { dynamo: client, outboxTable: tableName } = shop.system
   const outbox = createOutbox({ client, tableName, delivery: 'worker' })
@@ -131,7 +134,7 @@ it('the handlers of a worker owe its row, unless the row names them as finished'
   expect(await shop.owed('job')).toEqual(['jobs/pay not started'])
 })
 
-it('names the handlers that owe an effect', async () => {
+it('show lists the unfinished handlers of follow-up events', async () => {
   const paid = { source: 'shop', type: 'order.paid', data: {} }
   const world = await openVerified({
     shop: { handlers: [on('order.placed', 'pay', (_, ctx) => ctx.commit([], { events: [paid] }))] },
@@ -145,7 +148,7 @@ it('names the handlers that owe an effect', async () => {
   ])
 })
 
-it('says what it could not check, and names no handler on a guess', async () => {
+it('show reports what it could not check instead of guessing which handlers are unfinished', async () => {
   const shop = await openShop()
   const only = (text: string) => [expect.stringContaining(text)]
   await shop.lose({ key: 'lost' })
@@ -164,7 +167,7 @@ it('says what it could not check, and names no handler on a guess', async () => 
   expect(await shop.owed('lost', fresh.system)).toEqual(only('it has never stored its handlers'))
 })
 
-it('names no handler of a consumer that decodes first', async () => {
+it('show reports the expected handlers as unknown for a consumer that uses decodeFirst', async () => {
   const shop = await openShop()
   const running = describeRunning({ name: 'shop', handlers: [shop.mail, shop.pay] })
   const outline = { ...running.outline, decodeFirst: true as const }
@@ -175,7 +178,7 @@ it('names no handler of a consumer that decodes first', async () => {
   expect(await shop.owed('lost')).toEqual([expect.stringContaining('only its `decode` knows')])
 })
 
-it('no handler owes an event that was discarded in the outbox table, and nothing is left unchecked', async () => {
+it('show lists no unfinished handlers or warnings after a dead outbox row is discarded', async () => {
   const shop = await openShop()
   await storeRoutes(shop.system, [{ to: [{ name: 'shop', queueUrl: shop.queue.url }] }])
   const id = await shop.write({ key: 'dead' })
@@ -194,7 +197,7 @@ it('no handler owes an event that was discarded in the outbox table, and nothing
   expect(await shop.owed('dead')).toEqual([])
 })
 
-it('no handler owes a forgotten event, also after its row has expired', async () => {
+it('show lists no unfinished handlers for an erased event, even after its outbox row has expired', async () => {
   const shop = await openShop()
   await pause(shop.system, { name: 'shop/pay', by: ANN.by })
   shop.skip(60_000)
@@ -206,7 +209,7 @@ it('no handler owes a forgotten event, also after its row has expired', async ()
   expect(await showEvent(shop.system, { id })).toMatchObject({ forgotten: true, owedBy: [] })
 })
 
-it('without the outbox row, the version on a ledger row still says who owes the event', async () => {
+it('show finds unfinished handlers from the consumer version in the ledger after the outbox row has expired', async () => {
   const shop = await openShop()
   await pause(shop.system, { name: 'shop/pay', by: ANN.by })
   shop.skip(60_000)

@@ -20,7 +20,7 @@ const PER_MINUTE = { runs: 1, perSeconds: 60 }
 const PER_DAY = { runs: 1, perSeconds: 86_400 }
 const textOf = (block: Block) => render(block, { width: 400, systemFlags: '' })
 
-/** No sweeper runs here. */
+/** Returns the status and its rendered text. It drops the `no-sweeper` warning, because these tests run no sweeper. */
 async function statusOf(shop: WiredShop) {
   const status = await readNotedStatus(shop.system)
   const concerns = status.concerns.filter(({ kind }) => kind !== 'no-sweeper')
@@ -30,8 +30,8 @@ async function statusOf(shop: WiredShop) {
 const limited = (rateLimit: NonNullable<Options['handler']>['rateLimit'] & object, options: Options = {}) =>
   openWiredShop({ handler: { rateLimit, maxAttempts: 10 }, ...options })
 
-describe('calls that fail behind a backlog', () => {
-  test('are a concern from the fifth on, and status, list and show give their error', async () => {
+describe('handler failures in a rate-limited backlog', () => {
+  test('are reported as a problem from the fifth failure, with their error in status, list and show', async () => {
     const shop = limited(PER_MINUTE)
     const [id] = await shop.order(upTo(30))
     await shop.run(2.5 * MINUTE)
@@ -57,7 +57,7 @@ describe('calls that fail behind a backlog', () => {
     expect(view && textOf(describeEvent(view))).toMatch(/c\/pay\n +failed +Error: refused.*\n +status +waiting/)
   })
 
-  test('are no concern while they are few, and hours of success do not hide an outage', async () => {
+  test('are reported as a problem only when most recent calls fail, regardless of earlier successes', async () => {
     const shop = limited(PER_MINUTE)
     shop.handle = (run) => Number(run.event.key) % 5 === 0 && fail(run)
     await shop.order(upTo(60))
@@ -67,7 +67,7 @@ describe('calls that fail behind a backlog', () => {
     }
     expect((await statusOf(shop)).planned).toMatchObject([{ failed: { count: 7, isMost: false } }])
 
-    // Every event takes a new turn. That does not make old failures new.
+    // Changing the rate limit reschedules every waiting event. That must not make old failures look recent.
     shop.deploy({ handler: { rateLimit: { runs: 1, perSeconds: 61 }, maxAttempts: 10 } })
     await shop.run(7 * MINUTE)
     expect((await statusOf(shop)).concerns).toEqual([])
@@ -79,7 +79,7 @@ describe('calls that fail behind a backlog', () => {
     expect(await statusOf(shop)).toMatchObject({ concerns: [{ kind: 'paused' }], text: /Error: refused/ })
   })
 
-  test('are compared with the starts of all keys', async () => {
+  test('are measured against the calls of all keys under a per-key rate limit', async () => {
     const shop = limited({ ...PER_MINUTE, key: ({ key }) => Number(key) % 10 })
     shop.handle = (run) => Number(run.event.key) % 7 === 0 && fail(run)
     await shop.order(upTo(100))
@@ -90,14 +90,14 @@ describe('calls that fail behind a backlog', () => {
     expect((await statusOf(shop)).concerns).toMatchObject([{ kind: 'retrying' }])
   })
 
-  test('count together for handlers that share a limit', async () => {
+  test('are counted together for handlers that share a rate limit', async () => {
     const shop = limited({ ...PER_MINUTE, name: 'provider' }, { names: ['a', 'b', 'c'] })
     await shop.order(upTo(10))
     await shop.run(8 * MINUTE)
     expect((await statusOf(shop)).concerns.map(({ kind }) => kind)).toContain('retrying')
   })
 
-  test('keep their error after the third attempt', async () => {
+  test('still show their error message in status after the third attempt', async () => {
     const shop = limited(PER_MINUTE)
     await shop.order(upTo(3))
     await shop.run(11 * MINUTE)
@@ -106,7 +106,7 @@ describe('calls that fail behind a backlog', () => {
     ])
   })
 
-  test('include crashes', async () => {
+  test('include process crashes', async () => {
     const shop = limited({ runs: 1, perSeconds: 600 })
     shop.fix()
     await shop.order(upTo(30))
@@ -126,10 +126,10 @@ describe('calls that fail behind a backlog', () => {
   })
 })
 
-describe('a backlog that outlasts its events', () => {
+describe('the status warning that a rate-limited backlog will exceed SQS retention', () => {
   const TOO_LATE = [{ kind: 'queue', text: expect.stringMatching(/at least 2 events become dead letters/) }]
 
-  test('is no concern if `when` may decline those that are queued', async () => {
+  test("is not given if the handler's `when` filter might skip the queued events", async () => {
     const when = ({ key }: { key?: string | undefined }): boolean => Number(key) < 3
     const handler = { rateLimit: { runs: 1, perSeconds: 3600 }, when }
     const shop = openWiredShop({ handler, retentionSeconds: 14 * 3600 })
@@ -142,8 +142,8 @@ describe('a backlog that outlasts its events', () => {
     ['without groups', undefined, true],
     ['in a standard queue', undefined, false],
     ['in a group', 'g', true],
-  ])('is a concern %s, also later', async (_, group, fifo) => {
-    // Hours stand for days, which would take 24 times as many deliveries.
+  ])('is given for events %s, and remains while the backlog drains', async (_, group, fifo) => {
+    // Use a retention of 14 hours instead of 14 days, which would need 24 times as many simulated deliveries.
     const shop = limited({ runs: 1, perSeconds: 3600 }, { fifo, retentionSeconds: 14 * 3600 })
     shop.fix()
     await shop.order(upTo(15), group)
@@ -154,7 +154,7 @@ describe('a backlog that outlasts its events', () => {
     expect(await shop.listed()).toEqual(['14 dead', '15 dead'])
   })
 
-  test.each([undefined, 'g'])('begins with the 14th event at one a day, in group %s', async (group) => {
+  test.each([undefined, 'g'])('is given for more than 13 events at one run per day (group: %s)', async (group) => {
     const shop = limited(PER_DAY)
     shop.fix()
     await shop.order(upTo(13), group)
@@ -163,7 +163,7 @@ describe('a backlog that outlasts its events', () => {
     expect((await statusOf(shop)).concerns).toMatchObject(TOO_LATE)
   })
 
-  test('counts from the send, not from the first receive', async () => {
+  test("measures a message's age from when it was sent, not from when it was first received", async () => {
     const shop = limited(PER_DAY)
     shop.fix()
     for (const key of upTo(5)) await shop.write({ key: String(key) })
@@ -173,7 +173,7 @@ describe('a backlog that outlasts its events', () => {
     expect((await statusOf(shop)).concerns).toMatchObject(TOO_LATE)
   })
 
-  test('counts from the redrive, not from the first message', async () => {
+  test("measures a redriven message's age from the redrive, not from the original send", async () => {
     const shop = openWiredShop()
     const ids = await shop.order(upTo(5))
     shop.skip(12 * DAY)
@@ -184,7 +184,7 @@ describe('a backlog that outlasts its events', () => {
     expect(await statusOf(shop)).toMatchObject({ concerns: [], limits: [{ backlog: 4 }] })
   })
 
-  test('counts only the events in a group that the handler takes', async () => {
+  test('counts only those events of a group that the rate-limited handler subscribes to', async () => {
     const handlers = [on('order.placed', 'pay', () => {}, { rateLimit: PER_DAY }), on('order.seen', 'log', () => {})]
     const shop = openWiredShop({ handlers })
     await shop.order(upTo(3), 'g')
@@ -195,7 +195,7 @@ describe('a backlog that outlasts its events', () => {
     expect((await statusOf(shop)).concerns).toMatchObject(TOO_LATE)
   })
 
-  test('stays a note if the events in a group may have other keys', async () => {
+  test('is only a note if the queued events of a group may have different rate-limit keys', async () => {
     const shop = limited({ ...PER_DAY, key: ({ key }) => Math.floor(Number(key) / 2) })
     shop.fix()
     await shop.order(upTo(30), 'g')
@@ -203,8 +203,8 @@ describe('a backlog that outlasts its events', () => {
   })
 })
 
-describe('the table of rate limits', () => {
-  test('has a healthy backlog of hours with its end, and nothing needs attention', async () => {
+describe('the rate limit table in the status output', () => {
+  test('shows the size and estimated end of a healthy four-hour backlog, without reporting a problem', async () => {
     const shop = limited({ runs: 1, perSeconds: 600 })
     shop.fix()
     for (const group of ['a', 'b'])
@@ -223,7 +223,7 @@ describe('the table of rate limits', () => {
     expect((await statusOf(shop)).limits).toEqual([{ name: 'c/pay', limit: expect.anything(), backlog: 0 }])
   })
 
-  test('includes the pending events of the types that the handler takes', async () => {
+  test('counts unsent outbox events toward the backlog if the handler subscribes to their type', async () => {
     const shop = limited(PER_MINUTE)
     shop.fix()
     await shop.order(upTo(5))
@@ -233,7 +233,7 @@ describe('the table of rate limits', () => {
     expect(text).toMatch(/at most 10 +│ in at most 10 min [23]\d s/)
   })
 
-  test('has events that are only queued, and forgets a limit that was removed', async () => {
+  test('counts queued events that were never received, and omits a rate limit that was removed', async () => {
     const shop = limited(PER_MINUTE)
     shop.fix()
     await shop.order([0])
@@ -247,7 +247,7 @@ describe('the table of rate limits', () => {
   })
 })
 
-test('status names pending events that no route takes: in a note, and in the concern once they are overdue', async () => {
+test('status mentions pending events without a matching route in a note, and as a problem once they are overdue', async () => {
   const shop = openWiredShop()
   const { dynamo, outboxTable } = shop.direct
   const routes = [{ source: ['shop'], type: ['order.placed'], to: [] }]
@@ -265,7 +265,7 @@ test('status names pending events that no route takes: in a note, and in the con
   expect(overdue?.text).toContain('order.placed of a/b')
 })
 
-test('after a purge, the options that status names find every event', async () => {
+test('after a queue purge, the verify command that status suggests recovers every event', async () => {
   const shop = limited(PER_MINUTE)
   shop.fix()
   await shop.order(upTo(5))
@@ -283,8 +283,11 @@ test.each([
   ['q.fifo', 59_000, 1000, 1],
   ['q.fifo', 0, 60_000, 0],
   ['q', 200_000, 1000, 0],
-])('%s with %i queued and %i in flight gets %i notes about its first 120,000', (queueUrl, visible, inFlight, notes) => {
-  expect([...aboutLongQueues({ consumers: [{ name: 'c', queue: { queueUrl, visible, inFlight } }] })]).toHaveLength(
-    notes,
-  )
-})
+])(
+  'queue %s with %i visible and %i in-flight messages gets %i notes about the 120,000-message FIFO limit',
+  (queueUrl, visible, inFlight, notes) => {
+    expect([...aboutLongQueues({ consumers: [{ name: 'c', queue: { queueUrl, visible, inFlight } }] })]).toHaveLength(
+      notes,
+    )
+  },
+)

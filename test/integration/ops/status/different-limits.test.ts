@@ -6,7 +6,7 @@ import { MINUTE, openWiredShop } from '../../../support/wired-shop.ts'
 
 const DIFFERENCE = /ses is 100 runs in 1 h in slow\/send, but 14 runs in 1 s in fast\/send/
 
-/** Two consumers give the rate limit `ses` different rates. */
+/** Sets up two consumers that configure different rates for the same named rate limit, `ses`. */
 async function openShop(events: number, { isShared = true, group = undefined as string | undefined } = {}) {
   const shop = openWiredShop({ consumers: ['fast', 'slow'] })
   const { direct, ledgerTable, clock } = shop
@@ -42,7 +42,7 @@ test.each([
   [5, 'g'],
   [40, undefined],
 ])(
-  '%i events in group %s that lose their turns to a higher limit are a concern after ten minutes',
+  'reports a problem after ten minutes when %i events (group: %s) are starved by a handler with a higher rate for the same limit',
   async (events, group) => {
     const { shop, sent, keepBusy, status } = await openShop(events, { group })
     await keepBusy(9)
@@ -59,7 +59,7 @@ test.each([
   },
 )
 
-test('different limits are only a note while the slower backlog moves', async () => {
+test('reports conflicting rates for one limit only as a note while the slower handler makes progress', async () => {
   const { keepBusy, status } = await openShop(40)
   for (const _ of upTo(12)) {
     await keepBusy(3, 3 * MINUTE)

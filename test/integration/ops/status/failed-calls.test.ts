@@ -18,7 +18,7 @@ const concernsOf = async ({ system }: { system: OutboxSystem }): Promise<string[
   (await readNotedStatus(system)).concerns.flatMap(({ kind, text }) => (kind === 'no-sweeper' ? [] : text))
 
 describe('calls under a rate limit that fail without using up an attempt', () => {
-  test('are a concern once retryLater repeats for an event, and until the provider is back', async () => {
+  test('are reported as a problem once an event repeats retryLater, until calls succeed again', async () => {
     const shop = limited(1, 5)
     shop.handle = down
     await shop.order(upTo(36))
@@ -35,7 +35,7 @@ describe('calls under a rate limit that fail without using up an attempt', () =>
     })
   })
 
-  test('are a concern in a backlog that many processes work on', async () => {
+  test('are reported as a problem when many processes share the backlog', async () => {
     const runs = volume(5, 1)
     const verdicts: string[][] = []
     await simulateLimited({ limit: { runs, perSeconds: 1 } }, async ({ send, clock, operated, providerDownFor }) => {
@@ -83,7 +83,7 @@ describe('calls under a rate limit that fail without using up an attempt', () =>
     expect([shop.runs.length, shop.inTables('HTTP 503')]).toEqual([1, []])
   })
 
-  test('name a denied commit in status, list and show, and keep the released fields', async () => {
+  test('show the AccessDenied error of ctx.commit in status, list and show, without changing existing result fields', async () => {
     const shop = limited(1, 5)
     shop.consumer.always(asks('TransactWriteItems', 'payments'), refused('AccessDeniedException'))
     shop.handle = ({ ctx }) => ctx.commit([{ Put: { TableName: 'payments', Item: { id: { S: 'a' } } } }])
@@ -99,7 +99,7 @@ describe('calls under a rate limit that fail without using up an attempt', () =>
     expect(shop.rows.items().find(({ pk }) => pk?.S === id)?.['failure']?.S).toMatch(/^waits for its turn/)
   })
 
-  test.each([1, 10])('lose their stored reason if the event is forgotten after %i minutes', async (minutes) => {
+  test.each([1, 10])('have their stored reason erased when forget runs after %i minutes', async (minutes) => {
     const shop = limited(1, 60)
     shop.handle = down
     const [id] = await shop.order(upTo(3))
@@ -110,7 +110,7 @@ describe('calls under a rate limit that fail without using up an attempt', () =>
     expect(shop.inTables('HTTP 503')).toEqual([])
   })
 
-  test('no longer count after a redrive', async () => {
+  test('are no longer listed as the reason for waiting after a redrive', async () => {
     const shop = limited(1, 60)
     shop.handle = (run) => (shop.runs.length === 1 ? down() : fail(run))
     const [id] = await shop.order([1])
@@ -122,7 +122,7 @@ describe('calls under a rate limit that fail without using up an attempt', () =>
     ])
   })
 
-  test('no longer count after a page was committed', async () => {
+  test('are no longer listed as the reason for waiting after the handler commits a page of work', async () => {
     const shop = limited(1, 60)
     shop.handle = ({ ctx }) => (shop.runs.length === 1 ? down() : ctx.commit([], { next: shop.runs.length }))
     await shop.order([1])

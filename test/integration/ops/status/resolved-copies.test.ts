@@ -26,7 +26,7 @@ async function handledByReplay(events: number): Promise<WiredShop> {
   return shop
 }
 
-it('a dead letter that a replay has handled is not called dead, and a note says how to end its alarm', async () => {
+it('status treats the DLQ message of an event that a replay has handled as stale, and suggests how to delete it', async () => {
   const shop = await handledByReplay(1)
   expect(await listDeadLetters(shop.system)).toMatchObject({ items: [], leftover: 1 })
   expect(await verdict(shop)).toEqual({
@@ -37,13 +37,13 @@ it('a dead letter that a replay has handled is not called dead, and a note says 
   expect(await verdict(shop)).toEqual({ concerns: [], notes: [] })
 })
 
-it('a message that SQS has moved stays a dead letter beside such a copy', async () => {
+it('status reports a message that SQS moved to the DLQ as a dead letter, even if the DLQ also has a stale message', async () => {
   const shop = await handledByReplay(1)
   shop.deadLetters.accept({ MessageBody: 'moved', MessageGroupId: 'other', MessageDeduplicationId: 'moved' })
   expect(await verdict(shop)).toEqual({ concerns: [expect.stringMatching(/^dead: /)], notes: [] })
 })
 
-it('messages that could not be read need attention', async () => {
+it('status reports a problem for DLQ messages that it could not read', async () => {
   const shop = await handledByReplay(12)
   expect((await verdict(shop)).concerns).toEqual([expect.stringMatching(/^unread: 2 messages/)])
   shop.operator.once(asks('ReceiveMessage'), refused('AccessDenied'))

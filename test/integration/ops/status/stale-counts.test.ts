@@ -13,7 +13,10 @@ beforeAll(async () => {
 })
 afterAll(() => engine.stop())
 
-/** SQS has just moved an event to the dead-letter queue, and still counts 0. The ledger knows nothing about it. */
+/**
+ * Simulates a message that SQS has just moved to the DLQ. The DLQ's approximate count is still 0, and the ledger has no
+ * row for the event.
+ */
 async function openMoved() {
   const world = await openOnCall(engine.client, { shop: { handlers: [on('order.placed', 'ship', () => {})] } })
   onTestFinished(world.stop)
@@ -31,7 +34,7 @@ async function openMoved() {
   return { ...world, id, denied: { ...world.system, sqs: { ...sqs, send } as never } }
 }
 
-it('status finds a dead letter that SQS does not count yet, and does not hide it', async () => {
+it('status finds a DLQ message while the approximate count is still 0, and leaves it visible', async () => {
   const { system, deadLetters } = await openMoved()
   const { concerns, consumers } = await readStatus(system)
   expect(concerns).toContainEqual(expect.objectContaining({ kind: 'dead', text: '1 dead letter' }))
@@ -39,20 +42,20 @@ it('status finds a dead letter that SQS does not count yet, and does not hide it
   expect(deadLetters.depth()).toMatchObject({ visible: 1, invisible: 0 })
 })
 
-it('show finds it too', async () => {
+it('show finds a DLQ message while the approximate count is still 0', async () => {
   const { system, id } = await openMoved()
   const view = await showEvent(system, { source: 'shop', key: '1' })
   expect(view).toMatchObject({ id, deadLetters: [{ handler: 'sqs' }] })
 })
 
-it('both say so if they may not look into the queue', async () => {
+it('status and show warn when ReceiveMessage on the DLQ is denied', async () => {
   const { denied } = await openMoved()
   expect((await readStatus(denied)).unchecked).toContainEqual(expect.stringMatching(/shop-dead.*sqs:ReceiveMessage/))
   const view = await showEvent(denied, { source: 'shop', key: '1' })
   expect(view?.unchecked).toContainEqual(expect.stringContaining('whether SQS has moved it'))
 })
 
-it('asks all servers of a queue in AWS, with a long poll', async () => {
+it('peek uses long polling on a real SQS queue, because a short poll can miss messages', async () => {
   const send = async ({ input }: { input: { WaitTimeSeconds: number } }) => ({
     Messages: input.WaitTimeSeconds > 0 ? [{ MessageId: 'on another server' }] : [],
   })

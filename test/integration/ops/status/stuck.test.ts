@@ -12,7 +12,9 @@ async function open(fifo = false) {
   const world = await openVerified({ shop: { handlers: [handler('pay')], ignore: ['order.viewed'] } }, { fifo })
   const { dynamo } = world.system
   const TableName = world.ledger.tableName
-  /** Leaves the ledger as a version without manifests has written it. */
+  /**
+   * Removes the manifests (stored handler lists) and `version` attributes from the ledger, to imitate an older release.
+   */
   const dropVersions = async (): Promise<void> => {
     for (const { pk, sk } of await world.scan(TableName)) {
       const item = { TableName, Key: { pk, sk } as never }
@@ -21,7 +23,10 @@ async function open(fifo = false) {
       else await dynamo.send(new UpdateItemCommand({ ...item, ...remove }))
     }
   }
-  /** The status an hour later, while a new event is in flight. */
+  /**
+   * Advances the clock by an hour, puts a new message in flight, and returns what `status` reports about stuck
+   * consumers.
+   */
   const readLater = async (system: OutboxSystem = world.system) => {
     world.skip(HOUR)
     await world.write({})
@@ -33,7 +38,7 @@ async function open(fifo = false) {
   return { ...world, dropVersions, readLater }
 }
 
-it('a handler that was added after a version without manifests is not stuck', async () => {
+it('does not report a new handler as stuck because of events that an older release handled', async () => {
   const { deliver, dropVersions, release, readLater } = await open()
   await deliver({})
   await dropVersions()
@@ -42,7 +47,7 @@ it('a handler that was added after a version without manifests is not stuck', as
   expect((await readLater()).stuck).toEqual([])
 })
 
-it('a version without manifests is not stuck if it ignores all events of the sample', async () => {
+it('does not report a consumer on an older release as stuck if it ignores the types of all sampled events', async () => {
   const { deliver, expire, dropVersions, deployRoutes, readLater } = await open()
   deployRoutes({ handlers: [handler('pay'), handler('all', 'order.viewed')], ignore: [] })
   await expire(await deliver({}))
@@ -66,13 +71,13 @@ it('a consumer whose pause has just ended is not stuck', async () => {
   expect((await readLater()).stuck).toEqual([])
 })
 
-it('a FIFO queue is not sampled, because its age counts all messages', async () => {
+it('skips the stuck-consumer check for a FIFO queue, whose age metric already covers all messages', async () => {
   const { lose, readLater } = await open(true)
   await lose({})
   expect((await readLater()).stuck).toEqual([])
 })
 
-it('says so if it may not read the sample', async () => {
+it('reports that it could not check for stuck consumers when Scan is denied', async () => {
   const { lose, readLater, system, dynamoWith } = await open()
   await lose({})
   const dynamo = dynamoWith((name) => name === 'Scan' && Promise.reject(awsError('AccessDeniedException')))

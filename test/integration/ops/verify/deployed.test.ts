@@ -19,7 +19,7 @@ async function loseAndDeploy(after: Record<string, string>) {
 const REPAIR = { afterSeconds: 0, repair: ANN }
 
 it.for([{ pay: 'order.placed' }, { pay: 'order.placed', track: 'parcel.found' }])(
-  'a repair sends no type that the declared handlers %j do not take, and its dry run says so',
+  'repair and its dry run skip a lost event whose type none of the deployed handlers %j subscribes to',
   async (after) => {
     const world = await loseAndDeploy(after)
     await world.deliver({})
@@ -27,7 +27,8 @@ it.for([{ pay: 'order.placed' }, { pay: 'order.placed', track: 'parcel.found' }]
     expect((await world.check({ ...REPAIR, dryRun: true }, world.declared)).planned).toEqual(counts)
     expect(await world.check(REPAIR, world.declared)).toMatchObject(counts)
     expect(world.queue.depth().visible).toBe(0)
-    // Without a declaration, a newer version may take it.
+    // Without the list of deployed handlers, the repair sends the event, because a newer deployment might handle its
+    // type.
     expect(await world.check(REPAIR)).toMatchObject({
       repaired: 1,
       notes: [expect.stringContaining('no handler for the type parcel.lost')],
@@ -46,19 +47,22 @@ it.for([
   [['a'], false],
   [['a', 'b'], true],
   [undefined, true],
-] as const)('before the declared version has run, the route for %j decides on the type b', ([type, isSent]) => {
-  const queueUrl = 'http://127.0.0.1/1/shop.fifo'
-  const check = { recipients: { routes: [{ type, to: [{ name: 'shop', queueUrl }] }] } }
-  const loss = {
-    found: { handlers: [] },
-    recipient: { queueUrl, handlers: ['shop/pay'] },
-    names: { type: 'b' },
-    traces: [],
-  }
-  expect(deployedFor(check as never, loss as never).isSent).toBe(isSent)
-})
+] as const)(
+  'repair uses the routes to decide whether to resend an event if the deployed consumer has never run (routed types: %j)',
+  ([type, isSent]) => {
+    const queueUrl = 'http://127.0.0.1/1/shop.fifo'
+    const check = { recipients: { routes: [{ type, to: [{ name: 'shop', queueUrl }] }] } }
+    const loss = {
+      found: { handlers: [] },
+      recipient: { queueUrl, handlers: ['shop/pay'] },
+      names: { type: 'b' },
+      traces: [],
+    }
+    expect(deployedFor(check as never, loss as never).isSent).toBe(isSent)
+  },
+)
 
-it('the types of an earlier version do not keep a repair from a declared one with other handlers', () => {
+it('repair resends an event that the previous version did not subscribe to if the deployed version has different handlers', () => {
   const current = { name: 'shop', handlers: [{ name: 'old', types: ['a'] }], ignore: [] }
   const recipient = { queueUrl: 'http://127.0.0.1/1/shop.fifo', handlers: ['shop/pay'], current }
   const loss = { found: { handlers: [] }, recipient, names: { type: 'b' }, traces: [] }

@@ -9,7 +9,10 @@ import { ANN, HOUR, LATER, openWatched } from '../../../support/verified.ts'
 
 type World = Awaited<ReturnType<typeof openWatched>>
 
-/** Writes and relays an event whose body has these attributes. `isLost`: its queue is then purged. */
+/**
+ * Writes and relays an event, with `attributes` merged into its body. If `isLost` is true, purges the queue before the
+ * consumer runs.
+ */
 async function send(world: World, row: { source: string; key: string }, attributes: object, isLost: boolean) {
   const { dynamo, outboxTable: TableName } = world.system
   const own = await world.write(row)
@@ -22,10 +25,10 @@ async function send(world: World, row: { source: string; key: string }, attribut
   return own
 }
 
-describe('events of two sources with one id', () => {
+describe('two events with the same id from different sources', () => {
   const id = '11111111-2222-4333-8444-555555555555'
 
-  it('the one that was lost is reported, stored and repaired', async () => {
+  it('verify reports and repairs the lost event even though the other was handled', async () => {
     const world = await openWatched()
     await send(world, { source: 'shop', key: 'a' }, { id }, false)
     await send(world, { source: 'bank', key: 'b' }, { id }, true)
@@ -38,7 +41,7 @@ describe('events of two sources with one id', () => {
     expect(await world.check()).toMatchObject({ ok: true, checked: 3 })
   })
 
-  it('both are stored if both were lost', async () => {
+  it('the verifier records two losses if both events are lost', async () => {
     const world = await openWatched()
     await send(world, { source: 'shop', key: 'a' }, { id }, true)
     world.skip(LATER)
@@ -49,7 +52,7 @@ describe('events of two sources with one id', () => {
   })
 })
 
-describe('a hashed id whose key is used again', () => {
+describe("an event that reuses an earlier event's legacy hashed id", () => {
   const [row, id] = [{ source: 'shop', key: 'k' }, hashedId('shop', 'k')]
   const live = (world: World, isLost: boolean) => send(world, row, { id, life: String(world.clock.now()) }, isLost)
   const end = async (world: World, own: string): Promise<void> => {
@@ -57,25 +60,28 @@ describe('a hashed id whose key is used again', () => {
     world.skip(8 * DAY)
   }
 
-  it.for(['handled', 'accepted', 'forgotten'] as const)('is lost, although its earlier life was %s', async (ended) => {
-    const world = await openWatched()
-    const first = await live(world, ended === 'accepted')
-    world.skip(LATER)
-    if (ended === 'accepted') await world.check({ accept: ANN })
-    if (ended === 'forgotten') await tombstone(world)
-    await end(world, first)
-    await live(world, true)
-    world.skip(LATER)
-    expect(await world.invoke()).toMatchObject({ unaccounted: 1 })
-    expect(await world.check({ repair: ANN })).toMatchObject({ unaccounted: 1, events: [{ id }], repaired: 1 })
-    world.runs.length = 0
-    await world.run(MINUTE)
-    expect(world.runs).toEqual(['pay k'])
-    expect(await world.invoke()).toMatchObject({ unaccounted: 0 })
-    expect(await world.check()).toMatchObject({ ok: true })
-  })
+  it.for(['handled', 'accepted', 'forgotten'] as const)(
+    'is reported when it is lost, even if the earlier event was %s',
+    async (ended) => {
+      const world = await openWatched()
+      const first = await live(world, ended === 'accepted')
+      world.skip(LATER)
+      if (ended === 'accepted') await world.check({ accept: ANN })
+      if (ended === 'forgotten') await tombstone(world)
+      await end(world, first)
+      await live(world, true)
+      world.skip(LATER)
+      expect(await world.invoke()).toMatchObject({ unaccounted: 1 })
+      expect(await world.check({ repair: ANN })).toMatchObject({ unaccounted: 1, events: [{ id }], repaired: 1 })
+      world.runs.length = 0
+      await world.run(MINUTE)
+      expect(world.runs).toEqual(['pay k'])
+      expect(await world.invoke()).toMatchObject({ unaccounted: 0 })
+      expect(await world.check()).toMatchObject({ ok: true })
+    },
+  )
 
-  it('is owed to the version that has taken this life', async () => {
+  it('is checked against the handlers deployed when it arrived, not those of the earlier event', async () => {
     const world = await openWatched()
     const [pay, mail] = [world.handler('pay'), world.handler('mail')]
     world.deploy({ handlers: [pay, mail] })
@@ -86,7 +92,7 @@ describe('a hashed id whose key is used again', () => {
     expect(await world.check()).toMatchObject({ ok: true, checked: 2 })
   })
 
-  it('ends as a stored loss when this life is forgotten', async () => {
+  it('is no longer reported as lost once it is erased with forget', async () => {
     const world = await openWatched()
     await live(world, true)
     world.skip(LATER)
@@ -95,7 +101,7 @@ describe('a hashed id whose key is used again', () => {
     expect(await world.invoke()).toMatchObject({ unaccounted: 0 })
   })
 
-  /** What `forget` leaves in the ledger. */
+  /** Writes the tombstone that `forget` would leave in the ledger. */
   async function tombstone({ system, ledger, clock }: World): Promise<void> {
     const set = {
       UpdateExpression: 'SET forgotten = :now',
@@ -106,7 +112,7 @@ describe('a hashed id whose key is used again', () => {
   }
 })
 
-it('a forgotten event ends as a stored loss, and one that was forgotten while pending was sent nowhere', async () => {
+it("forget clears an event's recorded loss, and an event erased while pending is neither sent nor reported as lost", async () => {
   const world = await openWatched()
   await world.lose({ key: 'lost' })
   world.skip(LATER)

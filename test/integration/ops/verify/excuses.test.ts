@@ -11,8 +11,8 @@ import { ANN, createRecorder, HOUR, LATER, openVerified, openWatched } from '../
 const ALL = { select: { all: true }, ...ANN } as const
 const PAY = { name: 'shop/pay' }
 
-describe('a pause', () => {
-  /** Its handler pauses itself as often as `pauses.left` says. */
+describe('verify with a paused handler', () => {
+  /** Sets up a handler that pauses itself for `seconds` on each of its next `pauses.left` runs. */
   async function openPausing(seconds: number) {
     const pauses = { left: 0 }
     const pay = on('order.placed', 'pay', () => {
@@ -23,22 +23,25 @@ describe('a pause', () => {
     return { ...world, pauses }
   }
 
-  it.for([4 * HOUR, 30 * MINUTE])('of a second every %i ms delays the report of a loss by seconds', async (gap) => {
-    const world = await openPausing(1)
-    const id = await world.lose({})
-    const start = world.clock.now()
-    while (world.clock.now() + gap < start + LATER) {
-      world.skip(gap - MINUTE)
-      world.pauses.left = 1
-      await world.write({})
-      await world.run(MINUTE)
-    }
-    expect(await world.check()).toMatchObject({ ok: true })
-    world.skip(start + LATER - world.clock.now())
-    expect(await world.check()).toMatchObject({ events: [{ id }] })
-  })
+  it.for([4 * HOUR, 30 * MINUTE])(
+    'still reports a lost event on time if the handler pauses for one second every %i ms',
+    async (gap) => {
+      const world = await openPausing(1)
+      const id = await world.lose({})
+      const start = world.clock.now()
+      while (world.clock.now() + gap < start + LATER) {
+        world.skip(gap - MINUTE)
+        world.pauses.left = 1
+        await world.write({})
+        await world.run(MINUTE)
+      }
+      expect(await world.check()).toMatchObject({ ok: true })
+      world.skip(start + LATER - world.clock.now())
+      expect(await world.check()).toMatchObject({ events: [{ id }] })
+    },
+  )
 
-  it('that a handler renews during an outage excuses the events that it has never tried', async () => {
+  it('counts unattempted events as waiting while the handler keeps renewing its pause during an outage', async () => {
     const world = await openPausing(3600)
     world.pauses.left = 100
     for (const group of ['g', 'h']) await world.deliver({ group })
@@ -46,7 +49,7 @@ describe('a pause', () => {
     expect(await world.check()).toMatchObject({ ok: true, waiting: 2 })
   })
 
-  it('excuses no event that was overdue when it began, unless `afterSeconds` is longer', async () => {
+  it('reports an event as lost if it was already older than the grace period when the pause began', async () => {
     const world = await openWatched()
     const id = await world.lose({})
     world.skip(5 * HOUR)
@@ -61,20 +64,23 @@ describe('a pause', () => {
     expect(await world.check()).toMatchObject({ events: [{ id }], waiting: 1 })
   })
 
-  it.for(['is resumed', 'runs out'])('that %s still counts during the next one', async (end) => {
-    const world = await openWatched()
-    await pause(world.system, { ...PAY, ...ANN, ...(end === 'runs out' && { until: world.clock.now() + DAY }) })
-    world.skip(MINUTE)
-    await world.deliver({})
-    world.skip(DAY)
-    if (end === 'is resumed') await resume(world.system, PAY)
-    world.skip(HOUR)
-    await pause(world.system, { ...PAY, ...ANN })
-    world.skip(DAY)
-    expect(await world.check()).toMatchObject({ ok: true, waiting: 1 })
-  })
+  it.for(['is resumed', 'runs out'])(
+    "does not count an earlier pause that %s toward an event's grace period",
+    async (end) => {
+      const world = await openWatched()
+      await pause(world.system, { ...PAY, ...ANN, ...(end === 'runs out' && { until: world.clock.now() + DAY }) })
+      world.skip(MINUTE)
+      await world.deliver({})
+      world.skip(DAY)
+      if (end === 'is resumed') await resume(world.system, PAY)
+      world.skip(HOUR)
+      await pause(world.system, { ...PAY, ...ANN })
+      world.skip(DAY)
+      expect(await world.check()).toMatchObject({ ok: true, waiting: 1 })
+    },
+  )
 
-  it('excuses an event that had waited behind a retry of its group until then', async () => {
+  it('counts an event as waiting if it was queued behind a retry in its group until the pause began', async () => {
     const { handler, retrying } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay'), handler('track', 'parcel.lost')] } })
     retrying.add('pay 1')
@@ -88,23 +94,29 @@ describe('a pause', () => {
   })
 })
 
-describe('a later handled event', () => {
+describe('verify, when a later event of the same group has been handled,', () => {
   it.for([
     ['on the same page', {}, true],
     ['on a later page', { Limit: 1 }, true],
     ['on a standard queue', {}, false],
-  ] as const)('%s, and the pause of a lost one', async ([, paging, fifo]) => {
-    const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } }, { fifo })
-    const id = await world.lose({ group: 'g' })
-    world.skip(HOUR)
-    await world.deliver({ group: 'g' })
-    await pause(world.system, { ...PAY, ...ANN })
-    world.skip(LATER - HOUR)
-    const dynamo = through(world.system.dynamo, ({ name }, send) => send(name === 'Scan' ? paging : {}))
-    expect(await world.check({}, { ...world.system, dynamo })).toMatchObject({ young: 1, events: fifo ? [{ id }] : [] })
-  })
+  ] as const)(
+    'reports the earlier event as lost despite a pause, but only for FIFO queues (later event %s)',
+    async ([, paging, fifo]) => {
+      const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } }, { fifo })
+      const id = await world.lose({ group: 'g' })
+      world.skip(HOUR)
+      await world.deliver({ group: 'g' })
+      await pause(world.system, { ...PAY, ...ANN })
+      world.skip(LATER - HOUR)
+      const dynamo = through(world.system.dynamo, ({ name }, send) => send(name === 'Scan' ? paging : {}))
+      expect(await world.check({}, { ...world.system, dynamo })).toMatchObject({
+        young: 1,
+        events: fifo ? [{ id }] : [],
+      })
+    },
+  )
 
-  it('disproves the retry of a purged event, and what stood behind it, until a repair has sent it', async () => {
+  it('reports a retrying event as lost instead of waiting, until a repair resends it', async () => {
     const world = await openWatched()
     world.retrying.add('pay 1')
     const ids = [await world.deliver({ key: '1', group: 'g' })]
@@ -118,7 +130,7 @@ describe('a later handled event', () => {
     expect(await world.check({ afterSeconds: 0 })).toMatchObject({ ok: true, waiting: 2 })
   })
 
-  it('does not disprove an event with a lower number that was written after it', async () => {
+  it('does not report an event that has a lower sequence number but was written afterwards', async () => {
     const world = await openWatched()
     await world.deliver({ group: 'g', sequence: 9 })
     await pause(world.system, { ...PAY, ...ANN })
@@ -128,7 +140,7 @@ describe('a later handled event', () => {
     expect(await world.check()).toMatchObject({ ok: true, waiting: 1 })
   })
 
-  it('does not disprove the head of a hold that a discard has woken', async () => {
+  it('does not report a parked event that a discard has just unblocked', async () => {
     const { handler, refusing } = createRecorder()
     const handlers = [handler('pay', undefined, { onDeadLetter: 'hold' }), handler('mail')]
     const world = await openVerified({ shop: { handlers } })
@@ -144,12 +156,15 @@ describe('a later handled event', () => {
     ['its outbox row was redriven', { wasRedriven: true }, {}, false],
     ['it was tried after that', {}, { changed: 6 }, false],
     ['it is being replayed', {}, { round: 3 }, false],
-  ] as const)('and a retrying one, if %s', ([, event, change, expected]) => {
-    const traces = [{ name: 'shop/pay', row: { status: 'failed', due: 9, round: 0, changed: 4, ...change } as never }]
-    expect(isOvertaken({ sequence: 1, ...event }, { traces }, { sequence: 2, first: 1, at: 5 })).toBe(expected)
-  })
+  ] as const)(
+    'treats a retrying event as lost unless it was resent or attempted since (%s)',
+    ([, event, change, expected]) => {
+      const traces = [{ name: 'shop/pay', row: { status: 'failed', due: 9, round: 0, changed: 4, ...change } as never }]
+      expect(isOvertaken({ sequence: 1, ...event }, { traces }, { sequence: 2, first: 1, at: 5 })).toBe(expected)
+    },
+  )
 
-  it('does not disprove a redrive', async () => {
+  it('does not report a redriven event as lost', async () => {
     const world = await openWatched()
     world.refusing.add('pay 1')
     for (const key of ['1', '2']) await world.deliver({ key, group: 'g' })
@@ -162,32 +177,35 @@ describe('a later handled event', () => {
 })
 
 describe.for(['a redriven letter', 'the parked head of a hold'])('the purged message of %s', (kind) => {
-  it.for(['repair', 'redrive'])('is still lost after SQS has denied a %s', async (action) => {
-    const { handler, refusing, runs } = createRecorder()
-    const world = await openVerified(
-      { shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } },
-      { onEngine: true },
-    )
-    refusing.add('pay 1')
-    for (const key of ['1', '2']) await world.deliver({ key, group: 'g' })
-    refusing.clear()
-    await (kind === 'a redriven letter' ? redrive : discard)(world.system, ALL)
-    world.queue.purge()
-    world.skip(LATER)
-    const send = (command: { readonly input: object }) =>
-      JSON.stringify(command.input).includes('MessageBody')
-        ? Promise.reject(awsError('AccessDenied', { $metadata: { httpStatusCode: 403 } }))
-        : world.system.sqs.send(command as never)
-    const denied = { ...world.system, sqs: { send } as unknown as SQSClient }
-    await expect(action === 'repair' ? world.check({ repair: ANN }, denied) : redrive(denied, ALL)).rejects.toThrow()
-    expect(await world.check({ repair: ANN })).toMatchObject({ ok: false, unaccounted: 1, repaired: 1 })
-    await world.run(MINUTE)
-    expect(runs.at(-1)).toBe('pay 2')
-  })
+  it.for(['repair', 'redrive'])(
+    'is still reported as lost after a %s fails with AccessDenied from SQS',
+    async (action) => {
+      const { handler, refusing, runs } = createRecorder()
+      const world = await openVerified(
+        { shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } },
+        { onEngine: true },
+      )
+      refusing.add('pay 1')
+      for (const key of ['1', '2']) await world.deliver({ key, group: 'g' })
+      refusing.clear()
+      await (kind === 'a redriven letter' ? redrive : discard)(world.system, ALL)
+      world.queue.purge()
+      world.skip(LATER)
+      const send = (command: { readonly input: object }) =>
+        JSON.stringify(command.input).includes('MessageBody')
+          ? Promise.reject(awsError('AccessDenied', { $metadata: { httpStatusCode: 403 } }))
+          : world.system.sqs.send(command as never)
+      const denied = { ...world.system, sqs: { send } as unknown as SQSClient }
+      await expect(action === 'repair' ? world.check({ repair: ANN }, denied) : redrive(denied, ALL)).rejects.toThrow()
+      expect(await world.check({ repair: ANN })).toMatchObject({ ok: false, unaccounted: 1, repaired: 1 })
+      await world.run(MINUTE)
+      expect(runs.at(-1)).toBe('pay 2')
+    },
+  )
 })
 
 describe('a repair during a pause', () => {
-  it('sends no dead letter, parked event or accepted loss', async () => {
+  it('does not resend dead letters, parked events, or events whose loss was accepted', async () => {
     const { handler, refusing } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } })
     refusing.add('pay 1')
@@ -199,7 +217,7 @@ describe('a repair during a pause', () => {
     expect([result.repaired, result.resent, world.queue.depth().visible]).toEqual([0, undefined, 0])
   })
 
-  it('sends a redriven letter whose outbox row has expired, and accepts none that waits', async () => {
+  it('resends a redriven dead letter whose outbox row has expired, whereas `accept` ignores it as waiting', async () => {
     const world = await openWatched()
     world.refusing.add('pay 1')
     await world.expire(await world.deliver({ key: '1' }))
@@ -214,7 +232,7 @@ describe('a repair during a pause', () => {
     expect(world.runs).toEqual(['pay first', 'pay 1'])
   })
 
-  it('sends no accepted letter whose outbox row has expired', async () => {
+  it('does not resend a redriven dead letter whose loss was accepted and whose outbox row has expired', async () => {
     const world = await openWatched()
     world.refusing.add('pay 1')
     await world.expire(await world.deliver({ key: '1' }))
@@ -227,25 +245,28 @@ describe('a repair during a pause', () => {
     expect(world.queue.depth().visible).toBe(0)
   })
 
-  it.for(['succeeds', 'dies again'])('runs a redriven letter that is retrying only once, if it %s', async (end) => {
-    const world = await openWatched()
-    world.refusing.add('pay 1')
-    await world.deliver({ key: '1', group: 'g' })
-    world.refusing.clear()
-    world.retrying.add('pay 1')
-    await redrive(world.system, ALL)
-    await world.run()
-    await pause(world.system, { ...PAY, ...ANN })
-    expect(await world.check({ afterSeconds: 0, repair: ANN })).toMatchObject({ resent: 1 })
-    await resume(world.system, PAY)
-    world.retrying.clear()
-    if (end === 'dies again') world.refusing.add('pay 1')
-    await world.run(LATER)
-    expect(world.runs).toEqual(end === 'succeeds' ? ['pay first', 'pay 1'] : ['pay first'])
-    expect(world.deadLetters.depth().visible).toBe(end === 'succeeds' ? 0 : 1)
-  })
+  it.for(['succeeds', 'dies again'])(
+    'causes no duplicate run of a redriven, retrying event that then %s',
+    async (end) => {
+      const world = await openWatched()
+      world.refusing.add('pay 1')
+      await world.deliver({ key: '1', group: 'g' })
+      world.refusing.clear()
+      world.retrying.add('pay 1')
+      await redrive(world.system, ALL)
+      await world.run()
+      await pause(world.system, { ...PAY, ...ANN })
+      expect(await world.check({ afterSeconds: 0, repair: ANN })).toMatchObject({ resent: 1 })
+      await resume(world.system, PAY)
+      world.retrying.clear()
+      if (end === 'dies again') world.refusing.add('pay 1')
+      await world.run(LATER)
+      expect(world.runs).toEqual(end === 'succeeds' ? ['pay first', 'pay 1'] : ['pay first'])
+      expect(world.deadLetters.depth().visible).toBe(end === 'succeeds' ? 0 : 1)
+    },
+  )
 
-  it('works for a role that may neither count the queue nor write to the ledger', async () => {
+  it('works without permission to read queue attributes or update the ledger', async () => {
     const world = await openWatched()
     await pause(world.system, { ...PAY, ...ANN })
     await world.lose({ group: 'g' })
@@ -256,7 +277,7 @@ describe('a repair during a pause', () => {
     expect(await world.check(repair, { ...world.system, dynamo })).toMatchObject({ resent: 1 })
   })
 
-  it('warns in its dry run if it would fill the queue', async () => {
+  it('warns in a dry run if resending would bring the queue to 60,000 messages', async () => {
     const world = await openWatched()
     await pause(world.system, { ...PAY, ...ANN })
     await world.lose({})

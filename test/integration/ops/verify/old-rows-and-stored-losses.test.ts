@@ -10,7 +10,7 @@ type World = Awaited<ReturnType<typeof openVerified>>
 const lost = (id: string, ...handlers: string[]) => ({ id, consumer: 'shop', handlers })
 const ALL = { select: { all: true }, ...ANN } as const
 
-/** Changes an item. The numbers are the values `:0`, `:1` and so on. */
+/** Runs an update expression on an item. `values` are bound to the placeholders `:0`, `:1` and so on. */
 function update(world: World, TableName: string, [pk, sk]: [string, string], expression: string, ...values: number[]) {
   const named = Object.fromEntries(values.map((value, n) => [`:${n}`, { N: String(value) }]))
   return world.system.dynamo.send(
@@ -23,8 +23,8 @@ function update(world: World, TableName: string, [pk, sk]: [string, string], exp
   )
 }
 
-describe('a row that no manifest names', () => {
-  it('is named if it is the purged redrive of a dead letter, although all owing handlers are done', async () => {
+describe('an unfinished event of a handler that no recorded consumer version lists', () => {
+  it('is reported as lost if its redrive was purged, even though all expected handlers have finished', async () => {
     const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
     const id = await world.deliver({})
     const request = { source: 'shop', handlers: ['shop/next'], by: 'ann', onEstimate: () => true }
@@ -36,7 +36,7 @@ describe('a row that no manifest names', () => {
     expect(await world.check()).toMatchObject({ checked: 1, unaccounted: 1, events: [lost(id, 'shop/next')] })
   })
 
-  it('is named if its redrive was purged after a new version had begun to ignore the type', async () => {
+  it('is reported as lost if its redrive was purged after the consumer started ignoring its type', async () => {
     const { handler } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay'), handler('track', 'parcel.lost')] } })
     world.deploy({ handlers: [handler('pay')] })
@@ -52,7 +52,7 @@ describe('a row that no manifest names', () => {
     expect((await listDeadLetters(world.system)).items).toEqual([])
   })
 
-  it('is named if a version without manifests was retrying it, and the upgrade has removed its handler', async () => {
+  it('is reported as lost if an upgrade from an older release removed the handler during retries', async () => {
     const { handler, retrying } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay'), handler('mail')] } })
     retrying.add('mail 1')
@@ -68,13 +68,13 @@ describe('a row that no manifest names', () => {
   })
 })
 
-it('an exhausted event without a letter is lost with its message, and its repair makes it a dead letter', async () => {
+it('reports an event as lost if it is purged between its last attempt and dead-lettering, and repair dead-letters it', async () => {
   const { handler, retrying, runs } = createRecorder()
   const world = await openVerified({ shop: { handlers: [handler('pay')] } })
   retrying.add('pay 1')
   const id = await world.deliver({ key: '1' })
   retrying.clear()
-  // The process has died between the last attempt and the letter.
+  // Simulate a crash after the last failed attempt, but before the dead letter is stored.
   await update(world, world.ledger.tableName, [id, 'shop/pay'], 'SET due = :0', NEVER)
   world.queue.purge()
   world.skip(LATER)
@@ -84,7 +84,7 @@ it('an exhausted event without a letter is lost with its message, and its repair
   expect(await world.check()).toMatchObject({ ok: true, waiting: 0 })
 })
 
-it('the head of a draining hold gets its time from when the event before it has left', async () => {
+it('the grace period of a parked event starts when the previous event of its group finishes', async () => {
   const { handler, refusing, runs } = createRecorder()
   const world = await openVerified({ shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } })
   refusing.add('pay 1')
@@ -93,7 +93,7 @@ it('the head of a draining hold gets its time from when the event before it has 
   world.skip(DAY)
   await discard(world.system, ALL)
   world.skip(5 * HOUR)
-  // The process stops for good when it is about to claim the third event.
+  // Make the consumer hang permanently just before it claims the third event.
   const stopping = Promise.withResolvers<void>()
   const send = (command: { readonly input: object }): Promise<unknown> => {
     const text = JSON.stringify(command.input)
@@ -111,7 +111,7 @@ it('the head of a draining hold gets its time from when the event before it has 
   expect(await world.check()).toMatchObject({ events: [lost(ids[2] ?? '', 'shop/pay')] })
 })
 
-it('each row keeps the time of its mark and its own expiry when `keepRelayed` changes', async () => {
+it("uses each outbox row's own send time and TTL when `keepRelayed` has changed between events", async () => {
   const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
   await pause(world.system, { name: 'shop', ...ANN })
   const ids: string[] = []
@@ -127,8 +127,8 @@ it('each row keeps the time of its mark and its own expiry when `keepRelayed` ch
   expect(await world.check()).toMatchObject({ waiting: 1, unaccounted: 2 })
 })
 
-describe('a stored loss', () => {
-  it('ends if no handler owed it, and a version that ignores its type has run since', async () => {
+describe('a lost event that the verifier has recorded', () => {
+  it('is cleared once the consumer runs again, if the consumer ignores its type and no handler expected it', async () => {
     const world = await openWatched()
     const [pay, track] = [world.handler('pay'), world.handler('track', 'parcel.lost')]
     world.deployRoutes({ handlers: [pay, track] })
@@ -144,7 +144,7 @@ describe('a stored loss', () => {
     expect(await world.invoke()).toMatchObject({ unaccounted: 0 })
   })
 
-  it('stays if a handler owed it, although a later version ignores its type', async () => {
+  it('stays recorded if a handler was expected to run it, even if a later deployment ignores its type', async () => {
     const world = await openWatched()
     world.skip(2 * HOUR)
     await world.lose({})
@@ -155,7 +155,7 @@ describe('a stored loss', () => {
     expect(await world.invoke()).toMatchObject({ unaccounted: 1 })
   })
 
-  it('is named in a note if a repair cannot send it, or if the call leaves out its consumer', async () => {
+  it('is mentioned in a note if repair cannot resend it, or if verify excludes its consumer', async () => {
     const world = await openWatched()
     const id = await world.lose({})
     world.skip(LATER)
@@ -174,7 +174,7 @@ describe('a stored loss', () => {
   })
 })
 
-it('`status` says how many deliveries the verifier could not follow', async () => {
+it('`status` shows how many deliveries the verifier could not trace', async () => {
   const world = await openWatched()
   await update(world, world.system.outboxTable, ['K#shop/first', '-'], 'REMOVE sent')
   await world.invoke()

@@ -12,17 +12,20 @@ const PLAN = { afterSeconds: 0, repair: ANN, dryRun: true }
 const printed = (result: VerifyResult): string =>
   render(describeVerified(result, { action: 'repair', afterSeconds: 0, flags: {} }), { width: 999, systemFlags: '' })
 
-it.for(['is queued', 'is not sent yet', 'is lost too'])('a group is named if its later event %s', async (state) => {
-  const world = await openWatched()
-  await world.deliver({ key: '1', group: 'g' })
-  await world.lose({ key: '2', group: 'g' })
-  await world.write({ key: '4', group: 'g' })
-  if (state !== 'is not sent yet') await world.relayPending()
-  if (state === 'is lost too') world.queue.purge()
-  expect((await world.check(PLAN)).overtaken).toMatchObject([{ group: 'g', late: ['shop/pay'] }])
-})
+it.for(['is queued', 'is not sent yet', 'is lost too'])(
+  'warns that a repair may reorder a group if the event after the lost event %s',
+  async (state) => {
+    const world = await openWatched()
+    await world.deliver({ key: '1', group: 'g' })
+    await world.lose({ key: '2', group: 'g' })
+    await world.write({ key: '4', group: 'g' })
+    if (state !== 'is not sent yet') await world.relayPending()
+    if (state === 'is lost too') world.queue.purge()
+    expect((await world.check(PLAN)).overtaken).toMatchObject([{ group: 'g', late: ['shop/pay'] }])
+  },
+)
 
-it('a group is not named for a later event that only another consumer gets', async () => {
+it("does not warn about a group's order if its later events only go to another consumer", async () => {
   const { handler } = createRecorder()
   const world = await openVerified({
     shop: { handlers: [handler('pay')] },
@@ -35,7 +38,7 @@ it('a group is not named for a later event that only another consumer gets', asy
   expect(await world.check(PLAN)).not.toHaveProperty('overtaken')
 })
 
-it('an event that was lost between parked ones names its group, and the dead letter that holds it', async () => {
+it('reports the group and the dead letter that blocks it when an event is lost between two parked events', async () => {
   const { handler, refusing } = createRecorder()
   const world = await openVerified({ shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } })
   refusing.add('pay 1')
@@ -47,7 +50,7 @@ it('an event that was lost between parked ones names its group, and the dead let
   expect((await world.check(PLAN)).overtaken).toMatchObject([{ group: 'g', blockedBy }])
 })
 
-it('a later event that waits for the lost one is named, before and after the repair', async () => {
+it('repair and its dry run report a deferred later event that would block the resent event', async () => {
   const ship = on('order.paid', 'ship', () => Promise.reject(retryLater({ seconds: 60 })))
   const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay'), ship] } })
   await world.lose({ group: 'g' })
@@ -59,7 +62,7 @@ it('a later event that waits for the lost one is named, before and after the rep
   }
 })
 
-it('a group is named if its rows have expired, so that no later event can be seen', async () => {
+it("warns about a group's order if its outbox rows have expired, so that later events cannot be ruled out", async () => {
   const world = await openWatched()
   world.refusing.add('pay 1')
   for (const key of ['1', '2']) await world.expire(await world.deliver({ key, group: 'g' }))
@@ -68,7 +71,7 @@ it('a group is named if its rows have expired, so that no later event can be see
   expect((await world.check(PLAN)).overtaken).toMatchObject([{ group: 'g', late: ['shop/pay'] }])
 })
 
-it('a blocked group is printed, even if many others come before it', async () => {
+it('prints a blocked group even if the list of out-of-order groups is truncated', async () => {
   const world = await openWatched()
   const group = { consumer: 'shop', source: 'shop', group: 'g', handlers: ['shop/pay'] }
   const blockedBy = { id: 'blocker', handler: 'shop/ship', state: 'waiting' } as const
@@ -76,7 +79,7 @@ it('a blocked group is printed, even if many others come before it', async () =>
   expect(printed({ ...(await world.check(PLAN)), overtaken })).toContain('It queues behind blocker')
 })
 
-it('all of 150 groups are named, and the command prints the first ones', async () => {
+it('returns all 150 out-of-order groups, while the CLI prints only the first ten', async () => {
   const world = await openWatched()
   const ids = [await world.lose({ group: 'GROUP' }), await world.lose({ group: 'GROUP' })]
   const { dynamo, outboxTable: TableName } = world.system
@@ -88,7 +91,7 @@ it('all of 150 groups are named, and the command prints the first ones', async (
   expect(printed(result)).toMatch(/In 150 groups.*… and 140 more \(--json lists all\)/s)
 })
 
-it('the replay of a group is for the handler that got the late event, from that event on', async () => {
+it('suggests a replay that starts at the repaired event and includes only the handler that received it late', async () => {
   const { handler, runs, retrying } = createRecorder()
   const world = await openVerified({ shop: { handlers: [handler('index'), handler('charge')] } })
   await world.deliver({ key: '1', group: 'g' })

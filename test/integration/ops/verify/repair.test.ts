@@ -12,13 +12,14 @@ import { ANN, createRecorder, HOUR, LATER, openVerified } from '../../../support
 const lost = (id: string, ...handlers: string[]) => ({ id, consumer: 'shop', handlers })
 const ALL = { select: { all: true }, by: 'ann' } as const
 
-it('the replay that restores a group counts each event only for the handler of its type', async () => {
+it('a replay for several handlers counts each event only for the handler that subscribes to its type', async () => {
   const { handler } = createRecorder()
   const world = await openVerified({ shop: { handlers: [handler('lend', 'lent'), handler('take-back', 'returned')] } })
   for (const type of ['lent', 'returned']) await world.deliver({ type, group: 'g' })
   const sent: string[] = []
   const selection = { source: 'shop', group: 'g', handlers: ['shop/lend', 'shop/take-back'], ...ANN }
-  // With a clock that skips each wait, the time limit of a send would end at once.
+  // Use a clock that really waits. The system's default test clock skips sleeps, so each send would time out
+  // immediately.
   const system = { ...world.system, clock: world.clock }
   await replay(system, { ...selection, onSent: ({ handler, state }) => void sent.push(`${handler} ${state}`) })
   expect(sent).toEqual(['shop/lend handled', 'shop/take-back handled'])
@@ -27,19 +28,25 @@ it('the replay that restores a group counts each event only for the handler of i
 it.each([
   ['the type is selected', {}, { type: 'lent' }],
   ['the consumer may decode it as any type', { decodeFirst: true, decode: () => undefined }, {}],
-])('a replay counts an event for a handler of another type if %s', async (_, reading, selected) => {
-  const { handler } = createRecorder()
-  const handlers = [handler('lend', 'lent'), handler('take-back', 'returned')]
-  const world = await openVerified({ shop: { handlers, ...reading } })
-  await world.deliver({ type: 'lent', group: 'g' })
-  const sent: string[] = []
-  const selection = { source: 'shop', group: 'g', handlers: ['shop/take-back'], dryRun: true, ...selected, ...ANN }
-  await replay({ ...world.system, clock: world.clock }, { ...selection, onSent: (one) => void sent.push(one.handler) })
-  expect(sent).toEqual(['shop/take-back'])
-})
+])(
+  'a replay counts an event even for a handler that does not subscribe to its type if %s',
+  async (_, reading, selected) => {
+    const { handler } = createRecorder()
+    const handlers = [handler('lend', 'lent'), handler('take-back', 'returned')]
+    const world = await openVerified({ shop: { handlers, ...reading } })
+    await world.deliver({ type: 'lent', group: 'g' })
+    const sent: string[] = []
+    const selection = { source: 'shop', group: 'g', handlers: ['shop/take-back'], dryRun: true, ...selected, ...ANN }
+    await replay(
+      { ...world.system, clock: world.clock },
+      { ...selection, onSent: (one) => void sent.push(one.handler) },
+    )
+    expect(sent).toEqual(['shop/take-back'])
+  },
+)
 
 describe('repair', () => {
-  it('names a group whose later event was taken by the handler of another type, and none of another consumer', async () => {
+  it('reports a group as out of order if another handler of the same consumer has handled a later event', async () => {
     const { handler } = createRecorder()
     const world = await openVerified({
       shop: { handlers: [handler('lend', 'lent'), handler('take-back', 'returned')] },
@@ -62,7 +69,7 @@ describe('repair', () => {
     expect((await world.check()).overtaken).toMatchObject(overtaken)
   })
 
-  it('names a handler that shares another type with the owing one, and none that has seen the lost event', async () => {
+  it('lists a handler as affected by reordering if it handled a later event, but not if it also handled the lost event', async () => {
     const { handler, refusing } = createRecorder()
     const lend = [handler('lend', 'lent'), handler('lend', 'renewed')]
     const takeBack = [handler('take-back', 'returned'), handler('take-back', 'renewed')]
@@ -79,7 +86,7 @@ describe('repair', () => {
     ])
   })
 
-  it('after a rename, runs only the lost events, in order, and names the groups that have moved on', async () => {
+  it('resends only the lost events to a renamed handler, in order, and lists groups whose later events were already handled', async () => {
     const { handler, runs } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay')] } })
     await world.deliver({ key: 'old' })
@@ -98,13 +105,14 @@ describe('repair', () => {
     await world.run(MINUTE)
     expect(runs.filter((run) => run !== 'charge h2')).toEqual(['charge 1', 'charge 2'])
     expect(runs).toHaveLength(3)
-    // The version that took them is on their rows, so a later handler does not owe them.
+    // The ledger rows record which consumer version handled the repaired events, so `verify` does not expect a handler
+    // that is added later to run them.
     world.release({ handlers: [handler('charge'), handler('index')] })
     await world.deliver({})
     expect(await world.check()).toMatchObject({ ok: true })
   })
 
-  it('sends an event only to the handlers that owe it, and again after a second purge', async () => {
+  it('resends an event only to its unfinished handlers, and can resend it again after a second purge', async () => {
     const { handler, runs, retrying } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay'), handler('mail')] } })
     retrying.add('mail 1')
@@ -120,7 +128,7 @@ describe('repair', () => {
     expect(runs).toEqual(['pay 1', 'mail 1'])
   })
 
-  it('reaches a consumer that never ran, under any name in the system', async () => {
+  it('resends to a consumer that has never run, even if its configured name differs from its name in code', async () => {
     const { handler, runs } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay')] } })
     await world.lose({ key: '1' })
@@ -148,7 +156,7 @@ describe('repair', () => {
     expect(world.queue.depth().visible).toBe(0)
   })
 
-  it('does not send an event that was forgotten after the scan', async () => {
+  it('does not resend an event that was erased with forget after the table scan', async () => {
     const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
     await world.deliver({})
     await world.lose({ key: '1' })
@@ -168,23 +176,26 @@ describe('repair', () => {
   it.for([
     ['InvalidMessageContents', true],
     ['InternalError', false],
-  ] as const)('sends no later event of a group after %s', async ([Code, SenderFault]) => {
-    const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
-    for (const key of ['1', '2']) await world.lose({ key, group: 'g' })
-    world.skip(LATER)
-    let requests = 0
-    const send = async (command: { readonly input: { readonly Entries: { readonly Id: string }[] } }) =>
-      ++requests === 1
-        ? { Failed: command.input.Entries.map(({ Id }) => ({ Id, Code, SenderFault })) }
-        : world.system.sqs.send(command as never)
-    const repairing = world.check({ repair: ANN }, { ...world.system, sqs: { send } as unknown as SQSClient })
-    if (SenderFault) expect(await repairing).toMatchObject({ repaired: 0, unrepaired: { refused: 2 } })
-    else await expect(repairing).rejects.toThrow(/did not accept an event.*Run the repair again/)
-    expect(world.queue.depth().visible).toBe(0)
-  })
+  ] as const)(
+    "does not send a group's later events after SQS rejects the first with %s",
+    async ([Code, SenderFault]) => {
+      const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
+      for (const key of ['1', '2']) await world.lose({ key, group: 'g' })
+      world.skip(LATER)
+      let requests = 0
+      const send = async (command: { readonly input: { readonly Entries: { readonly Id: string }[] } }) =>
+        ++requests === 1
+          ? { Failed: command.input.Entries.map(({ Id }) => ({ Id, Code, SenderFault })) }
+          : world.system.sqs.send(command as never)
+      const repairing = world.check({ repair: ANN }, { ...world.system, sqs: { send } as unknown as SQSClient })
+      if (SenderFault) expect(await repairing).toMatchObject({ repaired: 0, unrepaired: { refused: 2 } })
+      else await expect(repairing).rejects.toThrow(/did not accept an event.*Run the repair again/)
+      expect(world.queue.depth().visible).toBe(0)
+    },
+  )
 })
 
-describe.for(['is kept', 'has expired'])('a letter whose outbox row %s', (row) => {
+describe.for(['is kept', 'has expired'])('a dead or parked event whose outbox row %s', (row) => {
   async function openHeld(onDeadLetter: 'hold' | 'continue') {
     const recorder = createRecorder()
     const handlers = ['pay', 'mail'].map((name) => recorder.handler(name, undefined, { onDeadLetter }))
@@ -200,7 +211,7 @@ describe.for(['is kept', 'has expired'])('a letter whose outbox row %s', (row) =
     return { ...world, ...recorder, ids, paid }
   }
 
-  it('is named once if its redrive was purged, and repaired', async () => {
+  it('is reported as lost once and repaired if its redrive message was purged', async () => {
     const world = await openHeld('continue')
     expect(await world.check()).toMatchObject({ ok: true })
     await redrive(world.system, ALL)
@@ -222,7 +233,7 @@ describe.for(['is kept', 'has expired'])('a letter whose outbox row %s', (row) =
     expect((await listDeadLetters(world.system)).items).toEqual([])
   })
 
-  it('is accepted only until its next redrive, and waits during a pause', async () => {
+  it('is reported again if a redrive is lost after an accepted loss, but counts as waiting when resent during a pause', async () => {
     const world = await openHeld('hold')
     for (const round of [1, 2]) {
       await redrive(world.system, { ...ALL, select: { ids: world.ids.slice(0, 1) } })
@@ -238,7 +249,7 @@ describe.for(['is kept', 'has expired'])('a letter whose outbox row %s', (row) =
     expect(await world.check()).toMatchObject({ ok: true })
   })
 
-  it('is named if it is the parked head of a hold that was not woken, and its repair runs the hold', async () => {
+  it('is reported as lost if the message that should resume its blocked group is purged, and repair resumes the group', async () => {
     const world = await openHeld('hold')
     if (row === 'has expired') await world.expire(world.ids[1] ?? '')
     expect(await world.check()).toMatchObject({ ok: true })
@@ -253,7 +264,7 @@ describe.for(['is kept', 'has expired'])('a letter whose outbox row %s', (row) =
     expect(await world.check()).toMatchObject({ ok: true })
   })
 
-  it('is named if its redrive has failed once, and the retry was purged', async () => {
+  it('is reported as lost if it fails once after a redrive and the retry is purged', async () => {
     const world = await openHeld('continue')
     world.retrying.add('pay 1')
     await redrive(world.system, ALL)
@@ -267,7 +278,7 @@ describe.for(['is kept', 'has expired'])('a letter whose outbox row %s', (row) =
   })
 })
 
-it('a repaired retry that is parked behind a later dead letter is accounted for', async () => {
+it('does not report a repaired event as lost when it ends up parked behind a later dead letter', async () => {
   const { handler, retrying, refusing } = createRecorder()
   const world = await openVerified({ shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } })
   retrying.add('pay 1')
@@ -281,7 +292,7 @@ it('a repaired retry that is parked behind a later dead letter is accounted for'
   expect(await world.check()).toMatchObject({ ok: true, waiting: 0 })
 })
 
-it('repairs the purged redrive of a dead letter that an older version has not stored', async () => {
+it("repairs a purged redrive even if an older release did not store the dead letter's message in the ledger", async () => {
   const { handler, runs, refusing } = createRecorder()
   const world = await openVerified({ shop: { handlers: [handler('pay')], withoutLetters: true } })
   refusing.add('pay 1')
@@ -295,7 +306,7 @@ it('repairs the purged redrive of a dead letter that an older version has not st
   expect(runs).toEqual(['pay 1'])
 })
 
-it('a pass that is stored as JSON after each step, also within a waiting group, finds the same as one call', async () => {
+it('a verify run resumes correctly from a JSON checkpoint, even in the middle of a waiting group', async () => {
   const world = await openVerified({
     shop: { handlers: [createRecorder().handler('pay'), createRecorder().handler('x', 'other')] },
   })

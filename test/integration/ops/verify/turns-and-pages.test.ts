@@ -4,7 +4,10 @@ import { on } from '../../../../src/consumer/index.ts'
 import { DAY, MINUTE } from '../../../support/on-call.ts'
 import { ANN, createRecorder, HOUR, LATER, openVerified, openWatched } from '../../../support/verified.ts'
 
-/** One event has run. Each of the others gets its turn 25.2 hours after the one before it. */
+/**
+ * Sets up a handler that is limited to one run per day and has just run. The rate limiter schedules the given events
+ * 25.2 hours apart.
+ */
 async function openLimited(...events: { readonly key: string; readonly group?: string }[]) {
   const { handler, runs } = createRecorder()
   const rateLimit = { runs: 1, perSeconds: 86_400 }
@@ -15,7 +18,7 @@ async function openLimited(...events: { readonly key: string; readonly group?: s
   return { ...world, ids, runs }
 }
 
-it('an event is no loss while it waits for its turn, until two days before its row expires', async () => {
+it('does not report a rate-limited event as lost until two days before its outbox row expires', async () => {
   const world = await openLimited(
     ...[1, 2, 3, 4, 5].map((n) => ({ key: `${n}` })),
     { key: '6', group: 'g' },
@@ -31,7 +34,7 @@ it('an event is no loss while it waits for its turn, until two days before its r
   expect(await reported()).toEqual(expect.arrayContaining(world.ids))
 })
 
-it('a purged event is found once its turn is overdue, and a repair sends it before that', async () => {
+it('reports a purged rate-limited event once its scheduled time is overdue, and repair also resends events not yet due', async () => {
   const world = await openLimited({ key: '1' }, { key: '2' })
   world.queue.purge()
   world.skip(25.2 * HOUR)
@@ -41,7 +44,7 @@ it('a purged event is found once its turn is overdue, and a repair sends it befo
 })
 
 it.for(['is kept', 'has expired'])(
-  'a suspect waits for its turn beyond its lease, and its outbox row %s',
+  'does not report a crashed event as lost while it waits for the rate limit after its lease expires (outbox row %s)',
   async (row) => {
     const world = await openLimited({ key: '1', group: 'g' }, { key: '2', group: 'g' })
     const [id = ''] = world.ids
@@ -60,13 +63,13 @@ it.for(['is kept', 'has expired'])(
   },
 )
 
-it('the backlog of a group is no loss while the group moves on', async () => {
+it("does not report a group's queued events as lost while the group is making progress", async () => {
   const world = await openWatched()
   await world.write({ key: '1', group: 'g' })
   await world.relayPending()
   const id = await world.write({ key: '2', group: 'g' })
   await world.relayPending()
-  // The second message is not received, as if thousands stood before it.
+  // Remove the second message so that it is never received, as if it were behind a long backlog.
   const [first, second] = world.queue.receive(2)
   world.queue.delete(second?.handle ?? '')
   world.queue.changeVisibility(first?.handle ?? '', 0)
@@ -77,14 +80,15 @@ it('the backlog of a group is no loss while the group moves on', async () => {
   expect(await world.check()).toMatchObject({ events: [{ id }] })
 })
 
-it('an event between two pages is no loss until the next one is overdue, and its repair goes on from there', async () => {
+it('reports a paginated job as lost only once its next page is overdue, and repair resumes it from its cursor', async () => {
   const pages: number[] = []
   const fanOut = on('order.placed', 'fan-out', async (_, ctx) => {
     const page = ctx.cursor ?? 1
     await ctx.commit([], { next: page < 3 && page + 1 })
     pages.push(page)
     if (page !== 1) return
-    // The time of the invocation is over, and its message is gone before the next one.
+    // After page 1, use up the invocation's time and purge the queue, so that the message is never redelivered for page
+    // 2.
     world.skip(590_000)
     world.queue.purge()
   })

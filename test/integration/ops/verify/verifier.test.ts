@@ -22,7 +22,7 @@ async function loseSome(world: World, amount: number): Promise<string[]> {
   return ids.sort()
 }
 
-/** Each page of the outbox table has two rows, and takes a minute. */
+/** Returns a DynamoDB client whose Scan calls return two rows each and advance the clock by a minute. */
 function slow(world: World, before: (request: Request) => void = () => {}) {
   const dynamo = through(world.system.dynamo, (request, send) => {
     before(request)
@@ -45,8 +45,8 @@ async function expectLost(world: World, ids: readonly string[]): Promise<void> {
   expect(verified?.events.map(({ id }) => id).sort()).toEqual(ids)
 }
 
-describe('a pass', () => {
-  it('goes on over several invocations, and the next one begins a day after it', async () => {
+describe('a run of the scheduled verifier', () => {
+  it('can span several Lambda invocations, and is repeated after a day', async () => {
     const world = await openWatched()
     const ids = await loseSome(world, 7)
     const reports = [await world.invoke(slow(world), MINUTE)]
@@ -66,7 +66,7 @@ describe('a pass', () => {
     await expectLost(world, ids)
   })
 
-  it('counts each row once if ever later requests lose their answer, also if the process dies then', async () => {
+  it('counts each row once when resumed after lost responses or crashes at successive requests', async () => {
     const world = await openWatched()
     const ids = await loseSome(world, 4)
     for (const isFatal of [false, true]) {
@@ -87,7 +87,7 @@ describe('a pass', () => {
     }
   })
 
-  it('stores how far it came before it fails', async () => {
+  it('saves a checkpoint before it rethrows an error', async () => {
     const world = await openWatched()
     await loseSome(world, 5)
     let pages = 0
@@ -106,7 +106,7 @@ describe('a pass', () => {
     await expectLost(world, ids)
   })
 
-  it('that an operator has overtaken does not bring back what she has accepted', async () => {
+  it('does not restore losses that an operator accepts while it is running', async () => {
     const world = await openWatched()
     await loseSome(world, 2)
     await world.invoke()
@@ -123,7 +123,7 @@ describe('a pass', () => {
     expect((await world.status()).concerns).toEqual([])
   })
 
-  it('is late after two days, and `status` then does not say that all is well', async () => {
+  it('is flagged as late, also in `status`, if no run has finished for two days', async () => {
     const world = await openWatched()
     expect(await world.invoke({}, 0)).toMatchObject({ isLate: false, seen: 0 })
     world.skip(2 * DAY)
@@ -135,7 +135,7 @@ describe('a pass', () => {
     expect(await world.invoke({}, 0)).toMatchObject({ isLate: true })
   })
 
-  it('reports a ledger that it may not read, and begins again as soon as it may', async () => {
+  it('reports denied access to a ledger, and restarts as soon as access is granted', async () => {
     const world = await openWatched()
     const denied = denying(world, world.ledger.tableName)
     expect((await world.invoke(denied)).unchecked).toEqual([expect.stringContaining('the events of shop')])
@@ -147,7 +147,7 @@ describe('a pass', () => {
     expect((await runVerifier({ ...world.system, ...denied }, behindBus)).unchecked).toEqual([])
   })
 
-  it('does not overwrite the result of a newer version', async () => {
+  it('does not overwrite a result that is stored in a newer format version', async () => {
     const world = await openWatched()
     await world.invoke()
     const { dynamo, outboxTable: TableName } = world.system
@@ -159,15 +159,15 @@ describe('a pass', () => {
   })
 })
 
-describe('a stored loss', () => {
-  it('is not created by `verify`, even with `accept`', async () => {
+describe("the verifier's record of a lost event", () => {
+  it('is not created by a manual `verify`, even with `accept`', async () => {
     const world = await openWatched()
     await loseSome(world, 1)
     await world.check({ accept: ANN })
     expect(await world.status()).not.toHaveProperty('verified')
   })
 
-  it('stays after its row has expired, until it is accepted', async () => {
+  it('is kept after the outbox row expires, until an operator accepts the loss', async () => {
     const world = await openWatched()
     const sentAt = world.clock.now()
     const [id = ''] = await loseSome(world, 1)
@@ -203,7 +203,7 @@ describe('a stored loss', () => {
     expect(await world.invoke()).toMatchObject({ unaccounted: 0 })
   })
 
-  it('of an older version gets its type and time while its row is kept', async () => {
+  it('is backfilled with the event type and send time from the outbox row if an older release wrote it', async () => {
     const world = await openWatched()
     const [id = ''] = await loseSome(world, 1)
     await world.invoke()
@@ -220,7 +220,7 @@ describe('a stored loss', () => {
     expect(await showEvent({ ...world.system, dynamo }, { id })).toBeUndefined()
   })
 
-  it('has no key, group or data', async () => {
+  it("does not contain the event's key, group or payload", async () => {
     const world = await openWatched()
     await world.lose({ key: 'ann@example.com', group: 'ann@example.com', data: 'ann@example.com' })
     await world.deliver({ group: 'ann@example.com' })
@@ -234,7 +234,7 @@ describe('a stored loss', () => {
   it.for([
     ['a pause has just ended', {}],
     ['it is younger than `afterSeconds`', { afterSeconds: 86_400 }],
-  ] as const)('is sent by a repair, also if %s', async ([, options]) => {
+  ] as const)('makes repair resend the event even if %s', async ([, options]) => {
     const world = await openWatched()
     await loseSome(world, 1)
     await world.invoke()
@@ -251,7 +251,7 @@ describe('a stored loss', () => {
     expect(world.runs).toEqual(['pay first', 'pay lost-0'])
   })
 
-  it('has a reason if a repair can no longer follow it', async () => {
+  it('is counted as unrepaired with the reason "unknown" if repair can no longer trace the event', async () => {
     const world = await openWatched()
     await loseSome(world, 1)
     await world.invoke()
@@ -264,7 +264,7 @@ describe('a stored loss', () => {
     })
   })
 
-  it('ends with the next invocation after its repair was handled, and not while it only waits', async () => {
+  it('is cleared only after the resent event is handled, not while it is paused or queued', async () => {
     const world = await openWatched()
     await loseSome(world, 1)
     await world.invoke()
@@ -278,7 +278,7 @@ describe('a stored loss', () => {
     expect(await world.invoke()).toMatchObject({ unaccounted: 0 })
   })
 
-  it('is left alone by a call without its consumer, unless that was removed', async () => {
+  it('is not cleared by an `accept` that omits its consumer, unless that consumer was removed', async () => {
     const world = await openWatched()
     await loseSome(world, 1)
     await world.invoke()
@@ -293,8 +293,8 @@ describe('a stored loss', () => {
   })
 })
 
-describe('losses beyond the first 1,000', () => {
-  /** Copies a lost row, which is quicker than writing and relaying so many events. */
+describe("lost events beyond the 1,000 that the verifier's result item lists", () => {
+  /** Simulates 1,002 lost events by copying one outbox row, which is faster than writing and relaying them. */
   async function loseMany(world: World) {
     const { dynamo, outboxTable } = world.system
     const id = await world.lose({ key: 'lost' })
@@ -302,7 +302,8 @@ describe('losses beyond the first 1,000', () => {
     const ids = Array.from({ length: 1002 }, () => world.clock.id())
     const copyOf = (own: string) => JSON.parse(JSON.stringify(row).replaceAll(id, own).replaceAll('lost', own))
     const table = { copies: ids.map(copyOf), resolved: new Set<string>() }
-    // The ledger has nothing of these events, unless they are resolved.
+    // Fake the tables for the copied events. The ledger returns no rows for an event, or an accepted-loss record once
+    // its id is in `resolved`.
     const client = through(dynamo, async ({ name, input }, send) => {
       if (name === 'Scan') return { Items: table.copies.filter((copy) => !table.resolved.has(copy.id.S)) }
       const pk = Object(input['ExpressionAttributeValues'])[':pk']?.S ?? Object(input['Key']).pk?.S
@@ -320,14 +321,17 @@ describe('losses beyond the first 1,000', () => {
   const pagesIn = async (world: World) =>
     (await world.scan(world.system.outboxTable)).filter(({ losses }) => losses !== undefined)
 
-  /** Without their page, the losses are only counted, as an older verifier has stored them. */
+  /**
+   * Deletes the overflow items that list the ids of losses beyond the first 1,000. Only their count remains, as in
+   * older releases.
+   */
   async function deletePages(world: World): Promise<void> {
     const { dynamo, outboxTable: TableName } = world.system
     for (const { pk, sk } of await pagesIn(world))
       await dynamo.send(new DeleteItemCommand({ TableName, Key: { pk, sk } as never }))
   }
 
-  it('end or are named one by one, also after their rows have expired', async () => {
+  it('are tracked and cleared individually, even after their outbox rows have expired', async () => {
     const world = await openWatched()
     const { ids, table, system } = await loseMany(world)
     table.copies = []
@@ -344,7 +348,7 @@ describe('losses beyond the first 1,000', () => {
     expect(expiries).toEqual([expect.closeTo(world.clock.now() + 60 * MINUTE, -5)])
   })
 
-  it('without ids, stay as a count after their rows have expired, until they are accepted', async () => {
+  it('stay counted until accepted if their ids were not stored and their outbox rows have expired', async () => {
     const world = await openWatched()
     const { table, system } = await loseMany(world)
     await deletePages(world)
@@ -361,7 +365,7 @@ describe('losses beyond the first 1,000', () => {
     expect((await world.status()).concerns).toEqual([])
   })
 
-  it('without ids, stay if the pass loses its access before it comes to them', async () => {
+  it('stay counted if their ids were not stored and ledger access is denied during the run', async () => {
     const world = await openWatched()
     const { ids, system } = await loseMany(world)
     await deletePages(world)
@@ -374,7 +378,7 @@ describe('losses beyond the first 1,000', () => {
     expect(await world.invoke({ dynamo })).toMatchObject({ unaccounted: 1002, unchecked: [expect.any(String)] })
   })
 
-  it('without ids, end on the same day if they are resolved', async () => {
+  it('are cleared on the day they are resolved, even if their ids were not stored', async () => {
     const world = await openWatched()
     const { ids, table, system } = await loseMany(world)
     await deletePages(world)

@@ -7,8 +7,8 @@ import { ANN, createRecorder, HOUR, LATER, openVerified } from '../../../support
 const CLEAN = { ok: true, unaccounted: 0, events: [], waiting: 0, unknown: 0, skipped: {} }
 const lost = (id: string, ...handlers: string[]) => ({ id, consumer: 'shop', handlers })
 
-describe('what is owed', () => {
-  it('names the events of a purged queue with their handlers, once they are no longer young', async () => {
+describe('detecting lost events', () => {
+  it('reports the events of a purged queue with their unfinished handlers once the grace period has passed', async () => {
     const { handler } = createRecorder()
     const world = await openVerified({
       shop: { handlers: [handler('pay'), handler('mail'), handler('track', 'parcel.lost')] },
@@ -27,7 +27,7 @@ describe('what is owed', () => {
     expect(await world.check()).toMatchObject({ events })
   })
 
-  it('one old message in the queue hides no loss', async () => {
+  it('reports lost events even while another old message is still retrying in the queue', async () => {
     const { handler, retrying } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay')] } })
     for (let n = 0; n < 10; n++) await world.lose({ key: `${n}` })
@@ -37,7 +37,7 @@ describe('what is owed', () => {
     expect(await world.check()).toMatchObject({ checked: 11, unaccounted: 10, waiting: 1 })
   })
 
-  it('a canary, a rename and a backfill are no loss', async () => {
+  it('reports no loss after a canary deployment, a handler rename or a backfill', async () => {
     const { handler } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay')] } })
     await world.deliver({ key: '1' })
@@ -61,7 +61,7 @@ describe('what is owed', () => {
     expect(await world.check()).toEqual({ ...CLEAN, checked: 4, skipped: { 'shop/charge': 1 } })
   })
 
-  it('a wider route raises no alarm, and a narrower one hides no loss', async () => {
+  it('reports no false loss after a type is added to a route, and still reports a real loss after it is removed', async () => {
     const { handler } = createRecorder()
     const wide = { handlers: [handler('pay'), handler('track', 'parcel.lost')] }
     const narrow = { handlers: [handler('pay')] }
@@ -86,7 +86,7 @@ describe('what is owed', () => {
     expect(await world.check()).toMatchObject({ checked: 2, events: [lost(id, 'shop/mail')] })
   })
 
-  it('a consumer that never ran does not pass', async () => {
+  it('reports a lost event even if its consumer has never run', async () => {
     const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
     const id = await world.lose({})
     world.skip(LATER)
@@ -94,7 +94,7 @@ describe('what is owed', () => {
     expect(await world.check()).toMatchObject({ ok: false, events: [lost(id)], unchecked })
   })
 
-  it('says so if the manifest of a version is missing', async () => {
+  it('reports the check as incomplete if the stored handler list of a consumer version is missing', async () => {
     const { handler } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay')] } })
     await world.deliver({})
@@ -114,7 +114,7 @@ describe('what is owed', () => {
     expect(await world.check()).toMatchObject({ ok: false, unaccounted: 0, unchecked })
   })
 
-  it('an ignored type is finished, and unknown if another version handles it', async () => {
+  it('treats an event of an ignored type as finished, or as unknown if another consumer version handles that type', async () => {
     const { handler } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay'), handler('track', 'parcel.lost')] } })
     world.deploy({ handlers: [handler('pay')], ignore: ['parcel.lost'] })
@@ -129,7 +129,7 @@ describe('what is owed', () => {
     expect(await world.check()).toMatchObject({ checked: 3, events, unknownBecause: { ignored: 1 } })
   })
 
-  it('a dead letter without a handler stands for all handlers', async () => {
+  it('does not report an event as lost if it became a dead letter because its handler was removed', async () => {
     const { handler, retrying } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay'), handler('track', 'parcel.lost')] } })
     retrying.add('track 1')
@@ -140,25 +140,28 @@ describe('what is owed', () => {
   })
 })
 
-describe('what waits', () => {
+describe('distinguishing waiting events from lost events', () => {
   it.for([
     [true, 0],
     [false, 1],
-  ] as const)('behind a retry of its group, if FIFO is %s', async ([fifo, unaccounted]) => {
-    const { handler, retrying } = createRecorder()
-    const world = await openVerified({ shop: { handlers: [handler('pay')] } }, { fifo })
-    retrying.add('pay 1')
-    await world.deliver({ key: '1', group: 'g' })
-    await world.write({ key: '2', group: 'g' })
-    await world.relayPending()
-    world.skip(LATER)
-    expect(await world.check()).toMatchObject({ unaccounted, waiting: 2 - unaccounted })
-    // The retry is overdue.
-    world.skip(4 * HOUR)
-    expect(await world.check()).toMatchObject({ unaccounted: 2, waiting: 0 })
-  })
+  ] as const)(
+    'counts an event behind a retry in its group as waiting only on a FIFO queue (FIFO: %s)',
+    async ([fifo, unaccounted]) => {
+      const { handler, retrying } = createRecorder()
+      const world = await openVerified({ shop: { handlers: [handler('pay')] } }, { fifo })
+      retrying.add('pay 1')
+      await world.deliver({ key: '1', group: 'g' })
+      await world.write({ key: '2', group: 'g' })
+      await world.relayPending()
+      world.skip(LATER)
+      expect(await world.check()).toMatchObject({ unaccounted, waiting: 2 - unaccounted })
+      // The retry is overdue.
+      world.skip(4 * HOUR)
+      expect(await world.check()).toMatchObject({ unaccounted: 2, waiting: 0 })
+    },
+  )
 
-  it('behind a retry whose outbox row has expired, but not before a retry', async () => {
+  it("counts events behind a retry as waiting even if the retry's outbox row has expired, but reports earlier events as lost", async () => {
     const { handler, retrying } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay')] } })
     const id = await world.lose({ key: '1', group: 'g' })
@@ -170,7 +173,7 @@ describe('what waits', () => {
     expect(await world.check()).toMatchObject({ events: [lost(id, 'shop/pay')], waiting: 1 })
   })
 
-  it('during a pause and for a while after it, also behind the paused event', async () => {
+  it('counts paused events and the events behind them as waiting until the grace period after the pause ends', async () => {
     const { handler } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay'), handler('track', 'parcel.lost')] } })
     await world.deliver({})
@@ -186,7 +189,7 @@ describe('what waits', () => {
     expect(await world.check()).toMatchObject({ waiting: 0, unaccounted: 3 })
   })
 
-  it('not for the pause of a handler that no longer runs', async () => {
+  it('reports an event as lost if its paused handler is no longer deployed', async () => {
     const { handler } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay'), handler('mail')] } })
     await pause(world.system, { name: 'shop/mail', ...ANN })
@@ -196,7 +199,7 @@ describe('what waits', () => {
     expect(await world.check()).toMatchObject({ waiting: 0, events: [lost(id, 'shop/mail')] })
   })
 
-  it('until two days before its row expires, and it still runs after it was accepted', async () => {
+  it('reports a paused event two days before its outbox row expires, and accepting the loss does not stop it from running', async () => {
     const { handler, runs } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay')] } })
     await pause(world.system, { name: 'shop', ...ANN })
@@ -217,8 +220,8 @@ describe('what waits', () => {
   })
 })
 
-describe('what cannot be followed', () => {
-  it('other queues, excepted consumers and rows without a record are unknown', async () => {
+describe('events that verify cannot trace', () => {
+  it('counts deliveries as unknown for unrecognized queues, excluded consumers and rows without a `sent` attribute', async () => {
     const { handler } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay')] }, stats: { handlers: [handler('count')] } })
     await world.lose({ key: '1' })
@@ -244,7 +247,7 @@ describe('what cannot be followed', () => {
     })
   })
 
-  it('an event that the ledger may have forgotten is unknown, also if its row was marked later', async () => {
+  it('counts an event as unknown if its ledger rows may have expired, even if it was only recently marked as relayed', async () => {
     const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
     await world.deliver({})
     await world.write({ key: 'late' })
@@ -259,7 +262,7 @@ describe('what cannot be followed', () => {
     expect(await world.check()).toMatchObject({ ok: true, checked: 2, unknownBecause: { 'too-old': 2 } })
   })
 
-  it('the events of a consumer with decodeFirst are unknown', async () => {
+  it('counts the events of a consumer that uses decodeFirst as unknown', async () => {
     const decoding = { decodeFirst: true, decode: () => undefined }
     const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')], ...decoding } })
     await world.deliver({})
@@ -268,7 +271,7 @@ describe('what cannot be followed', () => {
     expect(await world.check()).toMatchObject({ ok: true, checked: 2, unknownBecause: { decoded: 2 } })
   })
 
-  it('a forgotten event is left out', async () => {
+  it('skips an event that was erased with forget', async () => {
     const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
     await world.lose({ key: '1' })
     await forget(world.system, { source: 'shop', key: '1' }, { undelivered: true, by: 'ann' })
@@ -276,7 +279,7 @@ describe('what cannot be followed', () => {
     expect(await world.check()).toEqual({ ...CLEAN, checked: 0 })
   })
 
-  it('a queue that a deployment has replaced stays that of its consumer', async () => {
+  it("still reports a lost event after a deployment has replaced its consumer's queue", async () => {
     const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
     await world.deliver({})
     const id = await world.lose({})
@@ -298,7 +301,7 @@ describe('what cannot be followed', () => {
       },
     ],
     ['BatchGetItem', { unaccounted: 1, unknown: 0, checked: 2 }],
-  ] as const)('a role without %s is never told that all is well', async ([action, expected]) => {
+  ] as const)('does not report success for a lost event when %s is denied', async ([action, expected]) => {
     const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
     await world.deliver({})
     await world.lose({})
@@ -309,7 +312,7 @@ describe('what cannot be followed', () => {
     expect(await world.check({}, { ...world.system, dynamo })).toMatchObject(expected)
   })
 
-  it('is not ok if it was stopped, may not scan, or has no outbox table', async () => {
+  it('returns ok: false if the run is aborted, the scan is declined, or no outbox table is configured', async () => {
     const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
     await world.deliver({})
     const { outboxTable: _, ...without } = world.system
@@ -333,7 +336,7 @@ it.for([
   [{ accept: { by: 'ann' } }, /accept.reason must be set/],
   [{ repair: ANN, accept: ANN }, /cannot be combined/],
   [{ after: 1 }, /"after" is not an option/],
-] as const)('refuses %j', async ([options, message]) => {
+] as const)('rejects the invalid options %j', async ([options, message]) => {
   const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
   await expect(verify(world.system, options as never)).rejects.toThrow(message)
 })

@@ -15,7 +15,7 @@ import { ANN, createRecorder, HOUR, LATER, openVerified, openWatched } from '../
 const lost = (id: string, ...handlers: string[]) => ({ id, consumer: 'shop', handlers })
 const ALL = { select: { all: true }, ...ANN } as const
 
-describe('manifests', () => {
+describe('manifests (the stored handler list of each consumer version)', () => {
   it('an invocation does not return before its manifest is written', async () => {
     const kit = createFailureKit({ handlers: [createRecorder().handler('pay')] })
     const answer = Promise.withResolvers<void>()
@@ -29,7 +29,7 @@ describe('manifests', () => {
     await invoking
   })
 
-  it('the shortest retention counts, also after the same version has got a longer one', async () => {
+  it('verify uses the shortest recorded ledger retention, even after the same version has increased it', async () => {
     const handlers = [createRecorder().handler('pay')]
     const world = await openVerified({ shop: { handlers } })
     const running = { ...describeRunning({ name: 'shop', handlers }), queueUrl: world.queue.url }
@@ -42,7 +42,7 @@ describe('manifests', () => {
     for (const { expires } of stored) expect(Number(expires?.N) * 1000).toBeGreaterThan(world.clock.now() + 365 * DAY)
   })
 
-  it('a row keeps its version when another one retries it', async () => {
+  it('a ledger row keeps its original consumer version when a different version retries the event', async () => {
     const world = await openWatched()
     world.retrying.add('pay 1')
     const id = await world.deliver({ key: '1' })
@@ -54,7 +54,7 @@ describe('manifests', () => {
     expect(await rowOf()).toMatchObject({ status: { S: 'done' }, version: { S: version } })
   })
 
-  it('an event without rows is owed to the declared version, not to a canary that ran later', async () => {
+  it("verify expects the deployed handlers, not a more recent canary's, for an event without ledger rows", async () => {
     const { handler } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay')] } })
     await world.deliver({})
@@ -68,8 +68,8 @@ describe('manifests', () => {
   })
 })
 
-describe('what does not account for an event', () => {
-  it('the row of another consumer in the same ledger, or an acceptance for another queue', async () => {
+describe('verify still reports a lost event', () => {
+  it('if another consumer in the same ledger has handled it, or its loss was accepted for another queue', async () => {
     const world = await openWatched()
     const id = await world.lose({})
     const ledger = createLedger(world.ledger)
@@ -85,7 +85,7 @@ describe('what does not account for an event', () => {
     expect(await world.check()).toMatchObject({ events: [lost(id, 'shop/pay')] })
   })
 
-  it('a dead letter without a handler that has moved on to its handlers', async () => {
+  it('if it was once dead-lettered for lack of a handler and then redriven', async () => {
     const { handler, retrying } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay')] } })
     world.deploy({ handlers: [handler('track', 'parcel.lost')] })
@@ -103,7 +103,7 @@ describe('what does not account for an event', () => {
     expect((await world.check()).events).toEqual([lost(id, 'shop/pay')])
   })
 
-  it('a redrive of an earlier event of its group that has not run yet', async () => {
+  it('if an earlier event of its group was redriven and has not run yet', async () => {
     const world = await openWatched()
     world.refusing.add('pay 1')
     await world.deliver({ key: '1', group: 'g' })
@@ -113,7 +113,7 @@ describe('what does not account for an event', () => {
     expect(await world.check()).toMatchObject({ waiting: 1, events: [lost(id, 'shop/pay')] })
   })
 
-  it('a paused event of another group', async () => {
+  it('if an event of another group is waiting for a paused handler', async () => {
     const { handler } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay'), handler('track', 'parcel.lost')] } })
     await world.deliver({})
@@ -124,7 +124,7 @@ describe('what does not account for an event', () => {
     expect(await world.check()).toMatchObject({ unaccounted: 2, waiting: 2 })
   })
 
-  it('an acceptance from before its turn in a hold', async () => {
+  it('if an earlier loss of it was accepted before it was parked and resent', async () => {
     const { handler, refusing } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } })
     refusing.add('pay 1')
@@ -141,8 +141,8 @@ describe('what does not account for an event', () => {
   })
 })
 
-describe('what is no loss', () => {
-  it('a paused letter whose outbox row is about to expire', async () => {
+describe('verify does not report as lost', () => {
+  it('a redriven dead letter whose consumer is paused, even if its outbox row is about to expire', async () => {
     const world = await openWatched()
     world.refusing.add('pay 1')
     await world.deliver({ key: '1' })
@@ -154,7 +154,7 @@ describe('what is no loss', () => {
     expect(await world.check()).toMatchObject({ ok: true, waiting: 1 })
   })
 
-  it('a redrive without an outbox row that queues behind a retry of its group', async () => {
+  it('a redriven event whose outbox row has expired and that is queued behind a retry in its group', async () => {
     const world = await openWatched()
     world.retrying.add('pay 1')
     await world.deliver({ key: '1', group: 'g' })
@@ -167,7 +167,7 @@ describe('what is no loss', () => {
     expect(await world.check()).toMatchObject({ ok: true })
   })
 
-  it('an event behind one that a paused handler keeps in the queue, although it does not owe it', async () => {
+  it('an event queued behind a message that is waiting for a newly added, paused handler', async () => {
     const { handler, retrying } = createRecorder()
     const [pay, track] = [handler('pay'), handler('track', 'parcel.lost')]
     const world = await openVerified({ shop: { handlers: [pay, track] } })
@@ -181,7 +181,7 @@ describe('what is no loss', () => {
     expect(await world.check()).toMatchObject({ ok: true, waiting: 1 })
   })
 
-  it('a stored loss that a version with other handlers has taken since', async () => {
+  it('a previously lost event that was repaired and then handled by a renamed handler', async () => {
     const world = await openWatched()
     await world.lose({})
     world.skip(LATER)
@@ -193,8 +193,8 @@ describe('what is no loss', () => {
   })
 })
 
-describe('what is not hidden', () => {
-  it('that one destination has a row which still waits for another one', async () => {
+describe('incomplete results of verify', () => {
+  it('counts an event as unknown if only some of its destinations have accepted it', async () => {
     const world = await openWatched()
     await world.write({ key: 'half' })
     const { dynamo, outboxTable: TableName } = world.system
@@ -204,27 +204,30 @@ describe('what is not hidden', () => {
     expect(await world.check()).toMatchObject({ unknownBecause: { 'not-recorded': 1 } })
   })
 
-  it.for(['event', 'letter'])('that the access to the ledger was lost before it came to the %s', async (kind) => {
-    const world = await openWatched()
-    world.refusing.add('pay 1')
-    const id = await (kind === 'event' ? world.lose({}) : world.deliver({ key: '1' }))
-    await redrive(world.system, ALL)
-    if (kind === 'letter') await world.expire(id)
-    world.skip(LATER)
-    const failing = (name: string) =>
-      through(world.system.dynamo, (request, send) =>
-        request.name === 'Query' && JSON.stringify(request.input).includes(id)
-          ? Promise.reject(awsError(name))
-          : send(),
-      )
-    expect(await world.check({}, { ...world.system, dynamo: failing('AccessDeniedException') })).toMatchObject({
-      ok: false,
-      unchecked: [expect.stringContaining('the events of shop')],
-    })
-    await expect(world.check({}, { ...world.system, dynamo: failing('TimeoutError') })).rejects.toThrow()
-  })
+  it.for(['event', 'letter'])(
+    'reports the consumer as unchecked if ledger access is denied in the middle of a run (%s)',
+    async (kind) => {
+      const world = await openWatched()
+      world.refusing.add('pay 1')
+      const id = await (kind === 'event' ? world.lose({}) : world.deliver({ key: '1' }))
+      await redrive(world.system, ALL)
+      if (kind === 'letter') await world.expire(id)
+      world.skip(LATER)
+      const failing = (name: string) =>
+        through(world.system.dynamo, (request, send) =>
+          request.name === 'Query' && JSON.stringify(request.input).includes(id)
+            ? Promise.reject(awsError(name))
+            : send(),
+        )
+      expect(await world.check({}, { ...world.system, dynamo: failing('AccessDeniedException') })).toMatchObject({
+        ok: false,
+        unchecked: [expect.stringContaining('the events of shop')],
+      })
+      await expect(world.check({}, { ...world.system, dynamo: failing('TimeoutError') })).rejects.toThrow()
+    },
+  )
 
-  it('that the queue has refused the repair of a letter', async () => {
+  it('counts a redriven dead letter as unrepaired if SQS rejects the resent message', async () => {
     const world = await openWatched()
     world.refusing.add('pay 1')
     await world.deliver({ key: '1' })
@@ -238,7 +241,7 @@ describe('what is not hidden', () => {
     expect(result).toMatchObject({ repaired: 0, unrepaired: { refused: 1 } })
   })
 
-  it('a loss that the verifier stores while an operator accepts others', async () => {
+  it('keeps a new loss that the verifier records while an operator is accepting other losses', async () => {
     const world = await openWatched()
     await world.lose({})
     world.skip(LATER)
@@ -257,7 +260,7 @@ describe('what is not hidden', () => {
   })
 })
 
-it('a repair does not send another event that has taken the key of a lost one', async () => {
+it("repair does not resend a newer event that has reused the lost event's key", async () => {
   const world = await openWatched()
   const id = await world.lose({ key: '1' })
   world.skip(LATER)
@@ -275,7 +278,7 @@ it('a repair does not send another event that has taken the key of a lost one', 
   expect(result).toMatchObject({ repaired: 0, unrepaired: { gone: 1 } })
 })
 
-it('SQS does not take a second repair for a duplicate', async () => {
+it('SQS does not deduplicate the message of a second repair', async () => {
   const world = await openWatched()
   await world.lose({})
   world.skip(LATER)

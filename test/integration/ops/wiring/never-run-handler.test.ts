@@ -12,14 +12,17 @@ const MAIL = { source: 'mail', key: 'a' }
 type Options = {
   readonly declares?: Parameters<typeof declared>[2]
   readonly isScheduled?: boolean
-  /** No sweeper has run since the deployment. */
+  /** If true, the stored routes are outdated, because the sweeper has not run since the deployment. */
   readonly hasOldRoutes?: boolean
   readonly decodeFirst?: boolean
   /** The consumer `shop` takes the mails too. */
   readonly isShared?: boolean
 }
 
-/** After a deployment, `mail/send` takes `mail.due`, but has had no message. Another consumer has written three mails. */
+/**
+ * Deploys the handler `mail/send` for `mail.due` without letting it receive a message. Another consumer then writes
+ * three `mail.due` events.
+ */
 async function openCampaign(
   change: (typeof CHANGES)[number],
   { declares, isScheduled, hasOldRoutes, isShared, decodeFirst = false }: Options = {},
@@ -75,7 +78,7 @@ describe.each(CHANGES)('after the deployment of %s that has not run yet', (chang
     ['scheduled mails', { isScheduled: true }],
     ['scheduled mails before the new routes are stored', { isScheduled: true, hasOldRoutes: true }],
     ['queued mails', {}],
-  ])('discardRelated stops %s, with or without declared types', async (_, options) => {
+  ])("discardRelated stops %s, whether or not the deployment lists each handler's event types", async (_, options) => {
     for (const declares of ['types', 'hash', 'names'] as const) {
       const { system, id, finish } = await openCampaign(change, { ...options, declares })
       const result = await discardRelated(system, { id }, ANN)
@@ -101,7 +104,7 @@ describe.each(CHANGES)('after the deployment of %s that has not run yet', (chang
     },
   )
 
-  it('discardRelated stops only the selected handler, although the types of the writer are not declared', async () => {
+  it('discardRelated stops only the selected handler, even if the deployment lists no event types', async () => {
     const { system, id, finish } = await openCampaign(change, { declares: 'names', isScheduled: true })
     expect(await discardRelated(system, { id }, { ...ANN, handler: 'mail/send' })).toMatchObject({
       stopped: true,
@@ -111,7 +114,7 @@ describe.each(CHANGES)('after the deployment of %s that has not run yet', (chang
   })
 
   it.each([true, false])(
-    'without a declaration, discardRelated counts the mails that it cannot stop (scheduled: %s)',
+    'discardRelated counts the events that it cannot stop if the deployment lists no handlers (scheduled: %s)',
     async (isScheduled) => {
       const { system, id, finish } = await openCampaign(change, { declares: 'nothing', isScheduled })
       const stopped = change !== 'a new consumer'
@@ -120,12 +123,12 @@ describe.each(CHANGES)('after the deployment of %s that has not run yet', (chang
     },
   )
 
-  it('discardRelated does not report a stop if the consumer decodes its messages itself', async () => {
+  it('discardRelated returns stopped: false if the consumer uses decodeFirst', async () => {
     const { system, id } = await openCampaign(change, { decodeFirst: true })
     expect(await discardRelated(system, { id }, ANN)).toMatchObject({ stopped: false, rows: 3 })
   })
 
-  it('show, map, forget and pause know the handler', async () => {
+  it('show, map, forget and pause recognize the newly deployed handler', async () => {
     const { system, id, finish } = await openCampaign(change)
     const { totals } = (await showEvent(system, { id }, { totals: true })) ?? {}
     expect(totals).toMatchObject({ unfinished: 3, handlers: { 'mail/send': { 'not started': 3 } } })

@@ -24,7 +24,7 @@ const ANN = { by: 'ann' }
 const REPLAY = { ...ANN, source: 'shop', handlers: ['shop/pay'], perSecond: 1000, onEstimate: () => true }
 const MISSING = { ...REPLAY, missing: true }
 
-/** `pay` gives up the event `dead`. */
+/** Sets up a consumer whose handler `pay` throws a permanent error for the event with the key `dead`. */
 async function open(more: Partial<Service> = {}, others: Record<string, Service> = {}, { client } = engine) {
   const runs: string[] = []
   const handler = (name: string, type: string | string[] = 'order.placed') =>
@@ -33,7 +33,7 @@ async function open(more: Partial<Service> = {}, others: Record<string, Service>
       runs.push(`${name} ${key}`)
     })
   const world = await openCommanded(client, { shop: { handlers: [handler('pay')], ...more }, ...others })
-  // A replay's time limits need a clock that really waits.
+  // Use a clock that really waits. With a clock that skips sleeps, a replay's requests would time out immediately.
   const system = { ...world.system, clock: world.clock }
   const changed = (change: object): OutboxSystem => ({
     ...system,
@@ -43,7 +43,7 @@ async function open(more: Partial<Service> = {}, others: Record<string, Service>
     await world.write({ key, ...(group && { group }) })
     await world.run()
   }
-  /** Leaves the ledger as an older version has written it. */
+  /** Deletes the manifests (stored handler lists) from the ledger, to imitate an older release. */
   const dropManifests = async () => {
     const TableName = world.ledger.tableName
     for (const { pk, sk } of await world.scan(TableName))
@@ -59,11 +59,11 @@ it.each([
   ['shpo', 'shop'],
   ['pay', 'shop/pay'],
   ['shop/audit', undefined],
-])('for %s, the closest name is %s', (name, meant) => {
+])('didYouMean for the mistyped handler name %s suggests %s', (name, meant) => {
   expect(didYouMean(name, ['shop/pay', 'shop/send-confirmation'])).toBe(meant ? ` Did you mean ${meant}?` : '')
 })
 
-describe('a mistyped handler', () => {
+describe('an unknown handler name', () => {
   const commands = (system: OutboxSystem, name: string, dryRun = false) => [
     () => replay(system, { ...REPLAY, handlers: [name], dryRun }),
     () => replay(system, { ...REPLAY, handlers: [name], onEstimate: () => false }),
@@ -71,7 +71,7 @@ describe('a mistyped handler', () => {
     () => pause(system, { ...ANN, name, dryRun }),
   ]
 
-  it('is refused where the handlers are declared, and gets a warning elsewhere', async () => {
+  it('is rejected if the deployment lists its handlers, and otherwise causes a warning', async () => {
     const { order, changed, system, queue } = await open()
     await order('dead')
     const declared = changed({ handlers: ['shop/pay', 'shop/new'] })
@@ -84,7 +84,7 @@ describe('a mistyped handler', () => {
     await expect(replay(system, { ...REPLAY, handlers: ['shpo/pay'] })).rejects.toThrow('Did you mean shop/pay?')
   })
 
-  it('is refused by the command if the parameter of the consumer has its handlers', async () => {
+  it("is rejected by the CLI if the consumer's SSM parameter lists its handlers", async () => {
     const { system, where, order } = await open()
     await order('1')
     const line = 'replay --source shop --handler shop/pya --by ann --yes'.split(' ')
@@ -104,7 +104,7 @@ describe('a mistyped handler', () => {
     expect(await runCommand(line)).toMatchObject({ code: 2, err: expect.stringContaining('Nothing was sent.') })
   })
 
-  it('can be paused, and gets no replay, if an earlier version has had it', async () => {
+  it('is accepted by pause but rejected by replay if it belongs to an earlier deployment', async () => {
     const { order, changed } = await open()
     await order('1')
     const declared = changed({ handlers: ['shop/charge'] })
@@ -116,7 +116,7 @@ describe('a mistyped handler', () => {
   })
 })
 
-it('finds a consumer by its name in the code, and only reads rows where no manifest says it', async () => {
+it('finds a consumer by its name in code using its stored handler list, and falls back to ledger rows without that list', async () => {
   const { order, changed, run, runs, dropManifests, system, skip } = await open()
   await order('1')
   const named = changed({ name: 'Shop' })
@@ -147,7 +147,7 @@ it('finds a consumer by its name in the code, and only reads rows where no manif
   expect(await pause(named, { ...ANN, name: 'shop/pay' })).toMatchObject({ confirmed: true, handlers: ['shop/pay'] })
 })
 
-it('pause confirms a handler that only a version without manifests has run, as after a rollback', async () => {
+it('pause recognizes a handler from its ledger rows if no stored handler list includes it', async () => {
   const { order, deploy, handler, dropManifests, where } = await open()
   deploy({ handlers: [handler('pay'), handler('mail')] })
   await order('1')
@@ -163,7 +163,7 @@ it('pause confirms a handler that only a version without manifests has run, as a
 })
 
 describe('a replay of missing events', () => {
-  it('takes the retention from the manifests of the time, even if no row is left', async () => {
+  it("skips events older than the consumer's recorded ledger retention, even if all ledger rows have expired", async () => {
     const { order, scan, ledger, skip, system, write, relayPending, queue } = await open()
     await order('old')
     skip(31 * DAY)
@@ -176,7 +176,7 @@ describe('a replay of missing events', () => {
     expect(await replay(system, MISSING)).toMatchObject({ replayed: 1, tooOld: 1 })
   })
 
-  it('warns after a rename, but not for a new handler or the time after it', async () => {
+  it('warns about a possibly renamed handler, but not about a new handler or events after the rename', async () => {
     const { order, deploy, handler, system, skip, clock } = await open()
     await order('1')
     const ask = (name: string, more = {}) => replay(system, { ...MISSING, handlers: [name], dryRun: true, ...more })
@@ -195,7 +195,7 @@ describe('a replay of missing events', () => {
     expect(await ask('shop/charge', { from: clock.now() })).not.toHaveProperty('warnings')
   })
 
-  it('names a redriven letter that has not run, which may be lost after 5 minutes', async () => {
+  it('warns about a redriven dead letter that has not run, and flags it as possibly lost after 5 minutes', async () => {
     const { order, system, queue, skip } = await open()
     await order('dead')
     expect(await replay(system, MISSING)).not.toHaveProperty('warnings')
@@ -208,24 +208,27 @@ describe('a replay of missing events', () => {
     expect(await replay(system, MISSING)).toMatchObject({ replayed: 0, mayBeLost: true })
   })
 
-  it.each([0, 6])('says that it cannot see expired rows, and whether the consumer was %i days behind', async (days) => {
-    // Only an engine says when a table was created.
-    const dynamo = await openDynamo({ onEngine: true })
-    onTestFinished(dynamo.stop)
-    const { order, write, relayPending, run, skip, system, clock } = await open({}, {}, dynamo)
-    skip(10 * DAY)
-    await (days === 0 ? order('1') : write({ key: '1' }).then(relayPending))
-    skip(days * DAY)
-    await run()
-    const { unchecked, mayBeLost } = await replay(system, MISSING)
-    expect(unchecked).toEqual([expect.stringContaining('their rows have expired')])
-    expect(mayBeLost).toBe(days > 0 || undefined)
-    const recent = await replay(system, { ...MISSING, from: clock.now() - 6.5 * DAY })
-    expect([recent.unchecked, recent.mayBeLost]).toEqual([undefined, undefined])
-  })
+  it.each([0, 6])(
+    'warns about expired outbox rows, and flags a possible loss only if the consumer was lagging (%i days behind)',
+    async (days) => {
+      // Use a DynamoDB emulator, because the in-memory fake does not report a table's creation time.
+      const dynamo = await openDynamo({ onEngine: true })
+      onTestFinished(dynamo.stop)
+      const { order, write, relayPending, run, skip, system, clock } = await open({}, {}, dynamo)
+      skip(10 * DAY)
+      await (days === 0 ? order('1') : write({ key: '1' }).then(relayPending))
+      skip(days * DAY)
+      await run()
+      const { unchecked, mayBeLost } = await replay(system, MISSING)
+      expect(unchecked).toEqual([expect.stringContaining('their rows have expired')])
+      expect(mayBeLost).toBe(days > 0 || undefined)
+      const recent = await replay(system, { ...MISSING, from: clock.now() - 6.5 * DAY })
+      expect([recent.unchecked, recent.mayBeLost]).toEqual([undefined, undefined])
+    },
+  )
 })
 
-it('a redrive knows from the manifest which later events are on their way, and says so if there is none', async () => {
+it('redrive warns about later queued events only if the handler subscribes to them, or reports "unknown" without a stored handler list', async () => {
   const refuse = on(['order.placed', 'order.paid'], 'pay', () => Promise.reject(permanentError('refused')))
   const { order, write, relayPending, system, dropManifests } = await open({
     handlers: [refuse, on('parcel.lost', 'track', () => {})],
@@ -244,7 +247,7 @@ it('a redrive knows from the manifest which later events are on their way, and s
   expect(await overtaken()).toEqual(['unknown'])
 })
 
-it('status notes a forgotten route, and a replay until it is finished', async () => {
+it('status prints notes for a handled event type without a route, and for an unfinished replay', async () => {
   const { order, system, queue, clock, skip, where } = await open()
   const region = await engine.client.config.region()
   for (const key of ['1', '2']) await order(key, 'g')
@@ -278,7 +281,7 @@ it('status notes a forgotten route, and a replay until it is finished', async ()
   }
 })
 
-it('forget of an event that was just sent names no empty queue that it did not go to', async () => {
+it('forget does not report remaining data in an empty queue that a just-sent event was not routed to', async () => {
   const { order, write, relayPending, system } = await open(
     {},
     { parcels: { handlers: [on('parcel.lost', 'track', () => {})] } },
@@ -287,7 +290,7 @@ it('forget of an event that was just sent names no empty queue that it did not g
     (await forget({ ...system, consumers }, { source: 'shop', key }, ANN)).remains?.map(({ name }) => name)
   await order('1')
   expect(await queuesOf('1')).toBeUndefined()
-  // To this system, the destination is not known, like a bus.
+  // With the first consumer omitted below, the event's destination is unknown to `forget`, as an event bus would be.
   await order('2')
   expect(await queuesOf('2', { ...system, consumers: system.consumers.slice(1) })).toBeUndefined()
   await write({ type: 'parcel.lost', key: 'queued' }).then(relayPending)
@@ -298,19 +301,22 @@ it.each([
   ['in the second of the forget', 0, [], true],
   ['after the forget', -1, [], false],
   ['in that second, from the progress of the forgotten row', 0, ['shop'], false],
-])('forget trusts only a whole mark: one made %s', async (_, offset, accepted, isTrusted) => {
-  const { order, scan, system } = await open()
-  await order('1')
-  const item = (await scan(system.outboxTable ?? '')).find((one) => one.sent) ?? expect.fail()
-  const Item = { ...item, ...(accepted.length > 0 && { accepted: { SS: accepted } }) }
-  await engine.client.send(new PutItemCommand({ TableName: system.outboxTable, Item }))
-  const forgotten = (readSent(item)?.at ?? 0) + offset
-  const summary = { pk: item.pk?.S, sk: item.sk?.S, state: 'relayed', forgotten }
-  const { sent } = await readDeliveries(checkSystem('forget', system), [{ id: '1', row: { summary } } as never])
-  expect(sent.has('1')).toBe(isTrusted)
-})
+])(
+  "forget trusts a row's recorded destinations only if they are certain to be complete (recorded %s)",
+  async (_, offset, accepted, isTrusted) => {
+    const { order, scan, system } = await open()
+    await order('1')
+    const item = (await scan(system.outboxTable ?? '')).find((one) => one.sent) ?? expect.fail()
+    const Item = { ...item, ...(accepted.length > 0 && { accepted: { SS: accepted } }) }
+    await engine.client.send(new PutItemCommand({ TableName: system.outboxTable, Item }))
+    const forgotten = (readSent(item)?.at ?? 0) + offset
+    const summary = { pk: item.pk?.S, sk: item.sk?.S, state: 'relayed', forgotten }
+    const { sent } = await readDeliveries(checkSystem('forget', system), [{ id: '1', row: { summary } } as never])
+    expect(sent.has('1')).toBe(isTrusted)
+  },
+)
 
-describe('an empty queue is named for a new event', () => {
+describe('whether forget assumes that a just-sent event may be in a seemingly empty queue', () => {
   const queueUrl = 'http://127.0.0.1/1/mail.fifo'
   const taking = (type: string) => [{ name: 'mail', handlers: [{ name: 'send', types: [type] }], ignore: [] }]
   const direct = [{ to: [{ queueUrl }] }]
@@ -323,7 +329,7 @@ describe('an empty queue is named for a new event', () => {
     ['of a bus, if the ledger may not be read', ['bus'], undefined, undefined, true],
     ['unless its consumer takes other types', ['bus'], taking('other'), [], false],
     ['unless it has a route of its own', ['bus'], [], direct, false],
-  ])('%s', (_, to, manifests, routes, isNamed) => {
+  ])('assumes so for an event %s', (_, to, manifests, routes, isNamed) => {
     const deliveries = { routes, sent: new Map(to && [['1', { at: 0, to }]]) }
     const consumer = { queueUrl, queueUrls: [queueUrl], manifests }
     const event = { id: '1', row: { summary: { type: 't' } } }
@@ -336,7 +342,7 @@ describe('forget, while another event is in flight,', () => {
   const queuesOf = async (system: OutboxSystem, key = '1') =>
     (await forget(system, { source: 'shop', key }, ANN)).remains?.map(({ name }) => name)
 
-  it('names only the queues that the event was sent to', async () => {
+  it('reports remaining data only in the queues that the event was sent to', async () => {
     const { order, write, run, relayPending, skip, system } = await open({}, { parcels: { handlers: [slow] } })
     await order('1')
     skip(5 * DAY)
@@ -346,7 +352,7 @@ describe('forget, while another event is in flight,', () => {
     skip(2000)
     expect(await queuesOf(system)).toBeUndefined()
     expect(await queuesOf(system, 'queued')).toEqual(['parcels.fifo'])
-    // To this system, the queue of `shop` could be a bus that passes events on.
+    // With `shop` omitted, its queue is an unknown destination. It could be an event bus that forwards to `parcels`.
     expect(await queuesOf({ ...system, consumers: system.consumers.slice(1) })).toEqual(['parcels.fifo'])
   })
 

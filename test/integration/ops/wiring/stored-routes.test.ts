@@ -59,7 +59,7 @@ it('stores the routes of 25 consumers and 250 types once, and keeps the heartbea
   expect((await wiring()).routes).toHaveLength(24)
 })
 
-it('does not take old routes for the current ones after a rollback, a failed write or a deleted item', async () => {
+it('treats routes as unknown instead of using stale routes after a rollback, a failed write or a deleted item', async () => {
   const { sweep, to, wiring, fault, clock, system, scan, skip } = await open()
   expect((await wiring()).routes).toBeUndefined()
   await sweep([{ to }])
@@ -84,7 +84,7 @@ it('does not take old routes for the current ones after a rollback, a failed wri
   expect((await wiring()).routes).toBeUndefined()
 })
 
-it('has the routes of all Regions whose sweeper still runs', async () => {
+it('combines the routes of all Regions whose sweeper is still running', async () => {
   const { sweep, to, wiring, skip, fault } = await open()
   await sweep([{ type: 'a', to }], 'eu-west-1')
   await sweep([{ type: 'b', to }], 'us-east-1')
@@ -97,7 +97,7 @@ it('has the routes of all Regions whose sweeper still runs', async () => {
   expect((await wiring()).routes, 'those of one Region are not all').toBeUndefined()
 })
 
-it('finds the handled types that no route sends', async () => {
+it('finds event types that a consumer handles but that no route sends to it', async () => {
   const { sweep, to, wiring, queueTo, queue, system } = await open()
   const other = queueTo(queue.url.replace('shop', 'other'))
   const unrouted = async (...routes: Route[]) => {

@@ -30,7 +30,7 @@ async function open(shop: Service = { handlers: [handler('pay')] }, others: Reco
       await world.write({ key, type })
       await world.run()
     },
-    /** The system for a role that may not send these requests. */
+    /** Returns the system with a DynamoDB client that throws AccessDeniedException for matching requests. */
     denying: (isDenied: (request: Request) => boolean): OutboxSystem => ({
       ...system,
       dynamo: through(system.dynamo, (request, send) =>
@@ -53,8 +53,8 @@ const queries = (pk: string) => (request: Request) =>
   request.name === 'Query' && JSON.stringify(request.input).includes(`"${pk}"`)
 const isManifest = (pk: string): boolean => pk === 'manifests'
 
-describe('a role that may not read', () => {
-  it('the manifests can still replay, and is told what was not checked', async () => {
+describe('with missing read permissions', () => {
+  it("replay works with a warning if it cannot read the consumer's stored handler lists", async () => {
     const { order, denying } = await open()
     await order('1')
     expect(await replay(denying(queries('manifests')), { ...MISSING, missing: false })).toMatchObject({
@@ -63,21 +63,21 @@ describe('a role that may not read', () => {
     })
   })
 
-  it('the heartbeats can still forget', async () => {
+  it("forget works if it cannot read the sweeper's heartbeats", async () => {
     const { order, denying } = await open()
     await order('1')
     const report = await forget(denying(queries('H#sweeper')), { source: 'shop', key: '1' }, ANN)
     expect(report).toEqual({ row: 'forgotten', entries: 1, messages: 0 })
   })
 
-  it('the replays and the verifier’s result is told so by status', async () => {
+  it("status reports that it could not check unfinished replays and the verifier's result", async () => {
     const { denying } = await open()
     const { unchecked } = await readStatus(denying((one) => queries('H#replay')(one) || queries('H#verifier')(one)))
     for (const what of ['unfinished replays', 'the last result of the verifier'])
       expect(unchecked).toContainEqual(expect.stringContaining(what))
   })
 
-  it('the age of the table is told that rows may have expired', async () => {
+  it("replay warns that rows may have expired if DescribeTable cannot tell it the table's age", async () => {
     const { order, denying, system } = await open()
     await order('1')
     const options = { ...MISSING, group: 'any' }
@@ -87,8 +87,8 @@ describe('a role that may not read', () => {
   })
 })
 
-describe('a name', () => {
-  it('of an unknown consumer is not refused, and `redrive --as` compares it with the old one’s handlers', async () => {
+describe('resolving a handler name', () => {
+  it('pause accepts an unknown consumer name, while `redrive --as` rejects it and suggests a deployed handler', async () => {
     const refuse = on('order.placed', 'pay', () => Promise.reject(permanentError('refused')))
     const { order, system, declaring } = await open({ handlers: [refuse] })
     await order('1')
@@ -98,7 +98,7 @@ describe('a name', () => {
     ).rejects.toThrow('Did you mean shop/charge? Nothing was sent.')
   })
 
-  it('is also paused in a ledger without manifests that has its rows', async () => {
+  it('pause also applies to a ledger that has rows for the handler but no stored handler list', async () => {
     const { order, system, ledger, scan } = await open(undefined, { older: { handlers: [handler('pay', 'other')] } })
     await order('1')
     const TableName = system.consumers[1]?.ledgerTable
@@ -110,7 +110,7 @@ describe('a name', () => {
 })
 
 describe('a replay of missing events', () => {
-  it('sends all types to a consumer whose `decode` may change them', async () => {
+  it("sends events of any type if the consumer's `decode` function may change the type", async () => {
     const { order, write, relayPending, queue, system } = await open({
       handlers: [handler('pay')],
       decodeFirst: true,
@@ -122,7 +122,7 @@ describe('a replay of missing events', () => {
     expect(await replay(system, MISSING)).toMatchObject({ replayed: 1 })
   })
 
-  it('sends all types to a consumer without a manifest', async () => {
+  it('sends events of any type if the consumer has not stored its handler list', async () => {
     const { order, write, relayPending, queue, system, dropFromLedger } = await open()
     await order('1')
     await dropFromLedger(isManifest)
@@ -131,7 +131,7 @@ describe('a replay of missing events', () => {
     expect(await replay(system, MISSING)).toMatchObject({ replayed: 1 })
   })
 
-  it('takes the types of the declared version, even if a canary ran last', async () => {
+  it('uses the event types of the deployed version, even if a canary ran more recently', async () => {
     const { order, write, relayPending, queue, deploy, skip, declaring } = await open()
     await order('1')
     skip(MINUTE)
@@ -154,7 +154,7 @@ describe('a replay of missing events', () => {
     expect(await replay(system, MISSING)).toMatchObject({ replayed: 0, tooOld: 1 })
   })
 
-  it('takes the retention and no names from the rows of the time before the first manifest', async () => {
+  it('estimates the retention from ledger rows for events handled by an older release, and warns that it cannot detect renames', async () => {
     const { order, write, relayPending, queue, system, ledger, scan, skip, deploy, dropFromLedger } = await open()
     await order('1')
     await write({ key: 'handled or lost' }).then(relayPending)
@@ -179,7 +179,7 @@ describe('a replay of missing events', () => {
     })
   })
 
-  it('sees no rename in a removed handler of another type', async () => {
+  it('does not warn of a rename if the removed handler subscribed to a different event type', async () => {
     const { order, deploy, skip, system } = await open({ handlers: [handler('track', 'parcel.lost')] })
     await order('1', 'parcel.lost')
     skip(MINUTE)
@@ -188,7 +188,7 @@ describe('a replay of missing events', () => {
     expect(await replay(system, MISSING)).not.toHaveProperty('warnings')
   })
 
-  it('says that earlier events may be lost while the function still does not start', async () => {
+  it('warns that earlier events may be lost if the consumer has not run for days', async () => {
     const { order, write, relayPending, skip, system } = await open()
     await order('1')
     skip(10 * DAY)
@@ -198,11 +198,14 @@ describe('a replay of missing events', () => {
   })
 })
 
-describe('forget names the queue, while another event is in flight, for an event', () => {
+describe('forget reports that data may remain in a non-empty queue', () => {
   const slow = on('parcel.lost', 'track', () => Promise.reject(retryLater({ seconds: 3600 })))
   const queuesOf = async (system: OutboxSystem) =>
     (await forget(system, { source: 'shop', key: '1' }, ANN)).remains?.map(({ name }) => name)
-  /** The event has no ledger row, and the consumer has run long after it was sent. */
+  /**
+   * Sets up an event that was sent but has no ledger row. The consumer then runs for two hours, with another message in
+   * flight.
+   */
   async function openBusy(shop: Partial<Service>, group?: string) {
     const world = await open({ handlers: [slow], ...shop })
     world.deployRoutes({ handlers: [slow, handler('pay')], ignore: [] })
@@ -214,12 +217,12 @@ describe('forget names the queue, while another event is in flight, for an event
     return world
   }
 
-  it('that a handler takes', async () => {
+  it('if a handler subscribes to the event but has not received it', async () => {
     const { system } = await openBusy({ handlers: [slow, handler('pay')] })
     expect(await queuesOf(system)).toEqual(['shop.fifo'])
   })
 
-  it('whose row does not say where it was sent', async () => {
+  it('if the outbox row does not record where the event was sent', async () => {
     const { system } = await openBusy({ handlers: [slow, handler('pay')] })
     const Key = { pk: { S: 'K#shop/1' }, sk: { S: '-' } }
     await system.dynamo.send(
@@ -228,7 +231,7 @@ describe('forget names the queue, while another event is in flight, for an event
     expect(await queuesOf(system)).toEqual(['shop.fifo'])
   })
 
-  it('that a relay may have sent before it was forgotten', async () => {
+  it('if a crashed relay may have sent the event before it was erased', async () => {
     const { system, write, send, relayPending, skip } = await open()
     await write({ key: '1' })
     send('the message of a relay that died before its mark')
@@ -238,14 +241,14 @@ describe('forget names the queue, while another event is in flight, for an event
     expect(await queuesOf(system)).toEqual(['shop.fifo'])
   })
 
-  it('that is ignored, if messages wait in the queue', async () => {
+  it('for an event of an ignored type if the queue has visible messages', async () => {
     const { system, write, relayPending } = await openBusy({ ignore: ['order.placed'] })
     expect(await queuesOf(system)).toBeUndefined()
     await write({ type: 'parcel.lost' }).then(relayPending)
     expect(await queuesOf(system)).toEqual(['shop.fifo'])
   })
 
-  it('that is ignored, if the retries of its group cannot be read', async () => {
+  it("for an event of an ignored type if querying its group's retries is denied", async () => {
     const { system, denying } = await openBusy({ ignore: ['order.placed'] }, 'g')
     expect(await queuesOf(system)).toBeUndefined()
     expect(await queuesOf(denying(({ input }) => input['IndexName'] === 'open'))).toEqual(['shop.fifo'])

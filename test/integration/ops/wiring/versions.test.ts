@@ -39,7 +39,7 @@ async function openShop() {
         .map((one) => one.version ?? one.unknown),
     text: async () =>
       render(describeVersions(await read(), world.clock.now()), { width: 200, systemFlags: '' }).replace(/ +/g, ' '),
-    /** A new process of another version, with the same handlers. */
+    /** Simulates a process that runs the same handlers with the given package version. */
     runAs: (version: string, where: { queueUrl?: string } = { queueUrl }) => {
       world.skip(1000)
       const running = describeRunning({ name: where.queueUrl ? 'shop' : 'jobs', handlers })
@@ -59,7 +59,7 @@ async function openShop() {
   }
 }
 
-it('consumer and sweeper record this version, and a consumer that has not run is no mix', async () => {
+it('consumer and sweeper record their package version, and a consumer that has never run causes no mismatch note', async () => {
   const { write, run, sweep, read, text, of } = await openShop()
   expect(await of('sweeper')).toEqual(['no-record'])
   await write({})
@@ -75,7 +75,7 @@ it('consumer and sweeper record this version, and a consumer that has not run is
   expect(mixNotes(await read())).toEqual([])
 })
 
-it('shows both versions of a canary from one manifest, and only the remaining one after a rollback', async () => {
+it('shows both package versions during a canary deployment, and only the remaining version after a rollback', async () => {
   const { write, run, runAs, of, skip, ledger, read, text } = await openShop()
   await write({})
   await run()
@@ -93,7 +93,7 @@ it('shows both versions of a canary from one manifest, and only the remaining on
   expect(mixNotes(await read())).toEqual([])
 })
 
-it('sees the rollback of a sweeper, and leaves out a Region that was given up', async () => {
+it("detects a sweeper's rollback to an older release, and omits a Region whose sweeper has stopped", async () => {
   const { sweep, sweepAsOlder, of, read, skip, system } = await openShop()
   await sweepAsOlder('xx-gone-1')
   skip(DAY)
@@ -104,7 +104,7 @@ it('sees the rollback of a sweeper, and leaves out a Region that was given up', 
   expect(mixNotes(await read())).toEqual([expect.stringContaining(`${PACKAGE_VERSION}, older than 0.2.0.`)])
 })
 
-it('shows a worker only while it runs', async () => {
+it("lists a worker's package version only if the worker has run recently", async () => {
   const { runAs, of, skip } = await openShop()
   await runAs('9.0.0', {})
   expect(await of('worker', 'jobs')).toEqual(['9.0.0'])
@@ -112,7 +112,7 @@ it('shows a worker only while it runs', async () => {
   expect(await of('worker')).toEqual([])
 })
 
-it('names what it cannot read, and reads the rest', async () => {
+it('marks components whose table is missing as unread, and still returns the other versions', async () => {
   const { runAs, read, system } = await openShop()
   await runAs('9.0.0')
   const consumers = system.consumers.map((one) => (one.name === 'mail' ? { ...one, ledgerTable: 'gone' } : one))
@@ -124,7 +124,7 @@ it('names what it cannot read, and reads the rest', async () => {
   ])
 })
 
-it('does not take a ledger that it may not read for one without a record', async () => {
+it('reports a version as "unread" rather than "no-record" when access is denied', async () => {
   const { read, system } = await openShop()
   const denied = Object.assign(new Error('not authorized'), { name: 'AccessDeniedException' })
   const dynamo = Object.assign(Object.create(system.dynamo), { send: () => Promise.reject(denied) })

@@ -12,12 +12,15 @@ import { afterEach, expect, it, onTestFinished, vi } from 'vitest'
 import { unwrapBody } from '../../../../src/consumer/formats.ts'
 import { createEventBridgeV2Publisher } from '../../../../src/relay/publishers/event-bridge-v2-publisher.ts'
 
-/** The codec of the client's own protocol. */
+/** The CBOR codec that the EventBridge v2 client uses on the wire, loaded from the client's own dependencies. */
 const { cbor } = createRequire(import.meta.resolve('@aws-sdk/client-eventbridgev2'))('@smithy/core/cbor')
 const busArn = `arn:aws:events:eu-west-1:111111111111:event-busv2/shop/${'a'.repeat(25)}`
 afterEach(() => vi.unstubAllEnvs())
 
-/** A bus behind the real client. The group of an entry can name a fault. */
+/**
+ * Starts a fake EventBridge v2 server, and returns a publisher that calls it through the real SDK client. The group ids
+ * `throttled`, `unanswered` and `invalid` trigger those faults.
+ */
 async function startBus() {
   const stored = new Map<string, PutRawEventsRequestEntry>()
   const put = (entry: PutRawEventsRequestEntry): PutRawEventsResultEntry => {
@@ -51,14 +54,14 @@ const EVENT = { specversion: '1.0', id: 'e-1', source: 'shop', type: 'order.plac
 const message = (groupId: string, body = JSON.stringify(EVENT)) => ({ groupId, deduplicationId: 'e-1', body })
 const ACCEPTED = { status: 'accepted' }
 
-it('sends the event unchanged with its group and id, and takes a dropped duplicate as accepted', async () => {
+it('sends the event unchanged with its group and deduplication id, and treats DEDUPLICATED as accepted', async () => {
   const { publish, stored, name } = await startBus()
   for (const _time of [1, 2]) expect(await publish([message('shop/ann')])).toEqual([ACCEPTED])
   const sent = Array.from(stored, ([key, { Data = [] }]) => [key, Buffer.from(Data).toString()])
   expect([name, sent]).toEqual(['shop', [['shop/ann e-1', JSON.stringify(EVENT)]]])
 })
 
-it('gives each entry its own outcome', async () => {
+it('returns a separate outcome for each entry of a partly failed batch', async () => {
   const { publish } = await startBus()
   const faults = [message('throttled'), message('a', 'text'), message('unanswered'), message('b')]
   const outcomes = [
@@ -72,7 +75,7 @@ it('gives each entry its own outcome', async () => {
   expect(await publish([message('invalid'), ...faults])).toEqual([invalid, ...outcomes])
 })
 
-it('sends the largest event, and refuses one byte more', async () => {
+it('sends an event of exactly `maxBytes`, and rejects one that is a byte larger', async () => {
   const { publish, sizeOf, maxBytes } = await startBus()
   const text = randomBytes(maxBytes)
     .toString('hex')
@@ -81,7 +84,7 @@ it('sends the largest event, and refuses one byte more', async () => {
   expect(outcomes).toMatchObject([ACCEPTED, { status: 'refused' }])
 })
 
-it('keeps events for a bus that does not exist, and refuses a classic bus at once', async () => {
+it('treats a missing bus as a retryable failure, and throws for the ARN of a classic bus', async () => {
   await startBus()
   const { publish } = createEventBridgeV2Publisher({ busArn: busArn.replace('shop', 'gone') })
   expect(await publish([message('g')])).toEqual([{ status: 'failed', reason: 'ResourceNotFoundException' }])
@@ -93,7 +96,7 @@ it.each([
   ['PutRawEvents', EVENT],
   ['PutEvents with a CloudEvent', { id: 'other', source: 's', 'detail-type': 't', detail: EVENT }],
   ['PutEvents', { id: 'e-1', source: 'shop', 'detail-type': 'order.placed', detail: EVENT.data }],
-])('a consumer reads the same event of %s with and without metadata', (_, Data) => {
+])('a consumer decodes an event sent by %s identically with and without the metadata wrapper', (_, Data) => {
   const { content } = unwrapBody(JSON.stringify(Data))
   expect(content).toMatchObject({ ok: true, event: { id: 'e-1', type: 'order.placed', data: EVENT.data } })
   const metadata = { Metadata: { tenant: 'a' }, SystemMetadata: { 'aws:EventId': '1', 'aws:DeliveryType': 'REPLAY' } }

@@ -5,7 +5,9 @@ import { type BusStep, createBusWorld } from './bus-world.ts'
 
 const content = fc.constantFrom('good', 'good', 'good', 'hopeless', 'toxic')
 const count = fc.integer({ min: 1, max: 15 })
-/** Whatever EventBridge may say that is no fault of the event: known codes and such as nobody knows today. */
+/**
+ * PutEvents entry errors that the event itself did not cause, including an error code that the package does not know.
+ */
 const entryFault = fc.constantFrom(
   { code: 'ThrottlingException' },
   { code: 'InternalFailure' },
@@ -27,10 +29,10 @@ const step: fc.Arbitrary<BusStep> = fc.oneof(
   fc.record({ do: fc.constant('wait' as const), seconds: fc.integer({ min: 1, max: 100 }) }),
 )
 
-/** Steps in the order in which they came, for a reader. */
+/** Formats the steps one per line, for the assertion's failure message. */
 const story = (steps: readonly BusStep[]): string => steps.map((one) => JSON.stringify(one)).join('\n')
 
-it('a row is relayed only after its bus has accepted the event, also if the bus fails or is missing for a time', async () => {
+it('a row is marked as relayed only after EventBridge accepts its event, even if the bus fails or is temporarily deleted', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { maxLength: 10 }), async (steps) => {
       const { play, end, breaches } = createBusWorld()

@@ -19,14 +19,17 @@ afterEach(() => {
   vi.restoreAllMocks()
 })
 
-/** What a handler does: how long it runs, and how it ends. Real milliseconds. */
+/**
+ * A random invocation: the handler's duration, Lambda's remaining time, and whether the handler throws. Times are real
+ * milliseconds, not simulated.
+ */
 const run = fc.record({
   runsMs: fc.integer({ min: 0, max: 25 }),
   remainingMs: fc.integer({ min: 0, max: 25 }),
   ends: fc.constantFrom('well', 'badly'),
 })
 
-it('a function answers when its handler has ended, and never before, also if little time is left', async () => {
+it('the middy wrapper never returns before its handler has finished, even when the Lambda timeout is near', async () => {
   for (const stream of [process.stdout, process.stderr]) vi.spyOn(stream, 'write').mockImplementation(() => true)
   vi.stubEnv('OUTBOX_TABLE', 'table')
   vi.stubEnv('OUTBOX_ROUTES', '[{ "to": [] }]')
@@ -52,7 +55,10 @@ it('a function answers when its handler has ended, and never before, also if lit
   )
 })
 
-/** Answers some requests at once, and never the others. */
+/**
+ * Starts an HTTP server that cycles through `moods`: it responds immediately for `true`, and never responds for
+ * `false`.
+ */
 async function startMoody(moods: readonly boolean[]): Promise<Server> {
   let requests = 0
   const server = createServer((_, response) => {
@@ -63,10 +69,10 @@ async function startMoody(moods: readonly boolean[]): Promise<Server> {
   return server
 }
 
-/** A call takes at most 4 s, and more on a busy machine. Without a timeout it would never end. */
+/** How long the test waits for all calls. A call should time out within 4 s, but can take longer on a busy machine. */
 const LONGEST_MS = HANG_MS / 2
 
-it('a call of any client ends in time, also if requests are not answered', async () => {
+it('the DynamoDB, SQS and EventBridge clients time out instead of hanging when the server does not respond', async () => {
   const [moods = []] = fc.sample(fc.array(fc.boolean(), { minLength: 60, maxLength: 60 }), { numRuns: 1, seed: 1 })
   const server = await startMoody(moods)
   vi.stubEnv('AWS_ENDPOINT_URL', `http://127.0.0.1:${(server.address() as AddressInfo).port}`)
@@ -84,6 +90,6 @@ it('a call of any client ends in time, also if requests are not answered', async
   server.closeAllConnections()
   await new Promise((resolve) => server.close(resolve))
   expect(ends).toHaveLength(36)
-  // Some were answered, at once or when they were tried again, and some never.
+  // Both outcomes must occur: some calls succeeded, possibly after a retry, and others timed out.
   expect(new Set(ends.map(({ status }) => status))).toEqual(new Set(['fulfilled', 'rejected']))
 })
