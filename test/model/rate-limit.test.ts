@@ -379,7 +379,7 @@ describe('the rate limit', () => {
     },
   )
 
-  it('does not lengthen the first retryLater backoff by redelivering a waiting message', async () => {
+  it('keeps the first retryLater delay short, even if the message was redelivered while it was rate-limited', async () => {
     const site = open({ runs: 1, perSeconds: 2400 }, 2, {
       handle: (name) => site.runs.length === 2 && name && Promise.reject(retryLater()),
     })

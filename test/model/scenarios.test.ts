@@ -101,7 +101,7 @@ const doubling = (error: () => Error): Scenario => ({
 })
 
 const SCENARIOS: Readonly<Record<string, Scenario>> = {
-  'lists a retry, keeps causes and frames of each attempt, and logs no text of an error': {
+  "lists a retrying event, stores each attempt's error cause and stack trace, and logs no error message": {
     not: { ...NO_CONTEXT, ...NO_LETTERS },
     trouble: throwing(broken, /g1/),
     play: async (site) => {
@@ -118,7 +118,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       expect(site.logs.join()).not.toMatch(/ann@|fetch failed/)
     },
   },
-  'handles other events beside a handler that never returns, and gives that one up': {
+  'keeps handling other events while a handler hangs, and dead-letters the hanging event': {
     not: NO_SCHEDULE,
     workers: 3,
     trouble: (name) => name === 'k1' && new Promise(() => {}),
@@ -133,7 +133,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       expect(await site.dead()).toMatchObject([{ id }])
     },
   },
-  'does not charge again in a redrive after the ledger has forgotten the charge': {
+  'does not rerun a finished handler in a redrive, even after its ledger row has expired': {
     not: { ...NO_CONTEXT, ...NO_LETTERS },
     trouble: throwing(refused),
     play: async (site) => {
@@ -145,7 +145,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       expect(await site.dead()).toEqual([])
     },
   },
-  'redrives the events 1 and 3 of many groups in order': {
+  "keeps the order of each group's dead letters when many groups are redriven": {
     not: NO_LETTERS,
     trouble: throwing(refused, /[13]$/),
     play: async (site) => {
@@ -160,7 +160,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       )
     },
   },
-  'does not let an event wait for the backlog of ten groups': {
+  'handles a new event without waiting for the backlog of ten other groups': {
     not: NO_SCHEDULE,
     trouble: (name, _, clock) => name.startsWith('g') && clock.sleep(2000),
     play: async (site) => {
@@ -177,7 +177,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       if (!hasQueue) expect(site.mails().length).toBeLessThan(250)
     },
   },
-  'waits out an outage with retryLater, in order and without using an attempt': {
+  'keeps a group in order and uses up no attempt while its handler throws retryLater': {
     not: NO_CONTEXT,
     trouble: throwing(() => retryLater({ seconds: 60, all: true })),
     play: async (site) => {
@@ -190,8 +190,8 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       expect(new Set(site.attempts)).toEqual(new Set([1]))
     },
   },
-  'waits twice as long after each retryLater': doubling(() => retryLater()),
-  'waits twice as long each time in an outage': doubling(() => new OutboxError('UNAVAILABLE', 'no answer')),
+  'doubles the delay after each retryLater': doubling(() => retryLater()),
+  'doubles the delay after each UNAVAILABLE error': doubling(() => new OutboxError('UNAVAILABLE', 'no answer')),
   'shortens the delay of a retry at random with `jitter`': {
     options: { maxAttempts: 9, backoff: { firstSeconds: 100, capSeconds: 100, jitter: true } },
     trouble: throwing(broken),
@@ -202,7 +202,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       expect(Math.max(...site.gaps())).toBeLessThan(106)
     },
   },
-  'counts what is handled and what fails, and logs each failure': {
+  'counts handled events and failed attempts, and logs each failure': {
     trouble: throwing(broken, /g1/),
     play: async (site) => {
       for (const group of ['g', 'g']) site.write(group)
@@ -213,7 +213,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       expect(site.logs.join()).not.toContain(SECRET)
     },
   },
-  'stores no reason for an event that was forgotten, and still has to run': {
+  'stores no error message if a handler fails on an event that `forget` has erased': {
     trouble: throwing(broken),
     play: async (site) => {
       await site.operate((system) => ops.pause(system, { name: 'c/mail', by }))
@@ -233,7 +233,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       expect(JSON.stringify(site.ledger.items())).not.toContain(SECRET)
     },
   },
-  'fails an attempt at its time limit, even if the handler swallows the abort and commits': {
+  'fails an attempt at its timeout, even if the handler ignores the abort and tries to commit': {
     not: NO_OPTIONS,
     options: { timeoutSeconds: 3 },
     trouble: (name, { signal }) => name === 'g1' && once(signal, 'abort'),
@@ -244,7 +244,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       expect(await site.dead()).toMatchObject([{ reason: expect.stringMatching(/TimeoutError.*timeoutSeconds/) }])
     },
   },
-  'starts a handler no more often than its rate limit allows, with retries, and in order': {
+  'keeps first attempts and retries within the rate limit, and keeps a group in order': {
     not: NO_OPTIONS,
     workers: 3,
     options: { rateLimit: { runs: 2, perSeconds: 3 } },
@@ -256,7 +256,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       expect(site.mails().filter((name) => name.startsWith('g7'))).toEqual(['g7-1', 'g7-2', 'g7-3'])
     },
   },
-  'counts what `when` declines as handled, without a run and without a slot': {
+  'counts an event that `when` skips as handled, without running the handler or using its rate limit': {
     not: NO_OPTIONS,
     options: { when: ({ data }) => data === 'critical', rateLimit: { runs: 1, perSeconds: 600 } },
     play: async (site) => {
@@ -268,7 +268,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       expect([await site.dead(), await site.retrying()]).toEqual([[], []])
     },
   },
-  'does not ask `when` during a pause, and gives an event up if it has no answer': {
+  'does not call `when` during a pause, and dead-letters the event if `when` returns undefined': {
     not: NO_OPTIONS,
     options: { when: (() => {}) as never },
     play: async (site) => {
@@ -281,7 +281,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       expect([await site.dead(), site.starts]).toMatchObject([[{ reason: expect.stringContaining('`when`') }], []])
     },
   },
-  'writes all pages of an event before the next event of its group': {
+  'commits all pages of a paginated handler before it starts the next event of the group': {
     not: NO_CONTEXT,
     trouble: async (name, context) => {
       const page = (context.cursor ?? 0) + 1
@@ -310,7 +310,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       expect(site.effects).toEqual([...site.charges('k1'), 'mail k1'])
     },
   },
-  'does not bring back an event that is forgotten between its retries': {
+  'neither retries nor stores an event that `forget` erases between two attempts': {
     not: { processOnce: 'it knows only the id, which does not lead `forget` to the outbox row' },
     trouble: throwing(broken, /g1/),
     play: async (site) => {
@@ -322,7 +322,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       expect(JSON.stringify([site.outbox.items(), site.ledger.items()])).not.toContain(SECRET)
     },
   },
-  'starts no paused handler for an event that was forgotten meanwhile': {
+  'skips an event that `forget` erased while its handler was paused': {
     play: async (site) => {
       await site.operate((system) => ops.pause(system, { name: 'c/mail', by }))
       await site.pass(MINUTE)
@@ -334,7 +334,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       expect([await site.dead(), site.mails()]).toEqual([[], ['g2']])
     },
   },
-  'shows why a handler has paused itself, until that event is forgotten': {
+  'reports why a handler has paused itself, and lets `forget` erase that reason with the event': {
     not: NO_CONTEXT,
     trouble: throwing(() => retryLater({ seconds: 600, all: true, reason: SECRET })),
     play: async (site) => {
@@ -347,7 +347,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       expect(JSON.stringify(site.ledger.items())).not.toContain(SECRET)
     },
   },
-  'leaves no open failure after a discard': {
+  'leaves no unfinished ledger row after a dead letter is discarded': {
     not: NO_LETTERS,
     trouble: throwing(refused),
     play: async (site) => {
@@ -358,7 +358,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       expect([site.mails(), site.ledger.items().filter(({ openKey }) => openKey)]).toEqual([[], []])
     },
   },
-  'leaves no open failure after the redrive of an event that had no handler': {
+  'leaves no unfinished ledger row after the redrive of an event that had no handler': {
     not: { claimer: 'it takes every type', ...NO_LETTERS },
     play: async (site) => {
       site.write(undefined, { type: 'new' })
@@ -370,7 +370,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       expect([site.mails(), site.ledger.items().filter(({ openKey }) => openKey)]).toEqual([['k1'], []])
     },
   },
-  'fails the attempt if a commit that was not awaited is refused': {
+  'fails the attempt if DynamoDB rejects a commit that the handler did not await': {
     not: { ...NO_CONTEXT, ...NO_LETTERS },
     trouble: (_, { commit }) => {
       const Item = { pk: { S: 'none' }, sk: { S: '-' } }

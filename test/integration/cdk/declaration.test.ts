@@ -156,16 +156,24 @@ describe('addConsumer with `consumer`', () => {
 describe('synthesis warns of', () => {
   const star = { name: 'star', handlers: [on('parcel.*', 'track', handle)], ignore: ['order.#'] }
   it.each<[string, object, readonly string[]]>([
-    ['a pattern as type', { type: 'parcel.*' }, ['"parcel.*" looks like a pattern']],
-    ['a pattern as source', { source: ['shop', '*'] }, ['"*" looks like a pattern']],
-    ['a filter of EventBridge', { type: [{ prefix: 'parcel.' }] }, ['{"prefix":"parcel."} looks like a pattern']],
+    ['a wildcard pattern in `type`', { type: 'parcel.*' }, ['"parcel.*" looks like a pattern']],
+    ['a wildcard pattern in `source`', { source: ['shop', '*'] }, ['"*" looks like a pattern']],
+    [
+      'an EventBridge content filter in `type`',
+      { type: [{ prefix: 'parcel.' }] },
+      ['{"prefix":"parcel."} looks like a pattern'],
+    ],
     [
       'a type without a handler',
       { consumer: holding, type: ['price.changed', 'x'] },
       ['neither handles nor ignores x'],
     ],
     ['a `consumer` that was not imported', { consumer: undefined }, ['`consumer` is undefined']],
-    ['nothing in a stack without `consumer`', { type: 'order.paid', source: 'https://example.org/a?b=c#d' }, []],
+    [
+      'nothing if `type` and `source` are literal values and `consumer` is omitted',
+      { type: 'order.paid', source: 'https://example.org/a?b=c#d' },
+      [],
+    ],
   ])('%s', (_, props, expected) => {
     const { stack, add } = openStack()
     add('Shipping', props)

@@ -165,40 +165,50 @@ describe("the outbox's CloudFormation exports", () => {
   })
 })
 
-describe('a table has deletion protection only if its removal policy always retains it', () => {
+describe('deletion protection of the tables', () => {
   type Change = (outbox: TransactionalOutbox) => void
   const { DESTROY, RETAIN_ON_UPDATE_OR_DELETE } = RemovalPolicy
   const [KEPT, DELETED] = ['Retain, protected', 'Delete']
 
   it.each<[string, TransactionalOutboxProps, Change, readonly string[]]>([
-    ['by default', {}, () => {}, [KEPT, KEPT]],
-    ['RemovalPolicies', {}, ({ node }) => RemovalPolicies.of(node.root).destroy(), [DELETED, DELETED]],
-    ['applyRemovalPolicy', {}, ({ table }) => table.applyRemovalPolicy(DESTROY), [DELETED, KEPT]],
+    ['is on by default', {}, () => {}, [KEPT, KEPT]],
     [
-      'an override',
+      'is off after RemovalPolicies.destroy()',
+      {},
+      ({ node }) => RemovalPolicies.of(node.root).destroy(),
+      [DELETED, DELETED],
+    ],
+    [
+      'is off for a table after applyRemovalPolicy(DESTROY)',
+      {},
+      ({ table }) => table.applyRemovalPolicy(DESTROY),
+      [DELETED, KEPT],
+    ],
+    [
+      'is off for a table whose DeletionPolicy is overridden with Delete',
       {},
       ({ table }) => (table.node.defaultChild as CfnResource).addOverride('DeletionPolicy', 'Delete'),
       [DELETED, KEPT],
     ],
     [
-      'RETAIN over DESTROY',
+      'is on if RemovalPolicies.retain() overrides DESTROY',
       { removalPolicy: DESTROY },
       ({ node }) => RemovalPolicies.of(node.root).retain(),
       [KEPT, KEPT],
     ],
     [
-      'so that a failed first deployment frees the name',
+      'is off with RETAIN_ON_UPDATE_OR_DELETE, so that a failed first deployment frees the table name',
       { tableName: 'outbox', removalPolicy: RETAIN_ON_UPDATE_OR_DELETE },
       () => {},
       ['RetainExceptOnCreate', 'RetainExceptOnCreate'],
     ],
     [
-      'unless `deletionProtection` keeps it',
+      'is on with RETAIN_ON_UPDATE_OR_DELETE if `deletionProtection` is true',
       { removalPolicy: RETAIN_ON_UPDATE_OR_DELETE, deletionProtection: true },
       () => {},
       ['RetainExceptOnCreate, protected', 'RetainExceptOnCreate, protected'],
     ],
-    ['or ends it', { deletionProtection: false }, () => {}, ['Retain', 'Retain']],
+    ['is off if `deletionProtection` is false', { deletionProtection: false }, () => {}, ['Retain', 'Retain']],
   ])('%s', (_, props, change, expected) => {
     const template = synthesise((stack) => {
       const outbox = new TransactionalOutbox(stack, 'Outbox', props)

@@ -138,11 +138,15 @@ describe('OutboxConsumer rejects', () => {
 
   it.each<[string, (stack: Stack) => Partial<OutboxConsumerProps>, RegExp]>([
     [
-      'a dead-letter queue of another kind',
+      'a standard DLQ for a FIFO queue',
       (stack) => ({ deadLetterQueue: new Queue(stack, 'Q') }),
       /must be a FIFO queue/,
     ],
-    ['a short visibility timeout', () => ({ visibilityTimeout: Duration.seconds(2) }), /function's timeout of 3/],
+    [
+      "a visibility timeout that is shorter than the function's timeout",
+      () => ({ visibilityTimeout: Duration.seconds(2) }),
+      /function's timeout of 3/,
+    ],
     ['a concurrency of 1', () => ({ maxConcurrency: 1 }), /maxConcurrency/],
     ['a queue without its dead-letter queue', (stack) => ({ queue: newQueue(stack, 'Q') }), /set deadLetterQueue too/],
   ])('%s', (_, props, message) => {

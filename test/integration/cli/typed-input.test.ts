@@ -61,7 +61,7 @@ describe('a filter flag with multiple values', () => {
     expect((await type(`${REPLAY} --type a --type x --scan`)).said).toContain('Nothing matches --type x.')
   })
 
-  it('identifies the same replay as a plain string in the library API when given just one value', async () => {
+  it('can be given a single value, and then matches a replay that the library started with that string', async () => {
     const { system, clock, json } = await openShop()
     await replay({ ...system, clock }, { source: 'shop', type: 'a', group: 'a', handlers: ['shop/one'], by: 'ann' })
     expect(await json(`${REPLAY} --type a --group a --yes`)).toHaveProperty('ended')

@@ -214,7 +214,7 @@ describe('a group held behind a dead letter', () => {
     expect([kit.left(), await states()]).toEqual([0, ['3 dead', '4 parked']])
   })
 
-  it('sends the dead letter to the DLQ again after its copy expires, so that the alarm stays on', async () => {
+  it('restores the expired DLQ copy of its dead letter when the next event arrives, to raise the alarm again', async () => {
     const { kit, deliver } = setup()
     await deliver(2, 3)
     await kit.clock.advance(15 * DAY)

@@ -100,10 +100,10 @@ describe('an event that SQS is about to delete', () => {
   })
 
   it.each([
-    ['gets the whole time next', 600, ['pay 1', 'pay 2'], []],
-    ['is given up if SQS would delete it before that', 60, ['pay 1'], ['2 dead']],
+    ['is retried in a new invocation', 600, ['pay 1', 'pay 2'], []],
+    ['is dead-lettered if there is no time for a retry', 60, ['pay 1'], ['2 dead']],
   ])(
-    'and that times out after an earlier event used part of the invocation %s',
+    '%s, after it timed out because an earlier event used part of the invocation',
     async (_, secondsLeft, done, listed) => {
       const shop = await expiring([1, 2])
       shop.skip(0.1 * DAY - secondsLeft * 1000)

@@ -23,7 +23,7 @@ async function start() {
 
 const event = (type: string) => ({ source: 'shop', type, data: {} })
 
-it('runHandler warns once about each timer, cancellation or paginated event that a handler commits without `emits`', async () => {
+it('runHandler warns once if a handler without `emits` sets or cancels a timer, or writes events while paginating', async () => {
   const { aws, said } = await start()
   const timer = { ...event('due'), timer: 't', deliverAt: Date.now() + 60_000 }
   const handlers = (options: (...emits: string[]) => HandlerOptions) => [

@@ -18,10 +18,10 @@ describe("collapsing repeated steps in an event's history", () => {
   const redrive = { state: 'redrive', text: 'redrive by ann', isAct: true } as const
 
   it.each([
-    ['six equal errors are one', times(6, () => failed('full')), [[5, 6]]],
-    ['errors with other ids are one', times(3, (n) => failed(`request a${n} failed`)), [[2, 3]]],
+    ['merges six identical errors', times(6, () => failed('full')), [[5, 6]]],
+    ['merges errors that differ only in a request id', times(3, (n) => failed(`request a${n} failed`)), [[2, 3]]],
     [
-      'another status is another error',
+      'does not merge errors with different HTTP status codes',
       [failed('answered 503'), failed('answered 404')],
       [
         [0, 1],
@@ -29,7 +29,7 @@ describe("collapsing repeated steps in an event's history", () => {
       ],
     ],
     [
-      'another line of code is another error',
+      'does not merge errors with different stack traces',
       [failed('full'), failed('full', ['at ship (ship.ts:9:1)'])],
       [
         [0, 1],
@@ -37,7 +37,7 @@ describe("collapsing repeated steps in an event's history", () => {
       ],
     ],
     [
-      'waits between errors do not part them',
+      'merges identical errors even if the event waited between them',
       [turn, failed('full'), turn, failed('full'), turn],
       [
         [3, 2],
@@ -45,7 +45,7 @@ describe("collapsing repeated steps in an event's history", () => {
       ],
     ],
     [
-      'a redrive parts them',
+      'does not merge errors across a redrive',
       [failed('full'), redrive, failed('full'), failed('full')],
       [
         [0, 1],
@@ -54,7 +54,7 @@ describe("collapsing repeated steps in an event's history", () => {
       ],
     ],
     [
-      'pages are one',
+      'merges the progress steps of a paginated handler',
       times(1200, (n) => ({ state: 'waits', text: `${(n + 2).toLocaleString('en')} pages written` })),
       [[1199, 1200]],
     ],

@@ -93,8 +93,8 @@ describe('concurrent transact calls for the same group', () => {
   })
 
   it.each([
-    ['read the number again after a conflict', [], [1, 2]],
-    ['keep their number if the request may have been applied', [networkError()], [1, 1, 1]],
+    ['read the next sequence number again after a conflict', [], [1, 2]],
+    ['keep their sequence number if the request may have been applied', [networkError()], [1, 1, 1]],
   ])('%s', async (_, before, expected) => {
     const options = { client: createFakeDynamo().client, ...where, clock: testClock() }
     const errors = [...before, transactionCanceled('TransactionConflict')]

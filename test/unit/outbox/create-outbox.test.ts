@@ -347,12 +347,24 @@ describe('automatic sequence numbers', () => {
   })
 
   it.each<[string, highest: number | undefined, now: number, next: number, others: number[]]>([
-    ['begin with the day’s first', undefined, midnight + 300_000, firstToday, []],
-    ['follow the highest of the day', firstToday + 7, midnight + 300_000, firstToday + 8, []],
-    ['are those of a new day after midnight', firstYesterday + 57, midnight + 300_000, firstToday, []],
-    ['never go back, even after a wrong clock', firstToday + 7, midnight - 1, firstToday + 8, []],
-    ['must be free before midnight too', firstYesterday + 57, midnight, firstToday, [firstYesterday + 58]],
-    ['must be free after midnight too', firstYesterday + 57, midnight - 300_000, firstYesterday + 58, [firstToday]],
+    ['start at the first number of the current day in a new group', undefined, midnight + 300_000, firstToday, []],
+    ['continue from the highest number of the current day', firstToday + 7, midnight + 300_000, firstToday + 8, []],
+    ["jump to the new day's range after midnight", firstYesterday + 57, midnight + 300_000, firstToday, []],
+    ["never decrease, even if an earlier producer's clock was ahead", firstToday + 7, midnight - 1, firstToday + 8, []],
+    [
+      "require the previous day's next number to be unused just after midnight",
+      firstYesterday + 57,
+      midnight,
+      firstToday,
+      [firstYesterday + 58],
+    ],
+    [
+      "require the next day's first number to be unused just before midnight",
+      firstYesterday + 57,
+      midnight - 300_000,
+      firstYesterday + 58,
+      [firstToday],
+    ],
   ])('%s', (_, highest, now, next, others) => {
     expect(numberingAfter(highest, now)).toEqual({ next, highest: highest ?? 0, others })
   })

@@ -62,11 +62,14 @@ describe('the relay leaves a due timer to the sweeper, which sends it once, if',
     })
 
   it.each<[string, (world: RelayWorld) => () => void]>([
-    ['it cannot be read', (world) => around(world, 'readRows', () => Promise.reject(DOWN))],
-    ['it cannot be fired', (world) => around(world, 'fire', () => Promise.reject(DOWN))],
-    ['its statement is refused', statements('failed')],
-    ['its statement stays busy', statements('busy')],
-    ['the answer is lost', (world) => around(world, 'fire', (call) => call().then(() => Promise.reject(DOWN)))],
+    ['reading the timer fails', (world) => around(world, 'readRows', () => Promise.reject(DOWN))],
+    ['the request that fires the timer fails', (world) => around(world, 'fire', () => Promise.reject(DOWN))],
+    ['DynamoDB rejects the statement that fires the timer', statements('failed')],
+    ['the statement that fires the timer keeps conflicting', statements('busy')],
+    [
+      'the response to the write that fires the timer is lost',
+      (world) => around(world, 'fire', (call) => call().then(() => Promise.reject(DOWN))),
+    ],
   ])('%s', async (_, disturb) => {
     const world = withHints()
     await world.relay([world.timer('a', 0)])

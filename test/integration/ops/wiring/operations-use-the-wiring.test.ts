@@ -316,20 +316,32 @@ it.each([
   },
 )
 
-describe('whether forget assumes that a just-sent event may be in a seemingly empty queue', () => {
+describe('forget, for a just-sent event and a queue that seems empty,', () => {
   const queueUrl = 'http://127.0.0.1/1/mail.fifo'
   const taking = (type: string) => [{ name: 'mail', handlers: [{ name: 'send', types: [type] }], ignore: [] }]
   const direct = [{ to: [{ queueUrl }] }]
 
   it.each([
-    ['without a mark', undefined, taking('other'), direct, true],
-    ['that was sent to it', [queueHash(queueUrl)], taking('other'), direct, true],
-    ['of a bus, if its consumer takes the type', ['bus'], taking('t'), [], true],
-    ['of a bus, if no route leads to the queue', ['bus'], [], [], true],
-    ['of a bus, if the ledger may not be read', ['bus'], undefined, undefined, true],
-    ['unless its consumer takes other types', ['bus'], taking('other'), [], false],
-    ['unless it has a route of its own', ['bus'], [], direct, false],
-  ])('assumes so for an event %s', (_, to, manifests, routes, isNamed) => {
+    ["reports the queue if the event's destinations were not recorded", undefined, taking('other'), direct, true],
+    ['reports the queue if the event was sent to it', [queueHash(queueUrl)], taking('other'), direct, true],
+    [
+      'reports the queue if the event went to a bus and the consumer subscribes to its type',
+      ['bus'],
+      taking('t'),
+      [],
+      true,
+    ],
+    ['reports the queue if the event went to a bus and the queue has no direct route', ['bus'], [], [], true],
+    ['reports the queue if the event went to a bus and the ledger cannot be read', ['bus'], undefined, undefined, true],
+    [
+      'omits the queue if the event went to a bus and the consumer subscribes only to other types',
+      ['bus'],
+      taking('other'),
+      [],
+      false,
+    ],
+    ['omits the queue if the event went only to a bus and the queue has a direct route', ['bus'], [], direct, false],
+  ])('%s', (_, to, manifests, routes, isNamed) => {
     const deliveries = { routes, sent: new Map(to && [['1', { at: 0, to }]]) }
     const consumer = { queueUrl, queueUrls: [queueUrl], manifests }
     const event = { id: '1', row: { summary: { type: 't' } } }
@@ -357,8 +369,8 @@ describe('forget, while another event is in flight,', () => {
   })
 
   it.each([
-    ['is complete for an ignored event', undefined, undefined],
-    ['names an ignored event behind a retry in its group', 'g', ['shop.fifo']],
+    ['reports no remaining data for an event of an ignored type', undefined, undefined],
+    ['reports that an event of an ignored type may be queued behind a retry in its group', 'g', ['shop.fifo']],
   ])('%s', async (_, group, queues) => {
     const { write, run, skip, system, deployRoutes, deploy, handler } = await open({
       handlers: [slow],

@@ -118,27 +118,27 @@ describe('The chaos audit reports no violation', () => {
   const spare = { tx: 'w#1.8', events: 0, shared: { ...shared, mode: 'commit' } } as const
   it.each<[title: string, changes: Partial<Books>]>([
     ['if all went well', {}],
-    ['if a writer does not know what became of its transaction', withLines(outcome('w#1.2', 'OUTCOME_UNKNOWN'))],
-    ['if a keyed event was there already, and was not needed', { transactions: [...transactions, spare] }],
-    ['if a handler acts outside a second time', withLines(outside(pair, 'main/notify'))],
-    ['if a later event has passed a dead row', { ...passed, rows: changed(rows, pair, { redrives: 1 }) }],
-    ['if a later event has passed a dead letter', { ...passed, entries: changed(entries, pair, { round: 1 }) }],
+    ['if a producer got OUTCOME_UNKNOWN for its transaction', withLines(outcome('w#1.2', 'OUTCOME_UNKNOWN'))],
+    ['if a transaction skipped an event whose key was already stored', { transactions: [...transactions, spare] }],
+    ['if a handler repeats an external side effect', withLines(outside(pair, 'main/notify'))],
+    ['if a later event has overtaken a dead outbox row', { ...passed, rows: changed(rows, pair, { redrives: 1 }) }],
+    ['if a later event has overtaken a dead letter', { ...passed, entries: changed(entries, pair, { round: 1 }) }],
     [
-      'if an event that was given up has no effect',
+      'if a discarded event was never handled',
       { effects: without(effects, note), ...withLines({ kind: 'giving up', act: 'discard', id: note.id, body: '' }) },
     ],
-    ['if nothing is left of a forgotten event', { ...forgotten, data: [] }],
+    ['if no data remains of an event that `forget` erased', { ...forgotten, data: [] }],
     ['if an event that is too long becomes a dead letter', { rows: changed(rows, ping, long) }],
     ['if an attempt was spent on a failure', { ...spent, ...withLines(failure(ping, 'main/notify')) }],
     ['if an attempt was spent on a crash', { ...spent, ...withLines(death) }],
     ['if a parked event has crashed in the batch of another one', { ...spent, ...withLines(head('i1'), deathBehind) }],
     [
-      'if a forgotten event was stopped',
+      'if `forget` stopped an event before it had used all attempts',
       { ...spent, ...withLines(givingUp('forget'), letter(ping, 'main/notify', 1)) },
     ],
     ['if a dead letter has failed four times', withLines(...four, letter(step, 'main/apply', 4))],
     [
-      'if a dead letter has failed for good',
+      'if a dead letter was caused by a permanent error',
       withLines(failure(step, 'main/apply', true), letter(step, 'main/apply', 1)),
     ],
   ])('%s', (_, changes) => {

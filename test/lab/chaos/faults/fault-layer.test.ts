@@ -75,7 +75,7 @@ describe('A request through the fault injection proxy', () => {
   it.each<[what: string, rates: Partial<FaultRates>, isAnswered: boolean, applied: number]>([
     ['without a fault is applied and answered', {}, true, 1],
     ['that is dropped is not applied', { dropped: 1 }, false, 0],
-    ['is applied although its answer is lost', { answerLost: 1 }, false, 1],
+    ['is applied even if its response is lost', { answerLost: 1 }, false, 1],
     ['that is duplicated is applied twice', { duplicated: 1 }, true, 2],
   ])('%s', async (_, rates, isAnswered, applied) => {
     only(rates)

@@ -43,17 +43,29 @@ describe('a stream batch with two retries allowed', () => {
 
   it.each([
     ['that fails is retried', 0, failure, false, { step: 'retry', attempts: again(0, 1), split: false }],
-    ['that fails partly is retried from there', 1, partial(10n), false, { attempts: again(2, 2), split: false }],
-    ['that fails partly after its last retry loses the rest', 2, partial(10n), false, { records: batch.slice(2) }],
     [
-      'with bisect, is split after a partial failure, and that is not a retry',
+      'is retried from the failed record after a partial failure',
+      1,
+      partial(10n),
+      false,
+      { attempts: again(2, 2), split: false },
+    ],
+    [
+      'drops the remaining records after a partial failure in its last retry',
+      2,
+      partial(10n),
+      false,
+      { records: batch.slice(2) },
+    ],
+    [
+      'is bisected after a partial failure, without counting a retry',
       2,
       partial(9n),
       true,
       { attempts: again(1, 2), split: true },
     ],
     [
-      'with bisect, counts a retry if it makes no progress',
+      'counts a retry if its first record fails, even with `bisect`',
       1,
       partial(8n),
       true,

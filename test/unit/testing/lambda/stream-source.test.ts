@@ -85,16 +85,22 @@ describe('an emulated DynamoDB Streams event source mapping', () => {
 
   type Example = [title: string, Settings, LambdaHandler<StreamEvent>, batches: string, discarded?: string]
   it.each<Example>([
-    ['hands over records in order, in batches of its size', { batchSize: 3 }, done, 'abc d'],
+    ['delivers records in order, in batches of `batchSize`', { batchSize: 3 }, done, 'abc d'],
     ['skips what its filter does not match', { filter: { dynamodb: { Keys: { pk: { S: ['b', 'd'] } } } } }, done, 'bd'],
     [
-      'continues at the lowest number that was reported',
+      'resumes at the lowest sequence number among the batch item failures',
       partial,
       firstly(({ Records: [, b, , d] }) => failing(d, b)),
       'abcd bcd',
     ],
-    ['ignores reports unless told otherwise', {}, ({ Records }) => failing(...Records), 'abcd'],
-    ['repeats a batch a limited number of times', { batchSize: 2, maxRetries: 2 }, failsFor('b'), 'ab ab ab cd', 'ab'],
+    ['ignores batch item failures by default', {}, ({ Records }) => failing(...Records), 'abcd'],
+    [
+      'retries a batch `maxRetries` times, and then discards it',
+      { batchSize: 2, maxRetries: 2 },
+      failsFor('b'),
+      'ab ab ab cd',
+      'ab',
+    ],
     ['halves a batch to find the bad record', { bisect: true, maxRetries: 1 }, failsFor('c'), 'abcd ab cd c c d', 'c'],
     ['repeats a batch that timed out', { timeoutMs: 1000 }, firstly(() => new Promise(() => {})), 'abcd abcd'],
     [
