@@ -102,7 +102,9 @@ it('is read-only for a deployed system', async () => {
 it('shows an event, and its data only if asked', async () => {
   expect(await ask('/api/send', { body: EVENT })).toMatchObject({ status: 200 })
   const { events } = (await ask('/api/events?find=placed')).body
-  expect(events).toMatchObject([{ type: 'order.placed', key: /^customer-1 \d+$/, state: 'pending' }])
+  expect(events).toMatchObject([
+    { type: 'order.placed', key: expect.stringMatching(/^customer-1 \d+$/), state: 'pending' },
+  ])
   const path = `/api/event?id=${events[0].id}`
   expect((await ask(path)).body).not.toHaveProperty('body')
   expect(JSON.parse((await ask(`${path}&data=yes`)).body.body).data).toEqual({ item: 'tea' })
@@ -116,7 +118,10 @@ it('redrives dead letters selected by handler and error, supports a dry run, and
   expect(groups).toMatchObject([{ handler: 'shop/ship', failure: 'The truck is full', count: 1 }])
   const select = { handler: 'shop/ship', failure: 'The truck is full' }
   expect((await ask('/api/redrive', { body: { select, dryRun: true } })).body).toMatchObject({ planned: 1, done: 0 })
-  expect(await ask('/api/discard', { body: { select } })).toMatchObject({ status: 400, body: { error: /reason/ } })
+  expect(await ask('/api/discard', { body: { select } })).toMatchObject({
+    status: 400,
+    body: { error: expect.stringMatching(/reason/) },
+  })
   expect((await ask('/api/redrive', { body: { select } })).body).toMatchObject({ done: 1 })
 })
 

@@ -76,7 +76,10 @@ describe('handler failures in a rate-limited backlog', () => {
     await shop.run(6 * MINUTE)
     expect((await statusOf(shop)).concerns).toMatchObject([{ kind: 'retrying' }])
     await pause(shop.system, { ...WHY, name: 'c/pay' })
-    expect(await statusOf(shop)).toMatchObject({ concerns: [{ kind: 'paused' }], text: /Error: refused/ })
+    expect(await statusOf(shop)).toMatchObject({
+      concerns: [{ kind: 'paused' }],
+      text: expect.stringMatching(/Error: refused/),
+    })
   })
 
   test('are measured against the calls of all keys under a per-key rate limit', async () => {
