@@ -64,8 +64,8 @@ export const ACTIONS = {
   schedule: ['scheduler:GetSchedule'],
   stream: ['dynamodb:DescribeStream', 'dynamodb:GetRecords', 'dynamodb:GetShardIterator'],
   streams: ['dynamodb:ListStreams'],
-  // `GetItem` authorizes `TransactGetItems`, which the consumer calls to trigger the `NewDeadLetters` alarm if it
-  // cannot send a dead letter to the DLQ.
+  // `GetItem` is the IAM action for `TransactGetItems`. If the consumer cannot send to the DLQ, it makes that call as a
+  // signal: the `NewDeadLetters` alarm watches DynamoDB's metric for it.
   ledger: [
     'dynamodb:BatchGetItem',
     'dynamodb:GetItem',
@@ -100,7 +100,7 @@ type TableUse = {
   /** An index that the grantee may query. */
   readonly index?: TableDefinition['index']
   readonly scansIndex?: boolean
-  /** Actions on the customer-managed key, if there is one. */
+  /** The KMS actions to grant if the table is encrypted with a customer-managed key. */
   readonly key: readonly string[]
 }
 

@@ -2,9 +2,9 @@ import { Annotations, CfnResource, Stack } from 'aws-cdk-lib'
 import type { Construct, IConstruct } from 'constructs'
 
 /**
- * Warns at synthesis if the user has overridden the logical ids of the resources in `kept`, as when moving a construct,
- * but not the id of their event source mapping. Such a deployment would fail: CloudFormation creates the new mapping
- * before it deletes the old one, and Lambda rejects a second mapping for the same source and function.
+ * Warns at synthesis about an incomplete construct move: the user has pinned the logical ids of the queue, table or
+ * function (`kept`), but not that of the event source mapping. CloudFormation would create a new mapping before it
+ * deletes the old one, and Lambda rejects a second mapping for the same source and function.
  */
 export function warnIfMappingMoves(mapping: Construct, ...kept: readonly IConstruct[]): void {
   mapping.node.addValidation({

@@ -12,14 +12,17 @@ import { estimatedLength, INLINE_LIMITS, MAX_MANAGED } from './operator-policies
 /** The length of an empty policy document: `{"Statement":[],"Version":"2012-10-17"}` */
 const DOCUMENT_CHARACTERS = 39
 /**
- * The fixed part of the length of a table ARN whose table name CloudFormation generates. It excludes the stack name and
- * the logical id, and assumes the longest Region name.
+ * The length of a generated table's ARN, without the stack name and logical id that CloudFormation puts in the table
+ * name. Assumes the longest Region name.
  */
 const GENERATED_ARN_CHARACTERS = 66
 /** The estimated length of a nested stack's name, which CloudFormation generates at deployment. */
 const NESTED_NAME_CHARACTERS = 100
 
-/** The estimated length of a policy with these statements, in the stack of `scope`. */
+/**
+ * Estimates the size in characters of an IAM policy with these statements. CDK tokens are resolved in the stack of
+ * `scope`.
+ */
 export function policyLength(scope: IConstruct, statements: readonly PolicyStatement[]): number {
   const stack = Stack.of(scope)
   const nameLength = Token.isUnresolved(stack.stackName) ? NESTED_NAME_CHARACTERS : stack.stackName.length

@@ -3,7 +3,9 @@ import { OutboxError } from '../src/base/errors.ts'
 import { VERIFIER } from '../src/deployment/deployed-settings.ts'
 import type { RouteSetting } from '../src/deployment/settings.ts'
 
-/** A check of settings. The message says what is wrong and what to do. */
+/**
+ * A validation rule for a construct's props. If `broken` returns true, `message` says what is wrong and how to fix it.
+ */
 export type Rule<Facts> = {
   readonly broken: (facts: Facts) => boolean
   readonly message: (facts: Facts) => string
@@ -33,12 +35,12 @@ const KEY_NEEDS_REGION: Rule<{
     'encryptionKey needs a stack with a known Region. Set `env: { region }` on the stack. For an environment-agnostic stack, create the tables yourself with `dynamodb.Table` and your key. Pass them as `table` to the outbox, and as `ledgerTable` to each consumer.',
 }
 
-/** What the rules need to know about an outbox. */
+/** The input of the outbox's validation rules: its props, reduced to plain values. */
 export type OutboxFacts = {
   readonly keyGiven: boolean
   readonly tableGiven: boolean
   readonly streamKnown: boolean
-  /** Names of the settings that only apply to a new table. */
+  /** The props that the user has set and that cannot be combined with an existing table, such as `tableName`. */
   readonly tableSettings: readonly string[]
   readonly keepRelayedSeconds: number | undefined
   readonly verify?: unknown
@@ -146,7 +148,7 @@ export type ConsumerFacts = {
   readonly region: string | undefined
   readonly fifo: boolean
   readonly queueGiven: boolean
-  /** Names of the settings that only apply to a new queue. */
+  /** The props that the user has set and that cannot be combined with an existing queue, such as `queueName`. */
   readonly queueSettings: readonly string[]
   readonly deadLetterFifo: boolean | undefined
   readonly visibilitySeconds: number | undefined

@@ -7,22 +7,25 @@ import type { IConstruct } from 'constructs'
  */
 const used = new WeakMap<Stack, Set<Stack>>()
 
-/** Notes that the stack of `user` refers to the stack of `resource`. */
+/** Records that the stack containing the construct `user` depends on the stack containing `resource`. */
 export function noteUse(user: IConstruct, resource: IConstruct): void {
   const [from, to] = sidesOf(user, resource)
   if (from !== to) used.set(from, (used.get(from) ?? new Set<Stack>()).add(to))
 }
 
-/** Whether `user` is in another stack, which is known to refer to the stack of `resource`. */
+/**
+ * Returns true if `noteUse` has recorded that the stack containing `user` depends on the stack containing `resource`.
+ * Returns false for two constructs in the same stack.
+ */
 export function usesStackOf(user: IConstruct, resource: IConstruct): boolean {
   const [from, to] = sidesOf(user, resource)
   return used.get(from)?.has(to) ?? false
 }
 
 /**
- * Returns the two stacks between which a reference from `user` to `resource` creates a dependency. If the constructs
- * belong to different top-level stacks, the dependency is between those top-level stacks, not between their nested
- * stacks.
+ * Returns the dependent stack and the stack that it depends on, for a reference from `user` to `resource`. These are
+ * normally the constructs' top-level stacks. If both have the same top-level stack, they are the stacks that directly
+ * contain the constructs.
  */
 function sidesOf(user: IConstruct, resource: IConstruct): readonly [Stack, Stack] {
   const [from, to] = [Stack.of(user), Stack.of(resource)]

@@ -88,9 +88,9 @@ function warnIfKeptUnprotected(table: TableV2): string[] {
 }
 
 /**
- * Maps RETAIN and SNAPSHOT to RETAIN_ON_UPDATE_OR_DELETE, for queues and log groups. If a failed first deployment
- * retained these resources, the next deployment would find their names taken. CloudFormation does not support SNAPSHOT
- * for them.
+ * Maps RETAIN to RETAIN_ON_UPDATE_OR_DELETE, for queues and log groups. With RETAIN, a failed first deployment would
+ * leave them behind, and the next deployment would find their names taken. SNAPSHOT is mapped the same way, because
+ * CloudFormation does not support it for these resources.
  */
 export function keepOnceCreated(policy: RemovalPolicy): RemovalPolicy {
   const keeps = policy === RemovalPolicy.RETAIN || policy === RemovalPolicy.SNAPSHOT
@@ -98,8 +98,8 @@ export function keepOnceCreated(policy: RemovalPolicy): RemovalPolicy {
 }
 
 /**
- * Returns the outbox table's definition. If the context key `INDEX_WITHOUT_ID` is set, the GSI does not project `id`.
- * Tables that were created that way need this, because CloudFormation cannot change an existing GSI's projection.
+ * Returns the outbox table's keys and GSI. The GSI normally projects the attribute `id`. Apps whose table was deployed
+ * without it set the context key `INDEX_WITHOUT_ID`, because CloudFormation cannot change an existing GSI's projection.
  */
 export function outboxDefinition(scope: Construct): TableDefinition {
   const { index } = OUTBOX_TABLE

@@ -26,9 +26,9 @@ const DEFAULT_TIMEOUT = Duration.seconds(3)
  */
 const ASSUMED_TIMEOUT = Duration.minutes(15)
 /**
- * The minimum for the default visibility timeout. At 30 minutes, a message is received only 672 times in 14 days if the
- * function cannot start. That is below the `maxReceiveCount` of 1,000, so SQS does not move healthy messages to the
- * DLQ.
+ * The default visibility timeout is never shorter than 30 minutes. If the function cannot start, SQS redelivers each
+ * message once per visibility timeout: 672 times in the 14 days of retention. That stays below the `maxReceiveCount` of
+ * 1,000, so SQS does not move healthy messages to the DLQ.
  */
 const SHORTEST_VISIBILITY_SECONDS = 1800
 
@@ -55,8 +55,9 @@ export function lacksTimeout(handler: IFunction): boolean {
 }
 
 /**
- * The default visibility timeout: six times the function's timeout, as AWS recommends, and at least 30 minutes. It only
- * matters if the function cannot start or crashes.
+ * Returns the queue's default visibility timeout: six times the function's timeout, as AWS recommends, and at least 30
+ * minutes. A running consumer sets the visibility of its messages itself, so this value applies only if the function
+ * fails before it can do that.
  */
 export function visibilityFor(handler: IFunction): Duration {
   const seconds = 6 * (timeoutOf(handler) ?? ASSUMED_TIMEOUT).toSeconds()
@@ -90,7 +91,10 @@ type ManagedFunction = {
 /** Maps each Lambda function to the table name in its `OUTBOX_TABLE` environment variable. */
 const outboxTables = new WeakMap<IFunction, string>()
 
-/** The name of the outbox table to which the constructs let this function write. */
+/**
+ * Returns the table name that the constructs assigned to the function's `OUTBOX_TABLE` variable, or undefined if they
+ * assigned none.
+ */
 export function outboxTableOf(handler: IFunction): string | undefined {
   return outboxTables.get(handler)
 }
@@ -104,7 +108,8 @@ export function setEnvironment(scope: Construct, handler: IFunction, environment
   const table = environment[VARIABLES.outboxTable] ?? earlier
   if (table !== undefined) outboxTables.set(handler, table)
   if (isOwn(handler)) {
-    // Overwriting `OUTBOX_TABLE` would make the function write the first outbox's events to the second outbox.
+    // A function has only one `OUTBOX_TABLE` variable. If a second outbox overwrote it, events meant for the first
+    // outbox would go to the wrong table.
     if (earlier !== undefined && earlier !== table)
       throw invalidSetting(
         `${scope.node.path}: the function`,
@@ -122,8 +127,8 @@ export function setEnvironment(scope: Construct, handler: IFunction, environment
 const CONSUMER = 'dynamodb-outbox:consumer'
 
 /**
- * Records in the Lambda function's construct metadata that it belongs to the consumer `scope`. If another consumer
- * already uses the function, returns that consumer's construct path.
+ * Marks the Lambda function as used by the consumer construct `scope`, to detect two consumers that share a function.
+ * Returns the construct path of the earlier consumer, or undefined if there is none.
  */
 export function registerConsumer(scope: Construct, handler: IFunction): string | undefined {
   const earlier = handler.node.metadata.find(({ type }) => type === CONSUMER)?.data

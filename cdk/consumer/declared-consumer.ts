@@ -128,8 +128,9 @@ export function warnOfUnrouted(consumer: RoutedConsumer, routes: readonly RouteS
 }
 
 /**
- * Returns a validation error for each name that several consumers of an outbox share. If none of those consumers was
- * given the `consumer` prop, the duplicate name causes at most a warning.
+ * Checks for consumers of one outbox that have the same name, because the CLI could not tell them apart. Returns a
+ * validation error if one of them got the name from its `consumer` prop. Otherwise a duplicate `consumerName` only adds
+ * a warning, and duplicate construct ids are accepted.
  */
 export function findSameNames(consumers: readonly RoutedConsumer[]): string[] {
   const byName = Map.groupBy(consumers, ({ consumerName, node }) => consumerName ?? node.id)

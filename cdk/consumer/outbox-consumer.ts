@@ -77,8 +77,8 @@ export type OutboxConsumerProps = {
   readonly deadLetterQueue?: IQueue
   /**
    * An existing DynamoDB table to use as the ledger, with the key schema of `LEDGER_TABLE`, in this account and Region.
-   * No other code may read it with `TransactGetItems`: the consumer uses that request to trigger the `NewDeadLetters`
-   * alarm, so the alarm would keep firing.
+   * Do not call `TransactGetItems` on it from other code. The `NewDeadLetters` alarm counts those calls, because the
+   * consumer makes one to signal that it could not send to the dead-letter queue.
    * @default - a table is created, with point-in-time recovery and deletion protection
    */
   readonly ledgerTable?: ITable
@@ -245,8 +245,8 @@ export class OutboxConsumer extends Construct {
     this.node.addValidation({ validate })
     const { alarms = {} } = props
     if (alarms === false) return
-    // Use an info message, because a warning would fail `cdk synth --strict` even if the user's table is not shared
-    // with other code.
+    // A table that the user provides causes false alarms only if other code also reads it, which we cannot detect. So
+    // add an info message, because a warning would fail `cdk synth --strict`.
     if (props.ledgerTable !== undefined) Annotations.of(this).addInfo(SHARED_LEDGER)
     // Inherit the outbox's alarm topic only if referencing it cannot create a circular dependency between stacks.
     const inherits = outbox !== undefined && (Stack.of(outbox) === Stack.of(this) || usesStackOf(this, outbox))
@@ -256,7 +256,8 @@ export class OutboxConsumer extends Construct {
 
   /**
    * Returns the event types that the consumer handles, for use in your own route or EventBridge rule. Throws
-   * `INVALID_SETTING` if the types are unknown, because the `consumer` prop is missing or has the `decodeFirst` option.
+   * `INVALID_SETTING` if the `consumer` prop is missing. Also throws if the consumer uses `decodeFirst`, because that
+   * function can accept messages of any type.
    */
   handledTypes(): string[] {
     const types = this.outline && handledTypes(this.outline)

@@ -19,8 +19,9 @@ export function placeConsumer(
   { handler, queue, queueName, fifo = true }: OutboxConsumerProps,
 ): { readonly scope: Construct; readonly queueName?: string } {
   const stack = Stack.of(handler)
-  // A function in a nested stack can reference the parent stack's resources, so its consumer stays under the outbox.
-  // Changing this scope would replace the deployed queues and ledger table.
+  // Create the consumer under the outbox construct if the function is imported, in the outbox's stack, or in a stack
+  // nested in it. Do not change this rule: a new scope means new logical ids, so CloudFormation would replace the
+  // deployed queues and ledger table.
   if (isWithin(stack, Stack.of(outbox)) || !Resource.isOwnedResource(handler)) return { scope: outbox }
   if (isElsewhere(handler, Stack.of(outbox)))
     throw invalidSetting(

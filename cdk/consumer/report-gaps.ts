@@ -81,9 +81,9 @@ function toKnownConsumer({ consumerName, node, outline }: Consumer): KnownConsum
 }
 
 /**
- * Returns the consumers that are deployed together with `consumer`: normally all consumers in its CDK stage. Duplicate
- * consumer names mean that each stack is a separate copy of the system, so then only the consumers in the same stack
- * are returned.
+ * Returns the consumers that are deployed together with `consumer`: normally all consumers in its CDK stage. If a
+ * consumer name occurs twice in the stage, we assume that each stack is its own environment, such as dev and prod, and
+ * return only the consumers in the same stack.
  */
 function peersOf(consumer: Consumer, all: readonly Consumer[]): readonly Consumer[] {
   const inStage = all.filter((one) => Stage.of(one) === Stage.of(consumer))

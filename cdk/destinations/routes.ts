@@ -75,7 +75,10 @@ export type OutboxRoute = {
 
 const ROUTE = { source: true, type: true, to: true } satisfies Record<keyof OutboxRoute, true>
 
-/** Allows a function to send to the destinations of a route. Returns the route for the function's environment. */
+/**
+ * Grants `sender` permission to send to the route's destinations. Returns the route as plain data, for the
+ * `OUTBOX_ROUTES` environment variable.
+ */
 export function bindRoute(route: OutboxRoute, sender: IFunction): RouteSetting {
   checkOptionsLeniently('route', route, ROUTE)
   const { source, type, to } = route
@@ -98,7 +101,10 @@ export function ifResolved(text: string): string | undefined {
   return Token.isUnresolved(text) ? undefined : text
 }
 
-/** Whether a resource is in another account or Region than a stack. False if that is not known yet. */
+/**
+ * Returns true if the resource's account or Region differs from the stack's. An unresolved token does not count as a
+ * difference.
+ */
 export function isElsewhere({ env }: IResource, stack: Stack): boolean {
   return [
     [ifResolved(env.account), ifResolved(stack.account)],

@@ -69,8 +69,9 @@ function connectByName(queue: IQueue, sender: IFunction): string {
 }
 
 /**
- * Lets the sender use the queue's KMS key. A key's ARN cannot be built from a name. So if referencing the key would
- * create a circular stack dependency, the policy is created in the queue's stack and attached to the sender's role.
+ * Lets the sender use the queue's KMS key, normally with `key.grant`. If the key's stack depends on the sender's stack,
+ * that reference would be circular, and a key ARN cannot be built from a name. In that case, this creates the policy in
+ * the queue's stack and attaches it to the sender's role.
  */
 function grantKey(queue: IQueue, sender: IFunction): void {
   const key = queue.encryptionMasterKey

@@ -87,9 +87,9 @@ function createAlarm(scope: Construct, spec: AlarmSpec, topic: ITopic | undefine
 }
 
 /**
- * Defines two alarms: one for new dead letters, and one for unresolved dead letters. Both are needed, because
- * CloudWatch notifies only on a state change. While an old dead letter keeps the second alarm firing, only the first
- * can report new ones. And the first alone would return to OK while dead letters remain unresolved.
+ * Defines two alarms: one on newly added dead letters (the metric `added`), and one on the total (`there`). The alarm
+ * on the total keeps firing until all dead letters are resolved. CloudWatch notifies only on a state change, so the
+ * other alarm is needed to report new dead letters during that time.
  */
 export function deadLetterAlarms(
   id: 'DeadLetters' | 'DeadRows',

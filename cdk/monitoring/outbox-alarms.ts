@@ -30,10 +30,12 @@ type WatchedOutbox = {
   readonly verifier: Verifier | undefined
 }
 
-/** 14.4 minutes: 1 % of the 24 hours that a stream keeps its records. */
+/**
+ * The threshold of the relay's `IteratorAge` alarm: 14.4 minutes, or 1 % of the 24-hour retention of DynamoDB Streams.
+ */
 const ITERATOR_AGE_MS = 864_000
 
-/** Alarms on events that wait too long or are dead, and on a sweeper that does not run. */
+/** Defines the outbox's alarms: for delayed events, for dead letters, and for a sweeper that is not running. */
 export function outboxAlarms(watched: WatchedOutbox, options: OutboxAlarmOptions) {
   checkProps(watched.outbox, 'alarms', options, OPTIONS)
   const { outbox, relay, sweeper, scheduleName } = watched
@@ -60,7 +62,8 @@ export function outboxAlarms(watched: WatchedOutbox, options: OutboxAlarmOptions
     }),
     {
       id: 'SweeperNotRun',
-      // The sweeper sends this metric after each run that has read the whole index.
+      // Use the count of pending rows as the sweeper's heartbeat. The sweeper emits that metric after each run that has
+      // read the whole `pending` GSI.
       metric: outbox.metricPending({ statistic: Stats.SAMPLE_COUNT, period: Duration.minutes(5) }),
       threshold: 1,
       below: true,

@@ -91,7 +91,10 @@ type BundledFunctionProps = {
 /** Older versions of the CDK have no `Runtime.NODEJS_24_X`. */
 const NODE_24 = new Runtime('nodejs24.x', RuntimeFamily.NODEJS)
 
-/** Creates a function of the outbox, with its log group and role. It uses no managed policies. */
+/**
+ * Creates the relay, sweeper or verifier Lambda function, with its log group and execution role. The role gets no AWS
+ * managed policies.
+ */
 export function createBundledFunction(scope: Construct, id: string, props: BundledFunctionProps): LambdaFunction {
   const { code, description, timeout, environment, reservedConcurrentExecutions, options } = props
   const { entry, tracing, vpc, vpcSubnets, securityGroups } = options
@@ -147,7 +150,7 @@ export const BUNDLING: BundlingOptions = {
   minify: true,
   logLevel: LogLevel.WARNING,
   bundleAwsSDK: true,
-  // CommonJS dependencies load Node's modules with `require`.
+  // Define `require`, which an ES module lacks. Bundled CommonJS dependencies call it to load Node's built-in modules.
   banner: "import{createRequire}from'node:module';const require=createRequire(import.meta.url);",
 }
 

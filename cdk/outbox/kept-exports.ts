@@ -18,9 +18,9 @@ type Shared = {
 const REFERENCES = '@aws-cdk/core:defaultCrossStackReferences'
 
 /**
- * Keeps CloudFormation exports for the resources that consumers in other stacks use, even if there is no such consumer.
- * Otherwise removing the last such consumer would make the CDK remove the exports, and the deployment would fail: the
- * consumer's stack is updated later, so it still imports them.
+ * Exports the outbox's table, topic, key and role from its stack, even while no other stack imports them. The CDK
+ * normally removes an export together with its last use. But it deploys the outbox's stack first, and CloudFormation
+ * refuses to delete an export that the consumer's stack still imports.
  *
  * Does nothing if the app uses the CDK's weak cross-stack references, which need no exports.
  */

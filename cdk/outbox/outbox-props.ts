@@ -71,8 +71,9 @@ export type TransactionalOutboxProps = FunctionOptions & {
    */
   readonly hints?: boolean
   /**
-   * For failover with a global table: Regions that are down, and whose events this outbox should send too. No relay may
-   * be running in those Regions. @default - none
+   * The failed Regions of a global table. A relay normally sends only the events that were written in its own Region.
+   * With this prop, it also sends those of the listed Regions. No relay may be running there.
+   * @default - none
    */
   readonly takeOverRegions?: readonly string[]
   /**

@@ -97,8 +97,9 @@ export class RoutesVariable {
 }
 
 /**
- * Rebuilds a queue URL from the queue's name, so that the environment variable only has to hold the name, which is
- * shorter. A queue in another stack keeps its URL, because CloudFormation cannot change an export that is in use.
+ * Rewrites a queue URL token as `https://sqs.<region>…/<account>/<name token>`. The common prefix can then move out of
+ * the size-limited environment variable. The URL of a queue in another stack is returned unchanged, because
+ * CloudFormation cannot change an export that is in use.
  */
 function byName(stack: Stack, queueUrl: string): string {
   const { firstToken: token, length } = Tokenization.reverseString(queueUrl)

@@ -192,16 +192,16 @@ export class TransactionalOutbox extends OutboxBase {
     if (outline !== undefined) checkTypes(consumer, outline, type)
     for (const route of outline ? deriveRoutes(outline, to, selection) : [{ ...selection, to }]) this.addRoute(route)
     this.dashboard?.addConsumer(consumer)
-    // Keep the mapping's `EventCount` metrics if the consumer has its own `alarms` prop, because an alarm may depend on
-    // them.
+    // The outbox's `metrics: false` also disables the `EventCount` metrics of the consumer's mapping. Keep them if the
+    // consumer has its own alarm settings, because the alarm for a stopped mapping reads them.
     if (this.props.metrics === false && !props.alarms) turnOffEventCounts(consumer.mapping)
     return consumer
   }
 
   /**
-   * Lets the grantee write events. If any consumer was created with the `consumer` prop, a grantee that is a Lambda
-   * function is also deployed after the relay and the sweeper, so that new routes are live before it writes new event
-   * types.
+   * Lets the grantee write events. If the grantee is a Lambda function, CloudFormation also deploys it after the relay
+   * and the sweeper, so that it cannot write a new event type before the route exists. This ordering applies only if at
+   * least one of the outbox's consumers has the `consumer` prop.
    */
   override grantEnqueue(grantee: IGrantable): Grant {
     const hasDeclared = (): boolean => this.consumers().some(({ outline }) => outline !== undefined)
@@ -225,7 +225,10 @@ export class TransactionalOutbox extends OutboxBase {
     )
   }
 
-  /** The consumer's alarm settings. `topic` and `causes` come from the outbox if they are missing. */
+  /**
+   * Merges a consumer's `alarms` prop with the outbox's, which provides the defaults for `topic` and `causes`. Returns
+   * false if the consumer should have no alarms.
+   */
   private consumerAlarms(own: OutboxConsumerProps['alarms']): ConsumerAlarmOptions | false {
     const { alarms = {} } = this.props
     if (own === false || (own === undefined && alarms === false)) return false
@@ -280,7 +283,7 @@ export class TransactionalOutbox extends OutboxBase {
     return [...new Set(destinations.flatMap(({ queueUrl }) => queueUrl ?? []))]
   }
 
-  /** The consumers in this app that a route sends to. */
+  /** Returns the consumers in this CDK app whose queues receive events from this outbox. */
   private consumers(): readonly OutboxConsumer[] {
     return consumersInApp(this).filter((consumer) => routesTo(consumer, this, this.routes).length > 0)
   }

@@ -11,8 +11,8 @@ import { policyLength, policyUse, statementsOf } from '../role-policies.ts'
 import { usesStackOf } from '../stacks.ts'
 
 /**
- * Headroom below IAM's size limit for a role's inline policies. Stacks deploy one at a time, so a new consumer's inline
- * policy can be added before another stack has freed space by switching to a managed policy.
+ * How many characters of the role's inline policy quota to leave unused. Usage can peak during a deployment: one stack
+ * may add its inline policy before another stack has replaced its own with a managed policy.
  */
 const SPARE_CHARACTERS = 600
 

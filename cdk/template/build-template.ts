@@ -22,7 +22,7 @@ function build(verify: boolean): string {
   const { stackName } = new TemplateStack(app, 'Outbox', { verify })
   const { template } = app.synth().getStackByName(stackName)
 
-  // The CDK adds dependencies that a reference already implies. cfn-lint warns about them.
+  // Remove each `DependsOn` entry that a `Ref` or `Fn::GetAtt` already implies, because cfn-lint warns about those.
   for (const resource of Object.values<Resource>(template.Resources)) {
     const properties = JSON.stringify(resource.Properties)
     const others = resource.DependsOn?.filter((id) => !properties.includes(`"${id}"`)) ?? []

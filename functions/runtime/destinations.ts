@@ -12,8 +12,8 @@ import { createEventBridgePublisher } from '../../src/relay/publishers/event-bri
  */
 export type Destinations = Readonly<Record<string, (setting: never) => Publisher>>
 
-// Always use the client's endpoint, which is safe because all queues are in this Region. A custom endpoint then also
-// applies to queue URLs that were built with the default AWS hostname.
+// Send to the client's endpoint instead of the host in each queue URL, so that a custom endpoint applies to every
+// queue. This is safe, because all queues are in this Region.
 export const sqs = createSqsClient({ useQueueUrlAsEndpoint: false })
 /** Created lazily when a route targets an event bus, because each SDK client adds to the cold start time. */
 let eventBridge: EventBridgeClient | undefined
@@ -26,7 +26,10 @@ const DESTINATIONS = {
   },
 } satisfies Destinations
 
-/** Adds the publishers to the routes. Routes with the same destination share one publisher. */
+/**
+ * Replaces each route's destination settings with publishers, the objects that send events. Routes with the same
+ * destination share one publisher. `own` contains the factories for the user's custom destinations.
+ */
 export function connectRoutes(routes: readonly RouteSetting[], own: Destinations = {}): readonly Route[] {
   const kinds: Destinations = { ...DESTINATIONS, ...own }
   const known = new Map<string, Publisher>()

@@ -19,14 +19,14 @@ type ReadInput = { TableName?: string; RequestItems?: object; UpdateExpression?:
 type Pace = { readonly unitsASecond: number; paidAt: number }
 
 /**
- * Sets the Scan page size: this many rows for each read unit per second that the rate limit allows. Looking up one
- * page's events in the ledger then takes about four seconds.
+ * The Scan `Limit` is this factor times the allowed read units per second. For example, 100 units per second give pages
+ * of 800 rows. Looking up one page's events in the ledger table then takes about four seconds.
  */
 const ROWS_FOR_UNIT = 8
 /**
- * The maximum number of Scan pages for the whole outbox table. Without this cap, a low-capacity ledger table could make
- * the pages so small that the scan never finishes. At 20 pages per second, this many pages take half of the verifier's
- * daily run time.
+ * Scan pages are made large enough to cover the outbox table in this many requests. Otherwise a low read rate limit
+ * could shrink the pages until the scan never finishes. At 20 requests per second, this takes about seven hours, half
+ * of the verifier's daily run time.
  */
 const MAX_PAGES = 500_000
 

@@ -6,10 +6,9 @@ import {
 } from '@aws-sdk/client-dynamodb'
 
 /**
- * The clients that seem to be connected to a local DynamoDB emulator: a PartiQL statement failed with
- * `ValidationError`, but was accepted in the syntax of `localForm`. This guess can be wrong, because DynamoDB returns
- * the same code for other problems, such as an oversized item. So a client is removed again if the local syntax is
- * rejected and the standard syntax is accepted.
+ * The clients that seem to talk to a DynamoDB emulator, and so get the emulator's PartiQL syntax first. A client is
+ * added when the standard syntax fails with `ValidationError` and the emulator's syntax works. It is removed when the
+ * reverse happens, because the first error may have had another cause, such as an oversized item.
  */
 const localClients = new WeakSet<object>()
 

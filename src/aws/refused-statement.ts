@@ -8,8 +8,8 @@ const WORD = /[^\s!-/:-@[-`{-~]+/g
  */
 const QUOTED = /(?<!\w)'.*?'(?!\w)|".*?"|\{.*\}/gs
 /**
- * The minimum length of a substring match between a parameter value and a word of the error message. Shorter matches
- * would redact ordinary words.
+ * A word in DynamoDB's error message is also redacted if it only partly matches a parameter value. The match must have
+ * at least this many characters, or a value such as "a" would redact most words.
  */
 const SHORTEST_PART = 4
 const HIDDEN = '…'

@@ -22,8 +22,8 @@ export function createTimeLimit(limitMs: number): RequestTimer {
   const open = new Set<Request>()
   let tickets = 0
   /**
-   * The lowest `ticket` among the requests that have finished since the last tick. Tickets number the requests in the
-   * order in which they started.
+   * The number (`ticket`) of the oldest request that has finished since the last tick, or Infinity if none has. The
+   * next tick restarts the timeouts of all newer requests, because they may have been waiting for its socket.
    */
   let ended = Number.POSITIVE_INFINITY
   let isTicking = false

@@ -17,7 +17,9 @@ export type Change<Value = AttributeValue> = {
    * not exist.
    */
   readonly expect?: Members<Value | undefined>
-  /** The attributes in `expect` for which the condition also passes if the item does not have the attribute. */
+  /**
+   * Attributes in `expect` that may also be absent. Their condition becomes `attribute_not_exists(a) OR a = :value`.
+   */
   readonly mayLack?: readonly string[]
   /**
    * A raw condition expression, for checks that `expect` cannot express. Write attributes as `#name`. It is joined to

@@ -27,14 +27,15 @@ const MAX_DOUBLINGS = 17
  * default. `attempts` is the number of failed attempts so far, starting at 1.
  */
 export function retryBackoff(attempts: number, { firstSeconds, capSeconds }: Backoff = DEFAULT_BACKOFF): number {
-  // Cap the exponent, because without a dead-letter queue SQS may deliver a message more than 1,024 times. 2^1024 is
-  // Infinity, so a `firstSeconds` of 0 would give NaN.
+  // Cap the exponent, because `2 ** 1024` is Infinity, and multiplying that by a `firstSeconds` of 0 gives NaN.
+  // `attempts` can get that high if it is the receive count on a queue without a dead-letter queue.
   return Math.min(capSeconds, firstSeconds * 2 ** Math.min(attempts - 1, MAX_DOUBLINGS))
 }
 
 /**
- * The receive count from which redelivery delays keep growing. This keeps a waiting message from reaching 1,000
- * receives, after which SQS would move it to the dead-letter queue.
+ * After this many deliveries of a message, its redelivery delay starts to grow beyond the usual 300 s cap. Otherwise a
+ * message that waits for days would reach the `maxReceiveCount` of 1,000, and SQS would move it to the dead-letter
+ * queue.
  */
 const MANY_RECEIVES = 100
 const LONGEST_WAIT_SECONDS = 12 * 3600
@@ -50,8 +51,9 @@ export function waitSeconds(receiveCount: number): number {
 }
 
 /**
- * Returns the redelivery delay, in seconds, for a message that was returned to the queue only to let other groups run.
- * The delay is 0 before the 100th delivery.
+ * Returns the redelivery delay, in seconds, for a message that the consumer returns to the queue only to let other
+ * groups run. It is normally 0. From the 100th delivery on, the message is delayed so that it does not reach
+ * `maxReceiveCount`.
  */
 export function yieldSeconds(receiveCount: number): number {
   return receiveCount < MANY_RECEIVES ? 0 : waitSeconds(receiveCount)

@@ -78,9 +78,9 @@ const REAL = { setImmediate }
 /**
  * Resolves in the next iteration of the event loop, even under fake timers.
  *
- * If the global `setImmediate` has been replaced, this calls both the real function and the replacement, and the first
- * callback wins. Simulations in virtual time need that, because their replacement calls back before the virtual time
- * advances.
+ * If a test has replaced the global `setImmediate`, this calls both versions and resolves on the first callback. A test
+ * runner's fake may never call back. A simulation's fake calls back before simulated time advances, whereas the real
+ * function could be too late.
  */
 export function nextImmediate(): Promise<void> {
   return new Promise((resolve) => {

@@ -68,8 +68,8 @@ export type ErrorDetails = {
   /** Where the bad value is, for example `events[1].data.total` or `maxAttempts`. */
   readonly path?: string
   /**
-   * The index in `writes` of the write that DynamoDB rejected. Indexes beyond the end of `writes` refer to the call's
-   * events.
+   * The position of the rejected action in the transaction. Your `writes` come first, followed by the actions that
+   * store the events.
    */
   readonly index?: number
   /**

@@ -12,9 +12,9 @@ const MARGIN_MS = 10_000
  * If user code awaits a promise that never settles, the event loop could run empty. Lambda's Node.js 22 runtime would
  * then respond with `null`, and the event source mapping would treat that as a success and delete the whole batch.
  *
- * `timeLeftMs` is in real time. If it is omitted, the timer is set only on Lambda, so that a test that leaves a handler
- * hanging can still exit. The timer is not an interval, because a test that runs all fake timers would then never
- * finish.
+ * `timeLeftMs` is the invocation's remaining wall-clock time. It defaults to Lambda's longest timeout. Outside Lambda,
+ * omitting it sets no timer, so that a test with a hanging handler can exit. `setInterval` is avoided, because it would
+ * make a test's `runAllTimers()` loop forever.
  */
 export function keepAlive<Result>(work: Promise<Result>, timeLeftMs?: number): Promise<Result> {
   if (timeLeftMs === undefined && !isOnLambda()) return work

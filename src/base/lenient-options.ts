@@ -5,8 +5,9 @@ import { consoleLogger } from './telemetry.ts'
 const printed = new Set<string>()
 
 /**
- * Like `checkOptions`, but an unknown option only logs a warning, once per process. Use it for functions that accepted
- * extra properties in an earlier release, as in `{ ...config, send }`. Never use it for a function that changes data.
+ * Like `checkOptions`, but an unknown option logs a warning (once per process) instead of throwing. Use it where an
+ * earlier release accepted extra properties, as in `{ ...config, send }`. Never use it for a function that changes
+ * data, because ignoring a misspelled option could change the wrong data.
  */
 export function checkOptionsLeniently(owner: string, options: object, allowed: Readonly<Record<string, true>>): void {
   const isObject = typeof options === 'object' && options !== null

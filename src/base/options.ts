@@ -81,7 +81,9 @@ export function checkShortName(path: string, name: string): string {
 const DELAY = { min: 0, max: 86_400, unit: 'seconds' }
 const BACKOFF = { firstSeconds: true, capSeconds: true, jitter: true } satisfies Record<keyof Backoff, true>
 
-/** Returns the delays, with defaults for those that are missing. Throws `INVALID_SETTING` if one is out of range. */
+/**
+ * Validates the retry backoff options and fills in their defaults. Throws `INVALID_SETTING` if a delay is out of range.
+ */
 export function checkBackoff(backoff: Partial<Backoff> = {}): Backoff {
   checkOptions('backoff', backoff, BACKOFF)
   const { jitter } = backoff

@@ -50,8 +50,8 @@ export const METRICS = {
   /** Rows whose state could not be updated, for example to relayed. Their events are sent again. */
   markFailed: { name: 'MarkFailed', unit: 'Count' },
   /**
-   * Rows that were marked as relayed without a record of where they were sent, because DynamoDB rejected the update
-   * with that record. `verify` cannot check them.
+   * Events that were delivered, but whose outbox row does not list the destinations, because DynamoDB rejected that
+   * update. The `verify` command needs the list, so it cannot check these events.
    */
   untraced: { name: 'UntracedRows', unit: 'Count' },
   /** Outbox rows that became dead letters. */
@@ -78,18 +78,21 @@ export const METRICS = {
    * but their order is not guaranteed.
    */
   replacedRows: { name: 'ReplacedRows', unit: 'Count' },
-  /** How late the most overdue event with `deliverAt` is. Only reported if that is more than 10 seconds. */
+  /** The longest time that an unsent scheduled event is past its `deliverAt`. Only reported above 10 seconds. */
   overdueTimerMs: { name: 'OverdueTimerMs', unit: 'Milliseconds', gauge: true },
-  /** Age of the oldest pending row, or `OverdueTimerMs` if that is higher. A redrive resets a row's age. */
+  /**
+   * How long the oldest unsent event has waited since it was written or last redriven. If a scheduled event is overdue
+   * by longer (`OverdueTimerMs`), that value is reported instead.
+   */
   oldestPendingMs: { name: 'OldestPendingMs', unit: 'Milliseconds', gauge: true },
-  /** Pending rows. At most 500 are counted in each partition of the index. */
+  /** Outbox rows that are not yet sent. The count stops at 500 for each partition of the `pending` GSI. */
   pendingRows: { name: 'PendingRows', unit: 'Count', gauge: true },
   /** The total number of dead letters in the outbox, up to a limit. They are counted every 15 minutes. */
   deadRowsTotal: { name: 'DeadRows', unit: 'Count', gauge: true },
   // Metrics of the verifier
   /**
-   * Events that a handler should have finished but has not, plus anything that the last verification could not check.
-   * Not reported if no verification has completed for two days.
+   * The findings of the daily check for lost events: events that a handler should have finished but has not, plus
+   * checks that could not be performed. Not reported if no check has completed for two days.
    */
   unverified: { name: 'Unverified', unit: 'Count', gauge: true },
   // Metrics of a consumer
@@ -101,7 +104,10 @@ export const METRICS = {
   deferred: { name: 'Deferred', unit: 'Count' },
   /** Failed runs of a handler. Each uses up an attempt. */
   failed: { name: 'HandlerFailed', unit: 'Count' },
-  /** Handlers that crashed the process while running in isolation. Each crash uses up an attempt. */
+  /**
+   * Process crashes that happened while only one handler was running, so that the cause is known. Each uses up one of
+   * the event's attempts.
+   */
   crashed: { name: 'HandlerCrashed', unit: 'Count' },
   /** Events that were taken over after another process's lease had expired. */
   takenOver: { name: 'TakenOver', unit: 'Count' },
@@ -204,8 +210,9 @@ function write(logger: Logger, level: keyof Logger, message: string, fields: Rec
 }
 
 /**
- * Calls the logger in the way that its library expects. pino and bunyan match the type `Logger`, but ignore the fields
- * unless they are the first argument. Errors get a `toJSON`, because pino, bunyan and winston would print them as `{}`.
+ * Calls the logger with the argument order that its library expects: `(fields, message)` for pino and bunyan, and
+ * `(message, fields)` for all others. For pino, bunyan and winston, it also adds a `toJSON` to each Error in `fields`,
+ * because they would log it as `{}`.
  */
 function pass(logger: Logger, level: keyof Logger, message: string, fields: Record<string, unknown>): unknown {
   const isPino = typeof propertyOf(propertyOf(logger, 'levels'), 'values') === 'object'

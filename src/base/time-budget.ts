@@ -10,7 +10,7 @@ const MARGIN_MS = 5_000
 
 /** Tracks the deadline of one Lambda invocation, and applies timeouts to its AWS calls. */
 export type TimeBudget = {
-  /** True when no new work may start. */
+  /** Returns true once the Lambda timeout is so close that no new work should start. */
   readonly over: () => boolean
   /** The time at which `over` starts to return true, in epoch milliseconds. */
   readonly end: number

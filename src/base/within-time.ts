@@ -7,8 +7,8 @@ import { type Clock, ENDED } from './clock.ts'
 const STEPS = 10
 
 /**
- * Waits up to `ms` for `work`. On timeout, calls `late`, and passes on its result or error. The work is not canceled:
- * outside Lambda nothing stops the process, so the work keeps running and its result is ignored.
+ * Races `work` against a timeout of `ms`. On timeout, returns the result of the fallback `late()`, or rejects if it
+ * throws. `work` is not canceled: it keeps running, and its result is ignored.
  */
 export async function withinTime<Result>(
   clock: Clock,

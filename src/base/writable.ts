@@ -28,9 +28,9 @@ export function readable(this: Record<string, unknown>, name: string, value: unk
 }
 
 /**
- * Returns a serializable copy of log fields on which `JSON.stringify` throws. Within a field that cannot be serialized,
- * circular references, throwing getters, credentials and oversized parts are replaced with placeholders such as
- * `[circular]`.
+ * Makes log fields serializable after `JSON.stringify` has thrown on them. Fields that serialize are kept as they are.
+ * In the others, placeholders such as `[circular]` replace circular references, throwing getters, credentials and
+ * oversized parts.
  */
 export function writableFields(fields: object): Record<string, unknown> {
   const ancestors: object[] = []

@@ -56,13 +56,12 @@ type Run<Options> = (
 
 type SystemUse<Options> = {
   /**
-   * Whether the command changes data, or previews a change in a dry run. Such a command gets only the consumers that
-   * are known to belong to the outbox.
+   * Set if the command changes data, or previews a change in a dry run. The CLI then skips consumers that might belong
+   * to another outbox, unless the user adds them with `--with-consumer`.
    */
   readonly changes?: true | ((options: Options) => boolean)
   /**
-   * The flags of the Lambda functions that the command inspects. `--help` shows these two flags only if they are listed
-   * here.
+   * Which of `--relay` and `--sweeper` to show in `--help`. List a flag if the command inspects that Lambda function.
    */
   readonly reads?: readonly ('--relay' | '--sweeper')[]
   /** Worker flags that have no effect on the command. They are accepted, but hidden from `--help`. */
@@ -83,7 +82,8 @@ export function systemCommand<Options extends object>(
       ? { ...typed, handler: handler.map((name) => ownName(found.system, io, name)) }
       : typed
     const report = await run({ ...found, options, args, io }).catch((error: unknown) => {
-      // List the consumers that were excluded from the command, because their absence may have caused the error.
+      // The CLI skips consumers that might belong to another outbox. List them, because that may be why the command
+      // failed.
       printToStderr(io, describeLeftAlone(found.target))
       throw error
     })

@@ -31,7 +31,8 @@ export function createCredentials(io: Io, profile: string | undefined, clientCon
       return credentials
     } catch (error) {
       const message = thrownMessage(error)
-      // Keep a rejected MFA code cached as a failure. Otherwise every later request would prompt for a code again.
+      // If AWS rejects the MFA code, leave the rejected promise cached in `current`. Otherwise every later request
+      // would prompt for a code again.
       if (/MultiFactorAuthentication/.test(message))
         throw usageError('AWS has refused the MFA code. Wait for the next one, then repeat the command.')
       if (errorName(error) !== 'UsageError' || 'code' in Object(error)) current = undefined

@@ -8,8 +8,9 @@ import type { Io } from './io.ts'
 import { consumerTitle } from './target.ts'
 
 /**
- * In a shell started by `dev`, renames each consumer to the name in its code, which the console also shows. The shell's
- * environment variables use the file name instead if the file had not loaded when the shell started.
+ * Under the `dev` command, replaces each consumer's provisional name with the `name` from its `createConsumer` options.
+ * `dev` passes consumer names in environment variables, and uses the file name for a module that has not loaded yet.
+ * Outside `dev`, returns `found` unchanged.
  */
 export async function withDevNames(found: FoundSystem, { env }: Io): Promise<FoundSystem> {
   const { system, target } = found
@@ -28,8 +29,8 @@ export async function withDevNames(found: FoundSystem, { env }: Io): Promise<Fou
 }
 
 /**
- * In a shell started by `dev`, accepts a consumer's file name (which is also its queue name) as an alias, and replaces
- * it with the real name. `name` is `consumer` or `consumer/handler`.
+ * Under the `dev` command, lets the user refer to a consumer by its file name. For example, `ship/label` becomes
+ * `shipping/label` if ship.ts defines the consumer `shipping`. Any other name is returned unchanged.
  */
 export function ownName({ consumers }: FoundSystem['system'], { env }: Io, name: string): string {
   const part = consumerPart(name)

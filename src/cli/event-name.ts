@@ -88,8 +88,8 @@ export async function readEventName(
 }
 
 /**
- * Returns the scan options for events that cannot be looked up by key. A small outbox table may always be scanned, and
- * any other table only with `--scan`.
+ * Decides which tables the CLI may scan for an event that it cannot look up by key. By default it scans only the outbox
+ * table, and only if that is small. `--scan` also allows a large outbox table and the ledger tables.
  */
 export function searchOptions(io: Io, { scan = false }: Pick<NameFlags, 'scan'>): SearchOptions {
   return {

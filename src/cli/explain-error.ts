@@ -1,8 +1,8 @@
 import { errorName, isOutboxError } from '../base/errors.ts'
 
 /**
- * Describes an error in one line: what is wrong, and what to do. From an error of AWS it uses only the names of actions
- * and resources, because the rest can contain credentials.
+ * Describes an error in one line: what is wrong, and what to do. The message of an AWS error can contain credentials,
+ * so only the IAM action and resource are copied from it.
  */
 export function explainError(error: unknown): string {
   const name = errorName(error)
@@ -78,7 +78,7 @@ const UNREACHABLE: ReadonlySet<string> = new Set([
   'EPROTO',
 ])
 
-/** Undefined if the error is not about the connection to AWS. */
+/** Explains a network, TLS or endpoint URL error. Returns undefined for any other error. */
 function explainConnection(error: unknown): string | undefined {
   const { name, code: given } = (error ?? {}) as { readonly name?: unknown; readonly code?: unknown }
   const code = String(given)

@@ -59,7 +59,7 @@ export type FoundSystem = {
   readonly wholeSystemFlags: string
 }
 
-/** The types that the deployment declares for each handler. */
+/** Maps each deployed handler's name to the event types that it subscribes to (`takes`) or writes (`emits`). */
 export function declaredTypesOf({ consumers }: DeployedOutbox, kind: 'takes' | 'emits' = 'takes'): DeclaredTypes {
   return Object.fromEntries(consumers.flatMap((one) => Object.entries(one[kind] ?? {})))
 }
@@ -90,7 +90,8 @@ export async function findSystem(options: SystemOptions, io: Io, purpose: 'read'
   }
   const { outboxTable } = entry
   const consumers = entry.consumers.map(operatedNames)
-  // Default to `LEDGER_TABLE` if the shell has the environment variables of a worker for this outbox.
+  // Without `--ledger-table`, fall back to the `LEDGER_TABLE` variable. Do so only if `OUTBOX_TABLE` matches the
+  // selected outbox, because otherwise the variables describe another deployment.
   const { OUTBOX_TABLE, LEDGER_TABLE } = io.env
   const ledgerTables =
     options.ledgerTable ?? (LEDGER_TABLE && OUTBOX_TABLE && OUTBOX_TABLE === outboxTable ? [LEDGER_TABLE] : undefined)
@@ -114,8 +115,8 @@ export async function findSystem(options: SystemOptions, io: Io, purpose: 'read'
     })),
   }
   const dynamo = new DynamoDBClient({ ...withTimeout(), ...region })
-  // Turn settings from environment variables into explicit flags for suggested commands, because the variables may have
-  // been set for this command only.
+  // The CLI prints follow-up commands to paste. Give them explicit flags for settings that came from environment
+  // variables, because a prefix such as `AWS_PROFILE=prod` applies to only one command.
   const profile = options.profile ?? (io.env['AWS_PROFILE'] || undefined)
   const naming = {
     ...options,
@@ -133,7 +134,10 @@ export async function findSystem(options: SystemOptions, io: Io, purpose: 'read'
   }
 }
 
-/** The consumers that may belong to another outbox, and that `--with-consumer` does not name. */
+/**
+ * Returns the consumers that a data-changing command must skip, because they might belong to another outbox (`untied`).
+ * The user can include them with `--with-consumer`, whose values are in `wanted`.
+ */
 function leftAlone({ consumers }: DeployedOutbox, wanted: readonly string[] = []): readonly DeployedConsumer[] {
   const loose = consumers.filter(({ untied }) => untied !== undefined)
   const named = wanted.flatMap((text) => {
@@ -174,8 +178,9 @@ async function findByName(
 }
 
 /**
- * Reads `--consumer` specs from environment variables: all consumers in a shell started by `dev`, or one consumer in a
- * deployed function's environment.
+ * Builds default `--consumer` values from environment variables. The `dev` command lists all its consumers in one
+ * variable. Otherwise, `LEDGER_TABLE`, `QUEUE_URL` and `DEAD_LETTER_QUEUE_URL` describe a single consumer, as they do
+ * on Lambda.
  */
 function consumerIn(env: Io['env']): readonly string[] {
   const several = env[CONSUMERS_VARIABLE]
@@ -187,8 +192,9 @@ function consumerIn(env: Io['env']): readonly string[] {
 }
 
 /**
- * Selects the outbox `wanted`, which may also be an SSM parameter name, as used in alarm descriptions. A consumer's
- * parameter selects that consumer's outbox.
+ * Selects a deployed outbox by the `--system` value `wanted`. That is the outbox's name, or the SSM parameter name of
+ * the outbox or one of its consumers. Without `wanted`, every outbox matches. Throws a usage error unless exactly one
+ * matches.
  */
 function choose(parameters: Parameters<typeof readDeployedOutboxes>[0], wanted: string | undefined): DeployedOutbox {
   const entries = readDeployedOutboxes(parameters)

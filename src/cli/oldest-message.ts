@@ -9,7 +9,11 @@ import { withTimeout } from './client-settings.ts'
 
 const WINDOW_MS = 600_000
 
-/** Asks CloudWatch for the age of a queue's oldest message. The answer is a few minutes old. On a standard queue, it may be too low. */
+/**
+ * Returns a function that reads the age of a queue's oldest message from CloudWatch, in milliseconds. The metric lags
+ * by a few minutes. For a standard queue it can be too low, because SQS excludes messages that were received three or
+ * more times.
+ */
 export function askCloudWatch(
   region: { readonly region?: string },
   env: Environment,

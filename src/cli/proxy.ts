@@ -12,7 +12,10 @@ import { usageError } from './io.ts'
  */
 const CONNECT_MS = 10_000
 
-/** The proxy for an `https:` endpoint, as curl and the AWS CLI choose it. Undefined: connect directly. */
+/**
+ * Returns the proxy URL for a host, using `HTTPS_PROXY` and `NO_PROXY` as curl and the AWS CLI do. Returns undefined if
+ * the connection should be direct.
+ */
 export function proxyFor(host: string, port: number, env: Environment): URL | undefined {
   const address = (env['https_proxy'] || env['HTTPS_PROXY'] || '').trim()
   const exceptions = (env['no_proxy'] || env['NO_PROXY'] || '').toLowerCase().split(/[\s,]+/)

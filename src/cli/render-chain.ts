@@ -72,8 +72,8 @@ const isTroubled = ({ state, handlers }: ChainEvent): boolean =>
   state === 'dead' || handlers.some((row) => !isDone(row) && !isClaimed(row) && !plannedWait(row))
 
 /**
- * Whether the event may be lost: a handler has skipped it, or it was sent but a handler has no ledger row for it. This
- * is also true for an event that is still queued.
+ * Returns true if the event may be lost: a handler has skipped it, or it was sent but an expected handler (`owedBy`)
+ * has no ledger row for it. An event that is still in SQS has no ledger row either, so it also returns true.
  */
 function isUnaccounted({ state, handlers, owedBy, skippedBy = [] }: ChainEvent): boolean {
   const isSent = state === undefined || state === 'relayed'
@@ -82,8 +82,8 @@ function isUnaccounted({ state, handlers, owedBy, skippedBy = [] }: ChainEvent):
 }
 
 /**
- * Returns a key that is equal for events that can be collapsed into one line. It ignores when a rate-limited event will
- * be redelivered.
+ * Returns a grouping key for collapsing similar events in the printed tree. Events get the same key if they have the
+ * same parent event, source, type and handler states. Timestamps are ignored.
  */
 function kindOf(event: ChainEvent): string {
   const { cause, source, type, state, forgotten, handlers } = event
@@ -95,10 +95,11 @@ const isPaused = ({ owedBy }: ChainEvent): boolean =>
   owedBy.some(({ state, reason }) => state === 'not started' && reason === PAUSED)
 
 /**
- * Groups consecutive similar events, so that they can be collapsed. An event is never grouped if it is the requested
- * one, needs attention, may be lost, or has follow-up events.
+ * Groups consecutive similar events, so that the tree can print them as "N more events like this one". An event stays
+ * on its own if the user asked for it (`own`), or if it needs attention, may be lost, or has follow-up events.
  *
- * `more` means that there is a next page, which may start with follow-up events of the last event here.
+ * If there is a next page (`more`), the last event also stays on its own, because its follow-up events may be on that
+ * page.
  */
 function groupSimilarNeighbors(
   events: readonly ChainEvent[],

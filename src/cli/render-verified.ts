@@ -82,8 +82,8 @@ function describeVerdict(result: VerifyResult, asked: Asked): Block {
 }
 
 /**
- * Suggests a command for use after a queue purge, when recent events and events that appear to be in transit may be
- * lost too. This is only a hint, because a healthy system also has such events.
+ * Suggests the `verify` command to run if an SQS queue was purged. `verify` normally assumes that recent events, and
+ * events that seem to be in transit, will still arrive. After a purge, those may be lost too.
  */
 function describePurge(result: VerifyResult, asked: Asked): Block {
   const { young, unaccounted, noted } = result

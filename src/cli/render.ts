@@ -17,7 +17,10 @@ export function wrap(text: string, width: number): string {
   return lines.join('\n')
 }
 
-/** A field without a value is left out. An `exact` value is not wrapped, so that you can copy it. */
+/**
+ * One `name value` line of output. The line is omitted if the value is undefined. `'exact'` turns off word wrapping, so
+ * that the value can be copied.
+ */
 export type Field = readonly [name: string, value: string | undefined, exact?: 'exact']
 
 /** Prints `name  value` lines. Long values are wrapped in their own column. */
@@ -53,7 +56,7 @@ export function widthOf(head: Row, rows: readonly Row[]): number {
 
 /** Prints a table without lines between its rows. If it cannot fit the terminal, each row becomes a list of fields. */
 export function renderTable(columns: readonly Column[], cells: readonly Row[], width: number): string {
-  // Escaping makes a cell wider, so it comes before the layout.
+  // Escape Unicode bidirectional control characters before measuring the columns, because escaping makes a cell wider.
   const rows: readonly Row[] = cells.map((row) => row.map(escapeBidi))
   const head = columns.map((column) => column.head)
   const draw = (page: readonly Row[]): string => {
@@ -81,10 +84,11 @@ const ENTRIES_PER_TABLE = 100
 const FRAME = 4
 
 /**
- * Renders a table with a full-width text below each row. Consecutive rows with the same text share it.
+ * Renders a table in which each row is followed by a description that spans all columns. Consecutive rows with the same
+ * description print it once.
  *
- * If the table is too wide, its widest column other than the first moves into the text. If it still does not fit, the
- * entries are printed without borders.
+ * If the table is too wide for the terminal, the widest column (never the first) moves into the description. If it
+ * still does not fit, the entries are printed without borders.
  */
 export function renderEntries(head: Row, entries: readonly TextEntry[], width: number): string {
   const escaped = entries.map((entry) => ({ ...entry, cells: entry.cells.map(escapeBidi) }))
@@ -131,7 +135,9 @@ function naturalWidths(head: Row, rows: readonly Row[]): number[] {
   return head.map((name, n) => rows.reduce((widest, row) => Math.max(widest, longestLine(row[n] ?? '')), name.length))
 }
 
-/** Wraps the column `wide`, so that the others fit. */
+/**
+ * Word-wraps the column at index `wide` to the space that the other columns leave, but to no less than 16 characters.
+ */
 function fitted(head: Row, rows: readonly Row[], wide: number, width: number): readonly Row[] {
   const others = naturalWidths(head, rows).reduce((sum, size, n) => sum + CELL_FRAME + (n === wide ? 0 : size), 1)
   const room = Math.max(16, width - others)

@@ -25,7 +25,7 @@ export type Layout = { readonly width: number; readonly systemFlags: string }
 /** A piece of text output. Strings are word-wrapped as paragraphs, and falsy values are skipped. */
 export type Block = string | false | 0 | undefined | readonly Block[] | ((layout: Layout) => string)
 
-/** Prints the result of every command. With `--json`, standard output has only the document. */
+/** Prints a command's result. With `--json`, stdout gets only the JSON document, and hints go to stderr. */
 export function printReport(io: Io, report: Report, { json = false, systemFlags = '' }): void {
   const layout = { width: io.columns, systemFlags }
   const out = json ? jsonLine(report.json) : render([report.text, report.hints], layout)

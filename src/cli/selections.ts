@@ -56,8 +56,9 @@ function commaHint(flag: string, value: string, lists: Lists): string {
 }
 
 /**
- * Returns the flag values that match none of the `items`. If only one value was given, it is reported only if it
- * contains a comma.
+ * Returns the values of a filter flag that match none of the `items`, so that the CLI can warn about them. A single
+ * value needs no warning, because the result is then visibly empty. The exception is a value such as `a,b`, which the
+ * user probably meant as a list.
  */
 export function unmatchedIn<Item>(
   items: readonly Item[],
@@ -87,14 +88,14 @@ export function addFilter(command: Command, lists: Lists = 'repeat', names = FIL
   return command
 }
 
-/** The filters among the flags of a command. */
+/** Picks the filters (`--handler`, `--failure`, `--source`, `--group`) from a command's parsed options. */
 export function filterOf(flags: Filter): Filter {
   return omitUndefined(Object.fromEntries(FILTER_NAMES.map((name) => [name, flags[name]])))
 }
 
 /**
- * Warns about filter values that match none of the `items`. A flag's only value is reported only if it contains a
- * comma.
+ * Returns a warning for each value of `--handler`, `--failure`, `--source` or `--group` that matches none of the
+ * `items`. A flag that was given only once gets no warning, unless its value looks like a comma-separated list.
  */
 export function filterHints(flags: Filter, items: readonly Selectable[], lists: Lists): readonly string[] {
   const unmatched = FILTER_NAMES.map((flag) => [
@@ -122,7 +123,8 @@ export async function readCause(
 }
 
 /**
- * Warns that this command misses queued events, which have no ledger row yet, and names the commands that cover them.
+ * Returns a warning that the result omits events that are still in SQS. The command reads the ledger table, where such
+ * events have no row yet. The warning says which commands can find them.
  */
 export function onlyQueuedNotes(queues: readonly OnlyQueued[] = []): readonly string[] {
   if (queues.length === 0) return []

@@ -43,8 +43,8 @@ export function describeLeftAlone({ leftAlone }: Target): Block {
 }
 
 /**
- * Adds the target system to a `--json` result. Excluded consumers are also listed in `unchecked`, which scripts read to
- * detect an incomplete result.
+ * Adds the outbox and Region that the command worked on to its `--json` result. Consumers that were skipped because
+ * they might belong to another outbox are added to `unchecked`, so that scripts can tell that the result is incomplete.
  */
 export function withTarget(result: object, target: Target, tally: Tally): object {
   const left = target.leftAlone.map(
@@ -56,12 +56,12 @@ export function withTarget(result: object, target: Target, tally: Tally): object
 }
 
 /**
- * Whether a `consumer/handler` name belongs to an excluded consumer. Ignores case, because a consumer may be named
- * after its capitalized CDK construct id.
+ * Returns true if a `consumer/handler` name refers to a consumer that the CLI skips because it might belong to another
+ * outbox. Ignores case, because the consumer `shipping` may be listed under its CDK construct id `Shipping`.
  */
 export function isLeftAlone({ leftAlone }: Target, handler: string): boolean {
   return leftAlone.some(({ name }) => name.toLowerCase() === handler.split('/', 1)[0]?.toLowerCase())
 }
 
-/** How the title of a system names a consumer. */
+/** Formats a consumer for the "System: …" line of the CLI's output. */
 export const consumerTitle = (name: string): string => `consumer ${name}`

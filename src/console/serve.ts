@@ -14,7 +14,10 @@ export type RunningConsole = {
 /** A fixed port keeps bookmarks valid. */
 const DEFAULT_PORT = 4870
 
-/** Serves the console on 127.0.0.1 only. Throws `EADDRINUSE` if `port` is in use. Default: 4870, or any free port. */
+/**
+ * Serves the web console on 127.0.0.1 only. Without `port`, it tries 4870 and falls back to any free port. Throws
+ * `EADDRINUSE` if an explicit `port` is in use.
+ */
 export async function serveConsole(
   options: Omit<ConsoleOptions, 'host' | 'token' | 'closed'>,
   port?: number,
@@ -25,7 +28,7 @@ export async function serveConsole(
     if (port !== undefined) throw error
     return listen(0)
   })
-  // `URL` leaves out port 80, as browsers do.
+  // Compute the `Host` header to expect. Browsers omit port 80 from it, and so does `URL`.
   const { host } = new URL(`http://127.0.0.1:${(server.address() as AddressInfo).port}`)
   const token = randomBytes(24).toString('base64url')
   const closing = new AbortController()

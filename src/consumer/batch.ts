@@ -53,7 +53,8 @@ export async function runBatch(
   const held = messages.filter((message) => !lost.has(message))
   const { suspect, looked } = await findSuspect(dependencies, held, invocation)
   if (suspect === undefined) return runGroups(dependencies, { messages, lost, invocation, alone: false, looked })
-  // To preserve order, also keep the earlier messages of the crash suspect's group. Usually they are already handled.
+  // `suspect` may have crashed an earlier process, so it runs without the rest of the batch. Earlier messages of its
+  // FIFO group must still come first, to preserve order. Usually they are already handled.
   const upToSuspect = messages.slice(0, messages.indexOf(suspect) + 1).filter(({ group }) => group === suspect.group)
   const others = messages.filter((message) => !upToSuspect.includes(message))
   const now = clock.now()
@@ -87,8 +88,8 @@ async function findSuspect(
     const own = claimRequest(
       taskOf({ message, invocation, alone: false, soFar: { progress: false, late: false } }, job),
     )
-    // If the group is held behind a dead letter, this message triggers the group's first parked event. So check that
-    // event instead of the message's own.
+    // With `onDeadLetter: 'hold'`, the group may have older events parked in the ledger, and delivering this message
+    // runs those first. A crash would then be recorded on the oldest parked event, so check that event instead.
     const held = job.holds ? await ledger.letters.holdOf(own, message.groupId).then(ledger.letters.head) : undefined
     const parked = held?.row
     return parked === undefined ? own : { ...own, id: parked.id, round: parked.round, about: undefined, parked }
@@ -99,7 +100,8 @@ async function findSuspect(
     return { looked: false }
   }
   let suspect: Message | undefined
-  // A crash can leave an early claim behind an unfinished message. It cannot run yet, so no other group makes room for it.
+  // Consider only the first unfinished message of each group. A later message can look like a crash suspect, because
+  // the crashed process claimed it in advance. It cannot run yet, so isolating it would only delay the other groups.
   const firstUnfinished = new Map<string, Message>()
   for (const [n, { message }] of asked.entries()) {
     if ((firstUnfinished.get(message.group) ?? message) !== message) continue

@@ -89,8 +89,8 @@ const RETENTION = { min: 60, max: 1_209_600, default: 1_209_600, unit: 'seconds'
 const COLD_WAIT_MS = 250
 
 /**
- * The remaining invocation time to assume if the context does not report it, in ms. This is Lambda's maximum timeout,
- * so that no lease expires too early.
+ * The remaining invocation time to assume if the Lambda context does not report it: 30 minutes. It is deliberately
+ * long, so that a handler's lease does not expire while the handler still runs.
  */
 const UNKNOWN_TIME_MS = 1_800_000
 
@@ -144,7 +144,8 @@ export function createConsumer(given: ConsumerOptions): Consumer {
   const writeManifest = createManifestWriter(options)
   const guardMapping = createMappingGuard()
   const checkPoller = createPollerCheck()
-  // Only the default ledger is known to start cold. A user-supplied ledger may already have open connections.
+  // Whether the ledger's DynamoDB client has yet to open a connection. We only know that for the default ledger,
+  // because a user-supplied client may already be in use.
   let isCold = options.ledger === undefined
 
   const consume = async (event: SqsEvent, context: LambdaContext, fromMiddy: unknown): Promise<BatchResponse> => {
@@ -173,8 +174,8 @@ export function createConsumer(given: ConsumerOptions): Consumer {
     const begun = beginInvocation(clock, timeLeftIn(context) ?? UNKNOWN_TIME_MS, leaseSeconds)
     const invocation = withEarlyTimeout(begun, fromMiddy, instruments)
     try {
-      // On a cold start, let the manifest write finish so that its connection can be reused. A concurrent request would
-      // open a second connection, which takes longer than this wait.
+      // On a cold start, briefly wait for the first DynamoDB request (which stores the consumer's handler list), so
+      // that the batch can reuse its connection. Opening a second connection would take longer.
       if (isCold && writing !== undefined) await awaitManifest(writing, clock, clock.now() + COLD_WAIT_MS)
       isCold = false
       const dependencies = { ...parts, ...instruments, report, exit, isMapped, lambdaContext: context }

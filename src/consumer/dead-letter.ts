@@ -37,8 +37,9 @@ export async function deadLetter(
   }
   if (stored.status === 'unavailable' && stored.reason === 'AccessDeniedException' && !task.job.holds) {
     const forgotten = await ledger.letters.isForgotten(eventId).catch(unavailable)
-    // An event that `forget` has erased must not be copied to the DLQ. Keep its message in the queue until the ledger
-    // row can be updated.
+    // IAM denied the ledger write, so the fallback is to send only the DLQ copy. Do not do that if an operator has
+    // erased the event with `forget`, or if checking for that failed with an error other than access denied. Keep the
+    // message in the queue instead.
     if (typeof forgotten === 'object' ? !wasDenied(forgotten) : forgotten)
       return notWritten(dependencies, task, exhausted, stored)
     const warning =
@@ -74,13 +75,18 @@ const PERMANENT_ERRORS = /AccessDenied|QueueDoesNotExist|NonExistentQueue/
  */
 const COPY_REFUSED_MS = 5000
 const COPY_OUTAGE_MS = 300_000
-/** The message age by which the oldest-message alarm has fired, assuming its default threshold of 20 minutes. */
+/**
+ * Once a message is this old, we assume that the `OldestMessage` alarm has fired. Its default threshold is 20 minutes.
+ */
 const ALARMING_AGE_MS = 30 * 60_000
 
 /**
- * Decides whether the message group may continue although its dead letter could not be sent to the DLQ. The DLQ message
- * normally triggers the dead-letter alarm, so this function triggers that alarm through the ledger instead. If that
- * fails too, the message stays in the queue until the oldest-message alarm has fired.
+ * Decides whether to stop retrying a failed send to the DLQ, so that the message's FIFO group can continue. The dead
+ * letter is already stored in the ledger, but without a DLQ message no alarm would fire.
+ *
+ * So after the retry period, this triggers the dead-letter alarm with a special ledger read, and returns true. If that
+ * read fails too, it returns false until the message is old enough to fire the `OldestMessage` alarm, or is about to
+ * expire.
  */
 async function continueWithoutDlqCopy(
   dependencies: Dependencies,
@@ -109,11 +115,11 @@ type Attributes = Readonly<Record<string, SqsAttribute>>
 
 /**
  * Builds the DLQ copy of a message. It has the original body, group and attributes, plus an attribute with the handler
- * name, the next redrive round and the failure reason.
+ * name, the failure reason and an incremented `round`.
  *
- * The copy depends only on the message and the ledger row, so a retry after a crash builds an identical copy. Because
- * its round number is higher than the row's, redriving the copy gives the handler a fresh set of attempts, whether you
- * use the AWS console or the CLI.
+ * The higher `round` tells the consumer that a redriven copy is not a duplicate, so the handler gets a fresh set of
+ * attempts. That works for a redrive from the AWS console or from the CLI. The copy is deterministic, so a retry after
+ * a crash builds an identical one.
  */
 export function deadLetterCopy(message: Letter, exhausted: Exhausted): DeadLetterCopy {
   const { id, name, round, attempts, failure } = exhausted
@@ -127,14 +133,14 @@ export function deadLetterCopy(message: Letter, exhausted: Exhausted): DeadLette
 }
 
 /**
- * Builds the message attributes for a DLQ copy or a redrive. Preserves a replay's `events` flag, which lets handlers
- * write their follow-up events again.
+ * Builds the SQS message attributes for a DLQ copy or a redrive: the original attributes, plus one that encodes
+ * `rerun`. A replay's `events` flag, which lets handlers write their follow-up events again, is preserved.
  *
- * Drops attributes if they would push the message over the SQS size limit. SQS would otherwise reject the copy, and the
- * message would block its group for days.
+ * If the message would exceed the SQS size limit, this drops the original attributes, and then ours if necessary. SQS
+ * would otherwise reject the copy, and the message would block its group for days.
  *
- * Only messages from other producers are that large. They are identified by their SQS message id, so every handler sees
- * a redrive as a new event, with or without our attribute.
+ * Only messages from other producers are that large. Their SQS message id serves as the event id, so a redrive counts
+ * as a new event even without our attribute.
  */
 export function rerunAttributes({ body, attributes }: Pick<Letter, 'body' | 'attributes'>, rerun: Rerun): Attributes {
   const { events } = decodeRerun(attributes[RERUN_ATTRIBUTE]?.stringValue ?? '') ?? {}

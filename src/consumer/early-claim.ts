@@ -21,16 +21,31 @@ import { type ConsumerDependencies, hasTimeFor, type JobOutcome, type Received, 
  * docs/internals/ledger.md lists the rules.
  */
 
-/** An older early claim is confirmed before its handler starts, because an operator may have closed its row. In ms. */
+/**
+ * How long a claim that was made in advance can be used without rechecking it, in ms. After that, the consumer renews
+ * the claim before it starts the handler, because an operator may have discarded the event in the meantime.
+ */
 const TRUSTED_MS = 250
-/** How long a withdrawal is retried, in ms. If it fails, the claim ends with its lease, as after a crash. */
+/**
+ * How long the consumer retries releasing a claim that it made in advance but did not use, in ms. If that fails, the
+ * event stays locked until the claim's lease expires.
+ */
 const WITHDRAW_MS = 5000
 
-/** The early claims of one group in one batch. At most one is open at a time. */
+/**
+ * Claims the ledger row for a message group's next handler while the current handler finishes, which saves a DynamoDB
+ * round trip. At most one such early claim is outstanding per group.
+ */
 export type EarlyClaims = {
-  /** Call it right before a job starts. `outcomes`: those of the message's jobs so far. */
+  /**
+   * Returns the callbacks with which a job takes over the claim that was made for it, and claims the next job. Call it
+   * right before the job starts. `outcomes` contains the results of this message's earlier jobs.
+   */
   readonly hooksFor: (received: Received, job: Job, outcomes: ReadonlyMap<string, JobOutcome>) => Received['earlyHooks']
-  /** Withdraws the claim that was not used, if there is one. Await it before the messages go back to the queue. */
+  /**
+   * Releases the claim that was made in advance, if its handler never started. Await this before returning the messages
+   * to SQS, or their next delivery could find the event still locked.
+   */
   readonly withdraw: () => Promise<void>
 }
 
@@ -43,7 +58,11 @@ type OpenClaim = {
   readonly responses: Promise<[ClaimOutcome | undefined, Tombstone]>
 }
 
-/** Undefined if the ledger does not allow early claims. `lost`: the messages that this process must not handle. */
+/**
+ * Creates the tracker that claims each handler's ledger row in advance, for one message group of a batch. It claims
+ * nothing from the first `lost` message on, because this process no longer owns that message. Returns undefined if the
+ * ledger does not support early claims.
+ */
 export function createEarlyClaims(
   dependencies: ConsumerDependencies,
   group: readonly Message[],
@@ -68,7 +87,8 @@ export function createEarlyClaims(
   const take = async (step: Step | undefined): Promise<EarlyClaim | undefined> => {
     if (open === undefined || open.step !== step) return undefined
     const early = await confirm(dependencies, open)
-    // Without a response, the row may be claimed. So it still has to be withdrawn.
+    // The job now owns the claim, so stop tracking it. But if DynamoDB did not respond, the handler will not run
+    // although the write may have succeeded. Keep `open` in that case, so that `withdraw` releases the claim.
     if (early?.outcome.status !== 'unavailable') open = undefined
     return early
   }
@@ -80,7 +100,8 @@ export function createEarlyClaims(
       const begun = clock.now()
       const onFinishing = (): void => {
         if (open !== undefined || next === undefined) return
-        // A message that stays in the queue stops its group.
+        // Do not claim the next job if an earlier handler of this message needs a retry. The message then stays in the
+        // queue, and blocks the rest of its FIFO group.
         if ([...outcomes.values()].some(({ status }) => status === 'retry')) return
         received.invocation.noteRun(clock.now() - begun)
         if (isProbablyNew(next.message, received.message) && canStart(dependencies, received, next))
@@ -101,11 +122,16 @@ export function createEarlyClaims(
   }
 }
 
-/** Only a new row can be claimed early. For a message that probably has a row, the write would be wasted. */
+/**
+ * Returns true if the `next` message probably has no ledger row yet. Claiming in advance only works by inserting a new
+ * row, so the write would be wasted on a redelivery, redrive or duplicate.
+ */
 function isProbablyNew(next: Message, current: Message): boolean {
-  // The claim of a duplicate would also conflict with the transaction that finishes the same row.
+  // Two messages with the same event id share their ledger rows. Claiming a row for the second message could conflict
+  // with the transaction that is completing it for the first.
   const isDuplicate = next !== current && next.id === current.id
-  // An event with a hashed id may have its row under another key.
+  // `life` is set if the event's id is a hash. Such an event may already have a ledger row under a different key, which
+  // inserting a new row would not detect.
   const hasHashedId = next.content.ok && next.content.event.life !== undefined
   return next.receiveCount === 1 && next.rerun === undefined && !isDuplicate && !hasHashedId
 }
@@ -116,7 +142,11 @@ function canStart(dependencies: ConsumerDependencies, received: Received, { mess
   return dependencies.ledger.pauses.until(job.name) === 0 && hasTimeFor(received, job)
 }
 
-/** Returns the responses of an early claim, once it is known to hold. Undefined if this process does not own the row. */
+/**
+ * Waits for a claim that was sent in advance, and checks that this process still owns the ledger row. A claim that is
+ * older than `TRUSTED_MS`, or whose response was lost, is confirmed by renewing it. Returns undefined if this process
+ * does not own the row.
+ */
 async function confirm({ ledger, clock }: ConsumerDependencies, open: OpenClaim): Promise<EarlyClaim | undefined> {
   const [outcome, tombstone] = await open.responses
   const claim = claimIn(outcome)
@@ -127,7 +157,7 @@ async function confirm({ ledger, clock }: ConsumerDependencies, open: OpenClaim)
   return { outcome: renewed.status === 'written' ? { status: 'claimed', claim } : renewed }
 }
 
-/** The claim that was written, or may have been. */
+/** Returns the claim if its write succeeded, or may have succeeded because DynamoDB did not respond (`unavailable`). */
 function claimIn(outcome: ClaimOutcome | undefined): Claim | undefined {
   return outcome?.status === 'claimed' || outcome?.status === 'unavailable' ? outcome.claim : undefined
 }

@@ -136,7 +136,10 @@ function readS3Notification(value: unknown): DecodedBody | undefined {
   return eventOf({ id, source, type, time, key: unescapeQuery(key.replaceAll('+', ' ')), data })
 }
 
-/** Checks an event that does not come from this package. */
+/**
+ * Validates an event from another producer, such as SNS, S3 or the user's `decode`, and fills in defaults. It needs an
+ * id, a source and a type. An integer id is converted to a string.
+ */
 export function eventOf(event: ForeignEvent): DecodedBody {
   const { source, type, data, time, headers } = event
   const given: unknown = event.id

@@ -54,9 +54,11 @@ export async function runHolding(
 }
 
 /**
- * Runs the first event of a held group. The caller advances to the next event only if the outcome is `done`. `own` is
- * the job of the in-flight SQS message. If that job is to dead-letter the event early, the group's first event is
- * dead-lettered instead.
+ * Runs the oldest event of a group that is held in the ledger (`onDeadLetter: 'hold'`). The caller moves on to the next
+ * parked event only if the outcome is `done`.
+ *
+ * `own` is the job for the SQS message that triggered this run. If that job says to dead-letter without running the
+ * handler, as near `maxReceiveCount`, that applies to the oldest event instead.
  */
 async function runHead(
   dependencies: ConsumerDependencies,
@@ -66,8 +68,8 @@ async function runHead(
   { id, name, row, letter }: Held,
 ): Promise<JobOutcome> {
   if (letter === undefined) return DONE
-  // A missing ledger row blocks the group too: the handler may already have finished the event, so an operator must
-  // decide.
+  // The group stays blocked while its oldest event is a dead letter. It also stays blocked if that event's ledger row
+  // is missing: we cannot tell whether the handler has already run, so an operator must decide.
   if (row === undefined || isDead(row)) {
     const fields = { eventId: received.message.id, handler: name, deadLetter: id }
     dependencies.logger.warn('the group is held behind a dead letter; redrive or discard it', fields)

@@ -8,13 +8,13 @@ import type { JobOutcome, Received } from './run-job.ts'
 
 const MAX_RECEIVES = 1000
 /**
- * The receive count at which an unfinished event is dead-lettered. It leaves 50 of the 1,000 allowed receives for the
- * later messages of the group, whose counts are just as high.
+ * The receive count at which the consumer dead-letters an unfinished event, before SQS does so at 1,000. Later messages
+ * of the FIFO group were redelivered along with this one, so the margin leaves them 50 receives in which to run.
  */
 const LAST_RECEIVE = 950
 /**
- * With a retry delay of at least this many ms, the remaining receives last about as long as the queue's retention
- * period, so there is no need to dead-letter early.
+ * A message that is close to `maxReceiveCount` is not dead-lettered early if its retry delay is at least this long. At
+ * that rate, its last 50 receives outlast the queue's 14-day retention.
  */
 const LONG_WAIT_MS = 11 * 3_600_000
 

@@ -154,8 +154,9 @@ function firstSent({ eventBridge, sns }: Omit<Envelope, 'sqs'>, sentAt: number):
 }
 
 /**
- * Returns the event's id in the ledger. If two sources use the same id, the second event is stored under a
- * source-qualified id. A redriven dead letter keeps that id, even if the first event's row has since expired.
+ * Returns the id under which the ledger stores the event, normally `uniqueId(event)`. If another source had already
+ * used that id, the event was stored under an id that includes its source. A redrive carries that id in `rerun.id`, so
+ * that it finds the same row even after the other source's row has expired.
  */
 function ledgerId(event: Event, rerun: Rerun | undefined): string {
   return rerun?.id !== undefined && rerun.id === sourcedId(event) ? rerun.id : uniqueId(event)

@@ -18,7 +18,10 @@ export const INSTRUMENTS: symbol = Symbol.for('dynamodb-outbox.instruments')
 
 export type Instrument = (consumer: string, ledgerTable: string) => Instruments
 
-/** Returns the logger and telemetry of one invocation: the consumer's own, and those of the middleware. */
+/**
+ * Combines the consumer's logger and telemetry with those of the `instrumentConsumer` middleware, if it is used.
+ * Metrics go to both. A `logger` passed to `createConsumer` takes precedence over the middleware's.
+ */
 export function instrumentsOf(
   context: LambdaContext,
   consumer: Partial<Instruments> & { readonly name: string },

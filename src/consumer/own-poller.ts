@@ -13,8 +13,8 @@ const CONCURRENT_BATCHES =
   'several batches run in this process at once, so a crash can dead-letter healthy events; the poller must pass one batch at a time'
 
 /**
- * The warning for a custom poller that may not request message attributes. Most messages have none, so this mistake
- * only shows when a redriven message is skipped.
+ * The warning to log when a custom SQS poller delivers an event that is already a dead letter. A redrive is marked by a
+ * message attribute, so if the poller does not request attributes, the redrive looks like a duplicate and is skipped.
  */
 export const SKIPPED_DEAD_LETTER = `a message was skipped because its event is a dead letter; if it was redriven, ${ASK_FOR_MESSAGE_ATTRIBUTES}`
 

@@ -51,14 +51,17 @@ export type VisibilityEntry = {
 }
 
 /**
- * `lost`: the receipt handle is no longer valid, because another process has the message, or it was deleted. `failed`:
- * an outage, throttling or a missing permission. The message keeps its visibility timeout.
+ * The result of changing a message's visibility timeout.
+ *
+ * - `changed`: SQS accepted the request.
+ * - `lost`: the receipt handle is no longer valid, because another process has the message, or it was deleted.
+ * - `failed`: an outage, throttling or a missing permission. The message keeps its previous visibility timeout.
  */
 export type VisibilityOutcome = 'changed' | 'lost' | 'failed'
 
 export type DeadLetterCopy = {
   readonly body: string
-  /** Only used by a FIFO dead-letter queue, like `deduplicationId`. */
+  /** The SQS `MessageGroupId`. This and `deduplicationId` are sent only to a FIFO dead-letter queue. */
   readonly groupId: string
   /**
    * Derived from the event, handler and redrive round, so that SQS drops a duplicate copy that is sent within 5

@@ -56,8 +56,8 @@ export function dueBeforeExpiry(retention: Retention, message: Sent, due: number
 /** A handler call is assumed to have hung if it takes at least this many ms and then needs a retry. */
 const HUNG_MS = 1000
 /**
- * After a handler hangs, nearly expired events are dead-lettered without calling it, for this multiple of the hung
- * call's duration.
+ * How long to bypass a handler that has hung, as a multiple of the hung call's duration. After a 30-second hang, events
+ * that SQS is about to expire are dead-lettered without a handler call for 10 minutes.
  */
 const SKIP_FACTOR = 20
 
@@ -86,13 +86,15 @@ export async function runBeforeRetention(
     runAttempt(dependencies, { ...task, job: earlyDeadLetterJob(task.job, EXPIRING) })
   const begun = clock.now()
   if (isExpiring(dependencies, message) && begun < (skipping.get(registry)?.get(name) ?? 0)) return giveUp()
-  // Check this before the handler runs. If SQS expires the message during the call, this process has the last copy and
-  // must save it.
+  // A message that seems expired on arrival has a wrong timestamp or retention setting, so it is retried as usual.
+  // Check that before the handler runs: if SQS really expires the message during the call, this process has the last
+  // copy and must save it.
   const wasKept = timeLeft(dependencies, message) >= 0
   const outcome = await runAttempt(dependencies, task)
   const now = clock.now()
   if (outcome.status !== 'retry' || !wasKept || now < endOfWaiting(dependencies, message)) return outcome
-  // If the handler only ran out of invocation time, allow a retry, which gets a full invocation.
+  // A retry that is due immediately means that the invocation ran out of time. Allow it if SQS will keep the message
+  // for longer than this run took, because the retry gets a full invocation.
   if (outcome.due <= now && timeLeft(dependencies, message) > now - begun) return outcome
   if (now - begun >= HUNG_MS)
     skipping.set(registry, (skipping.get(registry) ?? new Map()).set(name, now + (now - begun) * SKIP_FACTOR))

@@ -33,18 +33,21 @@ export type Received = {
   readonly alone: boolean
   /** Whether this is the first message of its group in the batch. */
   readonly isFirst: boolean
-  /** False if the ledger was unavailable when the batch was checked for events that a crash had interrupted. */
+  /**
+   * Whether the consumer could read the ledger at the start of the batch, to look for events that a crash had
+   * interrupted.
+   */
   readonly looked: boolean
   /** What has happened in this message's group during the current invocation. */
   readonly soFar: {
-    /** True once the group has finished an event or a page of work. */
+    /** True once a handler has finished one of the group's events, or has saved a checkpoint for it. */
     progress: boolean
     /** True if other handlers have already used part of the invocation's time. */
     late: boolean
   }
   /** The event's ledger row. Set only when running the first parked event of a held group. */
   readonly parked?: LedgerRow
-  /** Connects the job that runs now to the early claims of its group. */
+  /** Hooks that let the consumer claim the group's next job in the ledger while the current job is still finishing. */
   readonly earlyHooks?: Pick<Task, 'onFinishing' | 'takeEarlyClaim'> | undefined
 }
 
@@ -109,8 +112,8 @@ export function taskOf(
   const onTimeUsed = (): void => {
     soFar.late = true
   }
-  // Clear `alone` for a handler that starts late. A Lambda timeout counts as the handler's crash only if it had the
-  // whole invocation.
+  // If other handlers have already used part of the invocation, this handler does not count as running alone. It has
+  // less than the full time, so a Lambda timeout must not be blamed on it.
   return { job, arrival, time: invocation, alone: alone && !soFar.late, late: soFar.late, onTimeUsed }
 }
 
@@ -123,8 +126,8 @@ export function hasTimeFor({ invocation }: Received, job: Job): boolean {
 }
 
 /**
- * Returns the retry outcome for a message that is requeued only so that other messages can run. There is no delay if
- * its group has made progress in this invocation.
+ * Returns a `retry` outcome that requeues the message, although nothing has failed. The message is due at once if its
+ * group has made progress in this invocation. Otherwise the delay depends on its receive count.
  */
 export function yieldToOthers({ clock }: AttemptDependencies, { message, soFar }: Received): JobOutcome {
   return { status: 'retry', due: clock.now() + (soFar.progress ? 0 : yieldSeconds(message.receiveCount) * 1000) }

@@ -21,9 +21,11 @@ import {
 } from './run-job.ts'
 
 /**
- * Runs a message's handlers sequentially. If one fails, the others still run. A handler that splits its work into pages
- * is called repeatedly while time remains. Returns when to retry, in epoch milliseconds, or undefined if all handlers
- * have finished and the message can be deleted. Never throws.
+ * Runs a message's handlers sequentially. If one fails, the others still run. A handler that saves a checkpoint and has
+ * more work to do is called again while time remains.
+ *
+ * Returns when to retry, in epoch milliseconds, or undefined if all handlers have finished and the message can be
+ * deleted. Never throws.
  */
 export async function runMessage(
   dependencies: ConsumerDependencies,
@@ -76,9 +78,10 @@ async function startJob(dependencies: ConsumerDependencies, received: Received, 
 }
 
 /**
- * Closes the old ledger row of a redriven dead letter that has now run under a different handler name or event id. This
- * happens if the message originally had no handler or could not be parsed. Returns a retry time if the ledger is
- * unavailable.
+ * Closes a dead letter's original ledger row after a redrive, if the redrive used a different row. Rows are keyed by
+ * event id and handler name. That key changes if the message had no handler at first, or could not be parsed.
+ *
+ * Returns a retry time if the ledger is unavailable, otherwise undefined.
  */
 async function closeMoved(
   dependencies: ConsumerDependencies,

@@ -6,13 +6,13 @@ import type { ConsumerDependencies } from './run-job.ts'
 import { deleteMessages, type KeptMessage, setVisibility } from './visibility.ts'
 
 /**
- * After this many ms, a batch counts as slow and its finished groups are released early. Faster batches make no extra
- * SQS requests.
+ * A batch that runs longer than this many ms counts as slow. The consumer then deletes or requeues the messages of
+ * finished groups without waiting for the rest of the batch.
  */
 const SLOW_MS = 1000
 /**
- * How long to wait before releasing a finished group, in ms, so that groups that finish close together share one SQS
- * request.
+ * How long to wait before deleting or requeuing a finished group's messages, in ms. Groups that finish during this wait
+ * share one SQS request.
  */
 const GATHER_MS = 100
 /** The maximum backoff after a failed SQS request, in ms. */
@@ -22,8 +22,8 @@ const NOT_FREED = 'SQS did not delete or give back messages of a slow batch; the
 
 export type GroupWatch = {
   /**
-   * Call this once for each group, after its last handler has run. `done` lists the messages that all handlers have
-   * finished.
+   * Call this once for each group, after its last handler has run. `done` lists the messages that can be deleted, and
+   * `kept` lists the messages that need a retry.
    */
   readonly endGroup: (done: readonly Message[], kept: readonly KeptMessage[]) => void
   /** Returns the unfinished messages whose new visibility timeout SQS has not confirmed yet. */

@@ -10,12 +10,12 @@ const WARNING = `each retry and wait fails this function, so that no event is lo
 type Guard = (queue: ConsumerQueue, logger: Logger, all: readonly Message[], kept: readonly Message[]) => Promise<void>
 
 /**
- * Guards against an event source mapping without `ReportBatchItemFailures`, which other deployment tools leave off by
- * default. Such a mapping deletes the whole batch unless the function fails.
+ * Prevents message loss if the event source mapping lacks `ReportBatchItemFailures`. Without that setting, Lambda
+ * deletes the whole batch unless the function throws.
  *
- * The guard applies if `OUTBOX_CONSUMER` is set without `OUTBOX_BATCH_ITEM_FAILURES`. If any message needs a retry, it
- * deletes the finished messages and throws `INVALID_SETTING`. A finished message that it fails to delete is redelivered
- * and skipped as a duplicate.
+ * The guard is active if another tool deploys the function (`OUTBOX_CONSUMER` is set) and `OUTBOX_BATCH_ITEM_FAILURES`
+ * is not `true`. If any message needs a retry, the guard deletes the finished messages and throws `INVALID_SETTING`. If
+ * a delete fails, SQS redelivers that message, and the consumer skips it as a duplicate.
  */
 export function createMappingGuard(): Guard {
   let hasWarned = false

@@ -44,8 +44,8 @@ const EXAMPLE = "export const shipping = { name: 'shipping', handlers: [ship] }"
  * because ESM and CommonJS may have loaded two copies of this package.
  */
 export function checkDeclaration(path: string, declaration: ConsumerDeclaration): void {
-  // The consumer function cannot stand in for its options, because wrapping it in middleware would hide any metadata
-  // attached to it.
+  // A likely mistake is to pass the function that `createConsumer` returns. We cannot attach the options to that
+  // function, because wrapping it in middleware would hide them.
   if (typeof declaration === 'function')
     throw invalidSetting(path, `must be the options of createConsumer, not a function. Export them: ${EXAMPLE}`)
   const { name, handlers, ignore = [] } = (declaration ?? {}) as Partial<ConsumerDeclaration>
@@ -105,7 +105,7 @@ export function emittedTypes(handlers: ConsumerDeclaration['handlers']): string[
   return lists.length === 0 ? undefined : [...new Set(lists.flat())].sort()
 }
 
-/** Whether this could be a result of {@link handlerNames}. */
+/** Whether the value is an array of qualified handler names, such as `['shipping/ship']`. */
 export function isHandlerList(value: unknown): value is readonly string[] {
   return Array.isArray(value) && value.every((name) => typeof name === 'string' && HANDLER.test(name))
 }

@@ -6,8 +6,8 @@ import { type ConsumerOutline, handlerNames } from './declaration.ts'
 export type DeclaredTypes = Readonly<Record<string, readonly string[]>>
 
 /**
- * The space for handler names and event types in a consumer's SSM parameter. Its other fields use up to 1,300 of the
- * 4,096 bytes allowed.
+ * How many bytes the handler names and event types may use in a consumer's SSM parameter. SSM allows 4,096 bytes, and
+ * the other fields need up to 1,300.
  */
 const MAX_BYTES = 2700
 
@@ -21,7 +21,10 @@ export function declaredTypes(outline: ConsumerOutline): DeclaredTypes | undefin
   return fits([Object.keys(takes), takes]) ? takes : undefined
 }
 
-/** Longer names may leave no room in the parameter for optional fields, which must never make a deployment fail. */
+/**
+ * If the list of handler names exceeds this size, optional fields are left out of the consumer's SSM parameter. They
+ * could push it over the 4 KB limit and fail the deployment.
+ */
 const MAX_NAME_BYTES_WITH_EXTRAS = 3000
 
 const hasRoom = (outline: ConsumerOutline): boolean => fits(handlerNames(outline), MAX_NAME_BYTES_WITH_EXTRAS)
@@ -31,18 +34,28 @@ export function declaredDecodeFirst(outline: ConsumerOutline): boolean | undefin
   return hasRoom(outline) ? outline.decodeFirst : undefined
 }
 
-/** Replaces types that do not fit into the parameter. With it, the CLI can tell whether the deployed version has run. */
+/**
+ * Returns a hash of the handlers' event types, to store in the SSM parameter when the full list does not fit. The CLI
+ * uses it to tell whether the deployed version has run yet. Returns undefined if the full list fits, or if there is no
+ * room even for the hash.
+ */
 export function declaredHash(outline: ConsumerOutline): string | undefined {
   return hasRoom(outline) && declaredTypes(outline) === undefined ? hashOfTypes(outline) : undefined
 }
 
-/** A STORED FORMAT: deployed SSM parameters contain it. It does not depend on the order of handlers and types. */
+/**
+ * Hashes the handler names and their event types, ignoring their order. A STORED FORMAT: deployed SSM parameters
+ * contain this hash, so do not change how it is computed.
+ */
 export function hashOfTypes(outline: ConsumerOutline): string {
   const takes = byHandler(outline, ({ types }) => types)
   return hash('sha256', JSON.stringify(takes, Object.keys(takes).sort()), 'hex').slice(0, 10)
 }
 
-/** Like {@link declaredTypes} for `emits`, if there is room left. Undefined if no handler declares a type. */
+/**
+ * Returns the event types that each handler emits, for the consumer's SSM parameter. Returns undefined if no handler
+ * declares any, or if they do not fit into the parameter.
+ */
 export function declaredEmits(outline: ConsumerOutline): DeclaredTypes | undefined {
   const emits = byHandler(outline, ({ emits = [] }) => emits)
   return Object.keys(emits).length > 0 && fits([handlerNames(outline), declaredTypes(outline), emits])

@@ -45,7 +45,10 @@ type ConsumerNames = {
   readonly decodeFirst?: boolean
 }
 
-/** One outbox with its consumers. If the account has no outbox, only the consumers. */
+/**
+ * The resource names of a deployed outbox and its consumers. If the account has consumers but no outbox, `outboxTable`,
+ * `relay` and `sweeper` are absent.
+ */
 export type DeployedOutbox = {
   /** `<stack>/<path of the construct>`: unique in an account and Region. */
   readonly name: string
@@ -75,8 +78,8 @@ export type Parameter = { readonly name: string; readonly value: string }
 type ReadParameter<Content> = { readonly path: string; readonly content: Content }
 
 /**
- * Groups the parameters by outbox. An outbox gets all consumers of the account, in any stack, except those that belong
- * to another outbox. Never throws: a value that cannot be read is left out.
+ * Turns SSM parameters into a list of outboxes, each with its consumers. A consumer that could belong to several
+ * outboxes is listed under each of them. Skips malformed parameters, and never throws.
  */
 export function readDeployedOutboxes(parameters: readonly Parameter[]): readonly DeployedOutbox[] {
   const outboxes: ReadParameter<OutboxParameter>[] = []

@@ -1,7 +1,7 @@
 /* The deployment settings of the relay and the sweeper, shared by the CDK constructs, `doctor` and the test kit. */
 
 export const RELAY = {
-  /** The relay needs no longer timeout, because the sweeper picks up any row that is still unsent after two minutes. */
+  /** Two minutes are enough, because after that time the sweeper picks up any row that is still unsent. */
   timeoutSeconds: 120,
   /** A batch is at most 6 MB and needs less than 256 MB of memory. The rest is for more CPU. */
   memoryMb: 512,
@@ -14,8 +14,8 @@ export const SWEEPER = {
    */
   timeoutSeconds: 75,
   /**
-   * One full vCPU, to clear backlogs quickly. Without the wake-up queue, the sweeper spends its time waiting for
-   * timers, so it gets the relay's smaller memory size instead.
+   * Lambda provides one full vCPU at this size, so the sweeper clears backlogs quickly. An outbox without a wake-up
+   * queue uses the relay's smaller size instead, because its sweeper mostly sleeps until timers are due.
    */
   memoryMb: 1769,
 } as const
@@ -28,8 +28,8 @@ export const VERIFIER = {
   /** The maximum number of days that the verifier may go without completing a full scan. */
   lateDays: 2,
   /**
-   * The minimum retention of outbox rows, in days. The verifier reports a still-waiting event two days before its row
-   * expires, and a full scan can take another `lateDays`.
+   * The shortest retention of outbox rows that the verifier supports, in days. It reports an event that is still
+   * unhandled two days before the row expires. Its scan can take two more days (`lateDays`) to reach that row.
    */
   leastKeepDays: 4,
 } as const
@@ -40,9 +40,9 @@ export const VERIFIER = {
 export const IN_FLIGHT = { limit: 120_000, warning: 60_000 } as const
 
 /**
- * The thresholds for detecting stuck messages. A queue is stuck if, in consecutive periods, it has more messages in
- * flight than its current delete rate would clear in `periods` periods. A trickle of deletes therefore does not mask
- * the stuck messages.
+ * A queue counts as stuck if, for several periods in a row, its in-flight messages would take over 20 minutes (4
+ * periods of 5 minutes) to clear at the current delete rate. Testing for zero deletes would miss a queue in which only
+ * a few messages still get through.
  */
 export const STUCK = { periodMinutes: 5, periods: 4 } as const
 
@@ -56,9 +56,9 @@ export const HINT_QUEUES = {
 export type HintSetting = keyof typeof HINT_QUEUES
 
 /**
- * Returns the event source mapping's batch size for one of the relay's internal queues. With `maxConcurrency` it is
- * always 10: groups then wait for each other anyway, and a few invocations with one group each would take minutes to
- * catch up after an outage.
+ * Returns the batch size for one of the relay's internal queues. Normally each queue has its own size. If
+ * `maxConcurrency` is set, the size is 10. Only a few invocations run then, and with one message each they would need
+ * minutes to catch up after an outage.
  */
 export function hintBatchSize(setting: HintSetting, maxConcurrency: number | undefined): number {
   return maxConcurrency === undefined ? HINT_QUEUES[setting].batchSize : 10

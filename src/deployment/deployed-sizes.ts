@@ -52,7 +52,10 @@ const PARAMETERS = {
   consumer: { functions: 1, advice: 'It lists the handlers of the consumer. Move some of them to a second consumer.' },
 }
 
-/** Says what to do if the value of an SSM parameter would be too large. Otherwise undefined. */
+/**
+ * Returns an error message with a suggested fix if an SSM parameter would exceed the size limit. Returns undefined if
+ * it fits.
+ */
 export function describeLargeParameter(kind: keyof typeof PARAMETERS, resolved: unknown): string | undefined {
   const { functions, advice } = PARAMETERS[kind]
   const bytes = estimatedBytes(resolved) - functions * SAVED_BY_FUNCTION
@@ -62,7 +65,10 @@ export function describeLargeParameter(kind: keyof typeof PARAMETERS, resolved: 
 
 const escapedBytes = (text: string): number => Buffer.byteLength(JSON.stringify(text)) - '""'.length
 
-/** The size of an environment as Lambda measures it: as JSON, in which each quote of a value takes two bytes. */
+/**
+ * Estimates the size of a function's environment variables. Lambda measures them as JSON, so a `"` inside a value is
+ * escaped and counts as two bytes.
+ */
 export function environmentBytes(variables: Readonly<Record<string, unknown>>): number {
   const sizes = Object.entries(variables).map(
     ([name, value]) => `"${name}":"",`.length + estimatedBytes(value, escapedBytes),

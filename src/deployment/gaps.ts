@@ -11,7 +11,10 @@ export type KnownConsumer = OwnParts & {
   readonly outline?: ConsumerOutline | undefined
   /** Identifies the consumer's ledger table. Consumers that share a ledger have the same value. */
   readonly ledger?: string
-  /** The CDK prop that leaves the consumer's function without write access to an outbox. */
+  /**
+   * Set if the consumer's function may not write to an outbox. Names the CDK prop that causes this: `emitsEvents` is
+   * false, or `outbox` is missing.
+   */
   readonly deniedBy?: 'emitsEvents' | 'outbox' | undefined
   /**
    * Whether the consumer was granted access to an outbox, so that its handlers may write events without declaring
@@ -23,7 +26,7 @@ export type KnownConsumer = OwnParts & {
   readonly routes?: readonly Selection[]
 }
 
-/** Whether the options of `createConsumer` have a `ledger`, and an `outbox`. */
+/** Whether the user passed a custom `ledger` or `outbox` to `createConsumer`. */
 export type OwnParts = { readonly ownLedger?: boolean; readonly ownOutbox?: boolean }
 
 export function ownPartsOf({ ledger, outbox }: Pick<ConsumerDeclaration, 'ledger' | 'outbox'>): OwnParts {
@@ -36,7 +39,9 @@ export type KnownCommits = {
   readonly handler: string
   /** The `emits` of this handler. */
   readonly declared: readonly string[] | undefined
-  /** Whether any handler of its consumer has `emits`. */
+  /**
+   * Whether any handler of the same consumer declares `emits`, which grants their function write access to the outbox.
+   */
   readonly isGranted: boolean
   readonly types: readonly string[]
   readonly cancels: boolean
@@ -49,7 +54,10 @@ export type KnownTable = {
   readonly handler: string
   /** The transaction actions used on the table, such as `Put` and `ConditionCheck`. */
   readonly actions: readonly string[]
-  /** The environment variable that holds the table name, if only the `dev` command sets it. */
+  /**
+   * The environment variable that holds the table name. Present only if the variable comes from the `dev` command, so
+   * that it may be missing after deployment.
+   */
   readonly variable: string | undefined
 }
 
@@ -66,7 +74,7 @@ export type Facts = {
 
 export type Gap = {
   readonly id: string
-  /** `info` if the configuration may be correct and may predate this check. Otherwise `warning`. */
+  /** `warning` for a likely mistake. `info` if an existing app may be configured this way on purpose. */
   readonly level: 'warning' | 'info'
   /** The consumer on which to report this finding. */
   readonly consumer?: KnownConsumer
@@ -110,8 +118,8 @@ function deniedOutbox(consumer: KnownConsumer): Gap[] {
 }
 
 /**
- * Reports a consumer that has a custom `ledger` but no `outbox`. It gets no default outbox, because the ledger may use
- * a different DynamoDB client.
+ * Reports a consumer that has a custom `ledger` but no `outbox`, and therefore cannot write events. `createConsumer`
+ * adds no default outbox in this case, because the custom ledger may use a different DynamoDB client.
  */
 function ownLedger(consumer: KnownConsumer, tool: Facts['tool']): Gap[] {
   const { name, ownLedger, ownOutbox, isGranted } = consumer

@@ -13,12 +13,18 @@ const WILDCARDS: readonly RegExp[] = [
   /\{.*,.*\}|\(.*\|.*\)|\..*\|.*\./,
 ]
 
-/** The sources and types of these routes that look like patterns. An object such as `{ prefix }` counts too. */
+/**
+ * Returns the route sources and types that look like patterns, such as `order.*` or `{ prefix: 'order' }`. Routes only
+ * match exact names, so these are probably mistakes.
+ */
 export function patternsInRoutes(routes: readonly Selection[]): string[] {
   return patternsAmong(routes.flatMap(({ source = [], type = [] }) => [source, type].flat()))
 }
 
-/** The handled, emitted and ignored types of a consumer or worker that look like patterns. */
+/**
+ * Returns the event types that look like patterns, such as `order.*`. Checks every type that a consumer or worker
+ * handles, emits or ignores.
+ */
 export function patternsInHandlers({ handlers, ignore = [] }: ConsumerDeclaration): string[] {
   return patternsAmong([...handlers.flatMap(({ types }) => types), ...(emittedTypes(handlers) ?? []), ...ignore])
 }

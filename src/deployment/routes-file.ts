@@ -17,7 +17,10 @@ export type RoutesFile = {
    */
   readonly name: string
   readonly text: string
-  /** The value of `OUTBOX_ROUTES`. It still contains the placeholders. */
+  /**
+   * The value for the environment variable `OUTBOX_ROUTES`. It contains placeholders for values that are only known at
+   * deployment, such as queue names.
+   */
   readonly variable: string
 }
 
@@ -41,8 +44,11 @@ export function splitRoutes(routes: readonly object[], placeholder: RegExp): Rou
 export type ReadFile = (path: string) => string
 
 /**
- * Reverses {@link splitRoutes}. A setting without `file` is returned as it is. Throws `INVALID_SETTING` unless it can read
- * all routes: with only some of them, events would be marked as relayed and miss a destination.
+ * Rebuilds the routes from the file and the values that {@link splitRoutes} produced. A setting without `file` already
+ * contains the routes, and is returned unchanged.
+ *
+ * Throws `INVALID_SETTING` if the file or any value is missing. With incomplete routes, the relay would skip a
+ * destination and still mark events as relayed.
  */
 export function joinRoutes(variable: string, setting: unknown, readFile: ReadFile | undefined): unknown {
   const { file, values } = (setting ?? {}) as { readonly file?: unknown; readonly values?: unknown }

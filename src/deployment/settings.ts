@@ -21,9 +21,9 @@ export const VARIABLES = {
   ledgerKeepDays: 'LEDGER_KEEP_DAYS',
   /** URL of the consumer's queue. */
   queueUrl: 'QUEUE_URL',
-  /** How long that queue keeps a message, in seconds. Optional. */
+  /** The message retention period of the consumer's queue, in seconds. Optional. */
   queueRetentionSeconds: 'QUEUE_RETENTION_SECONDS',
-  /** URL of its dead-letter queue. */
+  /** URL of the consumer's dead-letter queue. */
   deadLetterQueueUrl: 'DEAD_LETTER_QUEUE_URL',
   /** The variables of a consumer as one JSON object, for a function that another tool deploys. Optional. */
   consumer: 'OUTBOX_CONSUMER',
@@ -34,7 +34,10 @@ export const VARIABLES = {
   batchItemFailures: 'OUTBOX_BATCH_ITEM_FAILURES',
 } as const
 
-/** `true` in the functions of an outbox with `metrics: false`. Powertools then writes no metrics. */
+/**
+ * The environment variable that turns off Powertools metrics. It is set to `true` on an outbox's functions if the
+ * outbox has `metrics: false`.
+ */
 export const NO_METRICS_VARIABLE = 'POWERTOOLS_METRICS_DISABLED'
 
 /** Set in every process that the `dev` command starts, so that error messages can give advice specific to `dev`. */
@@ -98,8 +101,8 @@ export type ConsumerSettings = {
 export type Environment = Readonly<Record<string, string | undefined>>
 
 /**
- * Reads the settings of relay and sweeper. Throws `INVALID_SETTING` with the name of the variable, but not its text.
- * Without `readFile`, it also throws if the routes are in a layer.
+ * Reads the settings of the relay and the sweeper from environment variables. Throws `INVALID_SETTING` for an invalid
+ * variable, without printing its value. If the routes are stored in a Lambda layer, `readFile` is required.
  */
 export function readRelaySettings(env: Environment, readFile?: ReadFile): RelaySettings {
   const takeOverRegions = readJson(env, VARIABLES.takeOverRegions)
@@ -149,9 +152,11 @@ export function consumerSettingsIn(env: Environment): Environment | undefined {
 }
 
 /**
- * Merges the settings in `OUTBOX_CONSUMER` into the environment. They take precedence, because the function may use a
- * name such as `LEDGER_TABLE` for something else. The real environment wins only for `OUTBOX_TABLE`, and under `dev` or
- * the test kit.
+ * Returns the environment variables, merged with the JSON settings in `OUTBOX_CONSUMER`. On a conflict the JSON wins,
+ * because the app may use a name such as `LEDGER_TABLE` for something else.
+ *
+ * There are two exceptions. The variable `OUTBOX_TABLE` always overrides the JSON. Under `dev` or the test kit, every
+ * variable does.
  */
 export function expandSettings(env: Environment = process.env): Environment {
   const settings = consumerSettingsIn(env)
@@ -211,7 +216,7 @@ function readJson(env: Environment, variable: string): unknown {
   }
 }
 
-/** Undefined if the variable is not set. */
+/** Parses an environment variable as a whole number. Returns undefined if the variable is not set. */
 export function optionalNumber(env: Environment, variable: string): number | undefined {
   const text = env[variable]
   if (!text) return undefined

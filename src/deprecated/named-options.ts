@@ -16,9 +16,10 @@ type OneName<Options, Names extends keyof Options> = {
 type OneSelection<Options> = { [Key in keyof Options]: Key extends 'select' ? Selection : Options[Key] }
 
 /**
- * Selects the dead letters that match all of these filters. Set at least one. `listDeadLetters` and `redrive` also
- * accept arrays, which match any of their values. `discard`, and this type itself, accept an array only for `ids`.
- * Strings are not split at commas.
+ * Selects the dead letters that match all of these filters. Set at least one.
+ *
+ * In this type and in `discard`, only `ids` can be an array. `listDeadLetters` and `redrive` also accept arrays for
+ * `handler`, `failure`, `source` and `group`. An array matches any of its values. Strings are not split at commas.
  */
 export type Selection = OneName<selections.Selection, 'handler' | 'failure' | 'source' | 'group'>
 

@@ -1,6 +1,9 @@
 import type { DestinationSetting, RouteSetting } from '../deployment/settings.ts'
 
-/** In `OUTBOX_ROUTES`, `url` is the deprecated name of `queueUrl`, and `bus` that of `busName`. */
+/**
+ * Renames the deprecated destination fields in a route from `OUTBOX_ROUTES`: `url` becomes `queueUrl`, and `bus`
+ * becomes `busName`.
+ */
 export function withCurrentAddresses(route: RouteSetting): RouteSetting {
   const renamed = (destination: DestinationSetting): DestinationSetting => {
     const { url, bus, ...rest } = destination

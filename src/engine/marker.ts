@@ -11,8 +11,9 @@ import { ROWS_PER_WRITE, writeBatch } from './write-batch.ts'
 
 const CONCURRENT_REQUESTS = 8
 /**
- * Matches the errors that writing the optional attribute `sent` may have caused: unsupported syntax, an oversized item,
- * or an IAM policy that allows only certain attributes.
+ * When the relay marks a row as relayed, it also writes the optional attribute `sent`. After these errors, it retries
+ * without that attribute. The attribute may have made the item too large, used unsupported syntax, or been denied by an
+ * IAM policy.
  */
 const INVALID = /^(?:Validation(?:Error|Exception)|AccessDenied)/
 const WITHOUT_SENT =
@@ -33,9 +34,10 @@ export type Marker = {
    */
   readonly failed: (key: RowKey) => boolean
   /**
-   * From now on, retries throttled writes until the deadline. Giving up would leave the row pending, so its event would
-   * be sent again, and the next write would be throttled too. An invocation from DynamoDB Streams must not call this,
-   * because it would block its whole shard.
+   * Makes the marker retry throttled writes until the deadline, instead of giving up after three attempts. Giving up
+   * leaves the row pending, so its event would be sent again and cause another throttled write.
+   *
+   * Do not call this while processing a DynamoDB Streams batch, because the retries would block the whole shard.
    */
   readonly outlastThrottling: () => void
   /**
@@ -61,8 +63,8 @@ export type MarkerOptions = {
   /** Called after each write attempt that DynamoDB throttled. */
   readonly onThrottled?: () => void
   /**
-   * Whether queued writes are flushed automatically in the next iteration of the event loop. This is for long-running
-   * processes, which have no end of an invocation at which to call `flush`.
+   * Whether to flush queued writes automatically, in the next iteration of the event loop. Long-running workers need
+   * this. A Lambda function calls `flush` before it returns instead.
    */
   readonly flushesItself?: boolean
 }
@@ -84,8 +86,8 @@ export function createMarker(options: MarkerOptions): Marker {
   let outlasts = false
 
   /**
-   * Makes one attempt to mark the rows as relayed. The TTL (`expires`) is recalculated for each attempt, because the
-   * sweeper derives from it when a row was marked.
+   * Makes one attempt to mark the rows as relayed. Each attempt calculates a fresh TTL (`expires`), because the sweeper
+   * uses the TTL to work out when a row was marked.
    */
   const write = async (rows: readonly RowToMark[], explain: Explain): Promise<readonly MarkAnswer[]> => {
     const at = clock.now()

@@ -12,12 +12,12 @@ import type { DeliveryResult, Destination, Run } from './run.ts'
 export const READ_AGE_MS = 60_000
 
 /**
- * A parsed row that has a valid primary key. On a pending row, `ahead` lists the destinations that are up to date: they
- * need neither this event nor an earlier event of its group.
+ * A parsed outbox row that has a valid primary key. On a pending row, `ahead` lists the destinations that have already
+ * received all their events of this group, up to and including this row.
  */
 export type KeyedReading = Exclude<RowReading, { kind: 'unreadable' }> & { readonly ahead?: ReadonlySet<string> }
 
-/** Tracks the delivery of one group, or of one event without a group, during a run. A lane's rows are sent in order. */
+/** The delivery state of one ordered series of rows: either a group, or a single ungrouped event. */
 export type Lane = {
   /** True if an earlier row is still pending, so that no later row may be marked as relayed or dead. */
   blocked: boolean
@@ -87,7 +87,8 @@ export async function relayRows(
 }
 
 /**
- * Returns the destinations that may be sent the group's next row, because they are not held back by an earlier failure.
+ * Returns the destinations that may receive the group's next row. Leaves out any destination that still needs an
+ * earlier row.
  */
 export function reachable(run: Run, { heldBack }: Lane): readonly string[] {
   return [...run.destinations.keys()].filter((name) => !heldBack.has(name))
@@ -143,8 +144,8 @@ function openRow(run: Run, lane: Lane, reading: RowReading): readonly OpenRow[] 
       const destinations = row.forgotten ? [] : run.destinationsOf(row)
       if (destinations !== undefined) return [{ reading, row, destinations, answers }]
       run.telemetry.count('unroutedRows')
-      // A row without a route becomes a dead letter `ROUTE_WAIT_MS` after its `due` time. A `due` far in the future
-      // comes from clock skew, so such a row becomes a dead letter right away.
+      // No route matches this row. Keep it pending for an hour after its `due` time, so that the route can still be
+      // deployed, and then dead-letter it. If clock skew has put `due` far in the future, dead-letter it now.
       const waited = run.clock.now() - (row.due ?? Number.POSITIVE_INFINITY)
       const isLate = waited > ROUTE_WAIT_MS || (row.due !== undefined && waited < -DUE_HORIZON_MS)
       return [{ reading, row, answers, ...(isLate ? { flaw: 'no route takes this source and type' } : {}) }]
@@ -178,9 +179,11 @@ async function sendInOrder(
 }
 
 /**
- * Marks the rows that every destination has accepted as relayed, in order, up to the first row that must stay pending.
- * Also stops after marking a row as dead, so that the caller can send the rows that it was blocking. Returns the number
- * of rows that are done, or undefined if a row could not be marked as dead.
+ * Goes through the rows in order, and marks each as relayed if all its destinations have accepted it. Stops at the
+ * first row that must stay pending. Also stops after dead-lettering a row, so that the caller can send the rows that
+ * were waiting behind it.
+ *
+ * Returns how many rows are now relayed or dead, or undefined if dead-lettering failed.
  */
 async function settleInOrder(run: Run, lane: Lane, open: readonly OpenRow[]): Promise<number | undefined> {
   for (const [index, openRow] of open.entries()) {

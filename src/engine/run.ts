@@ -16,8 +16,8 @@ export type Destination = {
    */
   readonly send: (row: PendingRow, notAfter: number) => Promise<DeliveryResult>
   /**
-   * True while the destination's circuit breaker is open, which means that nothing is sent because it stopped
-   * responding.
+   * True while the circuit breaker is open because the destination has stopped responding. Nothing is sent to it during
+   * that time.
    */
   readonly paused: () => boolean
 }

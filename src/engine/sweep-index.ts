@@ -9,8 +9,8 @@ import type { Run } from './run.ts'
  */
 const ENTRIES_PER_QUERY = 500
 /**
- * If an index shard has more than one page, an extra query reads up to this many entries whose `due` is implausibly far
- * in the future because of clock skew.
+ * The page size of the extra query that reads a large index shard from its end. That query finds rows whose `due` time
+ * is far in the future because the producer's clock was wrong.
  */
 const FAR_ENTRIES = 25
 
@@ -82,8 +82,8 @@ export type SweepWork = {
 }
 
 /**
- * Whether the circuit breakers of all of an event's destinations are open. The event cannot be sent then, so there is
- * no need to read its row.
+ * Whether every destination of this event has an open circuit breaker. If so, the event cannot be sent, and the sweeper
+ * need not read its row.
  */
 export function areDestinationsPaused(run: Run, { type, ...key }: IndexEntry): boolean {
   const source = rowNames(key)?.source

@@ -15,14 +15,15 @@ const TRIES = 3
 const LONGEST_PAUSE_MS = 500
 
 /**
- * Updates up to 25 rows, and retries the rows whose update was throttled or hit a transient error. Returns the last
- * result for each row.
+ * Updates up to 25 rows, and retries the updates that were throttled or hit a transient error. The writes are
+ * conditional, so a retry is safe even if only the response was lost. Returns the last result for each row, and never
+ * rejects.
  *
- * Never rejects: a failed request is passed to `report` and retried. The writes are conditional, so a retry is safe
- * even if only the response was lost. Individual statements can also fail within a successful request. If a row's last
- * attempt failed in that way, `report` is called, once per distinct reason.
+ * `report` is called when a whole request fails. At the end, it is also called once for each distinct error that
+ * individual rows still have.
  *
- * `outlast` is called after each throttled attempt. If it returns true, that attempt does not count towards the limit.
+ * `outlast` is called after each throttled attempt. If it returns true, that attempt does not count towards the limit
+ * of three.
  */
 export async function writeBatch<Row>(
   clock: Clock,

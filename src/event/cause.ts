@@ -5,8 +5,8 @@ import { INHERITED, TRACEPARENT } from './inherited-headers.ts'
 import { isAttributeText, isExtension, isHeader } from './validate.ts'
 
 /**
- * An event's position in a causation chain, in which each event was written by a handler of the previous event. Events
- * are referred to by their ids in the ledger.
+ * An event's position in a causation chain: a handler of event A writes event B, a handler of B writes C, and so on.
+ * The ids are the ones that the ledger uses for these events.
  */
 type Cause = {
   /** The id of the event whose handler wrote this event. */
@@ -24,13 +24,14 @@ export function causeOf({ headers }: Pick<Event, 'headers'>): Cause {
 }
 
 /**
- * Adds the headers that record that `event` was caused by the event being handled. A header that the handler set itself
- * takes precedence, unless its value was just copied from the handled event. Otherwise `headers: event.headers` would
- * keep the depth from growing, and hide an endless cycle of events.
+ * Adds the causation headers and the trace context to an event that a handler writes. `handled` is the event that the
+ * handler received.
  *
- * The new event also inherits the trace context. A copied header never makes it invalid, because the handler cannot
- * control what other programs send. If such a header is reserved or not allowed by CloudEvents, it is dropped, and
- * `onDropped` is called with its name.
+ * A handler can override a causation header, but not with a value copied from `handled`. Otherwise `headers:
+ * event.headers` would keep the depth from growing, and hide an endless cycle of events.
+ *
+ * A header copied from another program's event may be reserved, or not allowed by CloudEvents. The handler cannot
+ * control that, so the header is dropped without an error, and `onDropped` is called with its name.
  */
 export function causedBy(
   handled: Pick<Event, 'id' | 'headers'>,

@@ -5,8 +5,8 @@ import type { NewEvent } from './event.ts'
 import { type Conversion, hideNames, jsonText } from './json.ts'
 
 /**
- * When an event is copied, class instances in its data are converted to plain JSON. The copy lists those conversions
- * under this symbol, so that later checks can still report them.
+ * Copying an event turns class instances in its data into plain JSON. The copy keeps a list of those instances under
+ * this symbol, so that validation can still warn about lost fields.
  */
 const CONVERTED = Symbol('converted')
 

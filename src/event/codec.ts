@@ -184,9 +184,11 @@ const MAX_ID_BYTES = 2048
 /** The metadata of a dead-lettered, redriven or replayed message, including the handlers that it is meant for. */
 export type Rerun = {
   /**
-   * Distinguishes a redrive or replay from a duplicate: a handler runs again only if this number is higher than the
-   * last time it ran for the event. The first delivery has round 0, and a redrive adds 1. A replay uses its start time
-   * in epoch milliseconds, or 0 with `--missing`.
+   * Distinguishes a redrive or replay from a duplicate. A handler runs again only if this number is higher than the
+   * round in which it last handled the event.
+   *
+   * The first delivery has round 0, and each redrive adds 1. A replay uses its start time in epoch milliseconds.
+   * `replay --missing` uses 0, so that handlers skip the events that they have already handled.
    */
   readonly round: number
   /** Names in the form `consumer/handler`. Only these handlers get the message. Never empty. */
@@ -198,8 +200,8 @@ export type Rerun = {
   /** Only on a dead letter: the id of its row in the ledger. */
   readonly id?: string
   /**
-   * If set, the follow-up events and cancellations that a handler commits are written again, even if it has handled
-   * this event before.
+   * Normally, when a handler runs again for an event that it has already handled, the events and timer cancellations
+   * that it commits are skipped. If this is set, they are written again.
    */
   readonly events?: true
 }
@@ -220,7 +222,8 @@ export function decodeRerun(text: string): Rerun | undefined {
   // Fast path for the common case that the attribute is missing. Letting `JSON.parse` throw would take longer than
   // parsing the whole message body.
   if (text === '') return undefined
-  // Legacy format: for events from the first release, which have hashed ids, the field `round` is called `life`.
+  // Messages in the legacy format call the field `life` instead of `round`. That format is used for events from the
+  // first release.
   const { life, round = life, handlers, attempts, reason, id, events } = membersOf(text)
   // Reject `MAX_SAFE_INTEGER` too. If the event is dead-lettered, its DLQ copy gets `round + 1`, which must still be a
   // safe integer.

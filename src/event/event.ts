@@ -73,8 +73,8 @@ export type Event<Data = unknown, Type extends string = string> = {
   /** The timer name under which the event was scheduled, if it has one. */
   readonly timer?: string
   /**
-   * When the event happened, as an RFC 3339 string. If another program wrote the event, this is its `time` without
-   * validation, or the time when its message was sent if it has none.
+   * When the event happened, as an RFC 3339 string. In an event from another program, this value is not validated. If
+   * that program set no time, it is the time when the message was sent.
    */
   readonly time: string
   /** The event's JSON payload. */
@@ -99,9 +99,9 @@ const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i
 const MAX_KEY_BYTES = 1024
 
 /**
- * Returns the id under which the ledger stores an event. CloudEvents ids are unique only within their source, so the id
- * is prefixed with the source, unless it is a UUID or a legacy hashed id. If events from two sources still collide, the
- * later event is stored under its {@link sourcedId}.
+ * Returns the id under which the ledger stores an event. A UUID or a legacy hashed id is used unchanged. Any other id
+ * becomes `source/id`, because CloudEvents ids are unique only within their source. If two sources still produce the
+ * same result, the ledger stores the later event under its {@link sourcedId}.
  */
 export function uniqueId({ source, id, life }: Pick<Event, 'source' | 'id' | 'life'>): string {
   const name = UUID.test(id) || life !== undefined ? id : `${source}/${id}`

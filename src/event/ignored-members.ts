@@ -7,8 +7,9 @@ type Members = Record<string, unknown>
 const isObject = (value: unknown): value is Members => typeof value === 'object' && value !== null
 
 /**
- * For each schema, caches the property paths that are absent from its output although it does read them, for example to
- * rename them. This avoids running the schema and its transforms a second time for every event.
+ * For each schema, caches the properties that only appear to be stripped. For example, a transform that renames
+ * `user_id` to `userId` does use `user_id`. Finding that out takes a second run of the schema, which this cache avoids
+ * for later events.
  */
 const used = new WeakMap<StandardSchema, Set<string>>()
 /**
@@ -100,8 +101,8 @@ function* unreadMembers(
   if (!isObject(data)) return
   const read = reads.get(data)
   const counterpart = isObject(output) ? output : undefined
-  // Do not report an object that the schema never looked into, unless it became a plain object. The output may hold it
-  // intact in a private field or a Map.
+  // If the schema read no property of this object, it may have kept the whole object in a Map or a private field. So
+  // report its properties as stripped only if the output has a plain object in its place.
   if (read?.size === 0 && !(counterpart && isPlain(counterpart))) return
   for (const name of Object.keys(data)) {
     const inner = pathIn(data, path, name)
@@ -111,9 +112,9 @@ function* unreadMembers(
 }
 
 /**
- * Returns the path to log for a stripped property. Map keys can be customer data, so the name is shown only if it looks
- * like a field name: it has only letters and underscores, and the schema read some of its siblings. All other names are
- * masked, including those of its parents.
+ * Returns the path to log for a stripped property, such as `data[…].passwordHash`. Property names can be customer data,
+ * so they are replaced with `[…]`. Only the last name is kept, and only if it looks like a fixed field: it consists of
+ * letters and underscores, and the schema read other properties of the same object.
  */
 function loggedPath(parent: string, name: string, hasDeclaredSiblings: boolean): string {
   const isField = hasDeclaredSiblings && /^[A-Za-z_]{1,40}$/.test(name)

@@ -9,9 +9,11 @@ import { types } from '../base/node-util.ts'
 export const MAX_DATA_DEPTH = 500
 
 /**
- * The maximum length of serialized `data` in characters, matching the 1 MiB limit of SQS and EventBridge. An outbox row
- * holds far less, and its exact size is checked later. This limit only stops runaway serialization early, for example
- * of 40 nested objects that each reference the next level twice.
+ * The maximum length of serialized `data`, in characters. It matches the 1 MiB limit of SQS and EventBridge. The much
+ * lower limit of an outbox row is checked later.
+ *
+ * This limit stops serialization before it runs out of memory. For example, 40 nested objects that each reference the
+ * next one twice would expand to 2⁴⁰ copies.
  */
 const MAX_DATA_LENGTH = 1_048_576
 

@@ -25,9 +25,10 @@ export function watchNumbers(largeNumbers: LargeNumbers | undefined): { reading:
 }
 
 /**
- * Warns that a large number was passed to a handler as a string, on which `+` would concatenate instead of adding. The
- * warning is logged once per `configured` logger. That is the logger from the user's options, which stays the same for
- * the lifetime of the process.
+ * Warns that a handler received a large number as a string, so that `+` would concatenate instead of adding.
+ *
+ * It warns only once for each `configured` logger. That is the logger from the user's options, which lives as long as
+ * the process.
  */
 export function warnOfText(logger: Logger, configured: Logger | undefined, content: DecodedBody): void {
   const key = configured ?? warned

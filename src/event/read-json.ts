@@ -14,7 +14,7 @@ export type LargeNumbers = 'string' | 'bigint' | 'round'
  */
 export type NumberReading = LargeNumbers | ((digits: string) => unknown)
 
-/** Throws `INVALID_SETTING` if this is not a value of the option `largeNumbers`. */
+/** Validates the option `largeNumbers`. Throws `INVALID_SETTING` for an unknown value. */
 export function checkLargeNumbers(value: LargeNumbers = 'string'): void {
   if (!['string', 'bigint', 'round'].includes(value))
     throw invalidSetting('largeNumbers', 'must be "string", "bigint" or "round"')
@@ -77,8 +77,8 @@ function isDeeper(value: unknown, levels: number): boolean {
 }
 
 /**
- * The maximum number of significant digits with which a 64-bit float is printed. A longer number comes from a decimal
- * type, and would lose precision.
+ * A 64-bit float never needs more than 17 significant digits. A JSON number with more digits probably comes from a
+ * decimal type, and JavaScript would round it.
  */
 const FLOAT_DIGITS = 17
 

@@ -57,7 +57,9 @@ export function isName(value: unknown, form: NameForm = 'name'): value is string
   return typeof value === 'string' && FORMS[form].fits(value) && isAttributeText(value)
 }
 
-/** Returns a valid {@link isName name}. Throws `INVALID_EVENT` for anything else. */
+/**
+ * Returns `value` if it is a valid source, type or name according to {@link isName}. Otherwise throws `INVALID_EVENT`.
+ */
 export function checkName(path: string, value: unknown, form: NameForm = 'name'): string {
   if (isName(value, form)) return value
   const { fits, rule } = FORMS[form]

@@ -34,8 +34,9 @@ export function giveUp(dependencies: AttemptDependencies, attempt: Attempt): Pro
 }
 
 /**
- * The last check before calling a handler. A shutdown or pause may have begun while claiming or waiting for the rate
- * limit, and a blocked event loop may have made the handler miss its reserved start time.
+ * Whether the handler may still start. While it waited for the claim or the rate limit, the process may have begun to
+ * shut down, or the handler may have been paused. A blocked event loop can also make it miss `startBy`, the latest
+ * start that the rate limit allows.
  */
 function mayStart({ ledger, clock }: AttemptDependencies, { job, time }: Attempt, { startBy }: Slot): boolean {
   return !time.isStopped?.() && ledger.pauses.until(job.name) === 0 && clock.now() <= startBy

@@ -25,9 +25,11 @@ import { backoffStep } from './waits.ts'
 const FORGOTTEN = 'the event was to be forgotten: run `forget` again'
 
 /**
- * Claims the event in the ledger and returns the new attempt. If the handler is paused or the ledger row does not allow
- * a run, returns the outcome instead. If the event is marked for erasure or has exceeded the page limit, the attempt's
- * job is replaced by one that dead-letters it.
+ * Claims the event in the ledger and returns the new attempt. If the handler must not run, for example because it is
+ * paused or the event is a duplicate, returns a `TaskOutcome` instead.
+ *
+ * The attempt dead-letters the event without calling the handler in two cases: `forget` has marked the event for
+ * erasure, or the handler has committed too many `next` cursors for it.
  */
 export async function beginAttempt(dependencies: AttemptDependencies, task: Task): Promise<Attempt | TaskOutcome> {
   const { ledger, telemetry, clock } = dependencies
@@ -36,8 +38,8 @@ export async function beginAttempt(dependencies: AttemptDependencies, task: Task
   const pauses = isEarlyDeadLetterJob(task.job) ? undefined : ledger.pauses
   const isPaused = (): boolean => (pauses?.until(name) ?? 0) > 0
   const pauseFailure = (): Unavailable | undefined => pauses?.failure(name)
-  // Refresh the cached pauses concurrently with the claim, to add no latency. Wait for the refresh first only if the
-  // cache shows a pause or a failed read.
+  // The process caches which handlers are paused. Normally, refresh that cache in parallel with the claim, to add no
+  // latency. If the handler appears paused, or the last refresh failed, wait for the refresh before claiming.
   const askedAt = clock.now()
   const refreshed = pauses?.refresh([name])
   if (isPaused() || pauseFailure() !== undefined) await refreshed
@@ -46,7 +48,8 @@ export async function beginAttempt(dependencies: AttemptDependencies, task: Task
   if (unread !== undefined) return waitForLedger(dependencies, task, unread)
 
   const request = claimRequest(task)
-  // Skip the legacy id lookup for `createClaimer` loops, so that their IAM role needs no read permission.
+  // An older release stored legacy events under a longer ledger id, so check there too. Skip this check for
+  // `createClaimer`, so that its IAM role needs no read permission.
   const mayHaveLongId = event?.life !== undefined && task.job.kind !== 'own-loop'
   const former = mayHaveLongId ? await readByLongId(ledger, event, request) : undefined
   if (former?.status === 'done' || former?.status === 'unavailable') return notClaimed(dependencies, task, former)
@@ -61,8 +64,8 @@ export async function beginAttempt(dependencies: AttemptDependencies, task: Task
   if (takenOver !== undefined) telemetry.count('takenOver')
   if (takenOver === 'crashed') telemetry.count('crashed')
 
-  // If another source already uses this event id, the claim has a different id, so read the tombstone again under that
-  // id.
+  // The tombstone, which says whether the event was erased, was read under `id`. If an event from another source
+  // already has that id, the ledger claims this event under a different id. In that case, read the tombstone again.
   const tombstone = claim.id === id ? read : await readTombstoneBeforeRun(dependencies, task, claim.id)
   if (clock.now() - askedAt > REFRESH_MS) await pauses?.refresh([name])
   if (isPaused()) {
@@ -86,9 +89,13 @@ export async function beginAttempt(dependencies: AttemptDependencies, task: Task
 }
 
 /**
- * Claims the ledger row. If the event is waiting for a rate-limit reservation that is no longer valid, claims it
- * without the limit, so that it can reserve a new time. An event that a crash interrupted keeps its old reservation,
- * because it cannot be run in isolation before it is due.
+ * Claims the event's ledger row.
+ *
+ * The ledger refuses if the event has reserved a later start time under a rate limit. If that reservation is obsolete,
+ * for example after a queue purge, this function claims again and ignores it.
+ *
+ * An event that a crash interrupted keeps its reservation. It must run in isolation, and the consumer only isolates
+ * events that are due.
  */
 async function claimRow(dependencies: AttemptDependencies, task: Task, request: ClaimRequest): Promise<ClaimOutcome> {
   const outcome = await dependencies.ledger.claim(request)
@@ -99,14 +106,14 @@ async function claimRow(dependencies: AttemptDependencies, task: Task, request: 
 }
 
 /**
- * Events are redelivered within this many seconds after a pause ends. They are spread out, because the downstream
- * service may still be down.
+ * When a handler's pause ends, its waiting events are redelivered over this many seconds. They do not all return at
+ * once, because the downstream service may still be down.
  */
 const AFTER_PAUSE_SECONDS = 180
 
 /**
- * Schedules a retry for an event whose handler is paused. Even for a long pause, it uses the normal backoff, because an
- * operator may resume the handler at any time.
+ * Schedules a retry for an event whose handler is paused. The event comes back with the normal backoff instead of
+ * waiting for the whole pause, because an operator may end the pause early.
  */
 function waitForResume({ ledger, telemetry, clock }: AttemptDependencies, task: Task): Retry {
   telemetry.count('deferred')
@@ -141,9 +148,9 @@ async function notClaimed(
       return outcome
     case 'unavailable': {
       const { claim, reason } = outcome
-      // The claim may have been written although its response was lost. Release it in two cases: a claim for an
-      // isolated run would count as a crash when its lease expires, and a `createClaimer` loop would retry immediately
-      // and find the event locked.
+      // DynamoDB may have written the claim although we got no response. Usually its lease can simply expire. But for a
+      // run in isolation, an expired lease counts as a crash. And a `createClaimer` loop retries immediately, and would
+      // find the event locked. So release the claim in these two cases.
       if (claim !== undefined && (claim.status === 'alone' || task.job.kind === 'own-loop'))
         await releaseUnusedClaim(dependencies, task, claim, reason)
       return waitForLedger(dependencies, task, outcome)

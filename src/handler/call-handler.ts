@@ -15,9 +15,11 @@ const OUT_OF_TIME =
   "the function's time is running out, and the handler still runs; give it `timeoutSeconds`, or raise the timeout of the function"
 
 /**
- * Calls a handler, and waits for the handler and its commit to finish. It keeps waiting even if the handler ignores its
- * timeout, because a handler cannot be killed and the next one must not overlap with it. If the task has `onIgnored`,
- * it calls that callback instead of waiting.
+ * Calls a handler, and waits for the handler and its commit to finish.
+ *
+ * JavaScript cannot kill a handler that ignores its timeout. By default, this function keeps waiting, so that the next
+ * handler does not overlap with it. If `attempt.onIgnored` is set, it passes the handler's promise to that callback and
+ * stops waiting.
  */
 export async function callHandler(
   dependencies: AttemptDependencies,
@@ -53,8 +55,8 @@ export async function callHandler(
   const unwatch = time.onDeadline?.(() => {
     isOutOfTime = true
     logger.warn(OUT_OF_TIME, {})
-    // Record the timeout only for a run in isolation. Only such a run counts as a crash, and so can become a dead
-    // letter's failure reason.
+    // Note in the ledger that Lambda is about to time out, so that a later dead letter can give this as its reason.
+    // This matters only if the event runs in isolation, because only then does a Lambda timeout use up an attempt.
     if (claim.status === 'alone') void ledger.noteOutOfTime(claim)
   })
   const begun = clock.now()
@@ -77,8 +79,9 @@ export async function callHandler(
     thrown,
     timeout,
     wasAlone,
-    // A handler that blocks the event loop can return before the `onDeadline` timer fires, so check the timeout too.
-    // `onDeadline` exists only for Lambda invocations.
+    // The deadline timer sets `isOutOfTime`, but a handler that blocks the event loop can return before that timer
+    // fires. So on Lambda (where `unwatch` is set), also check whether the handler's timeout was cut short by the
+    // deadline.
     isOutOfTime: isOutOfTime || (unwatch !== undefined && timeout?.isCutShort === true),
     isPaging: cursor !== undefined || commits.hadNext(),
   }
@@ -91,8 +94,9 @@ export async function callHandler(
 const USUAL_DEPTH = 100
 
 /**
- * Throws a permanent error if the chain of events that caused this one is longer than `maxDepth`. Redriven events are
- * exempt.
+ * Detects handlers that trigger each other in a loop. Logs an error if the chain of events that led to this one is
+ * longer than `maxDepth`, or than 100 by default. If `maxDepth` is set, it also throws a permanent error, unless the
+ * event was redriven or replayed.
  */
 function checkDepth({ arrival: { event, redriven }, logger }: Attempt, { maxDepth }: HandlerJob): void {
   const depth = event === undefined ? 0 : causeOf(event).depth

@@ -10,10 +10,12 @@ const NEVER_RUNS =
   'the result is an Observable or an Effect that nothing runs, but the event counts as handled; return lastValueFrom(observable) or Effect.runPromise(effect)'
 
 /**
- * Checks a handler's return value. If the handler returned a `retryLater` or `permanentError` instead of throwing it,
- * throws it, so that the event does not count as handled. Any other value is a success, with a warning if it looks like
- * a failure. Set `isAnswer` if the value is returned to the caller, so that properties such as `error` cause no
- * warning.
+ * Checks a handler's return value. If the handler wrote `return retryLater(…)` or `return permanentError(…)`, this
+ * function throws that error. Any other value is a success, but logs a warning if it looks like a failure, such as `{
+ * ok: false }`.
+ *
+ * `processOnce` sets `isAnswer`, because its caller receives the value and can check it. Properties such as `ok` and
+ * `error` then cause no warning.
  */
 export function checkResult<Result>(result: Result, logger: HandlerLogger | undefined, isAnswer = false): Result {
   // Check each element of an array too, because the handler may return the result of `Promise.all`.
@@ -47,7 +49,7 @@ const EFFECT_MARKS = [Symbol.for('effect/Effect'), '~effect/Effect']
 function isLazy(value: unknown): boolean {
   // Exclude Effect's completed results, such as Exit and Either. They have the same marker property, but also a `_tag`.
   const isEffect = EFFECT_MARKS.some((mark) => mark in Object(value)) && propertyOf(value, '_tag') === undefined
-  // An entity or a client can have a method `subscribe` too.
+  // Recognize an Observable by `subscribe` and `pipe` together, because many other objects have a `subscribe` method.
   return isEffect || ['subscribe', 'pipe'].every((name) => typeof propertyOf(value, name) === 'function')
 }
 

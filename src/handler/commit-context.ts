@@ -22,11 +22,14 @@ export type CommitState =
   | { readonly status: 'open' }
   /** The commit was written, and the event is done. Nothing that the handler does now can change that. */
   | { readonly status: 'committed' }
-  /** One page of work was committed, and more pages follow. Nothing that the handler does now can undo that. */
+  /**
+   * The handler committed with a `next` cursor, so it will be called again for the next page. The commit stands even if
+   * the handler throws afterwards.
+   */
   | { readonly status: 'paged' }
   /**
-   * A conflict, throttling, an outage, a lost claim or an unknown outcome. The handler is not the cause, so no attempt
-   * is used up.
+   * The commit failed or got no response, for a reason outside the handler: a transaction conflict, throttling, an
+   * outage or a lost claim. The event is retried without using up an attempt.
    */
   | { readonly status: 'undecided'; readonly error: OutboxError }
   /** The request itself was wrong. This is a failure, even if the handler ignores the error and returns. */
@@ -38,11 +41,14 @@ type CommitContext = {
    * Returns the final commit state. Waits for a commit that is still in flight, because the handler may not have
    * awaited it.
    *
-   * No commit can start after this call. The ledger row may be done by then, and a late commit's failed condition would
-   * be mistaken for proof that it had already been written.
+   * After this call, `ctx.commit` rejects. Otherwise a late commit could find the event already marked as handled, and
+   * wrongly conclude that its own writes had succeeded.
    */
   readonly end: () => Promise<CommitState>
-  /** The commit that is in flight. It never rejects. */
+  /**
+   * Returns a promise that resolves when the current commit succeeds or fails. Returns undefined if no commit is in
+   * flight.
+   */
   readonly running: () => Promise<unknown> | undefined
   /** Whether any `ctx.commit` call passed a `next` cursor, even if that commit failed. */
   readonly hadNext: () => boolean
@@ -62,7 +68,7 @@ class CommitPromise extends Promise<CommitResult> {
     result.catch((error) => {
       answer.failure = { error }
     })
-    // If the handler does not await it, a rejection must not end the process.
+    // Prevent an unhandled rejection from crashing the process if the handler does not await `ctx.commit`.
     answer.catch(() => {})
     answer.isAwaited = false
     return answer

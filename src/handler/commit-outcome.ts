@@ -45,8 +45,9 @@ export function writtenBy(
 }
 
 /**
- * Finds out which of the commits with a lost response succeeded, by matching its cursor or events against the ledger
- * row, and returns its result. A custom committer reports no such commits, so its result is empty.
+ * Returns the result of an earlier commit that succeeded although its response was lost. If there are several
+ * candidates, the cursor or the event ids in the ledger row show which one was written. Returns an empty result if none
+ * matches, as with a custom committer, which reports no candidates.
  */
 export function applied(unanswered: readonly Unanswered[], outcome: CommitOutcome): CommitResult {
   const { wrote = [], cursor } = parseDetails((outcome.status === 'guard-failed' && outcome.item) || {})

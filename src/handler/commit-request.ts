@@ -50,7 +50,8 @@ export function planRequest(
 function followUp(handled: Pick<Event, 'id' | 'headers'>, event: NewEvent, logger: Logger): NewEvent {
   const dropped: string[] = []
   const copy = snapshotEvent(event)
-  // A name with digits or other characters may be data, such as a phone number.
+  // Log a dropped header's name only if it consists of letters, `_` and `-`. Any other name could be customer data,
+  // such as a phone number.
   const caused = causedBy(handled, copy, (name) => dropped.push(/^[A-Za-z_-]{1,40}$/.test(name) ? name : '…'))
   if (dropped.length > 0)
     logger.warn('copied headers are left out, because a new event cannot have them', { headers: dropped.slice(0, 10) })

@@ -93,9 +93,11 @@ function plainValue(value: unknown): unknown {
 }
 
 /**
- * Encodes the digits of a `NumberValue` losslessly, as a number, a tagged bigint or a tagged decimal. It cannot be
- * restored as a `NumberValue`, because the document client accepts only its own class, which this package cannot
- * import.
+ * Encodes the digits of the SDK's `NumberValue` without rounding: as a plain number if that is exact, otherwise as a
+ * tagged string.
+ *
+ * The handler does not get a `NumberValue` back. The document client recognizes only its own copy of that class, which
+ * this package cannot import.
  */
 function exactNumber(digits: string): unknown {
   const number = Number(digits)
@@ -105,8 +107,9 @@ function exactNumber(digits: string): unknown {
 }
 
 /**
- * Builds a `Number` object whose `toString` returns the exact digits, which is what the document client sends. Its
- * numeric value is clamped, because the client rejects values above 2⁵³.
+ * Restores a high-precision decimal from a cursor, as a boxed `Number` with a custom `toString`. The document client
+ * calls `toString`, so DynamoDB receives the exact digits. The boxed value itself is clamped, because the client
+ * rejects numbers above 2⁵³.
  */
 function decimalOf(digits: string): object {
   const value = Math.max(Number.MIN_SAFE_INTEGER, Math.min(Number(digits), Number.MAX_SAFE_INTEGER))
@@ -118,7 +121,7 @@ function refused(rule: string): OutboxError {
   return new OutboxError('INVALID_USE', `Nothing was written: \`next\` ${rule}.`, { details: { path: 'next' } })
 }
 
-/** Reverses {@link cursorText}. */
+/** Parses a cursor that {@link cursorText} serialized, and restores its binary values and large numbers. */
 export function parseCursor(text: string): unknown {
   return JSON.parse(text, (_, value) => {
     if (typeof value?.[BYTES] === 'string') return new Uint8Array(Buffer.from(value[BYTES], 'base64'))

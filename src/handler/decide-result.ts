@@ -24,7 +24,7 @@ import { warnOnce } from './warn-once.ts'
 /** What happened during one handler call: whether it committed, threw or timed out. */
 export type HandlerEnd = {
   readonly commit: CommitState
-  /** What the handler threw. It can be any value, even undefined. */
+  /** Set if the handler threw. The value is wrapped in an object, because JavaScript also allows `throw undefined`. */
   readonly thrown: { readonly error: unknown } | undefined
   /** Set only if the handler timed out. */
   readonly timeout: Timeout | undefined
@@ -93,8 +93,9 @@ const WRAPPED_PERMANENT =
   'permanentError is only the cause of the thrown error, so it does not stop the retries; throw it directly'
 
 /**
- * Warns if a `retryLater` or `permanentError` is wrapped as the `cause` of another error. It has no effect there,
- * because the handler may have wrapped it on purpose.
+ * Warns if a handler throws something like `new Error('…', { cause: retryLater(…) })`. A wrapped `retryLater` or
+ * `permanentError` counts as an ordinary failure. We do not unwrap it, because the handler may have wrapped it on
+ * purpose.
  */
 function warnOfWrapped(dependencies: AttemptDependencies, attempt: Attempt, error: unknown): void {
   const causes = causesOf(error)
@@ -131,8 +132,8 @@ function errorFields({ logErrorMessages }: AttemptDependencies, error: unknown):
 }
 
 /**
- * Decides whether to retry the event without using up an attempt: after `retryLater`, a transient error, or a timeout
- * caused by a late start. Otherwise returns undefined.
+ * Returns a retry that does not use up an attempt, in three cases: the handler threw `retryLater`, it hit a transient
+ * DynamoDB error, or earlier handlers left it too little of the invocation's time. Otherwise returns undefined.
  */
 function decideWait(
   { clock }: AttemptDependencies,
@@ -175,7 +176,10 @@ const TRANSIENT_CODES: readonly ErrorCode[] = ['CLAIM_LOST', 'TRANSACTION_BUSY',
 
 type TransientFailure = { readonly reason: string; readonly table?: string; readonly action?: string }
 
-/** Returns the reason of a temporary error, with its table and the denied permission if they are known. Undefined for other errors. */
+/**
+ * Extracts log fields from a transient `OutboxError`: the reason and, if known, the table and the IAM action that was
+ * denied. Returns undefined for any other error.
+ */
 function transientFailureOf(error: unknown): TransientFailure | undefined {
   if (!isOutboxError(error) || !TRANSIENT_CODES.some((code) => isOutboxError(error, code))) return undefined
   // User code can throw an error that imitates an `OutboxError`. To avoid leaking data, log only details that look like

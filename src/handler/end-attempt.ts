@@ -20,8 +20,12 @@ export type AttemptResult = Success | FailedResult | WaitResult | Suspect
 type Suspect = { readonly status: 'suspect' }
 
 /**
- * A successful attempt. `committed`: `ctx.commit` has already marked the event as handled. `paged`: `ctx.commit` stored
- * a cursor, and more pages follow. `declined`: the `when` filter skipped the event.
+ * A successful attempt:
+ *
+ * - `succeeded`: the handler returned without committing.
+ * - `declined`: the `when` filter skipped the event.
+ * - `committed`: `ctx.commit` has already marked the event as handled.
+ * - `paged`: `ctx.commit` stored a `next` cursor, so the handler will be called again.
  */
 type Success = { readonly status: 'succeeded' | 'declined' | 'committed' | 'paged' }
 
@@ -33,8 +37,8 @@ export type FailedResult = Pick<Failure, 'reason' | 'thrown'> & {
 }
 
 /**
- * A retry that does not count toward `maxAttempts`. The status `asked` means that the handler threw `retryLater`, so
- * `reason` is user-supplied.
+ * A retry that does not count toward `maxAttempts`. With the status `asked`, the handler threw `retryLater`, and
+ * `reason` is its own text. With `waits`, the cause is outside the handler, such as throttling.
  */
 export type WaitResult = Pick<Failure, 'due' | 'reason'> & {
   readonly status: 'waits' | 'asked'
@@ -120,8 +124,10 @@ async function storeSuspect(dependencies: AttemptDependencies, attempt: Attempt)
 }
 
 /**
- * Releases the claim and postpones the event without using up an attempt. This also resolves a commit with an unknown
- * outcome: if it succeeded, the release finds the row done, and if it is still in flight, its condition now fails.
+ * Releases the claim and postpones the event without using up an attempt.
+ *
+ * This is safe even after a commit that got no response. If that commit succeeded, the release fails because the event
+ * is already done. If the commit arrives after the release, DynamoDB rejects it because the claim is gone.
  */
 async function storeWait(dependencies: AttemptDependencies, attempt: Attempt, wait: WaitResult): Promise<TaskOutcome> {
   const { ledger, telemetry } = dependencies

@@ -11,7 +11,10 @@ type Members = Readonly<Record<string, unknown>>
 export type Envelope = {
   /** The message from SQS, with its body and attributes. */
   readonly sqs: SqsRecord
-  /** The SNS notification. With raw delivery there is none, and its attributes are in `sqs`. */
+  /**
+   * The SNS notification. Absent if the subscription uses raw message delivery. The SNS attributes are then in
+   * `sqs.messageAttributes`.
+   */
   readonly sns?: Members & {
     readonly TopicArn: string
     readonly Subject?: string | null
@@ -23,7 +26,7 @@ export type Envelope = {
     readonly region?: string
     readonly resources?: readonly string[]
   }
-  /** What a subscriber of an EventBridge V2 bus adds with the transformer `WITH_METADATA`. */
+  /** The metadata from an EventBridge V2 bus. Present if the bus's subscriber uses the `WITH_METADATA` transformer. */
   readonly subscriber?: Members & {
     readonly Metadata?: Readonly<Record<string, string>>
     readonly SystemMetadata: Readonly<Record<string, string>>
@@ -32,7 +35,7 @@ export type Envelope = {
   readonly cloudEvent?: Members
 }
 
-/** One message, as Lambda passes it on. */
+/** One SQS message, as it appears in `Records` of a Lambda event. */
 export type SqsRecord = {
   readonly messageId: string
   readonly receiptHandle: string

@@ -4,8 +4,8 @@ import { type Clock, realUptime } from '../base/clock.ts'
 const INTERVALS = 10
 
 /**
- * Detects a blocked event loop by timer lag, until `stop` aborts. The returned function says whether a timer was late by a
- * tenth of `limitMs` or more. It also counts a timer that is overdue and has not fired yet.
+ * Watches for a blocked event loop by measuring how late timers fire, until `stop` aborts. Call the returned function
+ * to learn whether any timer was late by at least a tenth of `limitMs`. That includes a timer that has still not fired.
  */
 export function watchEventLoop(clock: Clock, limitMs: number, stop: AbortSignal): () => boolean {
   const interval = limitMs / INTERVALS

@@ -53,8 +53,9 @@ export type HandlerOptions<Limited extends Event = Event> = {
   /** How long to wait between attempts. Default: 5 seconds, doubling up to 300. */
   readonly backoff?: Partial<Backoff>
   /**
-   * What this handler does with the later events of a group after a dead letter. `'hold'` parks them until you redrive
-   * or discard it, and needs a FIFO queue. Default: `'continue'`.
+   * What happens to the rest of a group after one of its events becomes a dead letter. With `'continue'`, the handler
+   * still gets the later events. With `'hold'`, they are parked until you redrive or discard the dead letter. `'hold'`
+   * needs a FIFO queue. Default: `'continue'`.
    */
   readonly onDeadLetter?: 'continue' | 'hold'
   /**
@@ -195,8 +196,9 @@ function checkEmits(emits: readonly Handled[]): string[] {
 type Kind = { readonly type: string; readonly schema?: StandardSchema }
 
 /**
- * Validates the data against each schema for the event's type, last schema first, and returns the first match. If none
- * matches, throws a permanent error with the invalid paths from the last schema.
+ * Validates an event's data, and returns the schema's output. A handler can list several schemas for one event type.
+ * They are tried from last to first until one matches. If none does, throws a permanent error with the paths that the
+ * last-listed schema rejected.
  */
 async function validated(kinds: readonly Kind[], { type, data }: Event): Promise<unknown> {
   let paths: readonly string[] | undefined
@@ -211,8 +213,8 @@ async function validated(kinds: readonly Kind[], { type, data }: Event): Promise
 }
 
 /**
- * Wraps each call of a handler, for example in a span. It must call `next` and await it. If the handler throws, the
- * attempt has failed, even if this function catches the error. If this function throws, the attempt has failed too.
+ * Middleware that wraps each handler call, for example in a tracing span. It must call and await `next`. The attempt
+ * fails if either the middleware or the handler throws, even if the middleware catches the handler's error.
  */
 export type Around = (event: Event, context: HandlerContext, next: () => Promise<void>) => unknown
 
@@ -224,7 +226,7 @@ export type HandlerContext = {
   readonly signal: AbortSignal
   /**
    * An idempotency key of 64 hex digits, to pass to other services so that they do the work only once. It is the same
-   * for every attempt, but differs for each page of work.
+   * for every attempt. If you paginate with the `next` option of `ctx.commit`, each page gets its own key.
    */
   readonly idempotencyKey: string
   /** True if the event was sent again by a redrive or a replay. */
@@ -254,12 +256,18 @@ export type HandlerContext = {
    * )
    */
   readonly commit: Commit
-  /** The `next` value that the previous page of work passed to `ctx.commit`. Undefined on the first page. */
+  /**
+   * Where to continue a paginated job: the `next` value that the handler last committed for this event. Undefined on
+   * the first page.
+   */
   // biome-ignore lint/suspicious/noExplicitAny: it goes back into the call that it came from, without a cast
   readonly cursor?: any
   /** Writes log lines with the id of the event and the name of the handler. After the message, pass fields or an error. */
   readonly logger: HandlerLogger
-  /** The SQS record, and the other wrappers that the event came in. Workers and `processOnce` have none. */
+  /**
+   * The raw SQS record, and any SNS notification or EventBridge event inside it. Undefined in a worker and in
+   * `processOnce`.
+   */
   readonly envelope?: Envelope
   /**
    * The context that Lambda passed to the consumer, such as `awsRequestId`, with everything that your middy middleware has
@@ -269,15 +277,16 @@ export type HandlerContext = {
   readonly lambdaContext?: Readonly<Record<string, any>>
 }
 
-/** The type of `ctx.commit`. `items` are your own actions, as in `writes` of a transaction. */
+/** The type of `ctx.commit`. `items` are DynamoDB transaction items, such as `{ Put: … }` or `{ Update: … }`. */
 export type Commit = <Given>(
   items: readonly (ClientWrite | Untyped<Given>)[],
   options?: {
     readonly events?: readonly NewEvent[]
     readonly cancels?: readonly Cancel[]
     /**
-     * The cursor for the next page of work: a JSON value or a DynamoDB key, up to 8 KB. The handler then runs again,
-     * and gets it as `ctx.cursor`. `undefined`, `null`, `false` and `''` mean that this is the last page.
+     * Splits a long job into pages. Pass where to continue, such as a Query's `LastEvaluatedKey`: a JSON value or a
+     * DynamoDB key, up to 8 KB. The handler then runs again for the same event, and gets the value as `ctx.cursor`.
+     * `undefined`, `null`, `false` and `''` mean that this is the last page.
      */
     readonly next?: unknown
   },

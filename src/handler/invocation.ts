@@ -21,7 +21,10 @@ const SLEEP_MS = 2000
 export type Invocation = {
   /** When the leases taken by this invocation expire, in epoch milliseconds. */
   readonly lease: number
-  /** When commits are no longer retried and {@link signal} aborts, in epoch milliseconds. */
+  /**
+   * The time at which work must stop, shortly before Lambda times out, in epoch milliseconds. {@link signal} aborts
+   * then, and commits are no longer retried.
+   */
   readonly deadline: number
   readonly signal: AbortSignal
   /** Calls `listener` at the deadline, just before the signal aborts. Returns a function that removes the listener. */

@@ -23,7 +23,9 @@ export type Job = {
   readonly holds?: boolean
   /** The consumer's version (a hash of its handler list), which is recorded in a new ledger row. */
   readonly version?: string
-  /** Overrides the message's redrive round for this job. */
+  /**
+   * If set, replaces the message's `round`: the number by which the ledger tells a redrive or replay from a duplicate.
+   */
   readonly round?: number
   /** The failure reason. Set only if the job dead-letters the event. */
   readonly reason?: string
@@ -45,8 +47,8 @@ export type Job = {
   /** Dead-letters the event. With `early`, it does so even if the retry is not due yet or the handler is paused. */
   | { readonly kind: 'give-up'; readonly early?: true }
   /**
-   * No handler matches the event. It becomes a dead letter, and `metric` is incremented, unless a deployment adds the
-   * handler in time.
+   * No handler matches the event. The event first waits, in case a deployment adds the handler. After that, it becomes
+   * a dead letter and is counted in `metric`.
    */
   | { readonly kind: 'no-handler'; readonly metric: MetricKey }
 )
@@ -74,8 +76,8 @@ type Planned = {
  */
 export function planJobs(message: Planned, registry: Registry): readonly Job[] {
   const jobs = chooseJobs(message, registry)
-  // Record the consumer's version only if the message is for all handlers. For a redrive or replay that targets
-  // specific handlers, the version would wrongly imply that the others should run too.
+  // The version in a ledger row identifies the list of handlers that should get this event. Leave it out if a redrive
+  // or replay targets only some handlers. Otherwise the other handlers would seem to have missed the event.
   const isForAll = message.rerun?.handlers.includes(`${registry.name}/-`) ?? true
   return isForAll ? jobs.map((job) => ({ ...job, version: describeRunning(registry).version })) : jobs
 }
@@ -95,8 +97,9 @@ function chooseJobs(message: Planned, registry: Registry): readonly Job[] {
   const named = rerun?.handlers ?? [noHandler]
   const names = new Set(named.filter((name) => name !== noHandler))
   if (named.includes(noHandler)) for (const name of takers) names.add(name)
-  // A replay is sent to all of the event's destinations, so ignore target handlers that belong to other consumers or
-  // event types. A redrive is sent only to this queue, so keep an unknown target, or the event would be lost.
+  // A message may name a handler that cannot run here. For a replay, that is normal, because it goes to every
+  // destination. So drop the handlers of other consumers and other event types. A redrive goes only to this queue, so
+  // dropping its handler would lose the event.
   const isReplay = isReplayed(message)
   if (isReplay) {
     const known = new Set(handlers.map(nameOf))
@@ -108,18 +111,24 @@ function chooseJobs(message: Planned, registry: Registry): readonly Job[] {
   if (names.size === 0) return [withoutHandler(noHandler, 'no handler takes this type', 'unhandledType')]
   return [...names].map((name) => ({
     ...planJob(message, registry, name, names.size > 1),
-    // If a dead letter originally had no handler, treat its redrive as a first delivery. A handler that has since
-    // processed the event in a replay then skips it as a duplicate.
+    // A dead letter that had no handler goes to all current handlers when it is redriven. Treat that as a first
+    // delivery, so that a handler skips the event if it has already received it through a replay.
     ...(!isReplay && !named.includes(name) && { round: roundFrom(event.life, 0) }),
   }))
 }
 
-/** Whether the message comes from a replay. A redriven dead letter also has `rerun`, but with `attempts` set. */
+/**
+ * Whether the message comes from a replay. Replays and redrives both carry `rerun` metadata, but only a redrive has
+ * `attempts` in it.
+ */
 export function isReplayed({ rerun }: Planned): boolean {
   return rerun !== undefined && rerun.attempts === undefined
 }
 
-/** Returns the job of one handler, given as `consumer/handler`. `isShared`: other handlers get the same event. */
+/**
+ * Creates the job for the handler `name`, which has the form `consumer/handler`. Set `isShared` if other handlers get
+ * the same event, so that this handler receives its own copy.
+ */
 export function planJob(
   { content, envelope, decodeAgain }: Planned,
   registry: Registry,

@@ -42,8 +42,8 @@ export async function releaseUnusedClaim(
 }
 
 /**
- * Releases the claim when a failed ledger read leaves it unknown whether the handler is paused or the event was erased.
- * The event is retried later without using up an attempt.
+ * Releases the claim after a check failed because the ledger was unavailable. Such checks find out whether the handler
+ * is paused or rate-limited, or whether the event was erased. The event is retried later without using up an attempt.
  */
 export async function releaseUnchecked(
   dependencies: AttemptDependencies,
@@ -57,8 +57,9 @@ export async function releaseUnchecked(
 }
 
 /**
- * Removes the message that the ledger stored for a now finished event. If that fails, returns a retry, so that the next
- * delivery repeats the cleanup without running the handler.
+ * Deletes the ledger's copy of a dead-lettered or parked message, now that its event is handled. Normally returns
+ * `outcome`. If the delete fails, returns a retry, so that the next delivery deletes the copy without running the
+ * handler again.
  */
 export async function dropLetter(
   dependencies: AttemptDependencies,

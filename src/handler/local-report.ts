@@ -44,8 +44,8 @@ export type Report =
 export type Reporter = (report: Report) => void
 
 /**
- * Returns the reporting callback that the test kit or `dev` has put on the context, if any, after sending it the
- * consumer's handlers and event types.
+ * The test kit and `dev` put a reporting callback on the Lambda context. This function sends it the consumer's handlers
+ * and event types, and returns it for later reports. Returns undefined on AWS, where there is no callback.
  */
 export function beginReports(registry: ConsumerDeclaration, context: object): Reporter | undefined {
   const report = hookIn<Reporter>(context, Symbol.for(REPORT))

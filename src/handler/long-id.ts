@@ -11,8 +11,9 @@ import { MAX_COUNT } from '../old-formats/hashed-id.ts'
 type FormerRow = { readonly status: 'done' } | { readonly status: 'begun'; readonly id: string } | Unavailable
 
 /**
- * Reads a handler's progress under the legacy ledger id `source/id`. The release at commit a141603 stored events with
- * hashed ids there, because it mistook them for events from another producer.
+ * Checks whether a handler has started or finished an event under the legacy ledger id `source/id`. An older release
+ * (commit a141603) used that form by mistake for events with hashed ids. Returns undefined if the handler has not run
+ * under that id.
  */
 export async function readByLongId(
   ledger: Ledger,

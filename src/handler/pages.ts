@@ -5,8 +5,8 @@ import type { Job } from './jobs.ts'
 const MAX_PAGES = 100_000
 
 /**
- * Returns the dead-letter reason if the handler has reached `MAX_PAGES` pages of work for this event. Returns undefined
- * if it may continue.
+ * Stops endless pagination. Returns a dead-letter reason once a handler has committed `MAX_PAGES` cursors for one
+ * event, or undefined if it may continue. A redrive resets the count.
  */
 export function pageLimitReason({ row, round }: Claim): string | undefined {
   const paged = cursorOf(row) === undefined ? undefined : row?.paged
@@ -15,8 +15,10 @@ export function pageLimitReason({ row, round }: Claim): string | undefined {
 }
 
 /**
- * Returns the jobs to run next while any of an event's handlers has more pages of work: those handlers, plus any whose
- * retry has become due. `plan` must parse the event again, because the previous page may have mutated it.
+ * Returns the jobs to run again for the same event: each handler that has just committed a `next` cursor, and any other
+ * handler whose retry is now due. Returns no jobs if no handler has a next page.
+ *
+ * `plan` must parse the event again, because a handler may have mutated it.
  */
 export function dueBetweenPages(
   outcomes: ReadonlyMap<string, { readonly status: string; readonly due?: number; readonly because?: string }>,

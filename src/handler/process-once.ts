@@ -52,7 +52,7 @@ export type ProcessOnceOptions = {
   readonly alone?: boolean
   /** Writes the events that you pass to `ctx.commit`. Default: none. */
   readonly outbox?: Committer
-  /** Becomes the `signal` of the context. Default: one that never aborts. */
+  /** Passed to your function as `ctx.signal`. Default: a signal that never aborts. */
   readonly signal?: AbortSignal
   /**
    * Receives the log entries. Event payloads, keys and groups are never passed to it. Default: JSON lines on the

@@ -3,8 +3,8 @@ import type { Event } from '../event/event.ts'
 import type { Rate } from '../ledger/ledger-row.ts'
 
 /**
- * Limits how often a handler is called, across all processes. Retries and pages of work count as calls. Events over the
- * limit are delayed, never dropped.
+ * Limits how often a handler is called, across all processes. Every call counts, including retries and each page of a
+ * paginated job. Events over the limit are delayed, never dropped.
  */
 export type RateLimit<Limited extends Event = Event> = {
   /** How many runs may start in `perSeconds`. They are spread evenly. At most 500 for each second. */

@@ -46,8 +46,8 @@ export async function waitForSlot(
 }
 
 /**
- * How many reserved start times (slots) an attempt may miss before its event is moved to the end of the rate limit's
- * backlog.
+ * A busy process can wake up too late for the start time (slot) that it reserved under a rate limit. It then reserves
+ * another one. After this many misses, the event goes to the back of the line.
  */
 const MAX_SLOTS = 3
 
@@ -77,7 +77,8 @@ async function takeSlot(
     if (answeredAt < slot) attempt.onTimeUsed?.()
     // Sleep in a loop, because a timer can fire early.
     while (clock.now() < slot) await clock.sleep(Math.ceil(slot - clock.now()))
-    // Cap at the deadline: for a limit with a long period, the tolerance for starting late could extend past the lease.
+    // A handler may start a little after its reserved time. For a limit with a long period, that tolerance could
+    // outlast the lease, so cap it at the deadline.
     const startBy = Math.min(slot + toleranceOf(rate), time.deadline)
     if (clock.now() <= startBy) return { status: 'free', startBy }
     slept += clock.now() - answeredAt
@@ -91,8 +92,8 @@ async function takeSlot(
 }
 
 /**
- * Warns if this handler is being starved by one that uses the same rate limit name with a higher rate. A call must wait
- * one full interval after the previous call, so the handler with the shorter interval always wins.
+ * Warns if a handler is starved because another handler uses the same rate limit name with a higher rate. For example,
+ * one waits for a 1 s gap between calls, but the other starts a call every 100 ms, so that gap never comes.
  */
 function warnOfFasterLimit({ ledger }: AttemptDependencies, { logger }: Attempt, rate: KeyedRate): void {
   const faster = ledger.limits.fasterTaker(rate)
@@ -105,8 +106,8 @@ function warnOfFasterLimit({ ledger }: AttemptDependencies, { logger }: Attempt,
 }
 
 /**
- * Postpones a rate-limited event until its reserved time (turn), and by at least `leastMs`. It is scheduled slightly
- * early, because SQS visibility timeouts are whole seconds.
+ * Postpones a rate-limited event until the time that it has reserved, `turn.at`. The delay is at least `leastMs`. SQS
+ * visibility timeouts are whole seconds, so the message returns slightly early, and the consumer sleeps for the rest.
  */
 async function awaitTurn(
   dependencies: AttemptDependencies,
@@ -142,8 +143,8 @@ export function scheduleRecheck({ clock }: AttemptDependencies, { arrival }: Tas
 }
 
 /**
- * Whether the event's place in the rate limit's backlog is obsolete, because the backlog has stopped advancing, as
- * after a queue purge. Returns false if the check fails.
+ * Whether a rate-limited event is waiting behind events that no longer exist, for example after a queue purge. The sign
+ * is that the rate limit's backlog has stopped advancing. Returns false if the check fails.
  */
 export async function isTurnLost({ ledger }: AttemptDependencies, { job }: Task, givenAt: number): Promise<boolean> {
   try {

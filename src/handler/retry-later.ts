@@ -5,8 +5,9 @@ import { checkOptions, invalidSetting } from '../base/options.ts'
 
 export type RetryLaterOptions = {
   /**
-   * How long to wait at least: 0–1,209,600 seconds (14 days), or the text of a `Retry-After` header, with seconds, a
-   * date or a Unix time. A missing or unreadable header counts as not set. Default: 5 seconds, doubling up to 300.
+   * The minimum delay: 0–1,209,600 seconds (14 days). You can also pass the value of a `Retry-After` header, whether it
+   * holds seconds, a date or a Unix time. If the header is missing or invalid, the default applies. Default: 5 seconds,
+   * doubling up to 300.
    */
   readonly seconds?: number | string | null | undefined
   /** Also pauses this handler for all other events, in all processes. Default: false. */
@@ -69,19 +70,23 @@ type Wait = {
   readonly pauseUntil: number | undefined
   readonly reason: string
   /**
-   * True if the handler passed `seconds` without `all`, which suggests that it is polling rather than facing an outage.
+   * True for `retryLater({ seconds })` without `all: true`. Such a handler may just be polling for a result, so the
+   * retry need not mean an outage.
    */
   readonly mayBePoll: boolean
 }
 
-/** Plans the wait that a handler has asked for. Undefined if `thrown` does not come from {@link retryLater}. */
+/**
+ * Calculates when to retry an event after its handler has thrown {@link retryLater}. Returns undefined if the handler
+ * threw anything else.
+ */
 export function planWait(thrown: unknown, receiveCount: number, clock: Clock): Wait | undefined {
   const [seconds, all, message] = ['seconds', 'all', 'message'].map((one) => propertyOf(thrown, one))
   if (!isRetryLater(thrown) || typeof message !== 'string') return undefined
   const now = clock.now()
   const asked = Math.min(MAX_SECONDS, Math.max(1, secondsOf(seconds, now) ?? waitSeconds(receiveCount)))
-  // With `all`, lengthen the pause as the backoff grows. Otherwise most redeliveries would arrive between two short
-  // pauses, and call the handler anyway.
+  // `all` pauses the handler for every event. Make that pause at least a tenth of the current backoff. A shorter pause
+  // would usually be over before the next message arrives, and so would prevent no calls.
   const least = all ? Math.max(asked, waitSeconds(receiveCount) / 10) : asked
   return {
     due: dueWithJitter(Math.max(least, yieldSeconds(receiveCount)), clock),

@@ -26,9 +26,12 @@ export type AttemptDependencies = {
 
 /** One delivery of an event to this process: from an SQS message, an outbox row, or a `processOnce` call. */
 export type Arrival = Omit<Ordered, 'event'> & {
-  /** The id in the ledger and in the log. */
+  /** The event id, as the ledger stores it and the logs show it. */
   readonly id: string
-  /** 0, or a higher number after a redrive or replay. */
+  /**
+   * Lets the ledger tell an intended rerun from a duplicate: 0 for the original message, and higher for a redrive or
+   * replay.
+   */
   readonly round: number
   /** The parsed event. Absent if the message is unparsable, and in `processOnce`. */
   readonly event?: Event | undefined
@@ -67,16 +70,28 @@ export type Task = {
    * waiting, and the caller is responsible for that promise.
    */
   readonly onIgnored?: (running: Promise<unknown>) => void
-  /** Called right before each request that would mark the event as handled. A consumer then claims the next job early. */
+  /**
+   * Called right before each request that would mark the event as handled. The consumer uses it to claim the group's
+   * next job at the same time, which saves a round trip.
+   */
   readonly onFinishing?: () => void
-  /** Hands over the early claim of this task, once. Undefined if the row has to be claimed as usual. */
+  /**
+   * Returns the claim that the consumer made for this task while the previous task was finishing. Returns undefined if
+   * there is no such claim, or on a second call. The caller must then claim the ledger row itself.
+   */
   readonly takeEarlyClaim?: () => Promise<EarlyClaim | undefined>
 }
 
-/** Whether an event is forgotten. `denied`: the role may not read that. */
+/**
+ * The result of checking whether the `forget` command has erased an event: `forgotten` if so, `none` if not, and
+ * `denied` if IAM did not allow the read.
+ */
 export type Tombstone = { readonly status: 'none' | 'forgotten' | 'denied' } | Unavailable
 
-/** The responses that a task got before its turn. Without `tombstone`, the attempt reads it. */
+/**
+ * The result of claiming an event ahead of time, while the previous task was finishing. `tombstone` says whether the
+ * event was erased. If it is absent, the attempt checks that itself.
+ */
 export type EarlyClaim = { readonly outcome: ClaimOutcome; readonly tombstone?: Tombstone }
 
 /** A task whose row this process has claimed. Every outcome must be stored with `endAttempt`. */

@@ -29,8 +29,9 @@ export type TimeLimit = {
    */
   readonly reached: () => Timeout | undefined
   /**
-   * Resolves if the handler ignores its timeout: it is still running two seconds after `timeoutSeconds` has elapsed and
-   * any in-flight commit has finished. Otherwise it never settles.
+   * Resolves when a timed-out handler has used up its grace period of two seconds. That period starts once
+   * `timeoutSeconds` has elapsed and any in-flight commit has finished. Never settles if `stop` is called first, or if
+   * the invocation's deadline caused the timeout.
    */
   readonly ignored: (committed: () => Promise<unknown> | undefined) => Promise<'ignored'>
   readonly stop: () => void

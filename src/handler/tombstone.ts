@@ -21,9 +21,10 @@ const FRESH_MS = 5000
 const OLDEST_MS = 14 * 86_400_000
 
 /**
- * Checks whether `forget` has erased the event, before its handler runs. This needs the tombstone, because a handler
- * that has not started has no ledger row for `forget` to mark. To save a read, the check is skipped for a fresh first
- * delivery.
+ * Checks whether `forget` has erased the event, before its handler runs. A handler that has never started has no ledger
+ * row that `forget` could close, so this reads the event's tombstone item instead.
+ *
+ * To save a read, it skips the check on the first delivery of a message that is at most five seconds old.
  */
 export async function readTombstoneBeforeRun(
   { ledger, clock }: AttemptDependencies,
@@ -50,16 +51,17 @@ export async function readTombstoneAfterRun(
   if (isEarlyDeadLetterJob(job)) return NONE
   const deadline = Math.min(time.deadline, clock.now() + ASK_AGAIN_MS)
   const tombstone = await retryUntilDeadline(dependencies, deadline, () => ask(ledger.letters.isForgotten(arrival.id)))
-  // Ignore a denied read for `createClaimer` loops. Their IAM role needs no read permission, and redacting the reason
-  // would remove the only information about the failure.
+  // Normally, if IAM denies this read, we assume that the event may be erased and do not store the failure reason. But
+  // the role of a `createClaimer` loop needs no read permission, so it would lose every reason. There, assume that the
+  // event is not erased.
   return tombstone.status === 'denied' && job.kind === 'own-loop' ? NONE : tombstone
 }
 
 type Texts = Pick<Failure, 'reason' | 'thrown'>
 
 /**
- * Replaces a handler's error messages with a placeholder, unless we know that `forget` has not erased the event. The
- * messages may contain the event's data.
+ * Returns the error messages to store for a handler. They may quote the event's data. So if `forget` has erased the
+ * event, or that could not be checked, a placeholder replaces them.
  */
 export function redactIfForgotten(texts: Texts, { status }: Tombstone): Texts {
   if (status === 'none') return texts

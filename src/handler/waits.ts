@@ -7,8 +7,9 @@ import { type AttemptDependencies, rateOf, type Task } from './task.ts'
 /* Calculates the backoff for retries that do not count as failed attempts. */
 
 /**
- * How many receives the backoff ignores in a held group, where one SQS message triggers all parked events. Later
- * receives lengthen the backoff, so that the remaining ones last for 14 days.
+ * In a held group, one SQS message triggers the retries of all parked events, so its receive count says little about
+ * any one event. The backoff therefore ignores this many receives. After that it slows down, so that the message does
+ * not reach `maxReceiveCount` within 14 days.
  */
 const SHARED_RECEIVES = 470
 /**
@@ -18,11 +19,13 @@ const SHARED_RECEIVES = 470
 const TURN_RECEIVES = 10
 
 /**
- * Returns the step of the exponential backoff: how many times the event has been delivered without progress.
+ * Returns the step of the exponential backoff, starting at 1.
  *
- * That is the SQS receive count, minus the receives due to paging, rate limiting or other parked events. For an event
- * without its own SQS message, handler runs count too. Both counts restart after each committed page of work. Pass
- * `claim` if the handler requested or caused the delay.
+ * Normally that is the SQS receive count. Receives that were not failures are subtracted: those for earlier pages of a
+ * paginated job, for a rate limit, or for other parked events. If the event has no SQS message of its own, the
+ * handler's runs since its last committed page count too.
+ *
+ * Pass `claim` if the handler requested or caused the delay.
  */
 export function backoffStep({ job, arrival: { receiveCount = 0, parked } }: Task, claim?: Claim): number {
   const paged = cursorOf(claim?.row) === undefined ? undefined : claim?.row?.paged
@@ -38,9 +41,11 @@ export function backoffStep({ job, arrival: { receiveCount = 0, parked } }: Task
 const outages = new WeakMap<CompleteLedger, number>()
 
 /**
- * Returns when to retry an event after a failed ledger request, in epoch milliseconds. The delay grows with the
- * duration of the outage. The backoff step `number` only sets its minimum and maximum, because rate limits, paging and
- * crashes also raise the receive count.
+ * Returns when to retry an event after a failed ledger request, in epoch milliseconds. The delay is 5 seconds plus the
+ * duration of the outage so far.
+ *
+ * `number` is the backoff step, which comes from the receive count. It only bounds the delay, because a message can
+ * have many receives for other reasons, such as a rate limit.
  */
 export function dueAfterOutage({ ledger, clock }: AttemptDependencies, number: number): number {
   const now = clock.now()

@@ -6,9 +6,11 @@ import type { HandlerJob } from './jobs.ts'
 import type { Attempt, AttemptDependencies } from './task.ts'
 
 /**
- * Evaluates the handler's `when` filter. Returns undefined if the handler should run, and otherwise the attempt's
- * result. The filter is skipped once a page of work is committed, because `false` would mark a half-finished event as
- * handled.
+ * Evaluates the handler's `when` filter. Returns undefined if the handler should run, `declined` if the filter returns
+ * false, and a failure if it throws.
+ *
+ * If the handler has already committed a `next` cursor, the filter is skipped. A `false` at that point would mark a
+ * half-finished event as handled.
  */
 export async function evaluateWhen(
   dependencies: AttemptDependencies,

@@ -92,8 +92,8 @@ const ROWS_TOGETHER = 25
 const TOO_MUCH: ReadonlySet<string> = new Set(['ValidationException', 'TransactionCanceledException'])
 
 /**
- * The result of discarding one ledger row. `last` is the entry as it was last read. If `isClosed`, that read preceded
- * the discard, and only its paging progress can have changed in between.
+ * The result of trying to discard one ledger row. `isClosed` is true if the row is now discarded. `last` is the entry
+ * as it was read before the write. A running handler may have committed more pages since that read.
  */
 export type Stopped = { readonly last: LedgerEntry; readonly isClosed: boolean }
 
@@ -142,8 +142,10 @@ async function allEnded<Result>(writes: readonly Promise<Result>[]): Promise<Res
 export type Mark = { readonly last: LedgerEntry | undefined; readonly undo: () => Promise<void> }
 
 /**
- * Records a redrive in the row's history, and marks the row as redriven if it is still the same dead letter as when it
- * was read. Call it before sending the message. The result's `last` is the entry before this write.
+ * Records a redrive in the ledger. Call it before sending the message.
+ *
+ * If the row is still the dead letter that the caller read, it is marked as redriven. If its state has changed since
+ * then, only a history entry is added. `last` in the result is the entry before this write.
  */
 export async function markRedriven(ledgerEntry: LedgerEntry, act: HistoryEntry): Promise<Mark> {
   const now = ledgerEntry.ledger.clock.now()
@@ -187,9 +189,11 @@ export async function moveLedgerEntry(
 }
 
 /**
- * Copies a row's paging cursor to the handler `movedTo`, unless that handler has finished the event or has committed at
- * least as many pages. Call it before sending the message, or the new handler would start at the first page. Returns
- * false if the source row is done, or `forget` has erased the event.
+ * Copies a row's pagination cursor to the handler `movedTo`, so that this handler continues where the old one stopped.
+ * Call it before sending the message. Copies nothing if the new handler has finished the event, or is already at least
+ * as far along.
+ *
+ * Returns false if the old row is done, or `forget` has erased the event.
  */
 export async function moveCursor(ledgerEntry: LedgerEntry, movedTo: string): Promise<boolean> {
   const { ledger, id } = ledgerEntry
@@ -234,7 +238,8 @@ function withOperatorAction({ row, storedHistory: history }: LedgerEntry, act: H
 }
 
 /**
- * Reverts {@link withOperatorAction}. If the row was not dead, that history entry is all that a redrive has written.
+ * Builds the write that removes the history entry added by {@link withOperatorAction}. This undoes the redrive of a row
+ * that was not dead, because such a redrive writes nothing else.
  */
 function withoutOperatorAction({ row, storedHistory: history }: LedgerEntry, act: HistoryEntry): readonly ItemChange[] {
   if (row === undefined) return []
@@ -291,8 +296,8 @@ export async function forgetLedgerEntry(
 }
 
 /**
- * Advances the head of a held group's event list past the events that were removed from it. An empty list gets a TTL.
- * Stops if a consumer changes the list concurrently.
+ * Skips the empty positions at the front of a held group's event list, which removed events leave behind. If the list
+ * becomes empty, it gets a TTL. Stops if a consumer changes the list concurrently.
  */
 export async function trimHold(table: LedgerTable, id: string): Promise<void> {
   let hold = await readHold(table, id)

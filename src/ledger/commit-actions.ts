@@ -19,8 +19,9 @@ export function completionAction(tableName: string, claim: Claim, written: Writt
 }
 
 /**
- * Builds the transaction actions that commit one page of work. They store the cursor in the ledger row, conditional on
- * the claim's fencing token, and list the page's follow-up events in a separate item.
+ * Builds the ledger's transaction actions for a `ctx.commit` with a `next` cursor. One action stores the cursor in the
+ * ledger row, if the caller still owns the claim. If the commit includes events, a second action lists them in a
+ * separate item.
  */
 export function pageActions(
   tableName: string,

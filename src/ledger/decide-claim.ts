@@ -20,7 +20,10 @@ export type ClaimRequest = LedgerKey & {
   /** After this many attempts, the event becomes a dead letter. 1–100. */
   readonly maxAttempts: number
   readonly backoff: Backoff
-  /** The event's identifying fields, and the values by which the CLI sorts it in lists. */
+  /**
+   * Describes the event for the CLI's lists: its source, type and key, and the SQS group, send time and sequence number
+   * that the lists are sorted by.
+   */
   readonly about?: Ordered | undefined
   /** @deprecated This value is ignored. The consumer's manifest records each handler's event types. */
   readonly takes?: string | undefined
@@ -29,13 +32,13 @@ export type ClaimRequest = LedgerKey & {
    */
   readonly version?: string | undefined
   /**
-   * The event's creation time. Set only for legacy ids that are a hash of the key, and so can be reused. A row with a
-   * lower round number belongs to an earlier event with the same id.
+   * The creation time of a legacy event, in epoch milliseconds. Legacy ids are a hash of source and key, so reusing a
+   * key repeats the id. A ledger row whose `round` is below this time belongs to the earlier event.
    */
   readonly life?: number | undefined
   /**
-   * True for `onDeadLetter: 'hold'`. A row that is queued in a held group can then be claimed only by passing it as
-   * `parked`.
+   * True if the handler has `onDeadLetter: 'hold'`. If the event is parked behind a dead letter, the claim is then
+   * deferred unless the caller passes its row as `parked`. This keeps a duplicate message from jumping the line.
    */
   readonly holds?: boolean | undefined
   /** The ledger row that was read for this event, if it is the first event of a held group. */
@@ -48,7 +51,7 @@ export type ClaimRequest = LedgerKey & {
   readonly rate?: Rate | undefined
 }
 
-/** What a claim writes, apart from its token, lease and times. */
+/** The status and counters that a claim writes to the ledger row. */
 export type ClaimedState = Pick<LedgerRow, 'attempts' | 'round' | 'runs'> & { readonly status: 'running' | 'alone' }
 
 /** The exclusive right to run one handler for one event until `lease`, in epoch milliseconds. */
@@ -57,7 +60,10 @@ export type Claim = Pick<LedgerRow, 'id' | 'name' | 'token' | 'lease'> &
     readonly about?: Ordered
     /** The ledger row as this claim has updated it. Absent if the claim created the row. */
     readonly row?: LedgerRow
-    /** The event's reserved time in the rate limit's backlog, if it has already waited under the current limit. */
+    /**
+     * The time that the event reserved when a rate limit postponed it. Absent if it was not postponed, or if the limit
+     * has changed since.
+     */
     readonly turn?: Turn
   }
 
@@ -75,8 +81,11 @@ export type Failure = {
 }
 
 /**
- * Details of an unsuccessful call of a rate-limited handler. `streak` counts consecutive failures. `isRequested` means
- * that the handler threw `retryLater`, and `mayBePoll` that it did so with `seconds` but without `all`.
+ * Describes a failed or postponed call of a rate-limited handler:
+ *
+ * - `streak`: how many calls in a row have not succeeded.
+ * - `isRequested`: the handler threw `retryLater`.
+ * - `mayBePoll`: it threw `retryLater({ seconds })` without `all`, so it may just be polling for a result.
  */
 export type LimitedCall = { readonly streak: Series; readonly isRequested: boolean; readonly mayBePoll: boolean }
 
@@ -157,8 +166,8 @@ export function decideClaim(row: LedgerRow | undefined, request: ClaimRequest, n
 }
 
 /**
- * Detects an id collision: if the row belongs to an event from another source, returns a source-qualified id to use for
- * this event instead.
+ * Handles two sources that use the same event id. If the row under this id belongs to the other source, returns an
+ * alternative ledger id that includes a hash of this event's source. Returns undefined if there is no collision.
  */
 export function idAfterCollision(
   row: LedgerRow | undefined,
@@ -184,11 +193,11 @@ function decideByStatus(row: LedgerRow | undefined, request: ClaimRequest, now: 
   // A message from an earlier redrive round is a duplicate, so it must never lower the row's round number.
   const state = { attempts: row.attempts, round: Math.max(row.round, round), runs }
   if (turnOf(row) !== undefined) {
-    // No handler runs while a row waits for the rate limit. The status `running` here only records that a crash
-    // interrupted the event.
+    // A row that waits for a rate limit normally has the status `failed`. `running` means that a crash interrupted the
+    // event earlier, so it still has to run in isolation.
     const isSuspect = row.status === 'running' && !request.early
-    // Keep waiting only if the same rate limit still applies. A request to dead-letter the event has no limit, so it
-    // proceeds.
+    // Defer the event until its reserved time, unless the rate limit has changed. A claim that only dead-letters the
+    // event passes no rate limit, so it never waits here.
     if (turnUnder(row, request, now) && wait(row.due))
       return { status: 'deferred', until: row.due, turnGivenAt: row.changed }
     if (isSuspect && !request.alone) return { status: 'suspect' }

@@ -95,16 +95,25 @@ export function defaultLedger(clock: Clock): Ledger {
   return withVariable(TABLE, (tableName) => allowEarlyClaims(...openLedger(defaultClient(), tableName, clock)))
 }
 
-/** The ledgers that this file has created, each with the properties that it had then. */
+/**
+ * Remembers the original properties of each built-in ledger, so that `earlyClaimWritesOf` can detect whether a user has
+ * replaced a method.
+ */
 const originals = new WeakMap<Ledger, { readonly properties: [string, unknown][]; readonly writes: EarlyClaimWrites }>()
 
-/** Lets consumers claim early with exactly this object. */
+/**
+ * Registers the writes that let a consumer claim the next event while the current one is finishing. They apply only to
+ * this ledger object, not to a copy or wrapper.
+ */
 export function allowEarlyClaims<Created extends Ledger>(ledger: Created, writes: EarlyClaimWrites): Created {
   originals.set(ledger, { properties: Object.entries(ledger), writes })
   return ledger
 }
 
-/** Undefined for a ledger that a user has written, copied, wrapped or patched: early claims would bypass its `claim`. */
+/**
+ * Returns the writes for claiming an event ahead of time, if this is an unmodified built-in ledger. Returns undefined
+ * for a custom, copied, wrapped or patched ledger, because these writes would bypass the user's own `claim` method.
+ */
 export function earlyClaimWritesOf(ledger: Ledger): EarlyClaimWrites | undefined {
   const original = originals.get(ledger)
   return original?.properties.every(([name, value]) => Reflect.get(ledger, name) === value)
@@ -230,7 +239,10 @@ function toStatement(tableName: string, { id, name, expect, lacks, set }: Ledger
   return { ...asStatement(tableName, marshalItem(key), change), ...RETURN_STORED }
 }
 
-/** Reads a row from DynamoDB, even a withdrawn one. Undefined if this package did not write it. */
+/**
+ * Parses a DynamoDB item as a ledger row. Unlike `parseLedgerRow`, it also returns a row whose claim was withdrawn
+ * before the handler started. Returns undefined if the item is not a valid ledger row.
+ */
 export function fromItem(item: Readonly<Record<string, AttributeValue>>): LedgerRow | undefined {
   return parseStoredRow(plainItem(item))
 }

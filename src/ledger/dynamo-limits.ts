@@ -16,7 +16,10 @@ import type { Rate } from './ledger-row.ts'
  * waiting events, so an error in it can only cause delay.
  */
 
-/** A rate limit, for one value of its `key`. */
+/**
+ * A rate limit together with the value that its `key` function returned, such as a tenant id. Each value is limited
+ * separately.
+ */
 export type KeyedRate = Rate & { readonly key: string }
 
 type Pace = Pick<Rate, 'runs' | 'perSeconds'>
@@ -39,16 +42,17 @@ export type Limits = {
    */
   readonly isTurnLost: (rate: KeyedRate, givenAt: number) => Promise<boolean>
   /**
-   * Returns the rate of the handler that last used this shared limit, if it is higher than `rate`. Uses only cached
-   * data.
+   * Handlers can share a limit's name but configure different rates. If the last reservation came from a handler with a
+   * higher rate than `rate`, returns that rate, and otherwise undefined. Makes no request.
    */
   readonly fasterTaker?: (rate: KeyedRate) => Pace | undefined
 }
 
 /**
- * How long after its reserved time a handler may still start, in ms: 3 % of the limit's period. Reservations are 1.05 ×
- * period ÷ runs apart, so even with this delay, `runs` + 1 calls span at least 102 % of the period. The remaining 2 %
- * allows for clock skew.
+ * How late a handler may start after its reserved time, in ms: 3 % of the limit's period.
+ *
+ * For example, at 10 calls per second, reservations are 105 ms apart, so the 11th is 1,050 ms after the first. If the
+ * first call starts 30 ms late, the limit still holds, with 20 ms left for clock skew.
  */
 export const toleranceOf = ({ perSeconds }: Rate): number => perSeconds * 30
 /** The interval between two handler calls under a rate limit, in ms. It includes a 5 % safety margin. */
@@ -60,15 +64,15 @@ const KEEP_SECONDS = 2 * 86_400
 /** A rate limit's backlog counter is reset if no handler has started for this many ms plus two call intervals. */
 const IDLE_MS = 60_000
 /**
- * How long a cached counter value counts as fresh, in ms. Also the clock skew allowed when checking whether a
- * reservation predates a counter reset.
+ * How long a cached rate-limit counter is trusted without rereading it, in ms. `isTurnLost` also uses this value as its
+ * tolerance for clock skew.
  */
 const FRESH_MS = 5000
 /** The DynamoDB latency above which a request counts as slow, in ms. */
 const SLOW_MS = 100
 /**
- * Caps how far ahead a start time is reserved to allow for DynamoDB's latency, in ms: after one slow request, and after
- * two in a row.
+ * Start times are reserved slightly ahead, so that they have not passed when DynamoDB responds. This is the maximum
+ * lead in ms: normally `once`, or `twice` if the last two requests were both slow.
  */
 const LONGEST_LEAD_MS = { once: 1000, twice: 5000 }
 /** How many times to try a reservation while other processes keep updating the counter. */
@@ -77,7 +81,10 @@ const MAX_RESERVATIONS = 100
 /** The maximum number of counter items that a process caches. */
 const MAX_ITEMS = 10_000
 
-/** A request to reserve a time that is at most `withinMs` after DynamoDB's expected response. */
+/**
+ * A request for a start time under a rate limit. `withinMs` is the longest that the caller will wait for that time
+ * after DynamoDB has responded.
+ */
 type Reservation = { readonly rate: Rate; readonly withinMs: number }
 
 /**

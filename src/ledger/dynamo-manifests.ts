@@ -59,8 +59,8 @@ export type NoteManifest = (running: Running) => Promise<void>
 
 export const MANIFEST_EVERY_MS = 3_600_000
 /**
- * The minimum TTL of a manifest. It is long so that `verify` still knows a rarely invoked consumer if that consumer's
- * queue is purged.
+ * The minimum TTL of a manifest, the ledger item that lists a consumer's handlers. A consumer renews it only when it
+ * runs. The TTL is long, so that `verify` can still detect lost events of a consumer that rarely runs.
  */
 const MIN_KEEP_SECONDS = 400 * 86_400
 
@@ -110,8 +110,8 @@ function parseManifest(item: Item): Manifest | undefined {
   if (outline === undefined || !isText(version) || ![keepSeconds, firstSeen, lastSeen].every(Number.isFinite))
     return undefined
   const seen = Object.entries(item).filter(([name, at]) => name.startsWith(SEEN_WITH) && Number.isFinite(at))
-  // A process without rate limits does not clear the stored ones, so they are current only if their timestamp equals
-  // `lastSeen`.
+  // Use the stored rate limits only if the latest write set them (`at` equals `lastSeen`). A process without rate
+  // limits updates `lastSeen`, but leaves the old limits in the item.
   const { at, all } = Object(item['limits'])
   return {
     ...outline,

@@ -8,8 +8,8 @@ import { parseDetails, type WrittenEvent } from './ledger-row.ts'
 export type Effect = { readonly names: WrittenEvent; readonly writtenBy: string; readonly at: number }
 
 /**
- * How many page items to read per query. It is small, because each item lists up to 100 events and most callers need
- * only the first few.
+ * A paginating handler stores one item per commit, which lists up to 100 events that it wrote. A query reads only this
+ * many of those items, because most callers need just the first few events.
  */
 const PAGES_PER_QUERY = 25
 

@@ -52,7 +52,8 @@ export async function setPause(
   operator: NonNullable<Pause['operator']>,
 ): Promise<void> {
   const item = await readPause(table, name)
-  // Save an expired operator pause to the history before overwriting it. A pause that is still active simply continues.
+  // If the previous operator pause has expired, save its start and end in the history before overwriting it. If it is
+  // still active, the new pause continues it, so there is nothing to save.
   const hasRunOut = item['operator'] !== undefined && parsePause(item, table.clock.now())?.operator === undefined
   const set = { operator, ...(hasRunOut && { operatorSpans: operatorSpans(item) }) }
   await table.client.send(new UpdateItemCommand(toUpdate(table.tableName, { key: pauseKey(name), set })))
@@ -148,8 +149,8 @@ export function createPauses(table: LedgerTable): Pauses {
     return found
   }
   /**
-   * Updates a cached pause. The entry goes stale no later than when the pause ends, because another process may have
-   * extended it.
+   * Caches when a pause ends, and schedules the next read. That read is due after `REFRESH_MS`, or when the pause ends
+   * if that is sooner, because another process may have extended the pause.
    */
   const learn = (one: Known, until: number): void => {
     one.until = until > clock.now() ? until : 0

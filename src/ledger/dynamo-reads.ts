@@ -70,8 +70,8 @@ export async function readHold(table: LedgerTable, id: string): Promise<Hold> {
 }
 
 /**
- * One event in a held group's list. If it has a stored message (`letter`) but no `row`, it is unknown whether the
- * handler finished it.
+ * An event in a group that is held behind a dead letter. `letter` is its stored SQS message. If the message exists but
+ * the ledger `row` is gone, we cannot tell whether the handler finished the event.
  */
 export type Held = LedgerKey & { readonly row: LedgerRow | undefined; readonly letter: Letter | undefined }
 
@@ -141,7 +141,8 @@ const SAMPLE = 25
  * table has no rows.
  */
 export async function sampleRetention(client: LedgerTable['client'], tableName: string): Promise<number | undefined> {
-  // A row with a stored message never expires, so its normal retention period is saved in `keep`.
+  // Normally the retention is the time from a row's last change to its TTL. A row with a different TTL, such as a dead
+  // letter that never expires, stores the retention in `keep`.
   const timeOf = ({ keep, expires, changed }: LedgerRow): number =>
     keep === undefined ? expires * 1000 - changed : keep * 1000
   for await (const { rows } of scanRows({ client, tableName }, SAMPLE))

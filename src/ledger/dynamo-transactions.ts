@@ -14,9 +14,12 @@ export type ItemChange = {
   readonly key: ItemKey
   /** The new values. Undefined removes an attribute. */
   readonly set: Item
-  /** The condition: these attributes have these values. Undefined: the attribute does not exist. */
+  /**
+   * The condition of the write: each attribute must have the given value. An undefined value means that the attribute
+   * must not exist.
+   */
   readonly expect?: Item
-  /** The attributes of `expect` that may also be missing. */
+  /** Relaxes `expect` for these attributes: the condition also passes if the attribute does not exist. */
   readonly mayLack?: readonly string[]
 }
 
@@ -59,9 +62,11 @@ export function setPosition(hold: Hold, position: number, event: LedgerKey | und
 const MAX_TRIES = 5
 
 /**
- * Applies the changes in one transaction. Returns false if a condition failed, and the caller should then reread and
- * decide again. The cause can be an earlier request of this same call that succeeded. Retries conflicts and throttling,
- * then rejects with the AWS SDK's error.
+ * Applies the changes in one transaction. Retries conflicts and throttling a few times, then rejects with the AWS SDK's
+ * error.
+ *
+ * Returns false if a condition failed. The caller should then reread the items: either another process changed them, or
+ * our own write succeeded and its response was lost.
  */
 export async function transact(
   { client, tableName, clock }: LedgerTable,

@@ -41,8 +41,9 @@ export type LossResolution = 'accepted' | 'repaired'
 type ResolvedLoss = { readonly id: string; readonly queue: string; readonly keepUntil?: number }
 
 /**
- * The TTL of each kind of resolution. An accepted loss must outlive the event's outbox row. A repair matters only while
- * the resent message can be in the queue, which is at most 14 days.
+ * How long the ledger remembers an operator's decision about a lost event. `accepted` must outlive the event's outbox
+ * row, or `verify` would report the loss again. `repaired` matters only while the resent message can be in the queue,
+ * which is at most 14 days.
  */
 const KEEP_SECONDS = { accepted: 400 * 86_400, repaired: 14 * 86_400 } satisfies Record<LossResolution, number>
 
@@ -61,8 +62,9 @@ export async function writeLossResolution(
 }
 
 /**
- * Reads an event's ledger entries in one query. Also returns when its loss from any of these queues was last accepted
- * or repaired, in epoch milliseconds.
+ * Reads an event's ledger entries in one query, along with any operator decision about its loss from these queues.
+ * `accepted` is when an operator last accepted the loss, and `repaired` is when one last resent the event. Each is in
+ * epoch milliseconds, or undefined if it never happened.
  */
 export async function readEventWithResolutions(
   table: LedgerTable,

@@ -46,8 +46,9 @@ function fromLegacyOutcome<Outcome extends ClaimOutcome | LedgerWriteOutcome>(ou
 export function currentLedger(ledger: Ledger): Ledger {
   const former = ledger as Ledger & FormerMembers
   if (typeof former?.bury !== 'function' || typeof ledger.markDead === 'function') return ledger
-  // A legacy ledger has no `look`, and reports a crash suspect only from `claim`. Remember those events, so that their
-  // next delivery to this process runs in isolation.
+  // The consumer calls `look` to find events that a crash interrupted, but a legacy ledger has no such method. Emulate
+  // it by remembering the events for which `claim` returned `suspect`. Their next delivery to this process then runs in
+  // isolation.
   const suspects = new Set<string>()
   const keyOf = ({ id, name }: ClaimRequest): string => `${id} ${name}`
   return {

@@ -27,16 +27,17 @@ export const pauseKey = (name: string): ItemKey => ({ pk: 'pause', sk: `! ${name
 export const manifestKey = (hash: string): ItemKey => ({ pk: 'manifests', sk: `! ${hash}` })
 export const slotCounterKey = (hash: string): ItemKey => ({ pk: `gate ${hash}`, sk: '! gate' })
 /**
- * The key of a rate limit's backlog counter. It includes the rate, so that changing the limit starts a new backlog. The
- * slot counter, which enforces the limit, keeps its key.
+ * The key of the counter that schedules the events waiting for a rate limit. It includes the rate, so that a changed
+ * limit starts with a fresh schedule. The limit itself is enforced by another counter (`slotCounterKey`), which a
+ * change does not reset.
  */
 export const turnCounterKey = (hash: string, { runs, perSeconds }: Rate): ItemKey => ({
   pk: `line ${hash}`,
   sk: `! ${runs} in ${perSeconds}`,
 })
 /**
- * The key of the item that lists the events written by one page of work. These items have their own partition, because
- * the CLI reads an event's partition in full.
+ * The key of the item that lists the events from one commit of a paginating handler. There can be thousands of these
+ * items, so they are kept out of the event's own partition, which the CLI reads in full.
  */
 export const pageKey = ({ id, name }: LedgerKey, run: string): ItemKey => ({
   pk: `pages ${id}`,
@@ -45,7 +46,10 @@ export const pageKey = ({ id, name }: LedgerKey, run: string): ItemKey => ({
 export const holdKey = (hold: string): ItemKey => ({ pk: `hold ${hold}`, sk: '! hold' })
 export const positionKey = (hold: string, position: number): ItemKey => ({ pk: `hold ${hold}`, sk: `! at ${position}` })
 
-/** Reverses {@link partKey}. Undefined for other items. */
+/**
+ * Extracts the event id, handler name and part number from an item that holds part of a stored message (see
+ * {@link partKey}). Returns undefined for any other item.
+ */
 export function parsePartKey({ pk, sk }: Item): (LedgerKey & { readonly part: number }) | undefined {
   const [, name, part] = /^! letter (\S+) (\d+)$/.exec(String(sk)) ?? []
   return name === undefined ? undefined : { id: String(pk), name, part: Number(part) }
@@ -57,8 +61,8 @@ export function holdId(name: string, groupId: string): string {
 }
 
 /**
- * The ordered list of a group's events that a dead letter is holding up for one handler. It spans the positions from
- * `head` (inclusive) to `tail` (exclusive).
+ * The events of one group that wait behind a dead letter, for one handler. They form a FIFO list: `head` is the
+ * position of the first event, and `tail` is the next free position.
  */
 export type Hold = {
   readonly id: string

@@ -14,13 +14,13 @@ import { redrivenAt } from './state.ts'
 export type HandlerState = LedgerRow & {
   readonly history: readonly HistoryEntry[]
   /**
-   * How many pages of work the handler has committed. It is computed for the results of operations, which include
-   * `cursor` only if they include the event's data.
+   * How many pages the handler has committed with the `next` option of `ctx.commit`. Operations such as `showEvent` add
+   * this count to their result. They include the `cursor` itself only together with the event's data.
    */
   readonly pages?: number
   /**
-   * True if the `when` filter skipped the event, so it counts as handled although the handler never ran. It is computed
-   * for the results of operations, not stored.
+   * True if the `when` filter skipped the event, so it counts as handled although the handler never ran. Operations
+   * such as `showEvent` add this field to their result. It is not a table attribute.
    */
   readonly declined?: true
   /** @deprecated Use `round`. */
@@ -84,8 +84,9 @@ export function eventFrom(ledger: LedgerTable, id: string, items: readonly Item[
       letter,
     }
   })
-  // Older releases record `forget` only in the row's history, without a tombstone. Ignore entries that predate the
-  // row's round, because a newer event may have reused the same hashed id.
+  // Older releases record `forget` only in the row's history, without a tombstone. A legacy id can be reused, and the
+  // row's `round` then starts at the new event's creation time. So ignore a `forget` from before that time: it erased
+  // the earlier event.
   const cleared = [...rows.values()].flatMap(({ history, round }) =>
     history.filter(({ action, at }) => action === 'forget' && at >= round).map(({ at }) => at),
   )

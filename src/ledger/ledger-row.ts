@@ -10,9 +10,13 @@ import type { Series } from './series.ts'
  */
 export type LedgerRow = LedgerKey & {
   /**
-   * The stored status. `running`: claimed by a process that may be running other handlers too. `alone`: claimed for a
-   * run in isolation, so a crash is this handler's fault. `failed`: retrying, waiting, parked, or about to be sent to
-   * the DLQ. `dead`: a dead letter, possibly already redriven. `done`: handled, unless `closed` is set.
+   * The stored status:
+   *
+   * - `running`: claimed by a process that may be running other handlers too.
+   * - `alone`: claimed for a run in isolation, so a crash is this handler's fault.
+   * - `failed`: retrying, waiting, parked, or about to be sent to the DLQ.
+   * - `dead`: a dead letter, possibly already redriven.
+   * - `done`: handled, unless `closed` gives another reason, such as a discard.
    */
   readonly status: 'running' | 'alone' | 'failed' | 'dead' | 'done'
   /**
@@ -74,7 +78,10 @@ type RowDetails = {
   readonly letter: number
   /** The name of the queue that the stored message came from. */
   readonly queue: string
-  /** How long its consumer keeps a row, in seconds. Only stored if this one may expire at another time. */
+  /**
+   * The consumer's retention period for ledger rows, in seconds. Normally it follows from `expires` and `changed`. It
+   * is stored only if this row's TTL may differ, as for a dead letter, which never expires.
+   */
   readonly keep: number
   /**
    * The row's minimum TTL, in epoch seconds. Set if the handler has scheduled a timer, because `forget` needs this row
@@ -94,7 +101,7 @@ type RowDetails = {
   readonly again: { readonly position: number; readonly openKey: string }
   /** The events that the handler has committed. Stored as JSON text. */
   readonly wrote: readonly WrittenEvent[]
-  /** The handler had finished this event before a redrive or replay. */
+  /** Set if the handler had already finished this event once, before a redrive or replay made it run again. */
   readonly finished: true
   /** The fencing token of the claim in which the `when` filter skipped the event. Read it with `isDeclined`. */
   readonly declinedBy: string
@@ -107,7 +114,10 @@ type RowDetails = {
   readonly movedTo: string
   /** The sort key of the index `open`. */
   readonly openKey: string
-  /** The cursor for the next page of work, as JSON. It may contain personal data. Read it with `cursorOf`. */
+  /**
+   * The `next` value that the handler last passed to `ctx.commit`, as JSON. It may contain personal data. Read it with
+   * `cursorOf`.
+   */
   readonly cursor: string
   /**
    * A short hash of the first page's cursor, which `repeatsFirstCursor` uses to detect loops. It is removed once a loop
@@ -124,13 +134,14 @@ type RowDetails = {
    */
   readonly outOfTime: string
   /**
-   * Records the failed calls that used up no attempt. Stored only for rate-limited handlers, where waiting for the
-   * limit overwrites `failure`. Read it with `deferralOf`.
+   * Counts the handler calls that ended without using up an attempt, such as with `retryLater`, and keeps the latest
+   * reason. Only rate-limited handlers need it, because each wait for the limit overwrites the reason in `failure`.
+   * Read it with `deferralOf`.
    */
   readonly deferral: Deferral
   /**
-   * How many consecutive calls of the handler had failed in the process when this event last failed. Stored only for
-   * rate-limited handlers.
+   * How many calls of this handler had failed in a row, across all events in one process, when this event last failed.
+   * The `status` command uses it to detect outages. Stored only for rate-limited handlers.
    */
   readonly streak: Series
 }
@@ -167,8 +178,8 @@ export type Turn = Rate & {
 }
 
 /**
- * The progress of work that is split into pages. `token`, `round` and `runs` come from the claim that committed the
- * latest page.
+ * The progress of a handler that paginates with the `next` option of `ctx.commit`. `token`, `round` and `runs` are
+ * copied from the claim that committed the latest page.
  */
 export type Paged = {
   readonly token: string
@@ -183,7 +194,9 @@ export type Paged = {
 
 /** The fields that identify an event. A ledger row stores them so that the event's outbox row can be found. */
 export type EventNames = Pick<Event, 'source' | 'type' | 'key' | 'group' | 'sequence'> & {
-  /** The event's own id, if it is not the id in the ledger. */
+  /**
+   * The event's CloudEvents `id`. Set only if the ledger stores the event under a different id, such as `source/id`.
+   */
   readonly id?: string
   /** The ledger id of the event whose handler wrote this one. */
   readonly cause?: string
@@ -210,8 +223,8 @@ export type FailedAttempt = Thrown & { readonly at: number; readonly attempt: nu
 const MAX_NAME_BYTES = 512
 
 /**
- * Extracts an event's identifying fields. Events from other producers have no length limits, so long values are
- * replaced by their hash.
+ * Extracts the event fields that a ledger row stores, such as source, type, key and group. A value over 512 bytes is
+ * replaced by its hash, because events from other producers have no length limits.
  */
 export function nameEvent(event: Event): EventNames {
   const short = (name: string): string =>
@@ -233,7 +246,10 @@ export function nameEvent(event: Event): EventNames {
 /** The TTL of an item that must never expire: the end of the year 9999. */
 export const FOREVER = 253_402_300_799
 
-/** The token of a row whose early claim was withdrawn. Its handler never started, so the row counts as missing. */
+/**
+ * A consumer can claim an event ahead of time, and then not run it. It undoes that claim by setting the row's token to
+ * this value. Readers treat such a row as missing.
+ */
 export const WITHDRAWN = 'withdrawn'
 
 /**
@@ -257,14 +273,17 @@ export type LedgerKey = {
 const STATUSES: ReadonlySet<unknown> = new Set<LedgerRow['status']>(['running', 'alone', 'failed', 'dead', 'done'])
 
 /**
- * Reads a row from plain values. Undefined if it is withdrawn, or if this package did not write it: a foreign row is left
- * unchanged. Never throws.
+ * Parses an unmarshalled item as a ledger row. Returns undefined if the item is not a valid row, or if its claim was
+ * withdrawn before the handler started. Never throws.
  */
 export function parseLedgerRow(row: Readonly<Record<string, unknown>>): LedgerRow | undefined {
   return row['token'] === WITHDRAWN ? undefined : parseStoredRow(row)
 }
 
-/** Also returns a withdrawn row. A claim has to know it, because an INSERT fails as long as the item exists. */
+/**
+ * Like `parseLedgerRow`, but also returns a row whose claim was withdrawn. The next claim must UPDATE that row, because
+ * a PartiQL INSERT fails while the item exists.
+ */
 export function parseStoredRow(row: Readonly<Record<string, unknown>>): LedgerRow | undefined {
   const { pk: id, sk: name, status, token, failure } = row
   const { lease, attempts, runs, due, changed, round, expires } = withRound(row) as LedgerRow
@@ -285,8 +304,8 @@ function withRound(row: Readonly<Record<string, unknown>>): Readonly<Record<stri
   const { life, round = 0, attempts, lease, status } = row as Partial<LedgerRow> & { readonly life?: unknown }
   if (typeof life !== 'number') return row
   const runs = Number(attempts) + (status === 'failed' || status === 'dead' ? 0 : 1)
-  // Estimate the start of the lease. Using its end could put `changed` in the future, which would be mistaken for clock
-  // skew.
+  // Estimate the row's last change as the earliest time that its lease could have started. The lease's end may be in
+  // the future, and a future `changed` would be mistaken for clock skew.
   const changed = Math.max(life, Number(lease) - LONGEST_LEASE_MS)
   // The legacy release leaves the last retry time in a dead row's `due`. Reset it, or the row would appear to have been
   // redriven.
@@ -347,8 +366,8 @@ function parseJson(text: string): unknown {
 /** One conditional write to one row. */
 export type LedgerWrite = LedgerKey & {
   /**
-   * The write is only applied if the row has this token and status. Each claim has a new token, and its result changes
-   * the status. So the two identify one version of the row. Undefined: only if there is no row.
+   * The token and status that the row must still have (optimistic locking). Each claim changes the token, and each
+   * result changes the status. If `expect` is undefined, the row must not exist yet.
    */
   readonly expect: Pick<LedgerRow, 'token' | 'status'> | undefined
   /** A further condition: the row does not have this attribute. */

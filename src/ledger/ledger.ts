@@ -72,8 +72,8 @@ export type Ledger = {
   /** Releases the claim without using up an attempt. */
   readonly release: (claim: Claim, wait: Omit<Failure, 'attempts'>) => Promise<LedgerWriteOutcome>
   /**
-   * Marks the row as dead. Call it when the event is in the dead-letter queue. `stale`: another process has changed the
-   * row.
+   * Marks the row as dead. Call it after sending the event to the dead-letter queue. Returns `stale` if another process
+   * has changed the row.
    */
   readonly markDead: (exhausted: Exhausted) => Promise<LedgerWriteOutcome>
   /**
@@ -83,8 +83,8 @@ export type Ledger = {
    */
   readonly completion: (claim: Claim, wrote?: readonly WrittenEvent[], lastDeliverAt?: number) => InternalWrite
   /**
-   * Like `completion`, but stores a cursor because more pages of work follow. Pass `written` only if the commit
-   * includes events.
+   * Builds the transaction actions for a `ctx.commit` with a `next` cursor. They store the cursor instead of marking
+   * the event as handled. Pass `written` only if the commit includes events.
    */
   readonly nextPage?: (claim: Claim, page: NextPage, written?: Written) => readonly InternalWrite[]
   /** Records that the handler was still running at the Lambda deadline. The claim stays valid. */
@@ -127,8 +127,8 @@ export type ClaimOutcome =
   | { readonly status: 'claimed'; readonly claim: Claim; readonly takenOver?: TakenOver }
   | Refusal
   /**
-   * The request failed, but `claim` may still have been written. If its status is `alone`, the caller must release it.
-   * Otherwise its expired lease would count as a crash, and use up an attempt.
+   * The request failed, but DynamoDB may still have written `claim`. The caller must release a claim for a run in
+   * isolation (status `alone`). If left to expire, that claim would count as a crash and use up an attempt.
    */
   | (Unavailable & { readonly claim?: Claim })
 
@@ -145,11 +145,17 @@ const MAX_TRIES = 5
 
 type Stale = Extract<LedgerWriteOutcome, { status: 'stale' }>
 
-/** What a consumer needs to claim an event before its turn. It is not a part of `Ledger`, which users can implement. */
+/**
+ * The writes that let a consumer claim a group's next event while the current one is finishing. They are separate from
+ * `Ledger`, so that custom ledgers need not implement them.
+ */
 export type EarlyClaimWrites = {
-  /** Like `claim`, but never changes an existing row. Undefined if there is one, unless it says that the event is done. */
+  /**
+   * Claims an event only if it has no ledger row yet. If a row exists, changes nothing, and returns `done` for a
+   * finished event or undefined for any other.
+   */
   readonly claimNew: (request: ClaimRequest) => Promise<ClaimOutcome | undefined>
-  /** Takes back a claim of `claimNew` whose handler has not started. */
+  /** Undoes a claim that `claimNew` made. Call it only if the handler has not started. */
   readonly withdraw: (claim: Claim) => Promise<LedgerWriteOutcome>
 }
 
@@ -237,7 +243,9 @@ export function createClaims(options: ClaimsOptions): Claims {
     const { id, name, lease, about } = request
     const beside = idAfterCollision(seen, request, now)
     if (seen !== undefined && beside !== undefined) {
-      // The other event's row leads to ours, so it must not expire first. `keep` also prevents its withdrawal.
+      // An event from another source already has this id, so ours is stored under the id `beside`. Later deliveries
+      // find our row only by hitting the same collision, so extend the other row's TTL. Setting `keep` also stops that
+      // row's owner from withdrawing it.
       const set = { status: seen.status, expires: expiry(seen, times()), keep: keepSeconds }
       const kept = await write({ id, name, expect: seen, set })
       return kept.status === 'written' ? claim({ ...request, id: beside }) : kept

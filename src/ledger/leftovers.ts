@@ -37,7 +37,10 @@ export async function readLeftovers(ledger: LedgerTable, queue: string): Promise
   return items.flatMap(({ copy }) => (copy === undefined ? [] : [copy as ExpectedCopy]))
 }
 
-/** Records the stale messages that are `left` in a DLQ, and clears the records of those that are `gone`. */
+/**
+ * Tracks the DLQ messages whose dead letters are already redriven or discarded. Adds a record for each message in
+ * `left`, which is still in the DLQ, and clears the record for each message in `gone`.
+ */
 export async function noteLeftovers(
   ledger: LedgerTable,
   queue: string,

@@ -27,7 +27,8 @@ function retentionSecondsOf(row: LedgerRow | undefined): number {
  * message does not change the row's token.
  */
 export function changeRow({ row, ...key }: Found, set: Item): ItemChange {
-  // A withdrawn row is read as missing, so the condition for a missing row must hold for it too.
+  // If the caller found no row, the item is either absent or left over from a withdrawn claim. The condition must
+  // accept both.
   const { token = WITHDRAWN, status = 'failed', letter } = row ?? {}
   const mayLack = row === undefined ? ['token', 'status'] : []
   return { key: rowKey(key), set, expect: { token, status, letter }, mayLack }

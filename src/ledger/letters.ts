@@ -119,8 +119,8 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
     const { hold } = found
     const next = { ...hold, tail: Math.max(hold.tail, position + 1), token: clock.id() }
     const changes = [changeHold(hold, next, clock.now()), setPosition(hold, position, found, clock.now())]
-    // Clear `again` when the row joins the list. An older release can leave that attribute behind from an earlier time
-    // that the event was parked.
+    // When the event joins the list, clear `again`, the second position that a replay can give it. An older release may
+    // have left a stale value there.
     const entering = positionOf(found) === undefined && { again: undefined }
     return [next, [...storing(found, letter, { hold: hold.id, position, ...entering, ...set }), ...changes]]
   }
@@ -140,13 +140,14 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
       if (step === undefined) return [{ status: 'held', hold }]
       if ('until' in step) return [{ status: 'deferred', until: step.until }]
       if (found.forgotten) return [{ status: 'held', hold }, forgetting(found)]
-      // A redriven event that is first in the list keeps that position, even if its ledger row has expired.
+      // If a redriven event has no ledger row because the row expired, check whether the event is still first in the
+      // held group's list. If so, it keeps that position.
       const isHead = row === undefined && request.round > 0 && (await head(hold))?.id === found.id
       // Change the token, so that a concurrent claim fails if it read the row before the event was parked.
       const set = { ...step.set, token: clock.id() }
       const position = isHead ? hold.head : positionOf(found)
-      // A replay may have parked older events behind this one. Give it a second position at the end, so that the
-      // handler does not finish with outdated data.
+      // A replay can put an older event behind one that is already parked: the list [2] becomes [2, 1]. So when event 2
+      // is replayed too, give it a second position: [2, 1, 2]. The handler then sees the newest event last.
       const again = { position: hold.tail, openKey: row?.openKey ?? indexSortKey({ ...found, ...found.about }) }
       const [next, changes] =
         isReplay && position !== undefined && position < hold.tail - 1

@@ -95,8 +95,9 @@ export async function* listOpen(table: LedgerTable, options: ListOptions): Async
 export const behindHandler = ({ cursor, name }: OpenEntry): string => `${cursor[0]} ${name} ${END}`
 
 /**
- * Whether the event may be rate-limited or partway through pages of work. The GSI does not project those attributes, so
- * this infers it: a rate-limited row has `waits`, and a row with a cursor never expires.
+ * Whether the event may be waiting for a rate limit, or may have a pagination cursor. The GSI projects neither `turn`
+ * nor `cursor`, so this checks their side effects: a rate-limited row has `waits` set, and a row with a cursor never
+ * expires.
  */
 export const mayHaveTurnOrPages = ({ row }: OpenEntry): boolean => row?.waits === true || row?.expires === FOREVER
 
@@ -148,8 +149,9 @@ export async function listOpenInGroup(
 }
 
 /**
- * Creates a stateful filter for a shard's GSI items, which must be passed in sort order. It keeps unfinished rows, and
- * stored messages whose row was not already kept.
+ * Creates a filter that lists each event only once. A dead letter has two GSI items: its row, directly followed by its
+ * stored message. The filter keeps the row and drops the message. If the row is finished or missing, it keeps the
+ * message instead. Pass the items in sort order.
  */
 function createFilter(group: string | undefined, now: number): (item: Item) => boolean {
   let listedLetter: string | undefined

@@ -1,7 +1,10 @@
 import { formatSequence, sha256 } from '../event/event.ts'
 import type { EventNames, LedgerKey } from './ledger-row.ts'
 
-/** The two sets of partitions in the GSI `open`. `dead` also contains parked events and all stored messages. */
+/**
+ * The GSI `open` holds two separate lists of unfinished events. `retrying` has the events that will be retried. `dead`
+ * has the dead letters, the events parked behind them, and all stored messages.
+ */
 export type OpenList = 'retrying' | 'dead'
 
 export const OPEN_SHARDS = 8

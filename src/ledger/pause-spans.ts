@@ -50,8 +50,8 @@ export function operatorSpans(item: Item, end = NEVER): readonly Span[] {
  */
 export function withOwnPause(spans: readonly Span[], now: number, until: number): readonly Span[] {
   const [since, end] = spans.at(-1) ?? [0, 0]
-  // Allow larger gaps in a long outage. The retry delay then grows to 1 % of the outage so far, while each pause covers
-  // only a tenth of that delay.
+  // In a long outage, retries get further apart, so allow a larger gap between pauses. For example, after a day, an
+  // event is retried about every 15 minutes, but each retry pauses the handler for only about 90 seconds.
   const growth = Math.min((end - since) / 50, (until - now) * 10)
   const goesOn = end > 0 && now - end <= SAME_OUTAGE_MS + growth
   return goesOn ? [...spans.slice(0, -1), [since, Math.max(end, until)]] : withSpan(spans, [now, until])
@@ -67,7 +67,7 @@ function withSpan(spans: readonly Span[], last: Span): readonly Span[] {
   return [...recent.filter((span) => longest.includes(span)), last]
 }
 
-/** How much of the time from `from` to `to` lies in none of the spans, in ms. */
+/** Returns how many ms between `from` and `to` are not covered by any of these pauses. */
 export function timeOutside(spans: readonly Span[], from: number, to: number): number {
   let [outside, reached] = [0, from]
   for (const [since, until] of [...spans].sort((a, b) => a[0] - b[0])) {

@@ -9,7 +9,7 @@ import { type Deferral, FOREVER, type LedgerRow, NEVER, type Turn } from './ledg
  */
 
 export type State =
-  /** There is no row, or its early claim was withdrawn. */
+  /** The ledger has no row, or only a row whose claim was withdrawn before the handler started. */
   | 'none'
   /** Claimed, while the process may run other handlers too. */
   | 'running'
@@ -100,7 +100,10 @@ const LISTED_AS = {
   moved: 'done',
 } as const satisfies Record<Exclude<State, 'none'>, OpenState>
 
-/** The coarser `state` that listings show. */
+/**
+ * Maps a row's detailed state to the simpler one that lists show. For example, `exhausted` and `redriven` both appear
+ * as `dead`.
+ */
 export function openState(row: Stored): OpenState {
   return LISTED_AS[stateOf(row)]
 }
@@ -114,14 +117,17 @@ export function nextTry(row: LedgerRow | undefined): number | undefined {
   return isClaimed(row) ? row.lease : row.due
 }
 
-/** Whether the row has only its first claim. That can be an early claim, so its handler may never have started. */
+/**
+ * Whether the row has been claimed exactly once and has no result yet. Its handler may not have started, because a
+ * consumer can claim the next event while the previous one is finishing.
+ */
 export function isFirstClaim(row: LedgerRow | undefined): boolean {
   return stateOf(row) === 'running' && row?.runs === 1
 }
 
 /**
- * Returns the id of the held group's list that the event is in, and its position in that list. Returns undefined if it
- * is in none.
+ * If the event's group is held behind a dead letter, returns the id of the group's waiting list and the event's
+ * position in it. Returns undefined if the event is not in such a list.
  */
 export function placeInHold(
   row: LedgerRow | undefined,
@@ -130,16 +136,18 @@ export function placeInHold(
 }
 
 /**
- * Returns the rate-limit reservation (turn) that a row is waiting for. A row can wait while `running`, if a crash
- * interrupted it. Needs the table row, because the GSI does not project `turn`.
+ * Returns the time that the event has reserved under a rate limit, or undefined if it is not waiting for one. Even a
+ * `running` row can be waiting, because an event keeps that status after a crash. Pass a row from the table, because
+ * the GSI does not project `turn`.
  */
 export function turnOf(row: LedgerRow | undefined): Turn | undefined {
   return isActive(row) && row?.turn?.token === row?.token ? row?.turn : undefined
 }
 
 /**
- * Returns the record of the calls that postponed this rate-limited event, unless it predates the latest redrive, replay
- * or page of work. Needs the table row, because the GSI does not project `deferral`.
+ * Returns how often, and why, a rate-limited handler has postponed this event, for example with `retryLater`. Returns
+ * undefined if that has not happened since the latest redrive, replay or committed page. Pass a row from the table,
+ * because the GSI does not project `deferral`.
  */
 export function deferralOf(row: LedgerRow | undefined): Deferral | undefined {
   if (row?.deferral === undefined || !isActive(row)) return undefined
@@ -148,15 +156,17 @@ export function deferralOf(row: LedgerRow | undefined): Deferral | undefined {
 }
 
 /**
- * Whether a replay must start at the first page of work, because the handler has finished the event before. Any cursor
- * in the row is then stale, left by an older release or a discarded replay.
+ * Whether a replay must ignore the row's pagination cursor and start at the first page. That is the case once the
+ * handler has finished the event. A cursor that is still there was left by an older release, or by a replay that was
+ * discarded halfway.
  */
 export function restartsPages(row: LedgerRow | undefined): boolean {
   return stateOf(row) === 'handled' || (isDone(row) && wasHandled(row))
 }
 
 /**
- * Returns the cursor for the handler's next page of work, as JSON. Returns undefined if it starts at the first page.
+ * Returns the JSON of the `next` value that the handler last committed, which becomes `ctx.cursor`. Returns undefined
+ * if the handler must start at the first page.
  */
 export function cursorOf(row: LedgerRow | undefined): string | undefined {
   return restartsPages(row) ? undefined : row?.cursor
@@ -167,13 +177,16 @@ export function hashCursor(id: string, cursor: string): string {
   return sha256(`${id} ${cursor}`).slice(0, 12)
 }
 
-/** Whether `cursor` equals the cursor that the first page of work committed, which suggests an infinite loop. */
+/**
+ * Whether a paginating handler is committing the same `next` cursor as on its first page, which suggests an infinite
+ * loop.
+ */
 export function repeatsFirstCursor(row: LedgerRow | undefined, cursor: string): boolean {
   return row !== undefined && cursorOf(row) !== undefined && row.firstCursor === hashCursor(row.id, cursor)
 }
 
 /**
- * Whether the handler has just committed a page of work and is only waiting to start the next. Needs the table row,
+ * Whether the handler has committed a `next` cursor and has not started the next page yet. Pass a row from the table,
  * because the GSI does not project `paged`.
  */
 export function isBetweenPages(row: LedgerRow | undefined): boolean {
@@ -233,17 +246,20 @@ export function messageDue(row: LedgerRow): number | undefined {
 }
 
 /**
- * Returns the round number for a redriven message. It comes from the row rather than the stored message, because the
- * event may have failed again since that was stored. If the row still has attempts left, the number is unchanged, so
- * the message is just a duplicate.
+ * Returns the round number for a redriven message. For a dead letter, it is the row's round plus 1, which makes the
+ * handler run again. If the row still has attempts left, the round stays the same, so the message counts as a
+ * duplicate.
+ *
+ * The stored message's own round is not used, because the event may have been redriven and failed again since.
  */
 export function nextRound(row: LedgerRow): number {
   return isGivenUp(row) ? row.round + 1 : row.round
 }
 
 /**
- * Returns what the claim with this token has committed: the whole event (`end`), a page of work (`page`), or nothing.
- * Accepts a ledger row, or the item returned by a canceled transaction.
+ * Checks whether a `ctx.commit` under this claim token was written. Returns `end` if it marked the event as handled,
+ * `page` if it stored a `next` cursor, and otherwise undefined. `item` is a ledger row, or the item that a canceled
+ * transaction returned.
  */
 export function committedBy(item: Item | undefined, { token }: Pick<LedgerRow, 'token'>): 'end' | 'page' | undefined {
   if (item?.['token'] === token && item['status'] === 'done') return 'end'

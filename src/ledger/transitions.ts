@@ -93,8 +93,8 @@ function versioned(row: LedgerRow | undefined, { version, life = 0 }: ClaimReque
 }
 
 /**
- * Returns the extra attributes for claiming an existing row. This adds an unfinished row to the GSI `open`, because a
- * process that crashed could not do so itself.
+ * Returns the extra attributes to write when claiming a row that already exists. They add an unfinished row to the GSI
+ * `open`, so that the CLI lists it. Normally a failed attempt does that, but a process that crashed never got that far.
  */
 function claimedAgain(row: LedgerRow, { about, life }: ClaimRequest, now: number): Item {
   const changes = reopened(row, now, life)
@@ -144,13 +144,16 @@ export function toWaiting(claim: Claim, wait: Omit<Failure, 'attempts'>, times: 
 }
 
 /**
- * From `running` back to `none`, for an early claim that was not used. A consumer's role may not allow Delete, so the row
- * expires instead, and stays out of the index. Older versions claim it like any expired row.
+ * Builds the write that undoes a claim that was made ahead of time and never used. A consumer's IAM role may not allow
+ * deletes, so the row is marked as expired instead. It stays out of the GSI, and older releases can claim it like any
+ * expired row.
  *
- * It is refused if the row has `keep`: then an event of another source with the same id is found through this row.
+ * The write fails if the row has `keep`. That attribute means that an event from another source has the same id, and
+ * the ledger needs this row to detect the collision.
  */
 export function toWithdrawn(claim: Claim, { now, keepSeconds }: Times): LedgerWrite {
-  // Older CLIs still see the row. Without `keep`, they would conclude that this ledger keeps its rows for no time.
+  // Older CLI releases still read this row, and estimate the ledger's retention from its TTL. This row expires
+  // immediately, so store the real retention in `keep`.
   const forOlderVersions = { waits: true, due: now, version: null, keep: keepSeconds }
   const set = { status: 'failed', token: WITHDRAWN, runs: 0, expires: seconds(now), ...forOlderVersions } as const
   return { ...byOwner(claim, set, now), lacks: 'keep' }
@@ -163,9 +166,11 @@ export function toWithdrawn(claim: Claim, { now, keepSeconds }: Times): LedgerWr
 const LONGEST_LEASE_MS = 3_600_000
 
 /**
- * Builds the write that postpones an event for the rate limit, before its handler has started. The row normally becomes
- * `waiting`. A row that was claimed for a retry in isolation (`alone`) goes back to `running` instead. That preserves
- * the evidence of its crash, without which a poison message would never use up its attempts.
+ * Builds the write that postpones an event because of a rate limit, before its handler has started. The row normally
+ * becomes `waiting`.
+ *
+ * If the event was about to be retried in isolation after a crash (`alone`), the row goes back to `running`, so that it
+ * still looks crashed. Otherwise a poison message would never run in isolation, and never use up its attempts.
  */
 export function toAwaitingTurn(claim: Claim, turn: Omit<Turn, 'token'>, due: number, times: Times): LedgerWrite {
   const reason = `waits for its turn under the rate limit ${turn.name}: ${turn.runs} runs in ${turn.perSeconds} s`
@@ -272,8 +277,8 @@ export function toCommitted({ row }: Claim, { events, lastDeliverAt }: Written, 
 }
 
 /**
- * Returns the attributes that checkpoint one page of work. The row becomes `waiting` and is due immediately, and its
- * attempt count is reset for the next page.
+ * Returns the row attributes that `ctx.commit` writes when the handler passes a `next` cursor. The row becomes
+ * `waiting` and is due immediately. Each page gets a fresh set of attempts.
  */
 export function toNextPage(claim: Claim, page: NextPage, lastDeliverAt: number | undefined, times: Times): Item {
   const { row, token, round, runs } = claim
@@ -341,8 +346,8 @@ export function finishLetter(found: Found, now: number): readonly ItemChange[] {
 }
 
 /**
- * Resets a dead row to `retrying` with a fresh set of attempts. This is used to redrive a message that is too large to
- * carry the redrive attribute.
+ * Resets a dead row to `retrying` with a fresh set of attempts. Normally an SQS attribute on the redriven message makes
+ * the consumer do this. If the message is too large to add that attribute, the redrive resets the row directly.
  */
 export function toReopened(row: LedgerRow, now: number): readonly ItemChange[] {
   const set = {
@@ -362,9 +367,11 @@ export type Closing = { readonly as: NonNullable<LedgerRow['closed']>; readonly 
  * Closes a row as `discarded`, `forgotten` or `moved`, and deletes its stored message. A row that is already done keeps
  * its state.
  *
- * Replacing the fencing token keeps a running handler from committing. Raising the round number makes the consumer drop
- * the DLQ copy if it is redriven. Only a discarded row keeps its error messages and cursor. A moved row must not,
- * because `forget` could not find that data from the event's new id.
+ * A new fencing token keeps a running handler from committing. A higher round number makes the consumer skip the DLQ
+ * copy as a duplicate if someone redrives it.
+ *
+ * Error messages and the cursor may contain personal data, so only a discarded row keeps them. A moved event may have a
+ * new id, from which `forget` could not find this row.
  */
 export function toClosed(found: Found, { as, now, set }: Closing): readonly ItemChange[] {
   const { row } = found
@@ -384,9 +391,11 @@ export function toClosed(found: Found, { as, now, set }: Closing): readonly Item
 }
 
 /**
- * Returns a looser write condition for a row whose handler is working through pages. Its token changes with every page,
- * faster than the CLI can read and write. So the condition only checks that the row is still in the GSI's `retrying`
- * partition, which it leaves when it finishes or is dead-lettered.
+ * Returns a looser write condition for closing the row of a paginating handler, or undefined for any other row.
+ *
+ * The usual condition checks the token, but that changes with every page, faster than the CLI can read and write. This
+ * condition instead checks that the row is still in the GSI's `retrying` list, so it has neither finished nor become a
+ * dead letter.
  */
 function whilePaging(row: LedgerRow | undefined): Pick<ItemChange, 'expect'> | undefined {
   if (row?.cursor === undefined || row.openKey === undefined || !isActive(row) || stateOf(row) === 'parked')
@@ -402,8 +411,8 @@ function whilePaging(row: LedgerRow | undefined): Pick<ItemChange, 'expect'> | u
  * lower one.
  */
 function closingRound({ id, row }: Found, as: Closing['as'], now: number): number {
-  // Without a row, the DLQ copy's round number is unknown. Round numbers never exceed the current time, so `now` blocks
-  // it.
+  // Without a row, we do not know the round number of the message in the DLQ. A round is either a small count or a past
+  // timestamp, so `now` is high enough to make that message a duplicate.
   if (row === undefined) return now
   // With legacy hashed ids, reusing a key creates a new event with the same id, whose round number is its creation
   // time. That event must not be blocked.
@@ -415,8 +424,8 @@ function closingRound({ id, row }: Found, as: Closing['as'], now: number): numbe
 }
 
 /**
- * Builds the writes for the `discard` command. For a stored message without a row, they are conditional on no redrive
- * having happened since it was read.
+ * Builds the writes for the `discard` command. Normally the row's token guards against a concurrent redrive. If there
+ * is only a stored message and no row, the writes check that the message's redrive time (`due`) is unchanged.
  */
 export function toDiscarded(
   found: LedgerEntry,
@@ -439,8 +448,9 @@ export function toDiscarded(
 export type Unfinished = LedgerEntry & { readonly dueAt: number; readonly keepSeconds: number }
 
 /**
- * Discards an event whose SQS message may still arrive, and records when that message is due. If there is no row yet,
- * creates one with a TTL past that time, even if the event is scheduled for next year.
+ * Builds the writes that discard an event whose SQS message may still arrive, and records when it is expected. If the
+ * handler has no row yet, one is created so that the consumer will skip the message. That row's TTL lasts past the
+ * delivery, even for an event scheduled a year ahead.
  */
 export function toStopped(found: Unfinished, act: HistoryEntry, now: number): readonly ItemChange[] {
   if (found.row !== undefined) return toDiscarded(found, act, now, { due: nextMessage(found.row, now) })
@@ -474,8 +484,9 @@ export function toUnsent(unmarked: LedgerEntry, markedAt: number): readonly Item
 }
 
 /**
- * Stores the message of `from` under a renamed handler, after that message was redriven. The new row is marked as
- * `redriven`, with a round number just below the message's, so that the message runs.
+ * For `redrive --as`: copies the stored message from the old handler's entry (`from`) to the new handler's (`to`). The
+ * new row is marked as `redriven`. Its round number is below that of the redriven message, so the consumer does not
+ * skip the message as a duplicate.
  */
 export function toRenamed(
   from: LedgerEntry,
@@ -498,9 +509,11 @@ export function toRenamed(
 }
 
 /**
- * Copies the paging cursor of `from` to a renamed handler's row, before the message is redriven. If that row is missing
- * or `moved`, it becomes a dead letter with the stored message. The cursor then cannot expire, and the CLI lists the
- * event if the redrive is interrupted.
+ * For `redrive --as`: copies the pagination cursor from the old handler's row (`from`) to the new handler's (`to`),
+ * before the message is sent.
+ *
+ * If the new handler has no unfinished row, it gets a dead letter with the stored message. So if the redrive is
+ * interrupted, the cursor does not expire, and the CLI still lists the event.
  */
 export function toCursorMoved(from: LedgerEntry, to: LedgerEntry, letter: Letter | undefined): readonly ItemChange[] {
   const { row, id, name } = to
@@ -520,8 +533,8 @@ export function toCursorMoved(from: LedgerEntry, to: LedgerEntry, letter: Letter
   if (row !== undefined && !isDone(row)) return [changeRow(to, { ...place, keep, expires: FOREVER }), unforgotten]
   const set = {
     ...removed('closed', 'movedTo', 'waits'),
-    // Carry over the round number. If it were below the event's creation time (`life`), the row would be mistaken for
-    // an older event with the same hashed id, and the cursor would be cleared.
+    // Keep the old row's round number. For a legacy event, rounds start at its creation time. With a lower round, the
+    // consumer would take this row for an earlier event with the same id, and clear the cursor.
     ...{ status: 'dead', round: Math.max(round, row?.round ?? 0), changed: now, due: NEVER, lease: 0, attempts, runs },
     ...{ ...place, keep, since: now, failure: `moved from ${from.name}`, ...omitUndefined({ event: from.event }) },
   }

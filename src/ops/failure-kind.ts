@@ -1,16 +1,18 @@
 import { CAUSED_BY, SHORTENED } from '../base/stored-texts.ts'
 
 /**
- * Normalizes an error message by masking ids, numbers, quoted names and email addresses, so that dead letters with the
- * same cause can be grouped. HTTP status codes (400–599) are kept, because they distinguish causes.
+ * Replaces the ids, numbers, quoted names and email addresses in an error message with placeholders, so that dead
+ * letters with the same cause can be grouped: "order 17 not found" becomes "order # not found". HTTP status codes
+ * (400–599) are kept, because they distinguish causes.
  */
 export function failureKind(reason: string): string {
   return reason.split(CAUSED_BY).map(kindOfError).join(CAUSED_BY)
 }
 
 /**
- * How many leading characters of a truncated error are compared, before and after masking. The end is ignored, because
- * the truncation point varies with the length of ids and of the error's cause.
+ * Two errors with the same cause can be truncated at different points, for example if one contains a longer id. So only
+ * their beginnings are compared: take 200 characters, replace ids and numbers with placeholders, and keep the first
+ * 100.
  */
 const COMPARED = { before: 200, afterMasking: 100 }
 
@@ -28,10 +30,13 @@ function kindOfError(text: string, n: number, all: readonly string[]): string {
  */
 const PROPERTY =
   /(?<=[{,]\s*)["']?([\w@$.-]+)["']?\s*:\s*(\[\s*)?(?:"((?:\\.|[^"\\])*)(?:"|\\?$)|'([^']*)'|(-?\d[\d.]*)\b(?!-))?/g
-/** Matches property names that APIs use to describe an error. The values of other properties are masked as data. */
+/**
+ * Matches JSON property names that describe an error, such as `errorCode` or `message`. The values of other properties
+ * count as data, and are replaced with a placeholder.
+ */
 const NAMES_CAUSE =
   /(code|type|errors?|err|reason|status|message|msg|title|details?|description|kind|category|cause|issue|result|outcome|summary)$/i
-/** These end like the name of a cause, as `zipCode` does, but contain data. */
+/** Exceptions to `NAMES_CAUSE`. For example, `zipCode` ends in "code", but holds data and not an error code. */
 const NAMES_DATA =
   /^(zip|post|postal|country|currency|language|promo|coupon|product|item|job)[_-]?(code|type|title|description|category)$/i
 const NAMES_CODE = /^(error|err|status|http|response|result|reason|decline)?[_-]?(code|status|no)$/i
@@ -39,8 +44,8 @@ const NAMES_CODE = /^(error|err|status|http|response|result|reason|decline)?[_-]
 const ERROR_NAME = /^([A-Z]+(_[A-Z]+)+|[A-Za-z]+(Error|Exception))$/
 
 /**
- * Masks the variable parts of an error message. In embedded JSON, it keeps property names and error descriptions,
- * because masking all quoted strings would leave nothing to compare.
+ * Replaces the variable parts of an error message with placeholders. In embedded JSON, it keeps property names and
+ * error descriptions. If it replaced every quoted string, all JSON errors would look alike.
  */
 function kindOfText(text: string): string {
   if (!/\{\s*["']|\{.*: ["']/.test(text)) return maskValues(text)

@@ -20,12 +20,12 @@ export type Backlog = {
   readonly stopped?: 'paused' | 'late'
 }
 
-/** For example `5 runs in 1 s`. */
+/** Formats a rate limit, for example `5 runs in 1 s`. */
 export function rateText({ runs, perSeconds }: Rate): string {
   return `${count(runs, 'run')} in ${duration(perSeconds * 1000)}`
 }
 
-/** For example `at most 148`. */
+/** Formats the size of a backlog, for example `at most 148`. */
 export function backlogText({ backlog, bound }: Backlog): string {
   return [bound, backlog.toLocaleString('en')].filter(Boolean).join(' ')
 }

@@ -7,8 +7,8 @@ export type Notice<Kind extends string = string> = {
   /** A suggested CLI command, built with `commandLine`. It is printed after `text`. */
   readonly command?: string
   /**
-   * Marks a possible problem for which there is no evidence. It is included in API and JSON results, but not in text
-   * output or the console.
+   * Set if the notice describes a problem that is possible but has not been observed. Such notices appear only in API
+   * and JSON results, not in text output or the console.
    */
   readonly isGuess?: boolean
 }
@@ -18,7 +18,7 @@ export function noticeText({ text, command }: Notice, systemFlags = ''): string 
   return command === undefined ? text : `${text} ${pastable(command, systemFlags)}`
 }
 
-/** Something that needs attention. */
+/** A problem that `status` reports to the operator, such as a dead letter or a stopped sweeper. */
 export type Concern = {
   readonly kind:
     | 'no-sweeper'
@@ -39,7 +39,7 @@ export type Concern = {
   readonly consumer?: string
   /** When the problem began, in epoch milliseconds. */
   readonly since?: number
-  /** What to run next, without `dynamodb-outbox` in front. */
+  /** The suggested CLI command, without the program name `dynamodb-outbox`. */
   readonly command?: string
 }
 

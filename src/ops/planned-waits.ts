@@ -25,11 +25,11 @@ import { count, time } from './words.ts'
  * project `turn` or `paged`.
  */
 
-/** The progress of a handler that has a rate limit or commits its work in pages. Empty for other handlers. */
+/** An event's progress in a rate-limited or paginated handler. Empty for other handlers. */
 export type Headway = {
   /** The rate limit that the event is waiting for. `at` is when the event is due to run, in epoch milliseconds. */
   readonly turn?: Rate & { readonly at: number }
-  /** How many pages of work the handler has committed. */
+  /** How many pages a paginated handler has committed for this event. */
   readonly pages?: number
 }
 
@@ -41,8 +41,8 @@ export function headwayOf(row: LedgerRow | undefined): Headway {
 export const rateOf = ({ name, runs, perSeconds }: Rate): Rate => ({ name, runs, perSeconds })
 
 /**
- * Returns how many pages of work the handler has committed. `paged.count` needs adjusting: it excludes the final page,
- * and may be left over from before a replay.
+ * Returns how many pages a paginated handler has committed. `paged.count` excludes the final page, so a handled event
+ * adds one. Returns undefined if there is no count, or if it is left over from before a replay.
  */
 function pagesWritten(row: LedgerRow): number | undefined {
   const { paged } = row
@@ -53,8 +53,8 @@ function pagesWritten(row: LedgerRow): number | undefined {
 }
 
 /**
- * Returns `turn` if the event is waiting for a rate limit, or `page` if it is between pages of work. For a running
- * event, returns what it waited for just before this run.
+ * Returns why an event is waiting by design: `turn` for a rate limit, `page` between the pages of a paginated handler,
+ * or undefined for neither. For a running event, returns what it waited for just before this run.
  */
 export function plannedWait(row: LedgerRow): 'turn' | 'page' | undefined {
   if (turnOf(row) !== undefined) return 'turn'
@@ -65,8 +65,8 @@ export function plannedWait(row: LedgerRow): 'turn' | 'page' | undefined {
 }
 
 /**
- * Returns the display name of a row's state. A row that waits for a rate limit is always shown as waiting, although
- * after a crash it is stored as running.
+ * Returns the display name of a row's state. After a crash, a row can still be stored as running while its retry waits
+ * for a rate limit. It is shown as waiting.
  */
 export function nameOfRow(row: LedgerRow): NameInHandler {
   return nameInHandler(turnOf(row) === undefined ? stateOf(row) : 'waiting')
@@ -89,7 +89,10 @@ export function failureBeforeTurn(row: LedgerRow): string | undefined {
   return error !== undefined && deferral.at < (row.errors?.at(-1)?.at ?? 0) ? error : deferral.reason
 }
 
-/** Like {@link failureBeforeTurn}, but only for a failed attempt or a crash. */
+/**
+ * Returns the last error or crash of an event whose retry is waiting for a rate limit. Unlike
+ * {@link failureBeforeTurn}, it ignores deferrals.
+ */
 export function errorBeforeTurn(row: LedgerRow): string | undefined {
   if (plannedWait(row) !== 'turn') return undefined
   const isSuspect = isClaimed(row) && turnOf(row) !== undefined
@@ -102,12 +105,14 @@ export function errorBeforeTurn(row: LedgerRow): string | undefined {
 
 /** Returns when the event started failing, or else when it first had to wait, in epoch milliseconds. */
 export function failingSince({ turn, paged, errors, since, changed }: LedgerRow): number {
-  // With a rate limit or pages of work, `since` may mark a normal wait, so prefer the time of the first stored error.
+  // Rate-limited and paginated handlers set `since` during normal waits too. For them, the first stored error shows
+  // when the failures began.
   return ((turn ?? paged) && errors?.[0]?.at) ?? since ?? changed
 }
 
 /**
- * Returns why the event last failed or had to wait. Ignores completed waits for a rate limit or between pages of work.
+ * Returns why the event last failed or had to wait. A normal wait, for a rate limit or a paginated handler's next page,
+ * is no longer reported once it is over.
  */
 export function reasonOf(row: LedgerRow): string | undefined {
   if (isBetweenPages(row)) return 'more pages follow'
@@ -122,8 +127,8 @@ export function reasonOf(row: LedgerRow): string | undefined {
 }
 
 /**
- * Converts a ledger row for public results. The cursor often contains a customer's key, so it is included only with
- * `data`.
+ * Converts a ledger row for public results. A paginated handler's cursor often contains a customer's key, so it is
+ * included only if `data` is true.
  */
 export function shownRow(row: HandlerState, data = false): HandlerState {
   const { cursor, firstCursor: _, streak: __, turn, failure, deferral, ...rest } = row
@@ -135,7 +140,7 @@ export function shownRow(row: HandlerState, data = false): HandlerState {
   }
 }
 
-/** For example `waiting after 3 pages until 2026-11-30 20:15:00Z`. */
+/** Formats an event's state with its progress, for example `waiting after 3 pages until 2026-11-30 20:15:00Z`. */
 export function headwayText(state: string, { turn, pages }: Headway): string {
   return [state, pages && `after ${count(pages, 'page')}`, turn && `until ${time(turn.at)}`].filter(Boolean).join(' ')
 }

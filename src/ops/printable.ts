@@ -1,4 +1,7 @@
-/** Makes text safe for a terminal, which would execute its control characters. Failures and payloads can contain any text. */
+/**
+ * Replaces control characters, which a terminal would interpret as commands. Error messages and payloads are untrusted,
+ * and may contain them.
+ */
 export function printable(text: string): string {
   return escapeBidi(text).replace(/[^\P{Cc}\n]/gu, '?')
 }
@@ -11,7 +14,7 @@ export function escapeBidi(text: string): string {
   return text.replace(/\p{Bidi_Control}/gu, unicodeEscape)
 }
 
-/** For example `\u202e`. */
+/** Returns a character's escape sequence, for example `\u202e`. */
 export function unicodeEscape(character: string): string {
   return `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`
 }

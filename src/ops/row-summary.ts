@@ -26,11 +26,11 @@ export type RowSummary = RowKey &
     /** @hidden */
     readonly shard?: string
     readonly region?: string
-    /** How often it was redriven. */
+    /** How many times an operator has redriven the event. */
     readonly redrives: number
     /** Destinations that have accepted the event while others have not. */
     readonly accepted: readonly string[]
-    /** For a worker's dead row: its previous shard, to which a redrive returns it. @hidden */
+    /** Set if a worker dead-lettered the row: its previous `shard`, which a redrive restores. @hidden */
     readonly origin?: string
     /** Why the row became dead. It stays after a redrive. */
     readonly failure?: string
@@ -117,7 +117,7 @@ export type { HistoryEntry, OperatorAction }
 
 const MAX_REASON_BYTES = 128
 
-/** Creates an entry. Throws `INVALID_SETTING` if `by` or `reason` is invalid. */
+/** Creates the audit trail entry for an operator action. Throws `INVALID_SETTING` if `by` or `reason` is invalid. */
 export function historyEntry(action: OperatorAction, who: Parameters<typeof signature>[0]): HistoryEntry {
   return { action, ...signature(who) }
 }

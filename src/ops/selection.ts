@@ -17,7 +17,8 @@ export type Selection = {
    */
   readonly handler?: string | readonly string[]
   /**
-   * A substring of the error message, or of the normalized `failure` in the `groups` that `listDeadLetters` returns.
+   * A substring of the error message. You can also pass a `groups[].failure` value from `listDeadLetters`, in which ids
+   * and numbers are replaced with placeholders.
    */
   readonly failure?: string | readonly string[]
   /** The source of the events. */
@@ -70,7 +71,10 @@ export const FILTER_NAMES = Object.keys(FILTERS) as readonly (keyof Filter)[]
 
 const SELECTION = Object.fromEntries(['ids', 'cause', ...FILTER_NAMES, 'all'].map((name) => [name, true as const]))
 
-/** Throws `INVALID_SETTING` for an empty selection, so that an empty variable does not select everything. */
+/**
+ * Validates a selection, and throws `INVALID_SETTING` if it is invalid or empty. Otherwise a caller's unset variable
+ * could select every dead letter.
+ */
 export function checkSelection(owner: string, selection: Selection): void {
   checkOptions(owner, selection, SELECTION)
   const { ids, cause, all } = selection

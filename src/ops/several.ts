@@ -1,10 +1,10 @@
 import { invalidSetting } from '../base/options.ts'
 import { covers } from './system.ts'
 
-/** One name, or an array that matches any of its names. Strings are not split at commas. */
+/** A filter value: one name, or an array of alternatives. A string such as `'a,b'` is one name. */
 export type Several = string | readonly string[]
 
-/** The names without duplicates. Empty for undefined. */
+/** Converts one name or a list of names to an array without duplicates. Returns `[]` for undefined. */
 export function valuesOf(names: Several | undefined): readonly string[] {
   return names === undefined ? [] : [...new Set([names].flat())]
 }
@@ -22,8 +22,9 @@ export function checkSeveral(path: string, names: Several | undefined, check: (n
 }
 
 /**
- * Returns the handler or consumer names to query in the ledger's GSI `open`, with overlaps removed. `undefined` means
- * all handlers. The result is sorted, so that pagination cursors stay valid between calls.
+ * Returns the names to query in the ledger's GSI `open`, without overlaps: the consumer `shop` already includes the
+ * handler `shop/mail`. `undefined` means all handlers. The result is sorted, so that pagination cursors stay valid
+ * between calls.
  */
 export function handlerRanges(handlers: Several | undefined): readonly (string | undefined)[] {
   if (handlers === undefined) return [undefined]

@@ -63,8 +63,8 @@ export function nameInListing({ state = 'dead', redriven }: ListingItem): NameIn
 }
 
 /**
- * Returns the display name for a key in a command's counts by state. `where` is a handler name or `outbox`. Keys that
- * are not states are returned unchanged.
+ * Translates a key of a command's per-state counts into its display name, such as `done` into `handled`. `where` is a
+ * handler name or `outbox`. Keys that are not states are returned unchanged.
  */
 export function nameInCounts(where: string, key: string): string {
   const names: Readonly<Record<string, string>> =

@@ -7,7 +7,10 @@ import { invalidSetting } from '../base/options.ts'
 
 const ON = /^(true|yes|y|on|1)$/
 const OFF = /(^|=)(false|no|n|off|0|disabled?)$|^--no-/
-/** Options that cannot drop or repeat events, so an ambiguous truthy value is accepted for them. */
+/**
+ * Boolean options that cannot drop or repeat events if enabled by mistake. An unclear value such as `'maybe'` is
+ * accepted for them, and means on.
+ */
 const HARMLESS: readonly string[] = ['dryRun', 'data', 'listEvents', 'scanLedgers']
 
 /**

@@ -22,7 +22,10 @@ export type ConsumerResources = {
    * recorded when the consumer last ran.
    */
   readonly takes?: Readonly<Record<string, readonly string[]>>
-  /** Replaces `takes` in the SSM parameter of a large consumer. Copy it from there, or omit it. */
+  /**
+   * A hash of the handlers' event types. The deployment's SSM parameter stores it instead of `takes` if that would be
+   * too large. Copy it from there, or omit it.
+   */
   readonly takesHash?: string
   /** Whether the consumer is deployed with the option `decodeFirst`. Default: the value recorded when it last ran. */
   readonly decodeFirst?: boolean
@@ -131,7 +134,7 @@ export function ledgerNamed({ dynamo, clock }: CheckedSystem, tableName: string)
   return { client: dynamo, tableName, clock }
 }
 
-/** Whether `name` is this handler, or its consumer. */
+/** Whether `name` selects `handler`. For example, both `shop` and `shop/mail` select `shop/mail`. */
 export function covers(name: string, handler: string): boolean {
   return handler === name || handler.startsWith(`${name}/`)
 }

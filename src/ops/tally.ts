@@ -19,7 +19,7 @@ export function createTally(): Tally {
   }
 }
 
-/** Counts how often each name was added. */
+/** Increments the count for `name`. */
 export function addOne(counts: Map<string, number>, name: string): void {
   counts.set(name, (counts.get(name) ?? 0) + 1)
 }

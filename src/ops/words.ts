@@ -30,7 +30,10 @@ export function count(amount: number, noun: string, plural = `${noun}s`): string
   return `${amount.toLocaleString('en')} ${amount === 1 ? noun : plural}`
 }
 
-/** Characters that a terminal executes, or that change the direction of the text around them. */
+/**
+ * Characters that are unsafe to print in a terminal: control characters such as ESC, line separators, and Unicode text
+ * direction controls.
+ */
 const UNPRINTABLE = /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu
 
 /** Quotes a name, so that a shell passes it on as one argument and runs nothing in it. */
@@ -42,8 +45,8 @@ export function shellWord(text: string): string {
 }
 
 /**
- * Formats a group's name for use in a sentence. Falls back to "a group", because another program's message may have
- * only an SQS message group.
+ * Formats a group for a message, such as `group c-7 of shop`. Returns `a group` if the name is unknown, as it can be
+ * for an SQS message that another program sent.
  */
 export function groupText({ source = '', group }: { readonly source?: string; readonly group?: string }): string {
   return group === undefined ? 'a group' : `group ${shellWord(group)} of ${shellWord(source)}`

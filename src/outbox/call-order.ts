@@ -4,9 +4,9 @@ import type { Clock } from '../base/clock.ts'
  * An in-process lock by name. Runs `work` once all earlier work that shares one of its `names` has finished, or at
  * `deadline` (epoch milliseconds) at the latest.
  *
- * If several calls in a row hang, all waiting calls are released together, and may then conflict. After a conflict,
- * `work` calls `rejoin`, which puts such a released call back in the queue. A call rejoins only once, so that it still
- * finishes promptly during an outage.
+ * If several lock holders in a row hang, all waiting calls start at once, so their transactions may conflict. After
+ * such a conflict, `work` calls `rejoin` to wait for the lock again. Only the first `rejoin` waits, so that a call
+ * still finishes promptly during an outage.
  */
 export type CallOrder = <Result>(
   names: readonly string[],
@@ -23,14 +23,14 @@ const HANG_MS = 1000
 const MAX_HUNG = 3
 
 type QueuedCall = {
-  /** Resolves when this call may start. The value is the number of consecutive calls directly before it that hung. */
+  /** Resolves when this call may start, with a count of how many calls in a row hung just ahead of it in the queue. */
   readonly begun: Promise<number>
   readonly ended: Promise<void>
 }
 
 /**
- * A call that has left the queue and started. `isCrowded` is true if all waiting calls were released together, because
- * several earlier calls hung.
+ * A call that has stopped waiting for the lock. `end` releases the lock. Calls normally start one at a time.
+ * `isCrowded` means that all waiting calls started at once, because `MAX_HUNG` calls in a row hung.
  */
 type Begun = { readonly isCrowded: boolean; readonly end: () => void }
 

@@ -19,8 +19,8 @@ import { type TimerUse, timersOf } from './timer-uses.ts'
 export type DeliveryKind = 'relay' | 'worker' | 'pull'
 
 /**
- * The steps that only an outbox or committer that the user has created needs. A consumer's default committer omits them
- * to keep its bundle small: it has no options, and all its requests come from `ctx.commit`.
+ * Extra validation and tracing for an outbox or committer that user code calls directly. The default committer behind
+ * `ctx.commit` does not need these steps. They are injected so that they stay out of a consumer's bundle.
  */
 export type DirectSteps = {
   readonly checkWrites: (request: CommitRequest, kind: ClientKind) => void
@@ -53,14 +53,14 @@ export type CommitDeps = {
   }
 }
 
-/** A validated `transact` or `commit` call. It holds the values that stay the same across retries. */
+/** A validated `transact` or `commit` call, with the ids, creation time and Region that all its retries share. */
 export type Call = Drafts & {
   readonly request: CommitRequest
   readonly cancels: readonly Cancel[]
   readonly timers: readonly TimerUse[]
   /**
-   * A random id for this call. It is stored on the timer pointers and canceled rows that the call writes, so that a
-   * retry can recognize its own earlier writes.
+   * A random id for this call. The call stores it on each row that it writes to change a named timer or cancel an
+   * event. If a retry finds this id there, an earlier attempt was committed.
    */
   readonly id: string
   /** When the call began, in epoch milliseconds. It is stored on the call's rows as `created`. */
@@ -71,7 +71,7 @@ export type Call = Drafts & {
 }
 
 /**
- * Validates a request, and fixes the values that all its retries share: ids, time and Region. Returns undefined if two
+ * Validates a request, and chooses the ids, creation time and Region once for all its retries. Returns undefined if two
  * of its events have the same key but different content. Throws `INVALID_EVENT`, `INVALID_TRANSACTION`,
  * `INVALID_SETTING` or `INVALID_USE`.
  */

@@ -18,12 +18,13 @@ export function cancelStateOf(row: Readonly<Record<string, unknown>> | undefined
 }
 
 /**
- * Builds the update that cancels the event with this key. It is conditional on the `expected` state, so a successful
- * transaction also confirms whether the event existed.
+ * Builds the update that cancels the event with this key. If `expected` is `unknown`, the update requires that the
+ * event does not exist, and otherwise that it does. So after a commit, the caller knows which was true.
  *
- * If the event does not exist (`unknown`), the update creates a placeholder row without an `id`, which stops a delayed
- * request from scheduling the event afterwards. The condition fails once this call has written the row, so a retry is
- * never applied twice.
+ * Canceling a missing event creates a placeholder row without an `id`. That row stops a delayed request from scheduling
+ * the event afterwards.
+ *
+ * Both conditions fail once this call has written the row, so a retry is never applied twice.
  */
 export function cancelByKey(call: Call, key: RowKey, expected: CancelState): InternalWrite {
   const byAnother = 'attribute_exists(#canceled) AND #canceled <> :canceled'

@@ -11,7 +11,8 @@ const MAX_ACTIONS = 100
 export const MAX_ITEM_BYTES = 400 * 1024
 export const MAX_TRANSACTION_BYTES = 4 * 1024 * 1024
 /**
- * These bytes stay free in a row for attributes that are added later: shard, due, redrives, accepted, failure, expires.
+ * Headroom below DynamoDB's 400 KB item limit, in bytes. Later updates of an outbox row need it for `shard`, `due`,
+ * `redrives`, `accepted`, `failure` and `expires`.
  */
 export const ROW_RESERVE_BYTES = 2048
 
@@ -25,21 +26,22 @@ export type TransactionParts = {
    */
   readonly rows: readonly { readonly path: string; readonly write: AttributeWrite }[]
   /**
-   * The number of groups that use `auto` sequence numbers. Around midnight UTC, each needs an extra ConditionCheck.
-   * That action is always counted, so that a transaction cannot exceed the limit only at midnight.
+   * The number of groups that use `auto` sequence numbers. Each needs one extra ConditionCheck around midnight UTC. We
+   * reserve that action all day. Otherwise a transaction that works at noon could exceed the 100-action limit at
+   * midnight.
    */
   readonly numbered: number
   /**
-   * The number of named timers that currently have no scheduled event to cancel. A cancel action is counted for each
-   * anyway, because the same call may need it next time.
+   * The number of named timers in the call that have no scheduled event to cancel. We still reserve one cancel action
+   * for each, so that staying within the 100-action limit does not depend on a timer's current state.
    */
   readonly idleTimers?: number
 }
 
 /**
- * Throws `INVALID_TRANSACTION` if the transaction breaks one of DynamoDB's limits. The message shows the calculation.
- * Checks that need information from the table are left to DynamoDB: an item's size after an `Update`, and which
- * attributes of a lone `Put` form its key.
+ * Throws `INVALID_TRANSACTION` if the transaction has too many actions, is too large, or targets an item twice. The
+ * message shows the calculation. Some cases cannot be seen in the request, and are left to DynamoDB: an `Update` that
+ * makes an item too large, and two different `Put`s with the same key if no action reveals the key schema.
  */
 export function checkTransaction(parts: TransactionParts): void {
   const { writes, guards, rows, numbered, idleTimers = 0 } = parts
@@ -200,8 +202,8 @@ export function checkForm(write: ClientWrite, index: number, kind?: ClientKind):
       path,
       'must have AttributeValues such as { S: "text" }, because the outbox was created with `client`. For native values, as ElectroDB makes them, create it with `documentClient`',
     )
-  // A plain key attribute is a string, a number or binary, never a map. So if every value looks like an AttributeValue,
-  // the item must already be marshalled.
+  // Detect an item that is already marshalled: all its values look like `{ S: 'text' }`. A plain item never looks like
+  // that, because DynamoDB does not allow a map as a key attribute.
   if (kind === 'documentClient' && isAttributeItem(item))
     throw invalidWrite(
       path,
@@ -226,7 +228,10 @@ type ActionParts = {
   readonly values: unknown
 }
 
-/** Returns the parts of a write that hold values. Throws unless the write is exactly one complete action. */
+/**
+ * Returns a write's `Item` or `Key`, and its `ExpressionAttributeValues`. Throws unless the write is exactly one
+ * action, with a `TableName` and an `Item` or `Key`.
+ */
 function readAction(write: ClientWrite, index: number): ActionParts {
   const names = Object.keys(omitUndefined(write ?? {}))
   const name = ACTIONS.find((action) => names[0] === action)

@@ -20,8 +20,8 @@ export type CommitRequest = {
    */
   readonly guards?: readonly InternalWrite[]
   /**
-   * Builds a replacement for `guards` once it is known which events the transaction writes, so that a guard can record
-   * those events. `lastDeliverAt` is the latest delivery time among them, in epoch milliseconds.
+   * Use this if the guards must record which events the transaction writes. It is called with those events, and its
+   * result replaces `guards`. `lastDeliverAt` is their latest scheduled delivery time, in epoch milliseconds.
    */
   readonly guardsFor?: (written: readonly WrittenEvent[], lastDeliverAt?: number) => readonly InternalWrite[]
   readonly events: readonly NewEvent[]
@@ -44,7 +44,7 @@ export type CommitRequest = {
   readonly token?: string
 }
 
-/** The identifying fields of an event that a transaction writes. */
+/** An event that a transaction writes, without its data, headers and timestamps. */
 export type WrittenEvent = Pick<Event, 'id' | 'source' | 'type' | 'key' | 'group' | 'sequence'>
 
 /** The result for one event of a call. */
@@ -102,8 +102,8 @@ export type CommitResult = {
 
 type Unproven = {
   /**
-   * The result to use if the transaction turns out to have been committed, which the caller can tell from a guard's
-   * item. Only set if a request with `guards` got no response.
+   * The result to report if the transaction was committed after all. Only set if a request with `guards` got no
+   * response. The caller can find out by checking whether a guard's update is stored.
    */
   readonly ifApplied?: CommitResult
 }
@@ -117,8 +117,11 @@ export type CommitOutcome =
   /** Every event with a key is stored already, with the same content: an earlier call did this work. */
   | ({ readonly status: 'duplicate' } & CommitResult)
   /**
-   * An event's key is already stored with different content, or its `sequence` is already used, or the call mixes new
-   * events and duplicates with `onExisting: 'cancel'`. `reason` explains how to fix the call.
+   * The events conflict with stored events. `reason` explains how to fix the call. The causes are:
+   *
+   * - An event's key is already stored with different content.
+   * - An event's `sequence` is already used.
+   * - With `onExisting: 'cancel'`, some events are duplicates and others are new.
    */
   | { readonly status: 'conflict'; readonly reason: string }
   /** The condition of `guards[index]` failed. `item` is the stored item, unmarshalled. */
@@ -186,8 +189,9 @@ export type Session = {
     keys: readonly RowKey[],
   ) => Promise<readonly (Readonly<Record<string, unknown>> | undefined)[]>
   /**
-   * `explainRefusal` and `explainSilence` produce the `advice` text for a rejected request and for a missing response.
-   * If they are not set, `advice` is empty. `attempt` is omitted if a read failed before the transaction was sent.
+   * Returns troubleshooting advice for a request that AWS rejected. `attempt` is the rejected transaction, and is
+   * omitted if a read failed instead. `explainSilence` returns advice for a request that got no response. Without these
+   * functions, an outcome's `advice` is empty.
    */
   readonly explainRefusal?: (
     error: unknown,

@@ -126,8 +126,8 @@ const IDENTITY = {
 }
 
 /**
- * The page size of the follow-up queries for a group's newest event, which are needed if the first row returned was not
- * an event.
+ * The search for a group's newest event first reads a single row. If that row is not an event, it continues with this
+ * many rows per query.
  */
 const FURTHER_ROWS = 100
 const MAX_PAGES = 20

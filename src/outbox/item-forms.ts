@@ -120,7 +120,7 @@ export function marshalAction(action: InternalWrite): AttributeWrite {
   return marshalParts(action, marshalItem)
 }
 
-/** The parts of an action that hold values. */
+/** The properties of a transaction action that need marshalling. */
 const VALUE_PARTS = ['Item', 'Key', 'ExpressionAttributeValues'] as const
 
 function marshalParts(write: ClientWrite | InternalWrite, marshal: (values: object) => object): AttributeWrite {
@@ -139,8 +139,8 @@ export function marshalNative(write: ClientWrite, options: MarshallOptions = {})
 }
 
 /**
- * Returns whether an action is already marshalled to AttributeValues. The test is unambiguous, because a plain key
- * attribute is never a map.
+ * Returns whether an action is already marshalled: every value in its `Item` or `Key` looks like `{ S: 'text' }`. A
+ * plain item never looks like that, because DynamoDB does not allow a map as a key attribute.
  */
 export function isAttributeWrite(write: ClientWrite): write is AttributeWrite {
   return isAttributeItem(write.Put?.Item ?? (write.Update ?? write.Delete ?? write.ConditionCheck)?.Key)

@@ -8,8 +8,8 @@ export type Numbering = {
   /** The group's highest stored sequence number, or 0 if there is none. */
   readonly highest: number
   /**
-   * The sequence numbers that a producer whose clock is on the other side of midnight would use next. The transaction
-   * must check that they are still unused.
+   * Sequence numbers that the transaction must check are unused. Usually empty. Numbers jump to a new range at midnight
+   * UTC, so around that time a producer with a skewed clock could choose one of these instead of `next`.
    */
   readonly others: readonly number[]
 }

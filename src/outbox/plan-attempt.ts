@@ -87,8 +87,8 @@ export function planAttempt(call: Call, { token, findings, numberings, timers }:
   for (const [pk, { others }] of numberings)
     for (const sequence of others) actions.push(freeNumber(call.tableName, { pk, sk: formatSequence(sequence) }))
   if (call.cancels.length > 0) actions.push(...cancelActions(call, findings))
-  // Update a named timer only if its new event will be delivered. A duplicate or already canceled event must not
-  // replace the scheduled event.
+  // Clear or set each named timer. Skip a timer whose new event will not be delivered, such as a duplicate or an
+  // already canceled event. That timer keeps its current event.
   const isDelivered = (n: number): boolean => written.includes(n) && !isCanceledBefore(call, findings, n)
   for (const timer of timers)
     if (timer.event === undefined || isDelivered(timer.event)) actions.push(...timerActions(call, timer, actions))
@@ -138,8 +138,8 @@ function eventActions(call: Call, findings: Findings, event: number, place: Plac
     return { event, path, holds, key: { pk: item.pk, sk: item.sk }, write: { Put } }
   }
   if (isCanceledBefore(call, findings, event)) return [put(asCanceled(row), 'key')]
-  // Overwriting the cancellation's placeholder row is not an INSERT, so the stream will not invoke the relay. Make the
-  // row due immediately, so that the sweeper sends it without the usual grace period.
+  // This Put overwrites a placeholder left by an earlier cancellation, so the stream records a MODIFY, not the INSERT
+  // that invokes the relay. Only the sweeper will send this row, so make it due immediately.
   if (replacesCancel && place === undefined) return [put({ ...row, due: call.created }, 'key')]
   if (place === undefined) return [put(row, content.key === undefined ? 'own' : 'key')]
   const own = put(row, content.sequence === 'auto' ? 'number' : 'own')
@@ -210,8 +210,8 @@ function asCanceled({ shard: _, due: __, body: ___, ...row }: OutboxRow): Omit<O
 }
 
 /**
- * Builds one action for each event that is canceled by key. Skips the events for which an earlier attempt found that it
- * is too late.
+ * Builds an update for each entry in `cancels` that names an event by key. Skips an event if an earlier attempt found
+ * that it can no longer be canceled.
  */
 function cancelActions(call: Call, findings: Findings): Iterable<RowAction> {
   const actions = new Map<string, RowAction>()

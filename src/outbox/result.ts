@@ -41,8 +41,8 @@ function eventResult(call: Call, { places, findings, timers }: WriteAttempt, n: 
 }
 
 /**
- * Builds the results of a call's cancellations. `ifWaiting` is the status to report for events that were still
- * scheduled.
+ * Builds one result for each entry in `cancels`. An event that was still scheduled gets the status `ifWaiting`:
+ * `canceled` if the call was committed, or `skipped` if the call was a duplicate.
  */
 function cancelResults(
   call: Call,

@@ -56,8 +56,8 @@ function copyMembers(value: object, copy: Copy): object {
 }
 
 /**
- * Copies an event and its data, so that later mutations by the caller have no effect. An invalid event is returned
- * unchanged, and is rejected later, when the error can state its index in the call.
+ * Copies an event and its data, so that later mutations by the caller have no effect. Returns an invalid event
+ * unchanged. The commit rejects it later, with a precise path such as `events[1]`.
  */
 export function snapshotEvent(event: NewEvent): NewEvent {
   try {
@@ -69,8 +69,8 @@ export function snapshotEvent(event: NewEvent): NewEvent {
 }
 
 /**
- * Copies the identifying fields of each cancellation. An invalid list is returned unchanged, and is rejected later,
- * when the error can state which entry is wrong.
+ * Copies each cancellation's `source`, and its `key` or `timer`. Returns an invalid list unchanged. The commit rejects
+ * it later, with a precise path such as `cancels[1]`.
  */
 export function snapshotCancels(cancels: readonly Cancel[]): readonly Cancel[] {
   try {

@@ -48,12 +48,12 @@ function eventOf({
 }
 
 /**
- * Returns whether a handler is trying to reschedule the timer that triggered it, although another caller has
- * rescheduled or cleared that timer since it fired. The other caller's change is newer, so it wins. This check needs no
- * condition in the transaction, because a timer's pointer row never goes back to an earlier event.
+ * Returns true if a handler must not reschedule the timer that triggered it, because another caller has rescheduled or
+ * cleared the timer since it fired. That change is newer, so it wins. The transaction needs no condition for this,
+ * because a timer's pointer row never goes back to an earlier event.
  *
- * The pointer row may have expired, for example if the event was a dead letter for a long time. The handler may then
- * reschedule the timer, because any other caller's change would have extended the row's TTL.
+ * Returns false if the pointer row has expired, for example while the event was a dead letter. Another caller's change
+ * would have extended the row's TTL.
  */
 export function isSuperseded(call: Call, timer: StoredTimer): boolean {
   return isOwnTimer(call, timer) && timer.pointer !== undefined && timer.pointer.eventId !== call.request.handled?.id
@@ -98,8 +98,9 @@ function nextPointer({ id, created, drafts }: Call, timer: StoredTimer): TimerRo
   const { event, pointer, state } = timer
   const draft = event === undefined ? undefined : drafts[event]
   const now = Math.ceil(created / 1000)
-  // A timer that is being cleared may have fired even if it has no pointer row, because the row can expire while the
-  // fired event is still a dead letter.
+  // If the timer has fired, keep its pointer row longer, so that the fired event's handler can still see this change.
+  // Do the same when clearing a timer that has no pointer row: the row may have expired while the fired event is still
+  // a dead letter.
   const mayHaveFired = state === 'too-late' || (pointer === undefined && draft === undefined)
   const keepUntil = mayHaveFired ? now + KEEP_SUPERSEDED_SECONDS : pointer?.keepUntil
   const dataUntil = pointer === undefined ? 0 : (pointer.dataUntil ?? now + KEEP_CANCELED_SECONDS)

@@ -10,19 +10,19 @@ import type { RelayRun } from './run.ts'
 /** How many groups one `BatchGetItem` checks. Each group needs up to two of the 100 allowed keys. */
 const GROUPS_PER_READ = 50
 /**
- * While the table is throttled, how many low-traffic groups with a backlog the stream invocation sends directly,
- * instead of passing them to the hand-over queue. Throttling gives even quiet groups a backlog, and in that queue they
- * would wait behind hundreds of busy groups.
+ * How many low-traffic groups may bypass the hand-over queue while the table is throttled. A group with a backlog
+ * normally goes to that queue. But throttling gives even quiet groups a backlog, and they would wait there behind
+ * hundreds of busy groups. So the stream invocation sends the quietest ones itself.
  */
 const MAX_INLINE_GROUPS = 4
 /**
- * How long the hand-over queue is assumed to be backed up after DynamoDB has throttled a write that marks rows as
- * relayed, in milliseconds.
+ * After DynamoDB throttles the relay's writes, the relay assumes for this many milliseconds that its hand-over queue
+ * has a backlog.
  */
 const SLOW_MS = 60_000
 /**
- * A group's traffic is estimated from the time that this many of its latest events span. With a smaller sample, some of
- * a hundred busy groups would look quiet by chance.
+ * The sample size for estimating a group's traffic: the longer ago its last 8 events began, the quieter the group. With
+ * a smaller sample, some busy groups would look quiet by chance.
  */
 const QUIET_ROWS = 8
 
@@ -70,17 +70,18 @@ export async function checkReadiness(
   await Promise.allSettled(chunksOf(starts, GROUPS_PER_READ).map(look))
   const behind = starts.filter((rows) => readiness.get(rows) === 'behind')
   const isThrottled = run.clock.now() < (run.hints.throttledAt ?? Number.NEGATIVE_INFINITY) + SLOW_MS
-  // Let the quietest groups bypass the hand-over queue only if it is probably backed up: the table is throttled, and
-  // many groups are behind. Never bypass it while a destination has a backlog, because a hanging destination would then
-  // block the whole stream shard.
+  // Groups with a backlog normally go to the hand-over queue. If the table is throttled and many groups are behind,
+  // that queue is probably slow, so this invocation sends the quietest groups itself. Skip that if a destination has a
+  // backlog: it may hang, which would block the whole stream shard.
   if (!isThrottled || behind.length <= MAX_INLINE_GROUPS || isDestinationBehind) return readiness
   for (const rows of await findQuietest(run, behind)) readiness.delete(rows)
   return readiness
 }
 
 /**
- * Returns the groups with the least traffic: those whose last `QUIET_ROWS` events go back furthest in time. Groups for
- * which no such earlier row is found rank first, ordered by sequence number.
+ * Returns the `MAX_INLINE_GROUPS` groups with the least traffic. For each group, it reads the row `QUIET_ROWS`
+ * positions back: the older that row, the quieter the group. A group without such a row counts as quietest. Ties go to
+ * the lower sequence number.
  */
 async function findQuietest(run: RelayRun, groups: readonly KnownRows[]): Promise<readonly KnownRows[]> {
   const earlierKey = ({ first: { pk, sk } }: KnownRows): RowKey => ({

@@ -61,7 +61,7 @@ export type OutgoingMessage = {
   readonly rerun?: string
   /** @deprecated Use `rerun`. */
   readonly note?: string
-  /** Can be missing if another program wrote the row. */
+  /** The event's source. It can be missing if another program wrote the outbox row. */
   readonly source?: string | undefined
   readonly type?: string | undefined
 }
@@ -125,7 +125,7 @@ type Requests<Entry> = {
   readonly send: (entries: readonly Entry[]) => Promise<readonly PublishOutcome[]>
   /** Whether a single entry may have caused this error. */
   readonly isAboutOneEntry: (error: unknown) => boolean
-  /** The outcome of each entry if its request failed with this error. */
+  /** Converts the error of a failed request to the outcome for each of its entries. */
   readonly judge: (error: unknown) => PublishOutcome
 }
 
@@ -252,9 +252,9 @@ export function outgoingMessage(row: PendingRow): OutgoingMessage {
 }
 
 /**
- * Creates a function that lists the hashes of the destinations that have received a row, at the time when it is marked
- * as relayed. These are all destinations of the row's current routes, plus any that accepted it before the routes
- * changed.
+ * Creates a function that returns a hash for each destination that has received a row. The relay stores these hashes
+ * when it marks the row as relayed. They cover the row's current destinations, plus any that accepted it before the
+ * routes changed.
  */
 export function createSentTo({ publishers, destinationsOf }: Routing): (row: PendingRow) => readonly string[] {
   const hashes = new Map<string | undefined, readonly string[]>()

@@ -49,8 +49,8 @@ export async function fireTimers(run: RelayRun, keys: readonly TimerKey[]): Prom
  * deadline has passed or the read fails.
  */
 async function readPage(run: RelayRun, keys: readonly RowKey[]): Promise<readonly RowImage[] | undefined> {
-  // Do not use `run.over()`, which is also true when all destinations are down. Timers must become pending on time even
-  // then, so that the alarms for pending events notice them.
+  // Check only the deadline. `run.over()` would also stop when all destinations are down, but timers must still become
+  // pending then. Otherwise the alarms on pending events would miss them.
   if (run.timeIsUp()) return undefined
   return run
     .ask((store, signal) => store.readRows(keys, signal, 'consistent'))
@@ -58,9 +58,9 @@ async function readPage(run: RelayRun, keys: readonly RowKey[]): Promise<readonl
 }
 
 /**
- * Returns the timer in a row if it is still scheduled, is due, and belongs to one of this relay's Regions. A row that
- * another program wrote without a Region is fired too, so that it becomes a dead letter that reports the missing
- * Region.
+ * Returns the row as a timer if it is still scheduled, is due, and belongs to one of this relay's Regions. Otherwise
+ * returns undefined. A row without a Region is invalid, but is returned too: firing it turns it into a dead letter that
+ * reports the problem.
  */
 function dueTimer({ regions, clock }: RelayRun, image: RowImage): Timer | undefined {
   const key = keyOf(image)
@@ -85,8 +85,8 @@ async function fire(run: RelayRun, timers: readonly Timer[], readAt: number): Pr
   )
   const failed = [...answers.values()].filter((answer) => answer !== 'written' && answer !== 'stale')
   if (failed.length > 0) warn(run, failed.length, [...reasons].join('; '))
-  // Leave timers that belong to a group to the sweeper, which sends them in order. Only other programs can write such
-  // rows.
+  // Send the fired events now, unless they belong to a group. The sweeper sends those, to keep the group's order. This
+  // package never schedules an event in a group, but another program might.
   const fired = timers.filter((timer) => answers.get(timer) === 'written' && !isOrderedKey(timer))
   const readings = fired.map((timer) => run.read({ ...timer.image, ...pendingFrom(timer, at) }))
   await Promise.all(readings.map((reading) => relayRows(run, openLane(), { readings: [reading], readAt })))

@@ -7,8 +7,9 @@ import { mergeHints, readHint } from './hints/hint.ts'
 import type { RelayRun } from './run.ts'
 
 /**
- * After a long backward search fails to clear a group's backlog, the next one is delayed by this many milliseconds per
- * row read. That limits wasted reads to 20 rows per second for each group and process.
+ * Rate-limits the search through a group's older rows for missed events. If rows stay pending after a search, the next
+ * search waits this many milliseconds per row read, so 50 s after 1,000 rows. That caps wasted reads at 20 rows per
+ * second for each group and process.
  */
 const WAIT_PER_ROW_MS = 50
 
@@ -31,11 +32,10 @@ export async function receiveHints(run: RelayRun, bodies: readonly string[]): Pr
 }
 
 /**
- * Sends a group that was received through the hand-over queue. This invocation does not block a stream shard, so it can
- * afford to search far back for events that a destination has missed. The first hand-over after an outage can therefore
- * clear the group's backlog.
+ * Sends a group that arrived through the hand-over queue. Unlike a stream invocation, this one blocks no shard, so it
+ * has time to search the group's older rows for events that a destination missed during an outage.
  *
- * If rows remain pending, the next long search is delayed in proportion to the number of rows read.
+ * If rows stay pending, that search is suspended for this group. The more rows it read, the longer the cooldown.
  */
 async function takeOver(run: RelayRun, pk: string, sequences: readonly number[]): Promise<void> {
   const { nearUntil } = run.hints

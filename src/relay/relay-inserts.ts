@@ -19,8 +19,8 @@ import { type InsertedRow, readRecord, type StreamRecord } from './stream-record
  */
 const CONCURRENT_GROUPS = 100
 /**
- * The batch size for rereading rows whose stream records are too old to trust. At up to 400 KB per row, a response is
- * at most 10 MB.
+ * How many rows to reread per request. The relay rereads a row if its stream record is old, because the row may have
+ * been sent since. At up to 400 KB per row, a response is at most 10 MB.
  */
 const READ_BACK_ROWS = 25
 
@@ -62,8 +62,8 @@ export async function relayInserts(run: RelayRun, records: readonly StreamRecord
     relayGroups(run, groups, readAt),
   ])
   await run.marker.flush()
-  // These rows were sent, but marking them as relayed failed. They are not in the GSI `pending` either, so the sweeper
-  // would never find them unless `report` adds them to it.
+  // If marking a sent row as relayed fails, the sweeper normally finds the row in the GSI `pending`. A row that another
+  // program wrote without `due` is not in that index, so pass it to `report`, which adds it.
   const hidden = all.filter(({ key, notInIndex }) => notInIndex !== undefined && run.marker.failed(key))
   return report(run, [...left.flat(), ...hidden.map((insert) => ({ insert, why: 'other' as const }))])
 }
@@ -149,8 +149,9 @@ type GroupPlan = {
   readonly records: readonly InsertedRow[]
   readonly sequences: readonly number[]
   /**
-   * The group's consecutive rows in this batch, from the lowest sequence number up to the first gap. Undefined if the
-   * first row cannot be sent from its stream record, and must be read from the table.
+   * The rows that can be sent straight from their stream records: from the group's lowest sequence number in this batch
+   * up to the first gap. Undefined if even the first row must be read from the table, for example because its record is
+   * too old.
    */
   readonly start?: KnownRows
 }

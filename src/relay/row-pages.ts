@@ -7,7 +7,8 @@ const CONCURRENT_PAGES = 3
 /** The batch size while rows may be large. At up to 400 KB per row, three concurrent batches stay under 40 MB. */
 const LARGE_ROWS = 30
 /**
- * As long as no event body read so far is longer than this, batches use the full 100 keys that `BatchGetItem` allows.
+ * The maximum length of an event body that counts as small. While all rows read so far are small, each `BatchGetItem`
+ * requests the full 100 keys.
  */
 const SMALL_LENGTH = 32_768
 

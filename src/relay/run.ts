@@ -77,8 +77,8 @@ export function wireRelay(owner: string, options: RelayOptions): WiredRelay {
 export type WiredRelay = () => Promise<RelayDeps & { readonly region: string }>
 
 /**
- * Like `wireRelay`, but the caller supplies a logger and telemetry that never throw. The prebuilt relay function uses
- * this, so that it does not need the adapters for third-party loggers.
+ * Like `wireRelay`, but uses the caller's logger and telemetry without wrapping them, so they must never throw. This
+ * keeps the adapters for third-party loggers out of the prebuilt relay function.
  */
 export function wireRelayWith(owner: string, options: RelayOptions, instruments: () => Instruments): WiredRelay {
   checkOptions(owner, options, RELAY_OPTIONS)
@@ -154,8 +154,8 @@ export function beginRun(deps: RelayDeps, remainingMs: number): RelayRun {
     return createSender({ ...shared, publisher, pause })
   })
   const isSilent = (): boolean => senders.length > 0 && senders.every((sender) => sender.paused())
-  // A circuit breaker only keeps a failing destination from delaying healthy ones. If all breakers are open, there is
-  // nothing to protect, so let every invocation probe the destinations.
+  // The circuit breakers exist to keep a failing destination from delaying healthy ones. If all are open, no healthy
+  // destination is left to protect. So make them half-open, and probe the destinations in this invocation.
   if (isSilent()) for (const pause of pauses.values()) pause.lift()
   const hints = deps.hints ?? openHints()
   const destinations = senders.map(({ name, send, paused }): [string, Destination] => [

@@ -14,8 +14,8 @@ const CONCURRENT_REQUESTS = 10
 const SEND_TRIES = 3
 
 /**
- * The outcome of sending a message. It is `unsent` if the deadline has passed, the row was read too long ago, or the
- * destination's circuit breaker is open.
+ * The outcome of sending a message. `unsent` means that the sender dropped it from its queue: the deadline has passed
+ * (`time`), its row was read too long ago (`stale`), or the destination's circuit breaker is open (`paused`).
  */
 type SendOutcome = PublishOutcome | { readonly status: 'unsent'; readonly reason: 'time' | 'stale' | 'paused' }
 
@@ -27,10 +27,7 @@ export type Sender = {
    * because its row was read too long ago and may be stale.
    */
   readonly send: (message: OutgoingMessage, notAfter: number) => Promise<SendOutcome>
-  /**
-   * True while the destination's circuit breaker is open, which means that nothing is sent because it stopped
-   * responding.
-   */
+  /** True while the destination's circuit breaker is open. The sender then makes no requests to it. */
   readonly paused: () => boolean
   /** Whether any request has been sent to the destination in this invocation. */
   readonly tried: () => boolean
@@ -240,8 +237,8 @@ export function planRequests<Entry extends Packable>(
 }
 
 /**
- * A destination's circuit breaker opens after this many consecutive failed requests, provided that they contained at
- * least this many different messages.
+ * A destination's circuit breaker opens after this many failed requests in a row. The failures must also involve this
+ * many different messages, so that retrying one bad message cannot open it.
  */
 const PAUSE_AFTER = 3
 const PAUSE_MS = 30_000
@@ -260,8 +257,8 @@ export type DestinationPause = {
   /** True while the circuit breaker is open, so that nothing is sent. */
   readonly paused: () => boolean
   /**
-   * True from when the circuit breaker opens until the destination responds again. During this time, at most one probe
-   * request is sent at a time.
+   * True while the circuit breaker is open or half-open, that is, until the destination responds again. While it is
+   * half-open, the sender makes only one request at a time.
    */
   readonly onTrial: () => boolean
   /** Makes the circuit breaker half-open early: one request at a time is sent until the destination responds. */
@@ -293,13 +290,14 @@ export function createPause({ now }: Pick<Clock, 'now'>): DestinationPause {
         return
       }
       const timedOut = outcomes.every((outcome) => 'reason' in outcome && outcome.reason === TIMEOUT)
-      // The destination has responded to another request since this one started, so it is probably throttling rather
-      // than down.
+      // Do not count this error towards opening the circuit breaker if another request has succeeded meanwhile: the
+      // destination is probably just throttling. A timeout always counts.
       if (!timedOut && lastAnswer > begun) return
       silentRequests += 1
       for (const id of ids) if (silent.size < PAUSE_AFTER) silent.add(id)
-      // Tolerate one timeout, which may only be a dropped connection. Open the circuit breaker on the next, because
-      // each timeout delays the whole batch.
+      // A single timeout may just be a dropped connection. Treat the destination as hanging if a timeout follows
+      // another failure, and no request has succeeded meanwhile. That opens the circuit breaker early, because each
+      // timeout delays the whole batch.
       const hangs = timedOut && silentRequests > 1 && lastAnswer < begun
       const isDown = silentRequests >= PAUSE_AFTER && silent.size >= PAUSE_AFTER
       // After a failed probe, count the next pause from when the probe started. Probes are then 30 seconds apart,

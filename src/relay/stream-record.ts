@@ -28,7 +28,7 @@ export type StreamRecord = {
   readonly eventName?: string | undefined
   readonly dynamodb?:
     | {
-        /** Epoch seconds. */
+        /** When DynamoDB created the stream record, in epoch seconds. */
         readonly ApproximateCreationDateTime?: number | undefined
         readonly Keys?: Readonly<Record<string, Attribute>> | undefined
         readonly NewImage?: RowImage | undefined
@@ -42,8 +42,8 @@ export type StreamRecord = {
 export type InvocationContext = { readonly getRemainingTimeInMillis: () => number }
 
 /**
- * The records to retry. The event source mapping needs `ReportBatchItemFailures`. Lambda then delivers the lowest of
- * these records and all later ones again.
+ * Lambda's partial batch response, which lists the stream records to retry. Lambda resumes from the earliest of them,
+ * so it also redelivers all later records. The event source mapping needs `ReportBatchItemFailures`.
  */
 export type StreamResponse = { batchItemFailures: { itemIdentifier: string }[] }
 

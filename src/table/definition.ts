@@ -87,7 +87,8 @@ export const LEDGER_TABLE: TableDefinition = {
 }
 
 /**
- * The CDK context key for tables whose GSI `pending` was created without projecting `id`. Such an index still works.
+ * A CDK context key. Set it if your existing GSI `pending` does not project `id`, because DynamoDB cannot change the
+ * projection of an index. The package also works with such an index.
  */
 export const INDEX_WITHOUT_ID = 'dynamodb-outbox:indexWithoutId'
 
@@ -181,8 +182,8 @@ export function isRightIndex({ keys, includes }: IndexFacts, index: NonNullable<
 }
 
 /**
- * A DynamoDB operation that is reserved as a signal: the alarm for new dead letters also counts these requests on the
- * ledger table. No other code may use this operation on that table, because it would trigger a false alarm.
+ * The alarm for new dead letters also watches DynamoDB's own metric for this operation on the ledger table, so one such
+ * request raises the alarm. Never use `TransactGetItems` on that table for anything else.
  */
 export const ALARM_OPERATION = 'TransactGetItems'
 

@@ -14,22 +14,28 @@ export type ExpectedRow = RowKey & {
    */
   readonly shard?: string | undefined
   /**
-   * The expected attribute `id`. Null means that the row must have no `id`. Undefined skips the check, which is used if
-   * the stored value is not a string.
+   * The event `id` that the row must still have. `null` requires that it has no `id`. `undefined` skips the check, for
+   * a malformed row whose `id` is not a string.
    */
   readonly storedId?: string | null | undefined
-  /** The expected Region, which is checked to distinguish rows that have no `id`. Undefined skips the check. */
+  /**
+   * The Region that the row must still have. It is checked only for a row without an `id`, where nothing else would
+   * reveal that another Region has overwritten the row. Undefined skips the check.
+   */
   readonly region?: string | undefined
-  /** The expected redrive count. Undefined skips the check, which is used if the stored value is not a number. */
+  /**
+   * The redrive count that the row must still have. Undefined skips the check, for a malformed row whose `redrives` is
+   * not a number.
+   */
   readonly redrives?: number | undefined
   /**
-   * Whether the row has the attribute `redrives`, which counts as 0 if it is missing. If this is undefined, the
-   * condition accepts both 0 and a missing attribute.
+   * How a redrive count of 0 is stored on the row. True: as `redrives = 0`. False: the attribute is absent. Undefined:
+   * unknown, so the condition accepts both.
    */
   readonly redrivesStored?: boolean | undefined
   /**
-   * If true, the update fails if `forget` has erased the event's data. Set this when the update stores a failure
-   * reason, which could quote that data.
+   * If true, the update fails if the `forget` command has erased the event's data. Set it when storing a failure
+   * reason: the reason could quote the data, and so write it back after its erasure.
    */
   readonly hasData?: boolean
 }

@@ -18,13 +18,13 @@ export const HEARTBEAT_PK = 'H#sweeper'
 export type Heartbeat = {
   /** When the sweep finished, in epoch milliseconds. */
   readonly at: number
-  /** The number of pending rows that the sweep found, up to a limit. */
+  /** The number of pending rows that the sweep found. It counts at most 500 in each index shard. */
   readonly pending: number
   /** The age of the oldest pending row, in milliseconds. */
   readonly oldestPendingMs: number
   /**
-   * The number of dead rows at the last count, up to a limit. `deadCountedAt` is the time of that count, in epoch
-   * milliseconds.
+   * The number of dead letters in the outbox at the last count, which reads at most 1 MB of each index shard.
+   * `deadCountedAt` is the time of that count, in epoch milliseconds.
    */
   readonly dead?: number
   readonly deadCountedAt?: number
@@ -47,8 +47,8 @@ export function heartbeatUpdate(tableName: string, region: string, beat: Heartbe
   const { routesHash, packageVersion, ...numbers } = beat
   const set: Record<string, AttributeValue> = {}
   for (const [name, value] of Object.entries(omitUndefined(numbers))) set[name] = { N: String(value) }
-  // Prefix these attributes with the heartbeat's timestamp. After a rollback, an older sweeper updates `at` but not
-  // these attributes, and the mismatch shows readers that they are outdated.
+  // Store the routes hash and package version as `<at> <value>`. After a rollback, an older sweeper updates `at` but
+  // leaves these two attributes behind. Readers then see that the timestamps differ, and ignore the stale values.
   for (const [name, text] of Object.entries(omitUndefined({ routes: routesHash, package: packageVersion })))
     set[name] = { S: `${beat.at} ${text}` }
   return asUpdate(tableName, itemKey(heartbeatKey(region)), { set })

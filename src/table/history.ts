@@ -18,7 +18,7 @@ export type HistoryEntry = {
  */
 const KEPT = 5
 
-/** Adds an entry and drops the oldest ones. */
+/** Appends an operator action to a row's history, and keeps only the latest `KEPT` entries. */
 export function withEntry(history: readonly HistoryEntry[], entry: HistoryEntry): readonly HistoryEntry[] {
   return [...history, entry].slice(-KEPT)
 }

@@ -16,7 +16,7 @@ export type GroupRange = {
   readonly to?: string
   readonly descending?: boolean
   readonly limit: number
-  /** Read only keys and state. */
+  /** If true, the query returns only each row's keys and delivery state (`STATE_ONLY`), without the event body. */
   readonly bare?: boolean
 }
 
@@ -44,7 +44,7 @@ export type IndexEntry = RowKey & {
   readonly type?: string
 }
 
-/** Reads only the key and the state of a row. */
+/** A projection of a row's primary key and delivery state, without the event body. */
 export const STATE_ONLY = {
   ProjectionExpression: '#pk, #sk, #shard, #ahead, #expires, #due',
   ExpressionAttributeNames: {
@@ -117,7 +117,7 @@ export function indexQuery(
   }
 }
 
-/** Reads a whole shard of the index. */
+/** Builds the query for all entries in one shard of the GSI `pending`. */
 export function shardQuery(tableName: string, shard: string): QueryCommandInput {
   return {
     TableName: tableName,

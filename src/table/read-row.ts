@@ -170,8 +170,8 @@ export function readRow(
 }
 
 /**
- * The maximum length of a decompressed body that is kept in memory. A longer body is decompressed on each access,
- * because 6 MB of compressed rows can expand to 1 GB, far more than the function's memory.
+ * A gzipped body is cached after decompression only if it has at most this many characters. A longer body is
+ * decompressed on each access, because 6 MB of compressed rows can expand to 1 GB, far more than the function's memory.
  */
 const HELD_LENGTH = 65_536
 
@@ -219,8 +219,8 @@ function faultOf(image: RowImage, names: RowNames | undefined, hasContent: boole
   if (rowState(shard?.S) === 'pending' && !PENDING.has(shard?.S ?? '')) return '`shard` is not one of p#00 to p#63'
   if (textOf(region) === undefined) return '`region` is missing or not text'
   if (v !== undefined && !wholeNumber(v)) return '`v` is not a whole number'
-  // A row with a format version `v` must have a source and key or group that pass the producer's validation. With
-  // invalid names, two different rows could look like the same event.
+  // Only rows in this package's own format have a version `v`. Their primary key must contain a valid source, and a
+  // valid event key or group. Otherwise two different rows could look like the same event.
   const isOwn =
     names !== undefined && isName(names.source, 'source') && isName('key' in names ? names.key : names.group)
   if (v !== undefined && !isOwn) return 'the key is in neither of the two forms'
@@ -262,8 +262,9 @@ function hashedIdOf(image: RowImage, names: RowNames | undefined): string | unde
 }
 
 /**
- * Returns the legacy attribute `note`, which holds redrive or replay metadata. Only replays of the first release
- * (commit cf28da9) and the deprecated `outbox.pull()` write it.
+ * Returns the legacy attribute `note`, which holds redrive or replay metadata. It is read only on rows from the first
+ * release (which have `instance`), or from the deprecated `outbox.pull()` (which have `claims`). Returns undefined for
+ * other rows.
  */
 export function noteOf(image: RowImage): string | undefined {
   return image['v'] && (image['instance'] ?? image['claims']) ? textOf(image['note']) : undefined

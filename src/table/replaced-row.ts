@@ -20,8 +20,9 @@ import { pendingFrom } from './transitions.ts'
 export type ReplacedRow = { readonly id: string; readonly key: RowKey; readonly image: RowImage }
 
 /**
- * Given a stream record's old and new image, returns the event to restore if another Region overwrote a pending or dead
- * row from one of `regions`. Otherwise returns undefined. Never throws.
+ * Detects from a stream record that global table replication has overwritten an unsent event, and returns that event so
+ * that it can be restored. The old image must be a pending or dead row of a group, written in one of `regions`. Returns
+ * undefined for any other change. Never throws.
  */
 export function readReplaced(before: RowImage, after: RowImage, regions: ReadonlySet<string>): ReplacedRow | undefined {
   const key = keyOf(before)
@@ -31,8 +32,8 @@ export function readReplaced(before: RowImage, after: RowImage, regions: Readonl
   if (!regions.has(region) || textOf(after['region']) === region) return undefined
   const { id: own, derivedId, source } = identify(before, key)
   if (!derivedId && own === identify(after, key).id) return undefined
-  // Mix the Region into an id that was derived from the primary key. Otherwise both Regions' events would have the same
-  // id, and a queue would drop one as a duplicate.
+  // A row without a stored id gets one derived from its primary key, which is the same for both Regions' events. Mix in
+  // the Region, so that SQS does not drop the restored event as a duplicate.
   const id = derivedId ? sha256(`${own}|${region}`) : own
   return { id, image: before, key: source === undefined ? { pk: `K#${id}`, sk: '-' } : rowKey({ source, key: id }) }
 }

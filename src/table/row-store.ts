@@ -30,8 +30,8 @@ export type RowStore = {
    */
   readonly readGroup: (range: GroupRange, signal: AbortSignal) => Promise<GroupPage>
   /**
-   * Returns whether the row `pair.before` exists. It is read together with its successor in one `TransactGetItems`, so
-   * if one transaction wrote both rows, both are visible. Returns `busy` if a transaction is currently writing either
+   * Checks whether a row's predecessor in its group (`pair.before`) exists. A query can see only half of a concurrent
+   * transaction, so this reads both rows in one `TransactGetItems`. Returns `busy` if a transaction is writing either
    * row.
    */
   readonly readBefore: (pair: PairKeys, signal: AbortSignal) => Promise<'absent' | 'present' | 'busy'>
@@ -84,8 +84,8 @@ export type WriteResult = 'written' | 'stale'
 export type MarkAnswer = WriteResult | 'busy' | 'throttled' | 'failed'
 
 /**
- * A callback that receives the index and failure reason of each row in a batch update that was neither `written` nor
- * `stale`. The reason never contains event data.
+ * Reports why a row in a batch update could not be written. `index` is the row's position in the batch. It is not
+ * called for a failed condition (`stale`). The reason never contains event data.
  */
 export type Explain = (index: number, reason: string) => void
 

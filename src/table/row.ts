@@ -10,7 +10,7 @@ const WAITING_SHARDS = 8
  * sweeper may send it too.
  */
 export const GRACE_MS = 120_000
-/** How long a relayed row is kept. Seconds. */
+/** The default retention of a relayed row before its TTL expires, in seconds. */
 export const KEEP_RELAYED_SECONDS = 7 * 86_400
 /**
  * How long a canceled row is kept, in seconds. During this time, writing the same event again does not reschedule it.
@@ -70,18 +70,18 @@ export type OutboxRow = RowKey & {
   /** How many times the row has been redriven. A missing attribute means 0. */
   readonly redrives?: number
   /**
-   * The destinations that have already accepted the event. It is recorded only if other destinations have not accepted
-   * it yet.
+   * After a partial delivery: the destinations that have accepted the event, so that a retry skips them. Not written if
+   * all destinations accept it at once.
    */
   readonly accepted?: ReadonlySet<string>
   /**
-   * The destinations that have permanently rejected the event. It is recorded if the row cannot become a dead letter
-   * yet, because it is waiting for an earlier row or another destination.
+   * The destinations that have permanently rejected the event. A rejection normally makes the row a dead letter at
+   * once. It is stored here if the row must first wait for an earlier row of its group, or for another destination.
    */
   readonly refused?: ReadonlySet<string>
   /**
-   * For a pending row in a group: the destinations that are up to date, and need neither this event nor an earlier one.
-   * They can be sent later events while another destination is down.
+   * For a pending row in a group: the destinations that have everything they need up to and including this event. The
+   * relay can send them later events, while this row stays pending for a destination that is down.
    */
   readonly ahead?: ReadonlySet<string>
   /** Why the row is dead, or was dead before a redrive. 1–512 bytes without control characters. */
@@ -98,9 +98,9 @@ export type OutboxRow = RowKey & {
 }
 
 /**
- * An extra row that reserves the idempotency key of an event in a group, and points to the event's main row. It has the
- * primary key that an ungrouped event with this key would have, so the key is unique among all events of the source.
- * Producers use it to find the original of a duplicate.
+ * An extra row that reserves the idempotency key of an event in a group. The event's main row is stored under its
+ * sequence number, so it cannot make the key unique. This row is stored under `K#source/key`, just like an ungrouped
+ * event. Producers read it to find the original of a duplicate.
  */
 export type KeyRow = RowKey &
   Pick<OutboxRow, 'id' | 'v' | 'created'> & {
@@ -137,8 +137,8 @@ export type RowNames =
   | { readonly source: string; readonly group: string; readonly sequence: number }
 
 /**
- * Replaces each `/` of a source in the partition key, so that the first `/` there always marks the end of the source. A
- * valid source never contains this character.
+ * A partition key has the form `K#source/key`, but a source can itself contain `/`. Those slashes are stored as this
+ * character, which a valid source never contains.
  */
 const STORED_SLASH = '¦'
 
@@ -149,10 +149,11 @@ export function storedSource(source: string): string {
 const VERSION_1_KEY = /^[KG]#[!-.0-~]{1,128}\/[!-~]{1,128}$/
 
 /**
- * Returns the format version `v` for a row with this key: 1 if its names are short and ASCII, otherwise 2.
+ * Returns a row's format version `v`. It is 1 if the source and the key or group each have at most 128 visible ASCII
+ * characters, and otherwise 2.
  *
- * An older relay supports only such short names, and would dead-letter any other row as malformed. Version 2 prevents
- * that, because a relay leaves rows with a newer version pending.
+ * An older relay would dead-letter a row with longer or non-ASCII names as malformed. With version 2, it leaves the row
+ * pending for a newer relay instead.
  */
 export function rowVersion({ pk }: RowKey): number {
   return VERSION_1_KEY.test(pk) ? 1 : 2
@@ -222,7 +223,7 @@ export function pendingShard(key: RowKey): string {
   return `p#${String(shardNumber(key, PENDING_SHARDS)).padStart(2, '0')}`
 }
 
-/** Shard of a dead row. */
+/** Returns the index shard for a dead letter's row: `d#0` to `d#7`. */
 export function deadShard(key: RowKey): string {
   return `d#${shardNumber(key, DEAD_SHARDS)}`
 }
@@ -246,8 +247,8 @@ export function workerShards(source: string): readonly string[] {
 }
 
 /**
- * Returns whether the time `due` (epoch milliseconds) has been reached. An implausibly distant time must come from
- * clock skew, and also counts as due.
+ * Returns whether the time `due` (epoch milliseconds) has been reached. A time more than 10 minutes ahead also counts
+ * as due, because the writer's clock must have been wrong.
  */
 export function isDueAt(due: number, now: number): boolean {
   return due <= now || due > now + DUE_HORIZON_MS

@@ -33,9 +33,9 @@ export function readSent(image: RowImage): Sent | undefined {
 }
 
 /**
- * Returns a short hash of a queue's Region, account and name. The Region is included because each Region of a global
- * table can have a queue with the same name. The hostname is not, because one queue can have several, such as a VPC
- * endpoint. If the URL contains no Region, the argument `region` (the row's Region) is used.
+ * Returns a short hash of a queue's Region, account and name. With a global table, queues in different Regions can
+ * share a name, so the Region matters. The hostname is ignored, because one queue can have several, such as a VPC
+ * endpoint. `region` is the fallback for a URL without a Region.
  */
 export function queueHash(queueUrl: string, region = ''): string {
   const path = new URL(queueUrl).pathname.split('/').filter(Boolean).slice(-2).join('/')

@@ -24,13 +24,14 @@ export type TimerRow = RowKey & {
    */
   readonly cleared?: 'canceled' | 'too-late' | 'unknown'
   /**
-   * The minimum TTL of this row, in epoch seconds. It is set if the timer was rescheduled or cleared after its event
-   * may have fired, so that a late handler of that event can see the change and does not undo it.
+   * The row must not expire before this time, in epoch seconds. It is set when a caller reschedules or clears a timer
+   * that may have fired already. The fired event's handler may run much later, and needs this row to see that it must
+   * not set the timer again.
    */
   readonly keepUntil?: number
   /**
-   * Until when this timer's earlier, canceled events may still contain their payload, in epoch seconds. Older releases
-   * did not remove the payload when they canceled an event. The attribute is missing if such a release wrote this row.
+   * Older releases left the payload on an event's row when they canceled it. This is the time until which such rows of
+   * this timer may still exist, in epoch seconds. Missing if an older release wrote this pointer row.
    */
   readonly dataUntil?: number
   /** The TTL, in epoch seconds. */

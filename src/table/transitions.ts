@@ -28,8 +28,9 @@ export type DeadLetterChange = {
 }
 
 /**
- * The per-destination delivery progress to record on a row that stays pending. See `OutboxRow` for the meaning of each
- * attribute.
+ * What to record on a row that stays pending after a partial delivery. `accepted` lists the destinations that took the
+ * event, and `ahead` those that may receive the group's later events. `refused` is a destination that permanently
+ * rejected it.
  */
 export type DestinationProgress = {
   readonly accepted?: readonly string[]
@@ -38,8 +39,8 @@ export type DestinationProgress = {
 }
 
 /**
- * The attributes that record delivery progress and would be wrong after a redrive. They are removed when a row is
- * dead-lettered or redriven.
+ * The attributes to remove when a row is dead-lettered or redriven. They record which destinations have rejected the
+ * event or moved past it, and a redrive must try those destinations again.
  */
 const OF_ONE_ROUND = ['refused', 'ahead']
 
@@ -148,9 +149,9 @@ export function toDiscard({ at, history }: Act): Change {
 }
 
 /**
- * Builds the change for `forget`, which erases a row's payload, content hash and failure reason. An event that has not
- * been relayed yet is never sent. The row itself remains until it expires, so reusing its key is a conflict, and its
- * `auto` sequence number is not reused.
+ * Builds the update with which the `forget` command erases a row's payload, content hash and failure reason. If the
+ * event has not been sent yet, it never will be. The emptied row stays until its TTL expires, so that no new event can
+ * reuse its key or sequence number.
  */
 export function toForget(
   { shard, accepted }: ExpectedRow & { readonly accepted: readonly string[] },
@@ -162,15 +163,15 @@ export function toForget(
   // Keep the row pending, and let the relay skip it in order. If it were marked as relayed now, the relay would assume
   // that all earlier rows of its group were sent, and later events could overtake them.
   if (state === 'pending' || state === 'worker') return { set, remove }
-  // Keep `due` if the event was sent. A later `forget` uses it to tell whether the message is too recent to appear in
-  // SQS's approximate message counts.
+  // If the event was sent, keep `due` as a rough record of when. SQS's message counts lag, so a later `forget` needs
+  // that time to know whether a queue that looks empty could still hold the message.
   const wasSent = state === 'relayed' || accepted.length > 0
   return { set, defaults: { expires: expiry(at) }, remove: [...remove, 'shard', ...(wasSent ? [] : ['due'])] }
 }
 
 /**
- * The change with which `forget` erases the content hash from the row that reserves a grouped event's idempotency key.
- * The key itself stays reserved.
+ * An event in a group has a second row that reserves its idempotency key. The `forget` command uses this update to
+ * erase the content hash from that row. The key stays reserved.
  */
 export const TO_FORGET_KEY: Change = { remove: ['hash'] }
 

@@ -9,7 +9,10 @@ export type ManualClock = Clock & {
    * includes calls to `sleep` that are made while the clock advances.
    */
   readonly advance: (ms: number) => Promise<void>
-  /** The number of calls of `sleep` that are waiting. A test can wait until the code under test sleeps. */
+  /**
+   * Returns how many `sleep` calls are pending. Poll it to know that the code under test has started sleeping, before
+   * you advance the clock.
+   */
   readonly sleepers: () => number
   /** Returns when the earliest pending `sleep` is due, in epoch milliseconds, or undefined if there is none. */
   readonly nextWake: () => number | undefined
@@ -79,8 +82,8 @@ export type TimeScale = {
 }
 
 /**
- * Creates a clock that runs faster than the machine's. So code that waits for minutes can be tested in seconds. Timers
- * are exact to about 1 ms of real time, which is `speed` ms of this clock.
+ * Creates a clock that runs `speed` times faster than real time, so that you can test a wait of minutes in seconds.
+ * Timer inaccuracy scales too: at speed 30, Node's 1 ms resolution becomes 30 ms on this clock.
  */
 export function scaledClock(scale: TimeScale): Clock {
   checkOptionsLeniently('scale', scale, { speed: true, origin: true } satisfies Record<keyof TimeScale, true>)
@@ -148,7 +151,10 @@ const LONGEST_TIMER_MS = 2_147_483_647
 type Waker = {
   /** Resolves the current `wait`. If no call is waiting, the next `wait` returns immediately. */
   readonly wake: () => void
-  /** Resolves after `wake`, at the time `until`, or when the signal aborts. */
+  /**
+   * Resolves when `wake` is called, when the loop is stopped, or at the time `until` (epoch milliseconds). If `until`
+   * is undefined, there is no time limit.
+   */
   readonly wait: (until: number | undefined) => Promise<void>
 }
 

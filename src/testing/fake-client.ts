@@ -75,7 +75,10 @@ function fromBytes(this: Readonly<Record<string, unknown>>, name: string, value:
   return bytes instanceof Uint8Array ? Buffer.from(bytes).toString('base64') : value
 }
 
-/** Rejects when the signal aborts, like a call of the SDK. The request may still be executed. */
+/**
+ * Calls `send`, and rejects with an `AbortError` as soon as the signal aborts. As with the real SDK, a request that has
+ * already started may still take effect.
+ */
 export function abortable<Answer>(
   send: () => Promise<Answer>,
   { abortSignal: signal }: { readonly abortSignal?: AbortSignal } = {},

@@ -29,7 +29,7 @@ export type FakeEventBridgeOptions = {
   readonly failRequest?: (action: string, input: EventBridgeInput) => ServiceFault | undefined
   /** Called for each `PutEvents` entry that passes validation. Return an error to fail only that entry. */
   readonly refuseEntry?: (entry: Entry) => ServiceFault | undefined
-  /** Gets every event, like the target of a rule that matches everything. */
+  /** Called with each event that reaches a bus, like the target of a catch-all EventBridge rule. */
   readonly target?: (event: BusEvent) => unknown
 }
 
@@ -57,7 +57,7 @@ export type FakeEventBridge = {
    * disabled.
    */
   readonly config: ReturnType<typeof inMemory>
-  /** The names of the event buses. You can change them. */
+  /** The names of the event buses that exist. Add or remove a name to simulate creating or deleting a bus. */
   readonly buses: Set<string>
   /** All events that were sent to an existing bus, in order. */
   readonly delivered: readonly BusEvent[]
@@ -67,7 +67,7 @@ export type FakeEventBridge = {
 
 /** The maximum length of each string in an entry's `Resources`. */
 const MAX_RESOURCE = 2048
-/** All entries together must have less than 1 MB. */
+/** EventBridge's size limit for all entries of one `PutEvents` request: just under 1 MiB. */
 const MAX_BYTES = 1_048_575
 const INT64 = { min: -(2n ** 63n), max: 2n ** 63n - 1n }
 

@@ -14,14 +14,15 @@ export type GapWatch = {
    */
   readonly setConsumers: (outlines: readonly ConsumerOutline[]) => void
   /**
-   * Called when the test kit substitutes its local ledger and outbox for a consumer. Checks the consumer's original
-   * `ledger` and `outbox` options, because the substitution would hide a mistake in them.
+   * Checks the `ledger` and `outbox` options that the user gave a consumer. The test kit substitutes local versions, so
+   * a mistake in these options would otherwise show up only on AWS.
    */
   readonly replaceParts: (outline: ConsumerOutline, own: OwnParts) => void
   readonly addUnhandled: (type: string) => void
   /**
-   * Creates the callback through which one consumer function reports its handlers and commits. `variables` contains the
-   * table name environment variables that the `dev` command sets automatically, but a deployment does not.
+   * Creates the callback through which one consumer function reports its handlers and commits. `variables` holds
+   * environment variables such as `SHOP_TABLE`. The `dev` command sets them automatically, but on AWS the user has to
+   * set them.
    */
   readonly reporter: (variables?: Variables) => Reporter
   /**
@@ -71,8 +72,9 @@ export function createGapWatch(tool: 'dev' | 'kit', say: (line: string) => void)
   }
 
   /**
-   * Lists the tables that a commit uses, with the actions that need an IAM grant. All handlers of a consumer share one
-   * role, so actions accumulate per consumer, and a table is reported again only for a new action.
+   * Lists the tables that a commit uses, for a warning about the IAM grants needed on AWS. A consumer's handlers share
+   * one role, so each entry has all the actions that the consumer has used on that table so far. The warning then
+   * repeats only when a new action appears.
    */
   const tablesOf = (consumer: string, user: string, { items }: Committed, variables: Variables): KnownTable[] => {
     const uses = items.flatMap((item) => Object.entries(item)).filter(([, action]) => action?.TableName)

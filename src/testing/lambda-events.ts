@@ -35,12 +35,15 @@ export type StreamRecord = {
   awsRegion: string
   eventSourceARN: string
   dynamodb: {
-    /** In whole epoch seconds. */
+    /** When the stream record was created, in whole epoch seconds. */
     ApproximateCreationDateTime: number
     Keys: StreamImage
     NewImage?: StreamImage
     OldImage?: StreamImage
-    /** 21–40 digits. Compare it as a BigInt. */
+    /**
+     * The record's position in its shard. It has 21–40 digits, too many for a JavaScript number, so compare it as a
+     * BigInt.
+     */
     SequenceNumber: string
     SizeBytes: number
     StreamViewType: 'NEW_IMAGE' | 'OLD_IMAGE' | 'NEW_AND_OLD_IMAGES' | 'KEYS_ONLY'
@@ -86,7 +89,7 @@ export type SqsRecord = {
 
 export type SqsEvent = { Records: SqsRecord[] }
 
-/** The items of a batch that failed. */
+/** Lambda's partial batch response, which lists the records to retry. */
 export type BatchResponse = { batchItemFailures: { itemIdentifier: string }[] }
 
 /** The subset of the Lambda context that the test kit passes to functions. */
@@ -127,7 +130,7 @@ export type StreamRecordOptions = {
   readonly createdAt?: number
   /** Default: `us-east-1`. */
   readonly region?: string
-  /** Default: the stream of a table `outbox`. */
+  /** The record's `eventSourceARN`. Default: the stream ARN of a table named `outbox`. */
   readonly streamArn?: string
   /** Whether to mark the record as a deletion by TTL. Default: false. */
   readonly ttl?: boolean
@@ -182,7 +185,7 @@ export function streamRecord(options: StreamRecordOptions = {}): StreamRecord {
 }
 
 export type SqsRecordOptions = {
-  /** Default: empty. */
+  /** The message body. Default: an empty string. */
   readonly body?: string
   /** Default: a UUID derived from `groupId`, `sequence` and `body`. */
   readonly messageId?: string
@@ -196,11 +199,11 @@ export type SqsRecordOptions = {
   readonly sequence?: number | string
   /** Message attributes of the type String. */
   readonly attributes?: Readonly<Record<string, string>>
-  /** Default: 1. */
+  /** The message's `ApproximateReceiveCount`. Default: 1. */
   readonly receiveCount?: number
   /** When the message was sent, in epoch milliseconds. */
   readonly sentAt?: number
-  /** Default: `queue`, or `queue.fifo` if `groupId` is set. */
+  /** The queue name in the record's `eventSourceARN`. Default: `queue`, or `queue.fifo` if `groupId` is set. */
   readonly queueName?: string
   /** Default: `us-east-1`. */
   readonly region?: string

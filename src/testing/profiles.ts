@@ -21,9 +21,8 @@ export function withoutProfiles(): Record<string, string> {
 }
 
 /**
- * Creates a temporary AWS config file with a profile whose name is empty, if `withoutProfiles` had to blank
- * `AWS_PROFILE`. boto3 and the AWS CLI treat the empty string as a profile name, and fail if that profile does not
- * exist.
+ * If the shell has `AWS_PROFILE` set, `withoutProfiles` overrides it with an empty string. boto3 and the AWS CLI then
+ * look for a profile named `""`, and fail. So this creates a temporary config file that defines that profile.
  */
 export function createEmptyProfile(): { readonly env: Record<string, string>; readonly remove: () => void } {
   if (profileVariablesOfShell().length === 0) return { env: {}, remove: () => {} }

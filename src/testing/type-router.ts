@@ -23,7 +23,7 @@ export type TypeRouter = {
    * any buffered events of those types.
    */
   readonly add: (queue: Publisher) => (takes: Takes) => Promise<void>
-  /** The routes for the relay, once all queues are added. */
+  /** Returns the routes to give to the relay. Call it after adding all queues. */
   readonly routes: () => readonly Route[]
   /** Returns the events that no consumer subscribes to, oldest first. */
   readonly unhandled: () => readonly OutgoingMessage[]
@@ -119,9 +119,9 @@ export function createTypeRouter(
   // Serializes sends and route updates, so that a new event cannot overtake a buffered event of the same group.
   const steps = createPool(1)
   /**
-   * Creates the single publisher that the relay sends to, which forwards events to the consumers' queues. It copies its
-   * limits from the given queue publisher. `forwardedTo` records where each event went for the `verify` command, and
-   * lists the forwarder itself for a buffered event.
+   * Creates the local relay's only destination, which forwards each event to the consumers' queues. It has the same
+   * batch limits as the given SQS publisher. `forwardedTo` tells the `verify` command which queues got an event. If the
+   * event was buffered, that list includes the forwarder itself.
    */
   const forwarderLike = ({ queueUrl: _, ...limits }: Publisher): Forwarder => {
     const forwarder: Forwarder = {

@@ -52,8 +52,9 @@ export async function waitFor<Value>(
 }
 
 /**
- * Resolves when all sources have read everything, their queues are empty, no function is running and no row is pending.
- * If something happens during this check, it starts again. So it also waits for follow-up events.
+ * Resolves when all streams are fully read, all queues are empty, no function is running and no outbox row is pending.
+ * If a record arrives or an invocation finishes during the check, the check starts over. So it also waits for events
+ * that handlers emit.
  */
 export async function waitUntilIdle({ sources, activity, explain }: Watched, options: WaitOptions = {}): Promise<void> {
   checkOptionsLeniently('idle', options, OPTIONS)

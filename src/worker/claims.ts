@@ -49,11 +49,14 @@ const OPTIONS = {
  */
 export type ClaimedEvent = {
   readonly event: Event
-  /** 1 for the first attempt. */
+  /** The number of this attempt to handle the event, starting at 1. */
   readonly attempt: number
   /** Marks the event as handled. Only then can the next event of its group be claimed. */
   readonly acknowledge: () => Promise<boolean>
-  /** Uses up an attempt. The event is retried later. After the last attempt, it becomes a dead letter. */
+  /**
+   * Records a failed attempt. The event is retried after a backoff, or becomes a dead letter if this was its last
+   * attempt.
+   */
   readonly fail: (reason: string) => Promise<boolean>
   /** Releases the event so that it can be claimed again, without using up an attempt. */
   readonly release: () => Promise<boolean>
@@ -63,9 +66,13 @@ export type ClaimedEvent = {
 
 export type Claimer = {
   /**
-   * Claims up to `limit` due events (1–100, by default 10), at most one per group and in group order. An event that a
-   * crash interrupted is returned on its own, once you have finished all other claims. Returns no events while the
-   * handler is paused, or while its pause state cannot be read. Throws AWS SDK errors unchanged.
+   * Claims up to `limit` due events (1–100, by default 10). From each group, you get only the next event in order.
+   *
+   * If a process crashed while handling an event, that event may have caused the crash. So you get it alone, after you
+   * have finished all your other claims.
+   *
+   * Returns no events while the handler is paused, or while its pause state cannot be read. Throws AWS SDK errors
+   * unchanged.
    */
   readonly claim: (options?: { readonly limit?: number }) => Promise<readonly ClaimedEvent[]>
 }
@@ -133,7 +140,10 @@ export function createClaimer(options: ClaimerOptions): Claimer {
     return { status: 'unsent' }
   }
 
-  /** Resolves a row that is not handed to the user's loop, for example because it is a duplicate or not due yet. */
+  /**
+   * Decides what happens to an outbox row whose event is not returned from `claim`. If the event was already handled,
+   * the row is `accepted`. If it has no attempts left, it becomes a dead letter. Otherwise it stays pending.
+   */
   const answer = async (row: PendingRow, outcome: TaskOutcome): Promise<DeliveryResult> => {
     switch (outcome.status) {
       case 'handled':

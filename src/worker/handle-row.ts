@@ -40,12 +40,15 @@ export type Worker = WorkerTable & {
   readonly onTurn: (due: number) => void
 }
 
-/** An event, with the jobs of the handlers that its outbox row does not list as finished yet. */
+/** An event to process. `jobs` has one entry for each handler that still has to run, according to the outbox row. */
 type OpenEvent = {
   readonly row: PendingRow
   readonly id: string
   readonly event: Event | undefined
-  /** The event's creation time, which is its first round number in the ledger. Set only for legacy hashed ids. */
+  /**
+   * For a legacy event whose id is a hash of its key: its creation time. A later event can reuse the key and thus the
+   * id, so the ledger uses this time to tell them apart. Undefined for other events.
+   */
   readonly life: number | undefined
   readonly jobs: readonly Job[]
 }
@@ -54,7 +57,8 @@ type OpenEvent = {
 type Outcomes = Map<string, TaskOutcome>
 
 /**
- * Creates a destination that runs the handlers in this process. It accepts a row when all handlers have finished it.
+ * Creates a destination that runs the handlers in this process, so that a worker can reuse the relay's delivery code.
+ * Its `send` returns `accepted` once all handlers have finished the event.
  */
 export function createHandlerDestination(worker: Worker): Destination {
   const { ledger, clock, logger, leaseMs, stop } = worker
@@ -79,8 +83,9 @@ export function createHandlerDestination(worker: Worker): Destination {
         })
         return postpone(worker, row, clock.now() + IGNORE_MS)
       }
-      // Read the ledger before claiming. This detects most events that other workers are handling, and saves a write.
-      // The read uses round 0, so that a redrive does not rerun handlers that have already finished.
+      // Read the ledger before claiming, which usually saves a failed write if another worker is handling the event.
+      // Ignore the row's redrive count here (round 0), so that handlers that succeeded before a redrive still count as
+      // done.
       const time = { lease: clock.now() + leaseMs, deadline: 0, signal: stop }
       const arrival = { id, event, round: roundFrom(life, 0), redriven: false }
       const taskOf = (job: Job): Task => ({ job, arrival, time, alone: false })
@@ -123,7 +128,7 @@ export function createHandlerDestination(worker: Worker): Destination {
 
 const NO_ANSWER = { status: 'unavailable', reason: 'TimeoutError' } as const
 
-/** Reports that the ledger did not answer. Returns when to try again. */
+/** Reports that the ledger is unavailable, and returns when to retry the event, in epoch milliseconds. */
 function dueAfterNoAnswer(worker: Worker, eventId: string, failure: Unavailable): number {
   reportUnavailable(worker, failure, { eventId })
   return worker.clock.now() + IGNORE_MS
@@ -138,8 +143,8 @@ async function runJob(
 ): Promise<TaskOutcome> {
   const { clock, leaseMs } = worker
   const { lease, deadline, signal, sleepMs, end } = beginInvocation(clock, leaseMs)
-  // During shutdown, an already claimed event still runs, unless its handler has a rate limit that it may have to wait
-  // for.
+  // On shutdown, a claimed event normally still runs. Stop early only if its handler has a rate limit, because waiting
+  // for that limit would delay the shutdown.
   const isStopped = (): boolean => rateOf(job) !== undefined && worker.stop.aborted
   const time = { lease, deadline, signal, sleepMs, isStopped }
   const arrival = { id, event, round: roundFrom(life, row.redrives), redriven: row.redrives > 0 }
@@ -151,8 +156,8 @@ async function runJob(
   })
   const outcome = await withinTime(clock, leaseMs + LEDGER_MS, running, giveUp).finally(end)
   if (outcome.status !== 'retry' || outcome.because === 'page') return outcome
-  // While the handler is paused, postpone the event by its own age. That backs off the polling of its row
-  // exponentially.
+  // If the handler is paused, back off exponentially: an event that is 10 s old is checked again in 10 s, then in 20 s,
+  // and so on, until the pause ends.
   const age = clock.now() - (row.created ?? 0)
   const pauseEnd = worker.ledger.pauses.until(job.name)
   return { ...outcome, due: Math.max(outcome.due, Math.min(clock.now() + age, pauseEnd)) }
@@ -183,15 +188,15 @@ async function settle(worker: Worker, { row, id, life, jobs }: OpenEvent, ends: 
   const { clock, ledger, telemetry } = worker
   const finished = [...ends].flatMap(([name, { status }]) => (status === 'handled' || status === 'done' ? [name] : []))
   if (finished.length === jobs.length) {
-    // If the event was a dead letter because it had no handler, close its placeholder ledger row. Errors are ignored,
-    // because that row expires anyway.
+    // A redriven event may have been a dead letter because no handler took its type. The ledger lists such events under
+    // `<consumer>/-`, so close that entry. Ignore errors, because the entry expires anyway.
     const unhandled = { id, name: `${worker.registry.name}/-` }
     const closing = row.redrives > 0 && ledger.letters.closeMoved(unhandled, roundFrom(life, row.redrives))
     if (closing) await withinTime(clock, LEDGER_MS, closing, () => {}).catch(() => {})
     return { status: 'accepted' }
   }
-  // Record the finished handlers in the outbox row too. A postponed or dead row can outlive their ledger rows, and they
-  // would then run again.
+  // Also record the finished handlers on the outbox row. Their ledger rows have a TTL, and can expire while the event
+  // is still postponed or dead. Without this record, those handlers would then run again.
   const isNoted = finished.length === 0 || (await worker.noteFinished(row, finished))
   const dues = [...ends.values()].flatMap((end) =>
     end.status === 'retry' ? [end.due] : end.status === 'suspect' ? [0] : [],
@@ -223,7 +228,8 @@ async function settle(worker: Worker, { row, id, life, jobs }: OpenEvent, ends: 
  * but not logged.
  */
 export function gaveUp(handler: string, failure = 'gave up; `show` has the error'): DeliveryResult {
-  // The handler's name must not push the root cause out of the stored reason.
+  // The stored reason has a size limit, and the handler's name makes it longer. Split off the cause, so that truncation
+  // does not remove it.
   const [error = '', ...causes] = (handler + AFTER_HANDLER + failure).split(CAUSED_BY)
   const reason = reasonWithCause(causes.length === 0 ? [error] : [error, causes.join(CAUSED_BY)])
   return { status: 'refused', reason, logged: `${handler} gave up` }

@@ -77,7 +77,10 @@ export const TABLE_OPTIONS = {
 /** A worker's access to the pending outbox rows of one event source. */
 export type WorkerTable = AttemptDependencies & {
   readonly leaseMs: number
-  /** Warns if the previous worker that started on this source had another name. Never rejects. */
+  /**
+   * Warns if the last worker that started on this source had a different name. Such workers compete for the source's
+   * events, instead of each getting all of them. Never rejects.
+   */
   readonly checkName: (name: string) => Promise<void>
   /** Parses the event in an outbox row. */
   readonly contentOf: (row: PendingRow) => DecodedBody
@@ -95,7 +98,7 @@ export type WorkerTable = AttemptDependencies & {
    * Whether a row is still pending and unchanged. Rereads it if the last read was more than a second ago. Never throws.
    */
   readonly isCurrent: (row: PendingRow) => Promise<boolean>
-  /** Stores in the row that these handlers have finished it. Returns false if that has failed. */
+  /** Records on the outbox row that these handlers have finished its event. Returns false if the write fails. */
   readonly noteFinished: (row: PendingRow, names: readonly string[]) => Promise<boolean>
   /**
    * Postpones a row until `due`, in epoch milliseconds. A delay of up to 5 s is tracked only in memory. A longer one is
@@ -112,15 +115,15 @@ export type Work = readonly [IndexEntry, ...IndexEntry[]]
  */
 const FRESH_MS = 1000
 /**
- * The maximum number of groups and ungrouped rows to take from one poll. Other workers would handle any more before
- * this worker reached them.
+ * The maximum number of groups and ungrouped rows to take from one poll. A longer list would go stale, because other
+ * workers process the same backlog.
  */
 const MAX_WORK = 100
 /** Delays up to this length are tracked in memory, because they are not worth a DynamoDB write. */
 const SHORT_WAIT_MS = 5000
 /**
- * The maximum time for which an outbox row is postponed before the ledger is checked again. The cap keeps a worker with
- * a skewed clock from blocking an event.
+ * The maximum delay to write to an outbox row's `due`, in milliseconds. For a longer wait, a worker rechecks the ledger
+ * after this time and postpones the row again. The cap keeps a worker with a skewed clock from blocking an event.
  */
 const LONGEST_WAIT_MS = 300_000
 
@@ -151,7 +154,10 @@ export function openTable(options: TableOptions): WorkerTable {
   const budget = createTimeBudget(clock, Number.POSITIVE_INFINITY)
   const readAt = new WeakMap<PendingRow, number>()
   let cursors = shards
-  /** Groups and rows that this process ignores, and until when. */
+  /**
+   * The groups and ungrouped rows that this process has postponed. Polls skip each one until the stored time, in epoch
+   * milliseconds.
+   */
   const held = new Map<string, number>()
   const isFree = (key: RowKey, now: number): boolean => (held.get(workName(key)) ?? 0) <= now
 
@@ -227,7 +233,10 @@ export function openTable(options: TableOptions): WorkerTable {
   }
 }
 
-/** The name of a worker's only destination. */
+/**
+ * A worker reuses the relay's delivery code, with its handlers as the only destination. This is that destination's
+ * name.
+ */
 const HERE = 'worker'
 
 /**

@@ -6,8 +6,8 @@ import { keyOf, type PendingRow, type RowImage } from '../table/read-row.ts'
 import { isOrderedKey, type RowKey } from '../table/row.ts'
 
 /**
- * How long a group, or an event with many pages of work, may keep its concurrency slot while other events are waiting,
- * in ms.
+ * The length of a time slice, in milliseconds. After this time, a group gives up its concurrency slot if other events
+ * are waiting. So does a handler that processes one event in many steps with `ctx.cursor`.
  */
 export const SLICE_MS = 1000
 /** How many events a group may handle before it yields its concurrency slot to waiting events. */

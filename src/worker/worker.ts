@@ -24,8 +24,8 @@ export type WorkerOptions = TableOptions & {
   /** At least one handler, created with `on`. All workers of a source must have the same handlers. */
   readonly handlers: readonly Handler[]
   /**
-   * Needed for follow-up events in `ctx.commit`. It must be in the ledger's account and Region, and use the same type
-   * of client.
+   * The outbox to which `ctx.commit` writes events. Required if your handlers emit events. It must be in the ledger's
+   * account and Region, and use the same type of client as the ledger.
    */
   readonly outbox?: Committer
   /**
@@ -33,7 +33,7 @@ export type WorkerOptions = TableOptions & {
    * minutes.
    */
   readonly ignore?: readonly string[]
-  /** Wraps each call of a handler. */
+  /** Middleware that wraps each handler call, for example to add tracing. */
   readonly around?: Around
   /**
    * Stops infinite loops of handlers that trigger each other. An event becomes a dead letter if the chain of events
@@ -174,7 +174,8 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
   const writeManifest = createManifestWriter(options)
   let noting: Promise<void> | undefined
   for (let quiet = 0; !signal.aborted; ) {
-    // Do not await the manifest write, so that a hanging request cannot delay polling.
+    // Record this worker's handlers in the ledger (its manifest). Do not await the write, so that a hanging request
+    // cannot delay polling.
     noting ??= writeManifest(table).finally(() => (noting = undefined))
     const found = await startDue()
     quiet = found > 0 ? 0 : quiet + 1

@@ -80,8 +80,8 @@ function describeEach({ items }: DeadLetters): Block {
 }
 
 /**
- * Formats the event's identifying fields, followed by its data as JSON. If the message is not an event, its whole body
- * is printed as a JSON string.
+ * Formats a dead letter for `--data`: fields such as the event's type and key, followed by its payload as JSON. If the
+ * SQS message is not an event, its whole body is printed as a JSON string.
  */
 function dataLine({ body, ...names }: DeadLetters['items'][number]): string {
   const event = eventIn(body)
@@ -91,8 +91,8 @@ function dataLine({ body, ...names }: DeadLetters['items'][number]): string {
 export const SEE_ALL = '`dead-letters` without a selection shows the names and failures of all.'
 
 /**
- * Context for the summary. `seen` counts everything that was read, including dead letters that did not match the
- * filter, and the follow-up events of `cause`.
+ * Input for the listing's summary. `each` and `cause` come from the flags `--each` and `--cause`. `seen` counts all
+ * rows and messages that were read, whether or not they matched the filter.
  */
 type Asked = { readonly each: boolean; readonly seen: number; readonly cause: string | undefined }
 
@@ -128,8 +128,8 @@ function describeSummary(found: DeadLetters, { each, seen, cause }: Asked): Bloc
 }
 
 /**
- * Describes the DLQ messages that are not in the listing: those that SQS did not return, and stale copies of resolved
- * dead letters.
+ * Returns notes that explain why the DLQ holds more messages than the listing shows. `hidden` counts the messages that
+ * SQS did not return. `leftover` counts those whose dead letter is already resolved.
  */
 export function queueNotes({ hidden, leftover = 0 }: Pick<DeadLetters, 'hidden' | 'leftover'>): Block {
   return [

@@ -44,8 +44,8 @@ export function devCommand(io: Io): Command {
       page: PAGE,
       explain: explainError,
     }
-    // Load the env files into `process.env` first, so that `dev` also overrides any AWS credentials, profile and
-    // endpoints that they set.
+    // Load the env files before `startDev`, which replaces the AWS credentials, profile and endpoints with local ones.
+    // That way, an env file cannot point the handlers at a real AWS account.
     for (const warning of loadEnvFiles(options.envFile ?? [], process.env)) io.err(`warning: ${warning}\n`)
     const { startDev } = await import('../../console/dev/start-dev.ts')
     const running = await startDev(settings).catch(refusePort).catch(refuseExistingTable)
@@ -66,7 +66,10 @@ export function devCommand(io: Io): Command {
 const REDIRECTED =
   'dev: only DynamoDB and SQS run on this machine. Clients of other services still call AWS, with dummy credentials that replace those of your shell and env files. To use real ones, pass `credentials` to that client in your code.'
 
-/** The test kit has written this error's message, which names the table and says what to do. */
+/**
+ * Rethrows a "table already exists" error as a usage error, so that the CLI prints its message. That message comes from
+ * the test kit, and says what to do. Other errors are rethrown unchanged.
+ */
 function refuseExistingTable(error: Error): never {
   throw errorName(error) === 'ResourceInUseException' ? usageError(error.message) : error
 }

@@ -16,7 +16,7 @@ import { announce, describeTarget, withTarget } from '../target.ts'
 
 type Options = Filter & ActFlags & { readonly all?: true; readonly cause?: string; readonly scan?: boolean }
 
-/** Runs `discard <id> --related`. */
+/** Runs `discard <id> --related`, which discards the unfinished work of an event and of all its follow-up events. */
 export async function discardRelatedReport(
   { system, target }: Pick<FoundSystem, 'system' | 'target'>,
   args: readonly string[],
@@ -42,8 +42,8 @@ export async function discardRelatedReport(
   })
     .finally(progress.end)
     .catch((error: unknown) => {
-      // Rethrowing exits with code 2, which means "nothing was changed". With --yes that may be untrue, because a write
-      // can succeed even if its response is lost.
+      // A rethrown error exits with code 2, which means "nothing was changed". That is true for a dry run or invalid
+      // input. With --yes, some writes may have succeeded, so print the error here and exit with 1.
       if (!yes || io.signal.aborted || isOutboxError(error, 'INVALID_SETTING')) throw error
       io.err(`error: ${explainError(error)} The fan-out may not be stopped. Run the same command again.\n`)
     })

@@ -43,8 +43,8 @@ export function forgetCommand(io: Io): Command {
     )
     const tally = tallyOf(report)
     if (yes) {
-      // An excluded consumer may still have the data. So the deletion counts as complete only if no consumer was
-      // excluded, or the operator chose the consumers with --with-consumer.
+      // The CLI skips consumers that might belong to another outbox (`leftAlone`), and they may still have the data. So
+      // report success only if none was skipped, or if the operator chose the consumers with --with-consumer.
       const isChosen = target.leftAlone.length === 0 || options.withConsumer !== undefined
       const isWhole = (report.remains ?? report.unchecked) === undefined && isChosen
       const asked = { mayBeMany: isGroup(ref) || related === true, none: notFound(args, options) }
@@ -87,8 +87,8 @@ function tallyOf({ events = [] }: ForgetReport): Tally {
 }
 
 /**
- * Whether the event is in a queue, and no handler has it in progress. `forget` accepts such an event even without
- * --undelivered.
+ * Returns true if the event is in an SQS queue, and is not running, retrying, waiting or parked in any handler.
+ * `forget` needs --undelivered for other unfinished events, but not for these.
  */
 function isOnlyQueued({ queuedFor = [], handlers = [] }: NamedEvent): boolean {
   return queuedFor.length > 0 && !handlers.some(({ state }) => OPEN.includes(state))
@@ -134,7 +134,10 @@ function describePlan(report: ForgetReport, options: Options): Block {
   ]
 }
 
-/** `none` is the message to print if no event was found. */
+/**
+ * Context for printing the result of `forget`. `mayBeMany` is true if the user selected a group or passed --related.
+ * `none` is the message to print if no event was found.
+ */
 type Asked = { readonly mayBeMany: boolean; readonly none: string }
 
 function describeDone(report: ForgetReport, { mayBeMany, none }: Asked): Block {
@@ -182,8 +185,8 @@ function describeRelated({ related = [] }: ForgetReport): Block {
 
 function describeEvents(title: string, events: readonly NamedEvent[]): Block {
   if (events.length === 0) return ''
-  // Sort dead letters and unfinished events first. They will never be handled, so truncating a long list must not hide
-  // them.
+  // List dead letters and unfinished events first, because a long list is truncated. The operator must see them: once
+  // their data is deleted, they can never be handled.
   const marked = events.toSorted((a, b) => Number(markOf(a) === '') - Number(markOf(b) === ''))
   const line = (event: NamedEvent): Block => exact(`  ${shellWord(event.id)}  ${namesText(event)}${markOf(event)}`)
   return [exact(title), firstOf(marked, (some) => some.map(line))]

@@ -124,8 +124,8 @@ export function listCommand(io: Io): Command {
 type RowState = (typeof ROW_STATES)[number]
 
 /**
- * Returns the `--state` value for a row state. Rows that wait for a worker are displayed as pending, but have their own
- * value `worker`.
+ * Converts a stored row state to the name that `--state` accepts. That is normally the display name, such as
+ * `scheduled` for `waiting`. The exception is `worker`, which is displayed as "pending".
  */
 function flagValue(state: RowState): string {
   return state === 'worker' ? state : nameInOutbox({ state })
@@ -168,8 +168,8 @@ const NAMES = ['type', 'source', 'key', 'group', 'sequence'] as const
 export function describeRows({ rows, more }: RowList): Block {
   if (rows.length === 0) return more ? 'Found no rows in this state, but there may be some.' : 'No rows in this state.'
   const isScheduled = rows[0]?.state === 'waiting'
-  // Discarded and forgotten rows have no stored state of their own, so they appear among other rows. Add a state column
-  // if there are any.
+  // Normally all rows have the requested state, so the table needs no state column. But rows that an operator has
+  // discarded or forgotten are listed under another state, such as `relayed`. Add the column to mark them.
   const isMixed = rows.some((row) => nameInOutbox(row) !== nameInOutbox({ state: row.state }))
   // Show no event key for a row in a group. Such a row is keyed by its sequence number, and the event key is only in
   // `body`, which `list` does not read.

@@ -54,8 +54,9 @@ export function mapCommand(io: Io): Command {
 }
 
 /**
- * Whether an argument is a file path rather than an event type. A type such as `orders` may also be the name of a
- * folder, so a folder counts only if it is written as a path. Loading the folder then fails with an error.
+ * Returns true if an argument is a path rather than an event type: it has a JS or TS extension, starts with `./` or
+ * `../`, or is an existing folder with a trailing slash. A bare word such as `orders` is always an event type, even if
+ * a folder has that name.
  */
 function isModule(arg: string): boolean {
   return (

@@ -37,8 +37,8 @@ export function pauseCommand(io: Io): Command {
       const until = options.until === undefined ? undefined : timeOption(io, '--until', options.until, 'future')
       const request = { name, by: operatorName(options.by, io), ...omitUndefined({ reason, until }) }
       const isKnown = consumerOf(system, { name }) !== undefined
-      // Reject a name that belongs to an excluded consumer. `pause` would find it in no ledger, and would then write
-      // the pause to the ledgers of all other consumers.
+      // The CLI skips consumers that might belong to another outbox. Reject a name that refers to one of them.
+      // Otherwise `pause` would treat the name as unknown, and store the pause in every other consumer's ledger table.
       if (!isKnown && isLeftAlone(target, name) && !(await pause(system, { ...request, dryRun: true })).confirmed)
         throw usageError(`${name} was not paused, because its consumer may belong to another outbox.`)
       const report = await pause(system, { ...request, dryRun: !yes })
@@ -49,7 +49,8 @@ export function pauseCommand(io: Io): Command {
         yes ? 'The pause takes effect within 10 seconds. To end it:' : 'Add --yes to do it.',
       ]
       const { tally, open } = await countOpen(system, name)
-      // A consumer's handlers are unknown until its first event, so accept any handler name until then.
+      // Exit with 1 for an unknown handler name, which is probably a typo. But a consumer records its handler names
+      // only when it gets its first event, so accept any name until then.
       const isPlausible = confirmed || (handlers.length === 0 && isKnown)
       return {
         json: withTarget({ ...report, ...open }, target, tally),
@@ -120,9 +121,8 @@ async function countOpen(
 }
 
 /**
- * Whether `name` is paused in a consumer that was excluded because it may belong to another outbox. If those ledgers
- * cannot be read, for example with a role that is limited to one stage, returns whether `name` refers to an excluded
- * consumer.
+ * Returns true if `name` is paused in a consumer that the CLI skipped because it might belong to another outbox. If IAM
+ * or another error prevents reading those consumers' ledger tables, assumes a pause if `name` refers to one of them.
  */
 async function isPausedElsewhere(system: OutboxSystem, target: Target, name: string): Promise<boolean> {
   const ledgerTables = target.leftAlone.map(({ ledgerTable }) => ledgerTable)

@@ -82,8 +82,8 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
       const ids = args.length === 0 ? undefined : await resolveIds(system, args, searchOptions(io, options))
       const cause = await readCause(system, options, io)
       if (yes) announce(io, target)
-      // Print the full ids, because an id prefix may no longer match once its event is discarded. After an
-      // interruption, a second run may still have to resume that event's held group.
+      // If the user typed id prefixes, print the full ids for a rerun. An interrupted run may have discarded an event
+      // without unblocking its group, and a prefix may no longer find a discarded event.
       if (yes && name === 'discard' && ids?.some((id) => args.some((typed) => id !== typed && id.startsWith(typed))))
         io.err(`If it is interrupted, run it again with: ${ids.map(shellWord).join(' ')}\n`)
       const outcomes: RedriveOutcome[] = []
@@ -101,7 +101,8 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
         .catch((error: unknown) => reportPart(io, error, outcomes, done))
       if (summary === undefined) return { ok: false }
       const left = name === 'redrive' && !isNarrowed ? 'dead again' : 'not selected'
-      // When ids are given, they are read directly, so the number of unselected dead letters is unknown.
+      // `left` counts the dead letters that did not match the selection. Report 0 if the user gave ids, because only
+      // those events were read.
       const counts = { ...summary, left: ids === undefined ? summary.left - totalOf(summary.spared) : 0 }
       const advice = [
         ...(summary.warnings ?? []).map((warning) => `! ${warning}`),
@@ -165,8 +166,8 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
 }
 
 /**
- * Prints an error together with the number of dead letters already processed. Rethrows only if there are none, because
- * a thrown error exits with code 2, which means "nothing was changed".
+ * Handles an error during a redrive or discard. If some dead letters were already processed, prints the error and their
+ * number. Otherwise rethrows, so that the CLI exits with code 2 ("nothing was changed").
  */
 function reportPart(io: Io, error: unknown, outcomes: readonly RedriveOutcome[], done: string): undefined {
   const { length } = outcomes.filter(({ outcome }) => outcome === 'done')
@@ -227,7 +228,10 @@ async function pauseNotes(system: OutboxSystem, handlers: readonly string[]): Pr
     .map(({ name }) => `! ${name} is paused. Redriven events wait until the pause ends.`)
 }
 
-/** The settings of this redrive that are needed to build a suggested `replay` command. */
+/**
+ * What is needed to suggest a `replay` command after a redrive: the consumers, and the handler's new name from `--as`,
+ * if any.
+ */
 type Repair = Pick<OutboxSystem, 'consumers'> & { readonly as: string | undefined }
 
 const NAMED_GROUPS = 5
@@ -250,8 +254,8 @@ export function describeOrder(outcomes: readonly RedriveOutcome[], repair: Repai
 }
 
 /**
- * Prints a warning for each group in which later events have overtaken the redriven one, followed by advice for all of
- * them.
+ * Warns that a redriven event runs after newer events of its group, and so may overwrite newer state. Returns one
+ * warning per group, followed by advice on how to repair that state.
  */
 function describeOvertaken(outcomes: readonly RedriveOutcome[], repair: Repair): Block {
   if (outcomes.length === 0) return ''

@@ -101,7 +101,7 @@ function hashOf(contents: Readonly<Record<string, string | Uint8Array>>): string
   return hash.digest('hex').slice(0, 16)
 }
 
-/** The files to write, by their names. */
+/** Builds `template.json` and the Lambda zip files, and returns their contents keyed by file name. */
 async function render(
   consumers: readonly TemplateConsumer[],
   { verify, ownFunctions }: Required<Pick<Options, 'verify' | 'ownFunctions'>>,

@@ -20,8 +20,8 @@ type Options = ActFlags & {
 }
 
 /**
- * Creates the `verify` command. It exits with 1 unless every event is accounted for. Events that `--repair` resends
- * stay unaccounted until they are handled.
+ * Creates the `verify` command, which checks for lost events. It exits with 1 if an event may be lost, even if
+ * `--repair` has just resent it: the event counts as unaccounted until it is handled.
  */
 export function verifyCommand(io: Io): Command {
   const about = {

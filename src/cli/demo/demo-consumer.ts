@@ -11,7 +11,10 @@ export type DemoSettings = {
   readonly shopTable: string
   readonly queueUrl: string
   readonly deadLetterQueueUrl: string
-  /** The process is killed after it has sent the mails of these orders. */
+  /**
+   * The ids of the orders for which the consumer simulates a crash, by killing its process right after it sends the
+   * confirmation email.
+   */
   readonly killAfterMail: readonly string[]
 }
 

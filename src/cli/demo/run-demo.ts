@@ -54,7 +54,7 @@ async function play(shop: Shop, orders: readonly Order[], say: Say): Promise<Dem
   const started = systemClock.now()
   const { aws, documentClient } = shop
   const patience = { timeoutMs: 150 * Math.max(1000, orders.length) }
-  // There is not enough stock for all orders. The last ones are rejected.
+  // Stock only about 90 % of what will be ordered, so that the demo also has rejected orders.
   const available = Math.ceil((orders.length / SKUS) * 0.9)
   for (let n = 0; n < SKUS; n++)
     await documentClient.put({ TableName: SHOP_TABLE, Item: { pk: `STOCK#sku-${n}`, available } })

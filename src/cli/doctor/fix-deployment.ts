@@ -16,7 +16,10 @@ export type AppliedFix = {
   readonly reason?: string
 }
 
-/** Applies the fixes, then calls `check` to see whether they have worked. Changes settings, never items. Never throws. */
+/**
+ * Applies the fixes of `doctor --fix`, then calls `check` to confirm them. It changes only the settings of tables,
+ * queues and event source mappings, never stored data. Never throws.
+ */
 export async function fixDeployment(
   system: OutboxSystem,
   findings: readonly Finding[],

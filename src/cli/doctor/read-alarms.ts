@@ -55,7 +55,10 @@ function actionsOf(alarm: MetricAlarm, composites: readonly CompositeAlarm[]): s
   return [...chain].flatMap(({ ActionsEnabled = true, AlarmActions = [] }) => (ActionsEnabled ? AlarmActions : []))
 }
 
-/** Reads the SNS topics of alarms. Never throws: a topic can be in another account, and is then reported as unread. */
+/**
+ * Reads the attributes of the SNS topics that the alarms notify. Never throws. A topic that cannot be read, for example
+ * in another account, is returned with its `error` set.
+ */
 export function readTopics(region: string, alarms: readonly AlarmFacts[]): Promise<readonly TopicFacts[]> {
   const client = new SNSClient({ ...withTimeout(), region })
   const arns = new Set(alarms.flatMap(({ actions = [] }) => actions).filter((arn) => arn.split(':')[2] === 'sns'))
@@ -78,7 +81,10 @@ type Statement = {
   readonly Principal?: string | Record<string, string | string[]>
 }
 
-/** Whether a statement lets CloudWatch, or everyone, publish. Conditions are not evaluated. */
+/**
+ * Returns true if an SNS topic policy allows `sns:Publish` for CloudWatch or for `*`. Conditions and Deny statements
+ * are ignored.
+ */
 function allowsAlarms(policy = '{}'): boolean {
   const { Statement: statements = [] } = JSON.parse(policy) as { readonly Statement?: Statement | Statement[] }
   return [statements].flat().some(({ Effect, Action = [], Principal = {} }) => {

@@ -32,7 +32,10 @@ import { describeIndex, describeKeys } from '../../table/definition.ts'
 import { createLambdaClient } from './lambda-client.ts'
 import { readAlarms, readTopics } from './read-alarms.ts'
 
-/** Reads everything that `checkDeployment` needs. Missing resources are undefined. Throws all other errors of AWS. */
+/**
+ * Reads the configuration of the deployed tables, queues, functions and alarms, for the `doctor` command. A resource
+ * that does not exist is undefined in the result. Other AWS errors are thrown.
+ */
 export async function readDeployment(system: OutboxSystem, names: DeployedOutbox): Promise<Deployment> {
   const region = await system.dynamo.config.region()
   const lambda = createLambdaClient(region)
@@ -70,8 +73,8 @@ function watchedNames({ outboxTable, consumers }: DeployedOutbox): readonly stri
 }
 
 /**
- * Lists the functions that cannot be checked because the user did not name them. The relay and sweeper are not required
- * if workers handle the events.
+ * Lists the Lambda functions that `doctor` cannot check because no flag gave their names. The relay and the sweeper are
+ * not listed if `--worker-source` is set, because workers poll the table without them.
  */
 function unnamedParts(names: DeployedOutbox, { workerSources = [] }: OutboxSystem): readonly Unchecked[] {
   const reason = 'you did not name it'
@@ -148,8 +151,9 @@ async function readNamedFunction(lambda: LambdaClient, FunctionName: string | un
 }
 
 /**
- * Finds a user-deployed consumer function through the queue's event source mappings. The stack's operator policy cannot
- * cover that function, so if access is denied, only the mappings are returned.
+ * Finds a consumer's Lambda function through its queue's event source mappings, for users who deploy the function with
+ * their own tool. Our generated IAM policy for operators does not include that function, so reading it may be denied.
+ * Then only the mappings are returned.
  */
 async function findFunction(lambda: LambdaClient, queue: QueueFacts | undefined): Promise<Reader> {
   const all = queue === undefined ? [] : await listMappings(lambda, { EventSourceArn: queue.arn })
@@ -174,8 +178,9 @@ function deniedFunctions(consumers: readonly ConsumerFacts[]): readonly Unchecke
 }
 
 /**
- * Reads how long the verifier's last run took. Returns undefined if it has never run, or if its state is unreadable,
- * which `status` reports.
+ * Reads how many days the verifier's last complete check for lost events took (`passDays`). That field is undefined if
+ * no check has finished or the next one is overdue. Returns undefined if the verifier's stored state is missing or
+ * unreadable.
  */
 async function readVerifier(system: OutboxSystem): Promise<Deployment['verifier']> {
   const { state } = (await readVerifierState(checkSystem('doctor', system)).catch(() => undefined)) ?? {}

@@ -87,7 +87,9 @@ function routeText({ routes = [] }: EventMap, positions: readonly number[]): str
   return `${own.every(({ type }) => type === undefined) ? 'all types ' : ''}from ${sources}`
 }
 
-/** The label to show in place of handler names, for each receiver status that has none. */
+/**
+ * The text that `map` prints when it has no handler name to show for a consumer or destination, keyed by the reason.
+ */
 export const WITHOUT_HANDLER: Readonly<Partial<Record<Receiver['status'], string>>> = {
   ignored: 'ignores it',
   'no-handler': 'has no handler',

@@ -11,14 +11,18 @@ export type DeclaredConsumer = OwnParts & {
 /** A consumer in the generated template. `id` replaces `Consumer` in the logical ids of the prebuilt template. */
 export type TemplateConsumer = DeclaredConsumer & { readonly id: string; readonly archive: string }
 
-/** The id of the only consumer in the built template. */
+/**
+ * The construct id of the placeholder consumer in the prebuilt CloudFormation template. Its resources are copied for
+ * each of the user's consumers.
+ */
 export const BUILT_ID = 'Consumer'
 /** Matches `BUILT_ID` in logical ids and in the titles of dashboard graphs. */
 const BUILT_IDS = /\b(Outbox)?Consumer(?=[A-Z]\w*[0-9A-F]{8}\b|: )/g
 
 /**
- * Derives each consumer's logical ids from its name, so that they do not depend on the order of the files. The consumer
- * named `keep` retains the prebuilt template's ids, and so keeps its deployed queue and ledger.
+ * Gives each consumer a zip file name and an `id` for its CloudFormation logical ids: `send-mail` becomes `SendMail`.
+ * The consumer named by `--keep` gets the default id `Consumer` instead, so that it takes over the queue and ledger
+ * table of a stack that was deployed with the default template.
  */
 export function nameConsumers(declared: readonly DeclaredConsumer[], keep: string | undefined): TemplateConsumer[] {
   const names = declared.map(({ outline }) => outline.name)
@@ -38,15 +42,19 @@ export function nameConsumers(declared: readonly DeclaredConsumer[], keep: strin
 }
 
 /**
- * Converts an output key of the prebuilt template into the key for this consumer. Avoids `WriterPolicy` and
- * `OperatorPolicy`, which are outputs of the outbox.
+ * Returns a consumer's CloudFormation output key: `ConsumerQueue` becomes `ShippingQueue`. A consumer named `writer` or
+ * `operator` gets a key such as `WriterConsumerPolicy`, because the outbox already has the outputs `WriterPolicy` and
+ * `OperatorPolicy`.
  */
 export function outputKey({ id }: Pick<TemplateConsumer, 'id'>, builtKey: string): string {
   const key = builtKey.replace(BUILT_ID, id)
   return /^(Writer|Operator)Policy$/.test(key) ? id + builtKey : key
 }
 
-/** Whether a part of the built template belongs to its consumer, or refers to it. */
+/**
+ * Returns true if a fragment of the prebuilt CloudFormation template mentions the placeholder consumer, in a logical id
+ * or a dashboard title.
+ */
 export function isAboutConsumer(part: unknown): boolean {
   return JSON.stringify(part).search(BUILT_IDS) >= 0
 }

@@ -11,8 +11,8 @@ import type { PolicyDocument } from './repeat-policies.ts'
  */
 const LEFT_OUT = /\b(Consumer(Function|Logs|Role|RoleDefaultPolicy)|OutboxConsumerMapping)[0-9A-F]{8}\b/
 /**
- * The logical id of the consumer's managed policy. It needs a CDK-style hash suffix to be recognized and copied for
- * each consumer.
+ * The logical id of the consumer's managed policy. The suffix imitates a CDK hash, because the code that copies
+ * resources for each consumer only matches ids that end in eight hex digits.
  */
 const POLICY = `${BUILT_ID}Policy0A1B2C3D`
 
@@ -59,7 +59,9 @@ export function withoutFunction(built: Template): Template {
   return template
 }
 
-/** Removes the references to the function from a resource that stays. */
+/**
+ * Removes a resource's references to the consumer's Lambda function, which `--own-functions` omits from the template.
+ */
 function detach(id: string, { Type, Properties }: Resource): void {
   switch (Type) {
     case 'AWS::IAM::ManagedPolicy':

@@ -81,8 +81,9 @@ function addOutput({ Outputs }: Template, formerKey: string, key: string, output
 }
 
 /**
- * Applies a consumer's declared handlers to one of its resources, as the CDK method `addConsumer` does for its
- * `consumer` prop.
+ * Completes a resource that was copied for one consumer. The SSM parameter gets the consumer's name, handlers and event
+ * types. The Lambda function gets a `DependsOn` on the relay and the sweeper (`senders`). Other resources are
+ * unchanged.
  */
 function declare(resource: Resource, { outline, timeLimit }: TemplateConsumer, senders: readonly string[]): Resource {
   const { Type, Properties, DependsOn = [] } = resource
@@ -188,8 +189,9 @@ function setRoutes(
   set(JSON.stringify(routesWith((url) => url)))
   if (environments.every((variables) => environmentBytes(variables) <= MAX_ENVIRONMENT_BYTES)) return undefined
 
-  // The queue names stay in the environment variable. They always fit, because the outbox's SSM parameter would reach
-  // its size limit first.
+  // Move the routes to a file in a Lambda layer. Generated queue names are known only at deployment, so they stay in
+  // the environment variable. That needs no size check: the outbox's SSM parameter lists the same queues, and would
+  // exceed its own limit first.
   const file = splitRoutes(routesWith(byName), PLACEHOLDER)
   set(file.variable)
   const S3Key = { 'Fn::Join': ['/', [{ Ref: 'CodeFolder' }, archiveOf(file)]] }

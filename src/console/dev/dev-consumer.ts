@@ -56,7 +56,10 @@ type Entry = {
   readonly gaps: GapWatch
 }
 
-/** Gives one module a queue, and runs its handler in child processes. */
+/**
+ * Starts one of the user's consumer files under the `dev` command: creates its local SQS queue, and runs its Lambda
+ * handler in child processes.
+ */
 export async function startDevConsumer(
   aws: LocalAws,
   router: TypeRouter,
@@ -133,7 +136,8 @@ async function storeManifest(
 ): Promise<void> {
   const running = describeRunning(outline)
   const latest = (await readManifests(ledger)).find((one) => one.queueUrl === queueUrl)
-  // Do not overwrite a manifest of the same version. If the consumer wrote it, it also contains the rate limits.
+  // Write the manifest (the consumer's list of handlers) only if it has changed. The running consumer stores a fuller
+  // copy that includes rate limits, and overwriting that copy would lose them.
   if (latest?.version !== running.version) await createLedger(ledger).noteManifest?.({ ...running, queueUrl })
 }
 

@@ -3,8 +3,9 @@ import type { Runner } from '../../testing/lambda/function.ts'
 import type { SqsEvent } from '../../testing/lambda-events.ts'
 
 /**
- * Concurrent invocations per process. Lambda starts with 5 batches of 10 messages. `dev` invokes the consumer once per
- * message, to show each event's output and duration, so 10 invocations stand in for one batch.
+ * How many invocations share one child process. On Lambda, a process gets a batch of up to 10 messages. `dev` invokes
+ * the consumer once per message, to show each event's output and duration, so it simulates a batch with 10 concurrent
+ * invocations.
  */
 export const PER_PROCESS = 10
 export const CONCURRENCY = 5 * PER_PROCESS

@@ -19,8 +19,8 @@ const MAX_REQUESTS = 2000
 const MAX_OUTPUT = 50_000
 
 /**
- * Whether a line is the default logger's JSON result for this event. Such lines are hidden, because `dev` prints a
- * readable result instead.
+ * Returns true if `line` is the JSON log entry in which the default logger reports a handler's outcome for this event.
+ * `dev` hides that entry, and prints a readable outcome instead.
  */
 function isResult(line: string, eventId: string | undefined): boolean {
   if (eventId === undefined || !line.startsWith('{')) return false
@@ -35,12 +35,15 @@ type Request = HandlerRun & {
   readonly eventId: string
   /** The SQS receipt handle. A manual retry uses the event's latest handle to make its message visible. */
   readonly receiptHandle: string
-  /** The versions of the event's ledger rows after this invocation. Absent while it runs. */
+  /**
+   * The fencing token and state of each of the event's ledger rows after this invocation. Later invocations compare
+   * against them to see which handlers ran. Undefined while the invocation runs.
+   */
   readonly rowVersions?: readonly string[]
 }
 
 export type Journal = {
-  /** Wraps a run of the function, so that it is recorded. */
+  /** Wraps the consumer's Lambda handler, so that each invocation's duration and outcome are recorded. */
   readonly observe: (run: Run<SqsEvent>) => Run<SqsEvent>
   /** Records and prints the output of the function. */
   readonly addOutput: (text: string, requestId?: string) => void
@@ -71,10 +74,11 @@ export function createJournal(
   const recording = new Map<string, Promise<unknown>>()
 
   /**
-   * Returns the ledger rows whose fencing token or state changed during an invocation.
+   * Finds the handlers that ran during an invocation, by returning the ledger rows whose fencing token or state has
+   * changed.
    *
-   * If the invocation returned normally, rows that are still `running` are skipped rather than reported as crashes.
-   * Either another invocation owns them, or their result could not be stored.
+   * A row that is still `running` normally means that its handler crashed. If the invocation returned normally
+   * (`hasAnswered`), such rows are skipped: either another invocation owns them, or their result could not be stored.
    */
   const changedRows = async (
     requestId: string,
@@ -88,8 +92,8 @@ export function createJournal(
     const before = requestsOf(eventId).flatMap(({ rowVersions = [] }) => rowVersions)
     change(requestId, { rowVersions: rows.map(versionOf) })
     if (before.length > 0) return rows.filter((row) => !before.includes(versionOf(row)))
-    // Earlier invocations for this event may have been evicted from `requests`. Skip rows from that time, because their
-    // results were already printed.
+    // There is no earlier invocation to compare with, but one may have been evicted from the in-memory history. Skip
+    // rows that last changed during the evicted period, because their results were already printed.
     return rows.filter(({ changed }) => changed >= at || changed > droppedUntil)
   }
   const change = (requestId: string, changes: Partial<Request>): void => {
@@ -159,7 +163,8 @@ export function createJournal(
         0,
         [...times.values()].reduce((left, used) => left - used, ms),
       )
-      // The next handler is claimed beside a commit. It has not started, so it did not cause the crash.
+      // While one handler commits, the consumer already marks the next handler's ledger row as running. If the process
+      // crashes at that point, the next handler has not started, so do not report it as crashed.
       const hasStarted = (row: LedgerRow): boolean => !isFirstClaim(row) || row.name === (committer ?? row.name)
       const handlers = (await changedRows(requestId, request, hasAnswered)).filter(hasStarted).map((row) => {
         const result = describeState(row, { timedOut, threwAfterCommit: threw.has(row.name) })

@@ -4,7 +4,7 @@ import type { Clock } from '../../base/clock.ts'
 /** How long the app gets to exit after SIGTERM before it is sent SIGHUP, in ms. */
 const ENDING_MS = 2000
 
-/** Returns the function that stops the app. */
+/** Starts the user's app (the command after `dev … --`) as a child process. Returns a function that stops it. */
 export function startApp(
   [file = '', ...args]: readonly string[],
   env: Record<string, string>,

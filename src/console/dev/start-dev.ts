@@ -26,7 +26,10 @@ type DevOptions = Pick<ConsoleOptions, 'explain' | 'page'> & {
   /** The names of the app's own queues. Default: none. */
   readonly queues?: readonly string[]
   readonly port: number | undefined
-  /** The command that starts the app. It gets the same environment as the first handler. May be empty. */
+  /**
+   * The command that starts the user's app, or an empty array for none. It gets the environment variables of the first
+   * consumer in `files`.
+   */
   readonly command: readonly string[]
   /** Gets everything that the handlers print. */
   readonly print: (text: string) => void
@@ -47,7 +50,9 @@ export async function startDev(options: DevOptions): Promise<Pick<RunningConsole
   const terminal = createTerminal(systemClock, options.print, options.isTerminal === true)
   const { print } = terminal
   const consumers: DevConsumer[] = []
-  /** Maps a queue name, by which the test kit identifies a function, to the consumer's name. */
+  /**
+   * Returns the consumer name to print with a function error. The test kit reports such errors under the queue's name.
+   */
   const shownName = (name: string): string =>
     consumers.find((_, n) => nameOf(files[n] ?? '', files) === name)?.resources.name ?? name
   const aws = await startLocalAws({
@@ -99,7 +104,7 @@ export async function startDev(options: DevOptions): Promise<Pick<RunningConsole
     const loaded = load()
     const routes = router.routes()
     await aws.startRelay({ routes, logger: QUIET })
-    // The first sweep stores the routes, which the console and the CLI read.
+    // Run the sweeper once now. It writes the routes to the outbox table, where the console and the CLI read them.
     await aws.startSweeper({ routes, logger: QUIET }).run()
     const about = { mode: 'dev', title: files.join(', '), options: '' } as const
     const console = await serveConsole({ explain, page, about, ...consoleOf(aws, router, consumers) }, port)

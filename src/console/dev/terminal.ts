@@ -16,14 +16,17 @@ export type Terminal = {
   readonly stop: () => void
 }
 
-/** How long an identical stack trace is suppressed, in ms. After that, the first one may have scrolled out of view. */
+/**
+ * After printing a stack trace, `dev` omits identical traces for this many milliseconds. It then prints the trace
+ * again, because the first may have scrolled out of view.
+ */
 const STACK_MS = 60_000
 
 /**
- * Creates the output of `dev`. With `folds`, repeated lines are collapsed into a count for a human reader.
+ * Creates the terminal output of the `dev` command. If `folds` is true, repeated lines are collapsed into a count.
  *
- * Without it, each event gets its own result line, which scripts may wait for. Only waits for a rate limit or for the
- * next page of work are then collapsed.
+ * If it is false, each handler result gets its own line, because scripts may wait for that line. Only routine "waiting"
+ * results, such as for a rate limit, are still collapsed.
  */
 export function createTerminal(clock: Clock, write: (text: string) => void, folds: boolean): Terminal {
   let isStopped = false

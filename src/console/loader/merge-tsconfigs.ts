@@ -2,8 +2,9 @@ import { dirname, isAbsolute, resolve } from 'node:path'
 import { isFileIncluded, resolvePathAlias, type TsconfigResult } from 'get-tsconfig'
 
 /**
- * The root's tsconfig, plus the syntax that the package of `file` enables. tsx compiles all files with one tsconfig, so this
- * never disables syntax that the root's files may need. Undefined if the root's tsconfig is enough.
+ * Builds a single tsconfig for a monorepo, because tsx compiles all files with the same one. It extends the `root`
+ * tsconfig with the syntax options, such as decorators or JSX, from the tsconfig of the package that contains `file`
+ * (`own`). It never disables syntax that the root enables. Returns undefined if the root tsconfig is enough.
  */
 export function mergeTsconfigs(
   file: string,
@@ -18,7 +19,8 @@ export function mergeTsconfigs(
   const patterns = [`${dirname(own.path)}/**/*`, '**/*', ...include, ...files]
   return {
     extends: root?.path,
-    // Files outside the root's `include` may import types without `import type`.
+    // Turn off `verbatimModuleSyntax`. The merged tsconfig also covers other packages, whose files may import types
+    // without `import type`.
     compilerOptions: { ...(root && absoluteAliases(root)), verbatimModuleSyntax: false, ...needed },
     include: patterns.map((pattern) => resolve(folder, pattern).replaceAll('\\', '/')),
     exclude: [],
@@ -39,7 +41,10 @@ function enabledSyntax({ config: { compilerOptions = {} } }: TsconfigResult): Re
   }
 }
 
-/** The merged tsconfig is saved in another folder, which would change the meaning of `${configDir}`. */
+/**
+ * Makes the root tsconfig's `baseUrl` and `paths` independent of its location. The merged tsconfig is saved in a
+ * temporary folder, where `${configDir}` would resolve to the wrong place.
+ */
 function absoluteAliases(root: TsconfigResult): object {
   const { baseUrl, paths = {} } = root.config.compilerOptions ?? {}
   return {

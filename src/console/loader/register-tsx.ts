@@ -18,7 +18,10 @@ const { file = '', tsx = '' } = Object.fromEntries(new URL(import.meta.url).sear
 const root = tsconfigOf(process.cwd())
 const tsconfigs = new Map<string, TsconfigResult | undefined>()
 
-/** The `tsconfig.json` of a file, unless it is the one that tsx reads anyway. */
+/**
+ * Returns the `tsconfig.json` nearest to a file. Returns undefined if there is none, or if it is the working
+ * directory's tsconfig, which tsx already applies.
+ */
 function packageTsconfigOf(path: string): TsconfigResult | undefined {
   const folder = dirname(path)
   if (!tsconfigs.has(folder)) tsconfigs.set(folder, tsconfigOf(folder))
@@ -43,11 +46,15 @@ async function importTsxWith(tsconfig: object): Promise<void> {
   }
 }
 
-/** The paths that an import may stand for, by `paths` and `baseUrl` of the importing file's package. */
+/**
+ * Returns the candidate files for an import such as `@app/orders`, using `paths` and `baseUrl` from the importing
+ * package's tsconfig.
+ */
 function aliasTargets(specifier: string, importer: string): readonly string[] {
   if (module.isBuiltin(specifier) || isAbsolute(specifier) || /[\\/]node_modules[\\/]/.test(importer)) return []
   const tsconfig = packageTsconfigOf(importer)
-  // Compiled JavaScript must not be redirected to the sources of another package.
+  // Apply path aliases only to imports in source files. In compiled JavaScript, an alias could redirect a package
+  // import to that package's TypeScript sources.
   if (tsconfig === undefined || !(isTypeScript(importer) || isFileIncluded(tsconfig, importer))) return []
   try {
     return resolvePathAlias(tsconfig, specifier).filter((path) => !/\.d\.[cm]?ts$/.test(path))
@@ -57,7 +64,10 @@ function aliasTargets(specifier: string, importer: string): readonly string[] {
   }
 }
 
-/** Tries the package's aliases first. Then tsx tries those of the root, and `node_modules`. */
+/**
+ * A Node module resolution hook that tries the path aliases of the importing file's package. If none resolves, it
+ * defers to tsx, which tries the root tsconfig's aliases and `node_modules`.
+ */
 const resolve: ResolveHookSync = (specifier, context, next) => {
   const { parentURL = '', conditions } = context
   const targets = parentURL.startsWith('file:') ? aliasTargets(specifier, fileURLToPath(parentURL)) : []

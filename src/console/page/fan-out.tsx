@@ -11,8 +11,9 @@ import { useAnswer } from './server.ts'
 const MANY = 1000
 
 /**
- * Shows the progress of an event's follow-up events. Counting costs about three requests per 100 events, so it polls
- * only under `dev`. Otherwise it recounts when `refreshes` changes.
+ * Shows the progress of an event's follow-up events. Counting them takes about three DynamoDB requests per 100 events,
+ * so it polls only on the local `dev` server. For a deployed system, it recounts when the user clicks Refresh, which
+ * increments `refreshes`.
  */
 export function FanOut({ id, refreshes }: { readonly id: string; readonly refreshes: number }) {
   const { isDev } = useAbout()

@@ -25,7 +25,7 @@ const UNITS = [
   ['second', 1000],
 ] as const
 
-/** For example `5 min. ago`. The exact time is in the tooltip. */
+/** Renders a relative time such as `5 min. ago`, with the exact time in a tooltip. */
 export function Time({ at }: { readonly at: number | undefined }) {
   if (at === undefined) return null
   const date = new Date(at)
@@ -62,7 +62,7 @@ export function Name({ text }: { readonly text: string }) {
 
 const MAX_NAMES = 6
 
-/** A list of names in a sentence. A long one has a button for the rest. */
+/** Renders a comma-separated list of names. A long list is truncated, with an "and N more" button that expands it. */
 export function NameList({ names }: { readonly names: readonly string[] }) {
   const isOpen = useSignal(false)
   const isLong = names.length > MAX_NAMES
@@ -97,7 +97,7 @@ export function Failure({ text }: { readonly text: string | undefined }) {
   return <div role="alert">{text !== undefined && <p class="failure">{text}</p>}</div>
 }
 
-/** A state, as a word with its color. */
+/** Renders a colored label for a state, such as "dead" or "retrying". */
 export function State({ name, text = name }: { readonly name: string; readonly text?: string | undefined }) {
   return <span class={`state ${name}`}>{text}</span>
 }

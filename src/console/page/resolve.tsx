@@ -18,7 +18,10 @@ type Plan = Pick<RedriveSummary, 'planned' | 'counts' | 'spared'> & {
   readonly queuedBehind?: number
 }
 
-/** Redrives or discards dead letters after a dry run. For a deployed system, it shows the command instead. */
+/**
+ * Renders the Redrive and Discard buttons, which show a dry run and ask for confirmation. The console is read-only for
+ * a deployed system, so there it shows the `redrive` CLI command instead.
+ */
 export function Resolve({ select }: { readonly select: Chosen }) {
   const { isDev } = useAbout()
   const plan = useSignal<Plan | undefined>(undefined)

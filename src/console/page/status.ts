@@ -11,8 +11,8 @@ export const StatusContext = createContext<{
 }>({})
 
 /**
- * The count shown next to *Retries*. It excludes events that have not failed, and only wait for a rate limit or their
- * next page of work.
+ * Returns the count shown next to *Retries*. Events that wait by design (`planned`), such as for a rate limit, count
+ * only if their handler has failed or postponed them (`putOff`).
  */
 export function retriesIn(status: Status): number {
   const { retrying, waiting } = totalsOf({ ...status, planned: [] })

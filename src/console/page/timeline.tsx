@@ -10,7 +10,10 @@ import { act } from './server.ts'
 const MAX_INDENT = 4
 const MAX_STEPS = 5
 
-/** Shows each event of a chain below its cause, with its handlers and their attempts. */
+/**
+ * Renders related events as a tree. Each follow-up event is indented below the event that caused it, and lists its
+ * handlers and their attempts.
+ */
 export function Timeline({ events, current }: { readonly events: readonly EventStory[]; readonly current: string }) {
   const top = Math.min(...events.map(({ depth }) => depth))
   return (

@@ -66,14 +66,18 @@ export type EventLine = Names & {
   /** The state of the outbox row. `waiting` means scheduled. */
   readonly state: string
   /**
-   * The state to display. It is derived from the machine-readable field `handled`, or from `state` if that is absent.
+   * The state to display: the most severe state among the event's handlers or, if that is unknown, the state of its
+   * outbox row.
    */
   readonly stateName: string
   readonly created?: number
   /** When a scheduled event is sent. */
   readonly due?: number
   readonly timer?: string
-  /** The worst state of its handlers, if it is known. */
+  /**
+   * The most severe state among the event's handlers, as a machine-readable value such as `dead` or `done`. Absent if
+   * unknown.
+   */
   readonly handled?: string
   /** Why it is dead or retrying, if that is known. */
   readonly failure?: string
@@ -114,7 +118,10 @@ export type EventList = MaybeUnchecked & {
 /** Counts of the related events (causes and follow-up events) that the timeline omits. */
 export type ChainSummary = {
   readonly kinds: readonly EventKind[]
-  /** How many events were counted but not read. Their own follow-up events are unknown. */
+  /**
+   * How many events are known only from their parent's ledger row, because the request budget ran out. Their own
+   * follow-up events are unknown.
+   */
   readonly unread: number
   /** The chain has more events than were counted. */
   readonly isCut: boolean
@@ -129,7 +136,10 @@ export type Step = Pick<HandlerResult, 'failure' | 'committed'> & {
   readonly at: number
   readonly state: string
   readonly text: string
-  /** Set if the handler commits its work in pages. If one invocation commits several, `committed` is the last page. */
+  /**
+   * Set if the handler splits a long job into several commits ("pages"). If this invocation made more than one,
+   * `committed` shows only the last.
+   */
   readonly hasPages?: true
   /** Set if this step is an operator action, such as a redrive. */
   readonly isAct?: true
@@ -142,11 +152,17 @@ export type HandlerStory = Pick<HandlerResult, 'name' | 'state' | 'stateName' | 
   readonly nextAt?: number
   /** The rate limit that the handler is waiting for. */
   readonly turn?: Rate
-  /** Why the handler is waiting without having failed: `turn` for a rate limit, or `page` between two pages of work. */
+  /**
+   * Why the handler is waiting although it has not failed. `turn`: it has reached its rate limit. `page`: it has
+   * committed one part of a long job, and will run again for the next part.
+   */
   readonly planned?: 'turn' | 'page'
   /** The handler's total number of runs. Present only if `steps` does not list them all. */
   readonly runs?: number
-  /** The cursor for the handler's next page of work. Present only if the event's data was requested. */
+  /**
+   * The checkpoint from which the handler will resume a long job (`ctx.cursor`). Present only if the request asked for
+   * the event's payload.
+   */
   readonly cursor?: string
   /** The oldest first. */
   readonly steps: readonly Step[]
@@ -164,14 +180,14 @@ export type EventStory = EventLine & {
 export type EventDetails = EventView & {
   readonly runs: readonly HandlerRun[]
   /**
-   * The events to show in detail: the related events that `summary` does not count, or one page of `chain`, or only
-   * this event.
+   * The events to show in detail. Without related events, this is only the requested event. Otherwise it is the current
+   * page of `chain` or, if `summary` is set, the events that were not collapsed into that summary.
    */
   readonly timeline: readonly EventStory[]
   readonly summary?: ChainSummary
   /**
-   * True if the event has many follow-up events, or a handler that works in pages. `/api/totals` counts the follow-up
-   * events.
+   * True if the event has many follow-up events, or if a handler writes them over several commits. The browser then
+   * loads their progress from `/api/totals`.
    */
   readonly isFanOut: boolean
   /** Messages that explain why the event has not been sent, and which pauses may delay it. */
@@ -197,7 +213,10 @@ export type Answers = {
   readonly findings: { readonly findings?: readonly Finding[] }
   readonly verify: { readonly run?: VerifyRun }
   readonly 'verify-estimate': { readonly estimate?: ScanEstimate }
-  /** Only in `dev`: the latest event of a type, or else the latest that the app has sent. Empty if there is none. */
+  /**
+   * The event that prefills the "Send an event" form under `dev`. It is the latest event of the requested type or, if
+   * no type is given, the latest that the app wrote. Empty if there is none.
+   */
   readonly 'last-event': {
     readonly type?: string
     readonly source?: string

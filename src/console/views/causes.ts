@@ -13,7 +13,7 @@ import { count } from '../../ops/words.ts'
 export type Cause = {
   readonly mood: 'bad' | 'warning'
   readonly text: string
-  /** What the handlers have thrown, and an event that has this failure. */
+  /** The handlers' error message, and the id of one event that failed with it. */
   readonly failure?: { readonly text: string; readonly example: string }
   /** When the problem began, in epoch milliseconds. */
   readonly since?: number
@@ -57,7 +57,10 @@ type Ranked = Cause & {
   readonly rank: (typeof WORST_FIRST)[number]
   /** The number of affected events. Among causes of equal rank, the higher number is listed first. */
   readonly events?: number
-  /** The handlers and consumers whose messages this problem keeps in the queue. */
+  /**
+   * The names of the handlers and consumers that this problem delays. A warning about old messages in their queues is
+   * listed as a symptom of this problem.
+   */
   readonly delays?: readonly string[]
 }
 
@@ -133,8 +136,8 @@ function causeOf({ kind, consumer }: Concern, causes: readonly Ranked[], concern
 }
 
 /**
- * Whether a stopped sweeper would explain this concern. That applies to overdue events, except those for workers, which
- * the sweeper does not send.
+ * Returns true if a stopped sweeper would explain this problem: events are overdue in the outbox table. Events for
+ * polling workers do not count, because the sweeper never sends those.
  */
 function isUnswept({ kind, about }: NotedConcern): boolean {
   return kind === 'overdue' && about !== 'workers'
@@ -160,8 +163,8 @@ function nextOf(command: string): Cause['next'] {
 }
 
 /**
- * A failing handler's status. If its dead letters and retries have different errors, it is split into two entries,
- * distinguished by `only`.
+ * A failing handler's status. If its dead letters and its retries have different errors, the handler gets one entry for
+ * each, with `only` set to `'letters'` or `'retries'`.
  */
 type Failing = HandlerStatus & { readonly only?: 'letters' | 'retries' }
 
@@ -172,12 +175,12 @@ type Failing = HandlerStatus & { readonly only?: 'letters' | 'retries' }
 function aboutFailures({ handlers, holds, pauses }: Status): readonly Ranked[] {
   const failing = handlers.flatMap((handler): readonly Failing[] => {
     const { name, failure, ofDead, dead, parked } = handler
-    // While any event is retrying or waiting, `failure` describes those events, so it cannot be used for the dead
-    // letters.
+    // Pick the error to show for the dead letters, preferably their own (`ofDead`). Fall back to the handler's
+    // `failure` only if no event is retrying or waiting, because otherwise it describes those events.
     const why = ofDead ?? { failure: openOf(handler) > 0 ? '' : failure }
     const letters: Failing = { ...handler, retrying: 0, waiting: 0, overdue: 0, ...why, only: 'letters' }
-    // For a handler paused by an operator, report only dead and parked events. The pause has its own line, which covers
-    // the rest.
+    // If an operator has paused the handler, report only its dead and parked events here. Its retrying and waiting
+    // events appear in the banner line for the pause.
     if (pauses.some((pause) => pause.operator !== undefined && covers(pause.name, name)))
       return dead + parked > 0 ? [letters] : []
     if (ofDead === undefined || failureKind(ofDead.failure) === failureKind(failure)) return [handler]
@@ -210,7 +213,10 @@ function aboutFailures({ handlers, holds, pauses }: Status): readonly Ranked[] {
   })
 }
 
-/** Events that have failed, and whose retries wait under a rate limit. */
+/**
+ * Builds a banner line for each handler that has failed on some events and cannot retry them yet, because of its rate
+ * limit.
+ */
 function aboutFailedWaits({ planned = [], pauses }: Status): readonly Ranked[] {
   return planned.flatMap(({ name, failed }): readonly Ranked[] => {
     if (failed === undefined) return []

@@ -15,8 +15,8 @@ import { limitText } from './limit-text.ts'
 /** Describes an event's state in one handler. Shared by the terminal output of `dev` and the console. */
 export type HandlerResult = Pick<LedgerRow, 'name' | 'token'> & {
   /**
-   * The machine-readable state, with the values of earlier releases. `closed` means that an operator discarded, erased
-   * or moved the event.
+   * The machine-readable state. Its values differ from `stateName` for backward compatibility. `closed` means that an
+   * operator discarded, erased or moved the event.
    */
   readonly state: 'done' | 'failed' | 'dead' | 'waits' | 'parked' | 'crashed' | 'running' | 'closed'
   /** The display name of the state. */
@@ -25,7 +25,7 @@ export type HandlerResult = Pick<LedgerRow, 'name' | 'token'> & {
   readonly text: string
   /** `text` without the "N pages written" suffix. Absent if the handler has committed no pages. */
   readonly textWithoutPages?: string
-  /** Why it failed or waits. Absent after a success, although the row keeps the reason of an earlier attempt. */
+  /** Why the handler failed or is waiting. Absent once it has succeeded, even if an earlier attempt failed. */
   readonly failure?: string
   readonly thrown?: Thrown
   /** The previous attempt's error, if the retry is now waiting for a rate limit. */
@@ -149,7 +149,10 @@ export function failureOf(results: readonly HandlerResult[], stateName: string):
 /** Matches the stack frame in which this package calls a handler. It does not match in bundled code. */
 const CALLS_HANDLER = /Object\.run \(.*(dynamodb-outbox.dist|src.handler.handler\.ts)/
 
-/** The handler's own frames and the causes of an error, line by line. Paths are relative to the working folder. */
+/**
+ * Formats an error's stack trace and causes as lines for display. Omits this package's frames below the handler, and
+ * makes paths relative to the working directory.
+ */
 export function stackOf(thrown: Thrown | undefined): readonly string[] {
   // Omit the stack of a timeout error, because it shows the timer and not the handler.
   if (thrown === undefined || thrown.message.endsWith(TIMEOUT_SUFFIX)) return []

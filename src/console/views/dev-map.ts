@@ -8,7 +8,8 @@ import { readLocalTables } from './local-events.ts'
 export async function readDevMap(system: CheckedSystem, files: readonly DevFile[]): Promise<SystemMap> {
   const { ledgerRows: rows } = await readLocalTables(system)
   const consumers = files.map(({ name, file, outline }) => {
-    // Without declared types, as with `decodeFirst`, infer the handlers and their event types from the ledger rows.
+    // Normally the consumer's code declares its handlers and event types (`outline`). If it does not, infer them from
+    // the ledger rows of the events that it has handled.
     const handlers = outline ? handlersIn(outline) : handlersSeen(rows.filter((row) => row.name.startsWith(`${name}/`)))
     return { name, detail: file, handlers: handlers.map((handler) => withWrites(rows, handler)) }
   })

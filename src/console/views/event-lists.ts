@@ -27,8 +27,9 @@ const MAX_TIMERS = 100
 const MAX_SEARCHED = 1000
 
 /**
- * Finds events by a part of their id, type, source, key or group, the newest first. If there are none, finds one by its
- * whole id or key, or by its source and key. Handled events are searched only in `dev`.
+ * Implements the console's search box. It matches `text` as a substring of each event's id, type, source, key or group,
+ * and returns the newest first. In a deployed system, that covers only unfinished events. If nothing matches, it tries
+ * a direct lookup by full id, by key, or by "source key".
  */
 export async function findEvents(system: CheckedSystem, text: string, dev: DevTools | undefined): Promise<EventList> {
   const { events, ...searched } = await (dev === undefined ? listOpenEvents(system) : listLocalEvents(system, dev))
@@ -109,8 +110,8 @@ async function listOpenEvents(system: CheckedSystem): Promise<EventList> {
 }
 
 /**
- * How many spaces to try as the separator in a "source key" search, because sources and keys can contain spaces
- * themselves.
+ * The maximum number of words in the source of a "source key" search. Both parts can contain spaces, so "a b c" is
+ * tried with the source "a" and with the source "a b".
  */
 const SOURCE_WORDS = 4
 

@@ -12,7 +12,10 @@ import { describeState, type HandlerResult, stackOf, statesOf, worstState } from
 /** The state shown under `dev` for an event that no consumer subscribes to. */
 export const UNHANDLED = { state: 'unhandled', stateName: 'unhandled' } as const
 
-/** Returns the handlers under `dev` that subscribe to this event type, but are not in `started`. */
+/**
+ * Returns the names of the handlers that subscribe to an event's `type` but have not started on it yet. `files` are the
+ * consumer modules that `dev` has loaded.
+ */
 export function awaitedHandlers(
   files: readonly DevFile[],
   type: string | undefined,
@@ -30,8 +33,8 @@ export function awaitedHandlers(
 export function storyOf(event: ChainEvent, own: readonly Step[], dev: DevTools | undefined): EventStory {
   const runs = dev?.runs(event.id).toReversed() ?? []
   const isUntouched = event.handlers.length === 0
-  // If no handler has started, take the expected handlers from the currently loaded code. `dev` holds an event back
-  // until some handler subscribes to its type.
+  // List the handlers that have yet to start. Under `dev`, if none has started, take them from the currently loaded
+  // code. The user may have just added a handler, and `dev` then delivers the events that had no subscriber.
   const awaited =
     dev !== undefined && isUntouched && event.state === 'relayed'
       ? awaitedHandlers(dev.files(), event.type, []).map((name) => ({ name, text: 'not started' }))

@@ -5,10 +5,10 @@ import { type CheckedSystem, ledgers } from '../../ops/system.ts'
 import { ifAllowed } from '../../ops/unchecked.ts'
 
 /**
- * Sets each handler's `since` to the time when its example event first failed. `status` instead reports when the event
- * was dead-lettered or first had to wait, which includes waits for a rate limit or between pages of work.
+ * Corrects each handler's `since` to the time when its `example` event first failed. The original value can be too late
+ * (when the event was dead-lettered) or too early (when it began a routine wait, such as for a rate limit).
  *
- * Reads at most two rows per failing handler from each ledger.
+ * Reads at most two rows per failing handler from each ledger table.
  */
 export async function sinceFirstFailure(
   system: CheckedSystem,

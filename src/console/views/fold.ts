@@ -7,7 +7,7 @@ import type { CountedEvent, EventKind, Step } from './api.ts'
 
 /* Groups repeated events, steps and lines for display. These functions are pure, and also run in the browser. */
 
-/** The state of an event that was counted, but not read. */
+/** The state shown for a follow-up event whose rows were not read, to limit DynamoDB requests. */
 export const NOT_READ = 'not read'
 
 /** The states that need an operator's attention, most severe first. */
@@ -72,8 +72,8 @@ export function countKinds(events: readonly CountedEvent[]): readonly EventKind[
 export type FoldedRetries = { readonly key: string; readonly first: Retry; readonly all: readonly Retry[] }
 
 /**
- * Whether the handler is just continuing with its next page of work, without having failed. The console does not list
- * that as a retry, even under a rate limit.
+ * Returns true if the handler has committed part of a long job, and is only waiting to continue with the next part.
+ * Nothing has failed, so the Retries screen omits such events.
  */
 export function isPaging({ planned, pages, attempts, putOff }: Retry): boolean {
   return planned !== undefined && pages !== undefined && attempts === 0 && !putOff

@@ -22,8 +22,8 @@ export async function readGroup(
 }
 
 /**
- * How many spaces to try as the separator in a "source group" search, because sources and groups can contain spaces
- * themselves.
+ * The maximum number of words in the source of a "source group" search. Both parts can contain spaces, so "a b c" is
+ * tried with the source "a" and with the source "a b".
  */
 const SOURCE_WORDS = 4
 const MAX_SOURCES = 20

@@ -24,8 +24,8 @@ export async function readHealth(
   const lost: readonly Concern[] = unaccounted > 0 ? [{ kind: 'unaccounted', text, command: 'verify' }] : []
   const status = { ...read, concerns: [...lost, ...read.concerns] }
   const handlers = await sinceFirstFailure(system, read.handlers)
-  // Add the system flags to the commands inside notes. The browser adds them to other commands, but treats notes as
-  // plain text.
+  // Append flags such as `--system` and `--region` to the CLI commands that the notes suggest. The browser does that
+  // for other commands, but it receives notes as plain text.
   const named = status.notes.filter(({ isGuess }) => !isGuess).map((note) => noticeText(note, systemFlags))
   if (dev === undefined) return { ...asResult(status), notes: named, causes: findCauses({ ...status, handlers }) }
   const broken = dev

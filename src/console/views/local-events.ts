@@ -18,15 +18,16 @@ export type LocalTables = {
   /** The outbox table has more rows than were read. */
   readonly more: boolean
   /**
-   * The rows of all ledgers. For a handler that commits in pages, `wrote` includes the follow-up events of every page.
+   * The rows of all ledger tables. A row's `wrote` lists all follow-up events of its handler, even if they were written
+   * over several commits.
    */
   readonly ledgerRows: readonly LedgerRow[]
 }
 
 const MAX_SCANNED = 50_000
 /**
- * Scans of more rows than this are cached for `REST_MS_PER_ROW` per row, because repeating them would take CPU time
- * from the handlers.
+ * A scan that returns more rows than this is cached, because repeating it would take CPU time from the handlers. The
+ * cache time grows with the size: 10,000 rows are cached for 5 seconds.
  */
 const CHEAP_ROWS = 1000
 const REST_MS_PER_ROW = 0.5
@@ -73,7 +74,10 @@ export function lineOf(summary: RowSummary): EventLine {
   return { id, state, stateName: nameInOutbox(summary), ...facts }
 }
 
-/** Each event with the worst state of its handlers. */
+/**
+ * Builds the console's event list under `dev`: one line per outbox row, with the most severe state among the event's
+ * handlers.
+ */
 export function localLines({ rows, ledgerRows }: LocalTables, dev: DevTools): readonly EventLine[] {
   const ledgerEntries = Map.groupBy(ledgerRows, ({ id }) => id)
   const unhandled = new Set(dev.unhandled().map(({ id }) => id))

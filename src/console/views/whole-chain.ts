@@ -82,8 +82,8 @@ function counted({ id, names, state = { stateName: NOT_READ } }: Member): Counte
 type Walked = Pick<ChainSummary, 'unread' | 'isCut' | 'mayHideFailures'> & { readonly members: readonly Member[] }
 
 /**
- * Reads the states and descendants of the events in `path`. It starts with the last one, the requested event, because
- * the request budget may run out.
+ * Reads the states and descendants of the events in `path`, which runs from the oldest ancestor to the requested event.
+ * It starts at the requested event, so that its descendants are read before the budget of DynamoDB requests runs out.
  */
 async function walk(
   system: CheckedSystem,
@@ -152,8 +152,9 @@ function typeByType(members: readonly Member[]): readonly Member[] {
 }
 
 /**
- * Chooses the events to show in detail, depth first: those in `path`, and those of rare types. Below the requested
- * event (the last in `path`), rarity is measured within its subtree only.
+ * Chooses the events that the timeline shows individually, in depth-first order. These are the requested event and its
+ * ancestors (`path`), plus events whose type occurs at most `MAX_ALIKE` times. For descendants of the requested event,
+ * only occurrences among those descendants count.
  */
 function chooseDetailed(path: readonly Member[]): ReadonlySet<Member> {
   const typesBelow = (top: Member | undefined): ReadonlyMap<string | undefined, readonly Member[]> => {

@@ -18,16 +18,17 @@ import {
  */
 const MAX_LOOKBACK_ROWS = { near: 100, far: 1000 }
 /**
- * While a destination has a backlog, the relay searches back for the first event that it missed only if a new event's
- * sequence number is a multiple of this value, unless `looksFar` is set. A busy group still recovers quickly from a
- * short failure, and a long outage costs few reads. The value is a prime, because user-supplied sequence numbers are
- * often round.
+ * When a destination falls behind, the relay must search backward for the first event that it missed. To save reads
+ * during a long outage, the relay normally does this only at every 23rd sequence number. That is often enough for a
+ * busy group to recover quickly.
+ *
+ * The value is a prime, because user-supplied sequence numbers are often round.
  */
 const SEARCH_EVERY = 23
 
 /**
- * If more than this many of a group's earlier rows are pending, the stream invocation does not send them itself, and
- * passes the group to the hand-over queue.
+ * The largest backlog of one group, in rows, that the relay sends while it processes a DynamoDB Streams batch. It
+ * passes a group with a larger backlog to another invocation, through the hand-over queue.
  */
 export const MAX_INLINE_BACKLOG = 8
 
@@ -40,18 +41,17 @@ export type Search = GroupLimit & {
 }
 
 /**
- * The rows with which sending a group starts. `ahead` is set if earlier rows are still pending. It lists the
- * destinations that are not waiting for those earlier rows, and only they may be sent these rows.
+ * The first rows of a group to send. Normally they may go to every destination. If a destination still needs earlier
+ * rows, they may go only to the up-to-date destinations, which `ahead` lists.
  */
 export type Start = GroupRows & { readonly ahead?: ReadonlySet<string> | undefined }
 
 /**
- * Finds the row from which a group must be sent, so that the event numbered `sequence` does not overtake an earlier
- * event. The start is right after the last earlier row that is relayed or dead, because rows reach those states in
- * order. Usually one read is enough.
+ * Finds where to start sending a group, so that the event numbered `sequence` does not overtake an earlier event. Rows
+ * become relayed or dead in order, so sending starts right after the last such row. Usually one read finds it.
  *
- * While a destination is down, all new rows stay pending, so that row falls further and further back. The healthy
- * destinations then resume after the last row whose attribute `ahead` lists them as up to date.
+ * While one destination is down, every new row stays pending, and this search would get longer and longer. So a row's
+ * attribute `ahead` records which destinations are up to date, and those destinations resume from there.
  *
  * Returns `behind` if `search.onlyIfNear` is set and more than a few earlier rows may be pending. Returns undefined if
  * the start is too far back, or the deadline has passed. Throws if the table cannot be read.
@@ -71,8 +71,8 @@ export async function findStart(run: Run, search: Search, sequence: number): Pro
   if (found === undefined || found === 'behind') return found
   const { lowest, settled, ahead } = found
   const start = lowest === first ? rows : await readUpward(run, search, lowest.key.sk)
-  // The destinations in `ahead` do not need `lowest`, so that row is not sent. Setting `below` skips the check for its
-  // predecessor.
+  // The destinations in `ahead` already have everything up to and including the row `lowest`. Setting `below` tells the
+  // caller not to check for missing rows before it.
   if (ahead !== undefined) return { ...start, ahead, below: lowest.sequence }
   return settled === undefined ? start : { ...start, readings: [settled, ...start.readings] }
 }
@@ -127,9 +127,11 @@ function isFarEnough(
 }
 
 /**
- * Finds the group's newest row, at or after the sort key `from`, that lists all the destinations in `names` as up to
- * date (`ahead`). The sweeper resumes there, so that it does not keep rereading the backlog of another destination that
- * is down.
+ * Finds the newest row of a group up to which all the destinations in `names` have received their events. Searches back
+ * as far as the sort key `from`, and returns undefined if there is no such row.
+ *
+ * The sweeper resumes at that row. Otherwise it would keep rereading rows that are only pending because another
+ * destination is down.
  */
 export async function findAhead(
   run: Run,

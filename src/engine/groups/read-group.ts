@@ -45,7 +45,7 @@ export type GroupRows = {
    * than they are.
    */
   readonly readAt: number
-  /** The sequence number of the row just before `readings`, if that row is known not to need sending. */
+  /** Rows up to this sequence number are known not to need sending, so the check for missing rows starts after it. */
   readonly below?: number
 }
 
@@ -102,11 +102,12 @@ export async function* readDownward(
 }
 
 /**
- * Finds the first row whose predecessor may exist in the table but is missing from `readings`.
+ * Checks whether a Query skipped a row of the group. Returns the missing sequence number and the index of the row after
+ * it, or undefined if there is no gap.
  *
- * A Query is not a snapshot: it can return row 8 of a transaction before row 7 is visible. So a predecessor that is
- * missing from the result is checked with a transactional read. If that read does not find it either, there is no gap:
- * the predecessor has expired, or its sequence number was never used.
+ * A Query is not a snapshot: it can return row 8 of a transaction before row 7 is visible. So this function looks for
+ * row 7 with a transactional read. If that read does not find it either, there is no gap: row 7 has expired, or never
+ * existed.
  */
 export async function findGap(
   run: Run,

@@ -15,11 +15,14 @@ export const ACTIVE_MS = 5_000
 type GroupWork = {
   readonly pk: string
   /**
-   * The sequence numbers of the rows that were found in the stream batch or the index, in ascending order. Relayed and
-   * dead rows between them are not read.
+   * The sequence numbers of the rows to send, in ascending order. They come from a stream batch or from the GSI
+   * `pending`. The relay uses them to jump over long runs of rows that are already relayed or dead.
    */
   readonly sequences: readonly number[]
-  /** The first rows of `sequences`, if the caller already has them and knows that they are the next ones to send. */
+  /**
+   * Rows that the caller has already loaded, and knows to be next in the group's order. Passing them saves the search
+   * for the oldest pending row.
+   */
   readonly start?: GroupRows | undefined
   /**
    * Whether to stop after the last row in `sequences`. Later rows trigger the relay through their own stream records.
@@ -31,8 +34,8 @@ type GroupWork = {
   /** Whether to stop, and return `behind`, if more than a few rows before `sequences` may still be pending. */
   readonly onlyIfNear?: boolean
   /**
-   * Whether to use the long backward search for the first event that a destination has missed. Otherwise the search is
-   * shorter, and runs only for some sequence numbers.
+   * Whether to search up to 1,000 rows back for the first event that a destination has missed. By default, the relay
+   * searches up to 100 rows back, and only at every 23rd sequence number.
    */
   readonly looksFar?: boolean
   /** Whether to stop if another process seems to be sending the same group. */
@@ -77,8 +80,8 @@ export async function relayGroup(run: Run, work: GroupWork): Promise<GroupEnd> {
 }
 
 /**
- * Waits for any throttled writes that mark rows as relayed, and then returns whether there is still time to read more
- * rows.
+ * Applies backpressure: waits while DynamoDB is throttling the writes that mark rows as relayed. Then returns whether
+ * there is still time to read more rows.
  */
 export async function mayRead(run: Run): Promise<boolean> {
   await run.marker.caughtUp()
@@ -139,8 +142,9 @@ function createReader(
 ): (from: string, before: OrderedReading | undefined) => Promise<GroupRows> {
   let droppedOut = 0
   return async (from, before) => {
-    // Never skip rows after a redriven row. More redriven rows may follow, and they need to be sent even if a later row
-    // lists the destination as up to date in `ahead`.
+    // Normally, read the next rows. Skip forward only if the read is unbounded and another destination has just failed.
+    // Never skip after a redriven row: more may follow, and they must be sent even to destinations that already have
+    // later events.
     if (group.bounded || lane.heldBack.size === droppedOut || !isFirstRound(before)) return readUpward(run, group, from)
     droppedOut = lane.heldBack.size
     const found = await findAhead(run, { pk: group.pk, from }, reachable(run, lane))
@@ -150,8 +154,9 @@ function createReader(
 }
 
 /**
- * Whether another process seems to be sending this group, because it has just marked the predecessor of a pending row
- * as relayed. The time of that write is the row's TTL (`expires`) minus the retention period.
+ * Whether another process seems to be sending this group. The sign is a row that another process marked as relayed in
+ * the last few seconds, followed by a pending row. A row's TTL (`expires`) minus the retention period gives the time
+ * when it was marked.
  */
 function isBeingSent({ clock, keepSeconds }: Run, { settled }: Lane, { readings }: GroupRows): boolean {
   return readings.some(({ kind, key, expires = 0 }, n) => {

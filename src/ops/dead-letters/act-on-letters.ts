@@ -31,8 +31,8 @@ export type Pass = Choice & {
   /** Finds a waiting event of the same group that a redriven event would be queued behind. */
   readonly checkWaits: ReturnType<typeof createWaitCheck>
   /**
-   * Called once for each row or message that was read. If it was selected, `items` contains only its selected dead
-   * letters.
+   * Reports the result for one outbox row or message, whether or not it was selected. A message can be a dead letter
+   * for several handlers. If some of them were selected, `items` lists only those.
    */
   readonly report: (items: readonly DeadItem[], result: Result) => void
 }
@@ -59,9 +59,9 @@ const SPARED: Result = { outcome: 'spared' }
 /**
  * Redrives or discards the selected dead letters, in order within each group.
  *
- * Dead letters are listed from the ledger, but processed in DLQ order: each one when its DLQ copy is received, after
- * which the copy is deleted. If the command is interrupted, the remaining copies therefore keep the alarm on. Messages
- * that exist only in the DLQ also keep their position in the group.
+ * A dead letter is stored in the ledger, and has a copy in the DLQ. This function reads the DLQ. For each copy, it
+ * processes the dead letter and then deletes the copy. If the command is interrupted, the remaining copies keep the DLQ
+ * alarm on. Following the DLQ's order also keeps messages that exist only there in sequence.
  *
  * Dead letters for which SQS returns no copy are processed last.
  */
@@ -107,8 +107,8 @@ export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest>
     items.filter((item) => judge({ ...letter, item }) === 'chosen')
 
   /**
-   * Redrives or discards `targets`. Results for dead letters in the ledger are reported immediately. Results for
-   * DLQ-only messages are returned, because those messages must be deleted first.
+   * Redrives or discards `targets`, and reports the results of those that the ledger stores. For a message that exists
+   * only in the DLQ, it returns the result instead. The caller reports that result after trying to delete the message.
    */
   const actOn = async (targets: readonly Target[]): Promise<ReadonlyMap<Copy, Result>> => {
     const ofCopies = new Map<Copy, Result>()
@@ -133,8 +133,8 @@ export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest>
   }
 
   /**
-   * Whether this DLQ message is a new failure of an event that this run has already redriven. A dead letter comes back
-   * with a higher redrive round. A parked or retrying event keeps its round, but changes its state.
+   * Whether this run has already redriven the event, and it has failed again and returned to the DLQ. If it was a dead
+   * letter, it now has a higher round number. If it was parked or retrying, it now has a different state.
    */
   const diedAgain = ({ letter }: Copy): boolean => {
     const sent = pass.action === 'redrive' ? resolved.get(letter.tag) : undefined
@@ -185,8 +185,8 @@ export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest>
 }
 
 /**
- * With `retrying` or `parked`, counts the queued messages that `discard` cannot reach. The operator probably wants to
- * stop those too, so the result warns about them.
+ * Counts the queued messages that no handler has started, which `discard` therefore cannot find in the ledger. An
+ * operator who passes `retrying` or `parked` probably wants to stop those too, so the result warns about them.
  */
 async function findOnlyQueued(
   { system, select, retrying, parked }: Pass,
@@ -204,8 +204,8 @@ async function findOnlyQueued(
 const NOT_DELETED: Result = { outcome: 'kept', note: 'it could not be deleted from the dead-letter queue' }
 
 /**
- * Resumes the held groups that this discard has unblocked, and any that an interrupted discard with the same selection
- * left stalled.
+ * Resumes the groups whose events were parked behind the dead letters just discarded. Also resumes any selected group
+ * that an earlier, interrupted discard unblocked but did not resume.
  */
 function wakeSelected(
   { system, select }: Pass,

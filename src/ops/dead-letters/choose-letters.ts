@@ -17,8 +17,8 @@ export type Choice = {
 }
 
 /**
- * Classifies a stored message. `spared` means that it matches the selection, but `discard` skips it because of its
- * state.
+ * Decides whether a command applies to an event. `chosen`: it does. `other`: the event does not match the selection.
+ * `spared`: it matches, but `discard` skips it because it may still succeed, for example while it is being retried.
  */
 export type Selector = (letter: Pick<DeadLetter, 'item' | 'hold'>) => 'chosen' | 'spared' | 'other'
 
@@ -57,8 +57,10 @@ function isDiscarded(
 }
 
 /**
- * Returns the requested ids that have failed in a selected handler. Failures that are already discarded count too, so
- * that repeating the command does not discard the event where it is only parked.
+ * Returns those of the requested event ids that have failed in a selected handler.
+ *
+ * An event can be dead for handler A and parked for handler B, and discarding it by id then affects only A. A failure
+ * still counts after it is discarded. Otherwise running the command twice would discard the event for B too.
  */
 function failedEvents({ system, select }: Choice, { named }: Stored): ReadonlySet<string> {
   const failures = named.filter(({ row }) => row === undefined || hasFailed(row))

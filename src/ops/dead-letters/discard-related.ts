@@ -48,7 +48,11 @@ const OPTIONS = {
 export type DiscardRelatedSummary = MaybeUnchecked & {
   /** The id of the event. */
   readonly id: string
-  /** No selected handler that is declared, or has run with their type, starts one of these events any more. In a dry run: nothing speaks against that. */
+  /**
+   * True if none of the selected handlers will start any of these events from now on. In a dry run, true if no obstacle
+   * was found. This covers only known handlers: those that the deployment declares, and those that have already run
+   * with the event's type.
+   */
   readonly stopped: boolean
   /** Why `stopped` is false, and what to do about it. */
   readonly problems?: readonly string[]
@@ -66,11 +70,14 @@ export type DiscardRelatedSummary = MaybeUnchecked & {
    */
   readonly running: number
   /**
-   * How many unfinished events could not be discarded, because no handler is known for them. A deployed handler that is
-   * undeclared and has never run will still receive them. This does not affect `stopped`.
+   * How many unfinished events were not discarded, because no handler is known for them. If you have deployed a handler
+   * that is not declared and has never run, it will still receive them. `stopped` can be true even then.
    */
   readonly withoutHandler?: number
-  /** If `handler` is set: the unfinished events of the other handlers, in the same format as `counts`. */
+  /**
+   * The unfinished events that were left alone because the `handler` option did not select their handler. Has the same
+   * format as `counts`.
+   */
   readonly spared?: Readonly<Record<string, Readonly<Record<string, number>>>>
   /** The number of held groups that were resumed. */
   readonly woken?: number
@@ -116,9 +123,9 @@ const NOT_FOUND =
   'Event not found. It was never written, or it has expired, or only a scan finds it: use its source and key. For several events, discard each on its own.'
 
 /**
- * Whether a row is left for the normal `discard`, which runs after each traversal. That applies to dead letters and to
- * the first event of a held group. If they were removed first and the command was interrupted, the events parked behind
- * them would run.
+ * Whether this row must be discarded last, after the whole tree of follow-up events has been visited. That applies to
+ * dead letters and to the first event of a held group. They block the events parked behind them, which would start
+ * running if the command removed the blocker first and was then interrupted.
  */
 function goesLast({ row, parts }: LedgerEntry): boolean {
   if (parts === 0 || stateOf(row) === 'parked') return false
@@ -161,8 +168,8 @@ async function stop(
   let seen = 0
 
   /**
-   * Traverses the tree once. Each event is discarded before its follow-up events are read, so that its handlers cannot
-   * add more. `found` is true if any event was unfinished.
+   * Walks once through an event and all its follow-up events. It discards each event before reading its children, so
+   * that its handlers cannot add more. `found` in the result is true if any event was unfinished.
    */
   const pass = async (root: StoredEvent) => {
     const spared = createTally()
@@ -217,8 +224,8 @@ async function stop(
 
   const rest = { woken: 0, leftover: 0 }
   /**
-   * Runs the normal `discard` on the tree. That also covers dead outbox rows, deletes DLQ copies, and resumes held
-   * groups left by an interrupted run.
+   * Runs the regular `discard` on the event and its follow-up events. Besides dead letters, it discards dead outbox
+   * rows, deletes DLQ copies, and resumes any held groups that an interrupted run left stalled.
    */
   const discardLetters = async (ids: ReadonlySet<string>): Promise<void> => {
     const summary = await discardInTree(system, new Set([id, ...ids]), {

@@ -42,12 +42,11 @@ export type DeadLetters = MaybeUnchecked & {
    * only if you set `data` and the body is still stored.
    */
   readonly items: readonly (DeadItem & { readonly body?: string })[]
-  /** `items` by handler and kind of failure, without parked events. */
+  /** A summary of `items`, grouped by handler and kind of failure. Parked events are not counted. */
   readonly groups: readonly DeadGroup[]
   /**
-   * The number of unknown messages in the dead-letter queues: SQS did not return them, and they are not copies of
-   * stored dead letters. This happens if ten older messages of the same group come first, or if another process is
-   * reading them.
+   * The number of DLQ messages that are missing from this list, because SQS did not return them and no ledger stores
+   * them. SQS withholds a message if ten older ones of its FIFO group come first, or if another process is reading it.
    */
   readonly hidden: number
   /**
@@ -130,7 +129,7 @@ type Listing = {
   readonly wants: (item: DeadItem) => boolean
   readonly signal: AbortSignal | undefined
   readonly unchecked: Unchecked
-  /** A function that reads the body, for each item seen. Undefined unless `data` is set. */
+  /** Maps each listed item to a function that fetches its body. Undefined unless the caller set the `data` option. */
   readonly bodies: Map<DeadItem, () => Promise<string | undefined>> | undefined
 }
 
@@ -246,7 +245,9 @@ export type DeadGroup = {
   readonly handler: string
   readonly failure: string
   readonly count: number
-  /** The earliest and latest `since` of these dead letters, in epoch milliseconds. */
+  /**
+   * The time range of these dead letters: the lowest and highest value of their `since` field, in epoch milliseconds.
+   */
   readonly firstSince: number
   readonly lastSince: number
   /** The event id of the oldest dead letter. */

@@ -13,14 +13,18 @@ import type { Unchecked } from '../unchecked.ts'
 
 type Selecting = { readonly system: CheckedSystem; readonly select: Selection; readonly unchecked: Unchecked }
 
-/** `isShared` is true if the row may also be a dead letter for a handler that was not selected. */
+/**
+ * A dead outbox row as a list item. A worker has one outbox row for all its handlers. `isShared` is true if more than
+ * one of them may have failed, so that discarding the row could affect a handler that was not selected.
+ */
 type NamedRow = { readonly item: DeadItem; readonly isShared: boolean }
 
 /**
- * Looks up the additional id and handler names by which a selection can match a dead outbox row.
+ * Converts a dead outbox row to a list item, with the event id and handler names that the operator's filters need. Two
+ * cases take an extra read:
  *
- * A row written by another program can have a different event id in its body. A worker's row covers all handlers that
- * failed, but its failure reason names only one, so the others are read from the ledger.
+ * - If another program wrote the row, the event id in its body can differ from the row's id.
+ * - If several handlers of a worker failed, the row names only one. The others are in the ledger.
  */
 export async function nameRow({ system, select, unchecked }: Selecting, row: RowSummary): Promise<NamedRow> {
   const { ids } = select

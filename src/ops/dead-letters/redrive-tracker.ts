@@ -15,8 +15,8 @@ type RedriveTracker = { readonly has: (message: Message) => boolean; readonly ad
 export function createRedriveTracker(as?: string): RedriveTracker {
   const received = new Map<string, number>()
   const nameOf = (handlers: readonly string[], { Body }: Message): string => sha256(`${handlers.join()} ${Body}`)
-  // Also match without handler names. A message that SQS itself moved to the DLQ has none, but returns as one message
-  // per failing handler.
+  // Also match on the body alone. A message that SQS moved to the DLQ after `maxReceiveCount` names no handler. If it
+  // fails again after a redrive, it comes back with a handler's name.
   const namesOf = (message: Message): string[] =>
     [readDeadLetter(message).handlers, []].map((handlers) => nameOf(handlers, message))
   return {

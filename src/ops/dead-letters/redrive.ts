@@ -56,8 +56,9 @@ const OPTIONS = {
 
 type RenameOptions = {
   /**
-   * The new name of `select.handler`, if that handler was renamed: `consumer/handler`. An unknown name is an error if
-   * the consumer's `handlers` are declared, and otherwise a warning.
+   * If you have renamed the handler in `select.handler`, pass its new name as `consumer/handler`. If the consumer's
+   * `handlers` are declared and do not include that name, the call fails. If they are not declared, an unknown name
+   * only causes a warning.
    */
   readonly as?: string
 }
@@ -85,7 +86,8 @@ export type RedriveOutcome = DeadItem & {
    */
   readonly queuedBehind?: { readonly id: string; readonly handler: string }
   /**
-   * In a redrive: the number of pages of work that the handler has already committed. It resumes with the next page.
+   * Set in a redrive if the handler paginates with the `next` option of `ctx.commit`: how many pages it has already
+   * committed. It resumes with the next page.
    */
   readonly pages?: number
 }
@@ -97,8 +99,8 @@ export type RedriveSummary = MaybeUnchecked &
     readonly kept: number
     readonly planned: number
     /**
-     * The number that were read but skipped: they did not match the selection, are counted in `spared`, or failed again
-     * during this redrive.
+     * The number of messages and rows that were read but left unchanged. They did not match the selection, were skipped
+     * because of their state (see `spared`), or failed again during this redrive.
      */
     readonly left: number
     /** The `done` or `planned` events, counted by handler and previous state. Absent if there are none. */
@@ -109,8 +111,9 @@ export type RedriveSummary = MaybeUnchecked &
      */
     readonly spared?: HandlerCounts
     /**
-     * With `retrying` or `parked`: queued messages that `discard` cannot reach, because no handler has started them. If
-     * they belong to a fan-out, use `discardRelated`.
+     * Queued messages that `discard` could not stop, because no handler has started them and so the ledger has no
+     * record of them. Reported only if you set `retrying` or `parked`. If they belong to a fan-out, use
+     * `discardRelated`.
      */
     readonly onlyQueued?: readonly OnlyQueued[]
     /** The number of held groups that `discard` has resumed. */
@@ -120,9 +123,12 @@ export type RedriveSummary = MaybeUnchecked &
      * selection.
      */
     readonly hidden: number
-    /** Copies of resolved dead letters that are still in a dead-letter queue. */
+    /**
+     * The number of messages that are still in a dead-letter queue although their dead letters were redriven or
+     * discarded.
+     */
     readonly leftover?: number
-    /** The number of DLQ copies of previously resolved dead letters that this call deleted. */
+    /** The number of stale DLQ messages that this call deleted. Their dead letters had already been resolved. */
     readonly cleared?: number
     /** The ids in `select` that matched no dead letter. */
     readonly missing?: readonly string[]

@@ -12,8 +12,8 @@ export type LineRestarts = {
   /** Remembers the rate limit of a discarded row, if its reserved time is still in the future. */
   readonly add: (discarded: LedgerEntry) => void
   /**
-   * Resets the backlog of each remembered rate limit with one `UpdateItem`. This has no effect on limits with a `key`,
-   * because ledger rows do not store it.
+   * Clears the reservations of each rate limit passed to `add`, with one `UpdateItem` per limit. Limits with a `key`
+   * function are not cleared: they have one counter per key value, and ledger rows do not store that value.
    */
   readonly restart: () => Promise<void>
 }

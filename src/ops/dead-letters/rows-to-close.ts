@@ -16,7 +16,10 @@ import { ignores } from '../wiring/version-history.ts'
 
 type Handler = Pick<LedgerEntry, 'name' | 'ledger'>
 
-/** `isPrecaution`: the handler is not expected to run the event, but could after a deployment or a redelivery. */
+/**
+ * A ledger row to mark as discarded. `isPrecaution` is true if its handler is not expected to run the event, but could
+ * after a deployment or a redelivery.
+ */
 type RowToClose = Parameters<typeof stopLedgerEntries>[0][number] & { readonly isPrecaution: boolean }
 
 /** The ledger rows to mark as discarded in order to stop one event. */
@@ -24,7 +27,10 @@ export type StopPlan = {
   /** One entry per handler that can still run the event, whether or not its ledger row exists yet. */
   readonly rows: readonly RowToClose[]
   readonly doubts: readonly Doubt[]
-  /** True if the event is still to be delivered, but no handler is known for which to discard it. */
+  /**
+   * True if the event may still be delivered, but we know of no handler for it. Discarding writes one ledger row per
+   * handler, so this event cannot be stopped.
+   */
   readonly lacksHandler: boolean
 }
 
@@ -73,8 +79,8 @@ export function createStopPlanner(system: CheckedSystem, recipients: Recipients)
       ...emptyLedgerEntry(ledger, { id, name }),
       ...omitUndefined({ event: names }),
     })
-    // A handler may have a finished row from an earlier event with the same legacy hashed id. Keep that handler in the
-    // plan, so that the command reports that it could not stop the event.
+    // Do not leave out a handler just because it has a finished row. Legacy ids can be reused, so that row may belong
+    // to an earlier event. Keeping the handler in the plan makes the command report that it could not stop this event.
     const notStarted = owed.filter((one) => !open.some((other) => handlerKey(other) === handlerKey(one)))
     const rows = [
       ...open.map((one) => toClose(one)),
@@ -101,8 +107,8 @@ function doubtsWithoutRow(
  */
 function mayStillGet(recipients: Recipients, event: StoredEvent, handler: KnownHandler): boolean {
   const siblings = event.ledgerEntries.filter((one) => consumerKey(one) === consumerKey(handler))
-  // Skip a handler from an earlier version if the deployment's handler list shows that it is gone, and its consumer has
-  // already handled the event.
+  // A removed handler will not get the event if its consumer has already handled it. Trust that the handler was removed
+  // only if the deployment declares its current handlers.
   const isDeclared = recipients.all.some(({ queueUrl, handlers }) => queueUrl === handler.queueUrl && handlers)
   if (handler.kind === 'former' && isDeclared && siblings.some(({ row }) => stateOf(row) === 'handled')) return false
   // SQS can deliver a message again, even if all its handlers have finished.
@@ -116,7 +122,10 @@ function waitsForRelay({ row }: StoredEvent): boolean {
   return row?.summary.state === 'pending' || row?.summary.state === 'waiting'
 }
 
-/** The consumers to whose queues the event was sent, or is routed. */
+/**
+ * Returns the consumers whose queues the event was sent to. If it has not been sent yet, returns those that the current
+ * routes select.
+ */
 function addressees(recipients: Recipients, event: StoredEvent): readonly Recipient[] {
   const { sent, summary } = event.row ?? {}
   const routes = summary && waitsForRelay(event) ? routesOf(summary, recipients.routes ?? []) : []

@@ -85,7 +85,10 @@ function consumerAlarms({ queueUrl, deadLetterQueueUrl, queue }: ConsumerFacts):
 
 const NOT_NOTIFIED = 'You are not told when events are late or dead.'
 
-/** An alarm without an action is fine if another alarm on the same metric has one. */
+/**
+ * Reports the alarms that notify no one because they have no action. Such an alarm is not reported if another alarm on
+ * the same metric has an action.
+ */
 function findSilent(alarms: readonly AlarmFacts[]): readonly Finding[] {
   const byMetric = Map.groupBy(alarms, ({ metric, of }) => `${metric} ${of.toSorted()}`)
   const unheard = [...byMetric.values()].filter((same) => same.every(({ actions }) => actions?.length === 0)).flat()

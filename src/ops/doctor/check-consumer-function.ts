@@ -53,8 +53,8 @@ export function checkConsumerFunction(consumer: ConsumerFacts): readonly Finding
         wrong: `lacks ${VARIABLES.batchItemFailures}=true, although its mapping reports partial batch failures`,
         effect: 'Each retry and each wait counts as an error of the function, and Lambda polls more slowly.',
         property,
-        // Ask for both settings. If `doctor --fix` enabled `ReportBatchItemFailures`, the next deployment would turn it
-        // off again.
+        // Tell the user to put both settings in their deployment code. `ReportBatchItemFailures` may be on only because
+        // of `doctor --fix`, and the next deployment would then turn it off.
         command: `where you deploy the function, set both ReportBatchItemFailures and ${VARIABLES.batchItemFailures}=true. The variable alone loses events`,
       }),
     )

@@ -19,8 +19,8 @@ import {
 } from './deployment.ts'
 
 /**
- * Compares a deployment with what this version needs. Returns errors first, then warnings. An empty list: everything is
- * fine.
+ * Checks the deployed AWS resources against what this package version needs. Returns errors first, then warnings, or an
+ * empty array if everything is fine.
  * @hidden
  */
 export function checkDeployment(deployment: Deployment): readonly Finding[] {
@@ -110,7 +110,7 @@ function checkFunctions(deployment: Deployment): readonly Finding[] {
 
 type Checked = {
   readonly title: string
-  /** Undefined if the operator did not name the function. Then it is not checked. */
+  /** The Lambda function's name. If the operator did not provide it, the function is not checked. */
   readonly name: string | undefined
   readonly facts: FunctionFacts | undefined
   readonly expected: Readonly<Record<string, string>>

@@ -22,9 +22,11 @@ const FAULTS = {
 } satisfies Record<string, Fault>
 
 /**
- * Compares the relay's stream filters with those that the deployment needs. Filters may additionally match other
- * Regions, timers, and rows overwritten by another Region. The returned `patterns` are the corrected filters, which
- * preserve those additions.
+ * Checks the DynamoDB Streams filters on the relay's event source mapping. They must match this Region's new pending
+ * rows. They may also match timers, other Regions' rows, and rows that another Region overwrote.
+ *
+ * Returns the `fault`, if any, and the correct filter `patterns`. These keep any optional matches that are already
+ * configured.
  */
 export function checkFilters(
   { region, relay, outboxTable }: Deployment,

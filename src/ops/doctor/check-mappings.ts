@@ -90,8 +90,9 @@ export function checkQueueMappings(consumer: ConsumerFacts): readonly Finding[] 
 }
 
 /**
- * Reports a filter on a consumer's event source mapping. Unless `isError` is set, this is only advice, because an
- * existing stack may deliberately filter out events that it does not need.
+ * Reports a filter on a consumer's event source mapping, because Lambda deletes the messages that do not match it. By
+ * default this is only advice, since an existing stack may drop unneeded events on purpose. `isError` makes it an
+ * error.
  */
 function checkNoFilter(resource: string, { id, filters }: MappingFacts, isError = false): readonly Finding[] {
   if (filters.length === 0) return []
@@ -234,7 +235,7 @@ function findWrong(resource: string, id: string, settings: readonly Setting[]): 
     }))
 }
 
-/** The change as an option of the AWS CLI. */
+/** Formats a change as an AWS CLI option. For example, `{ BatchSize: 10 }` becomes `--batch-size 10`. */
 function flagOf(change: MappingChange): string {
   const [[name, value] = ['', '']] = Object.entries(change)
   if (name === 'Enabled') return '--enabled'

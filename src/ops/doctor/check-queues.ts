@@ -5,13 +5,19 @@ import { type ConsumerFacts, type Finding, inShell, missing, type QueueFacts } f
 /** The highest values that SQS allows. */
 const MAX_RETENTION_SECONDS = 1_209_600
 const MAX_RECEIVES = 1000
-/** The lowest acceptable `maxReceiveCount`. A day of Lambda throttling could exhaust a lower one. */
+/**
+ * The lowest acceptable `maxReceiveCount`. A receive counts even if Lambda throttles the function, so with a lower
+ * value, a day of throttling could move healthy messages to the DLQ.
+ */
 const FEW_RECEIVES = 100
 const SHORTEST_VISIBILITY_SECONDS = 1800
 const DAY_SECONDS = 86_400
 const LEDGER_DAYS = 30
 
-/** Checks the queue and the dead-letter queue of a consumer. They must fit each other, its function and its ledger. */
+/**
+ * Checks the settings of a consumer's queue and DLQ against each other, the function's timeout, and the ledger's
+ * retention.
+ */
 export function checkQueues(consumer: ConsumerFacts): readonly Finding[] {
   const { queue, deadLetterQueue, queueUrl, deadLetterQueueUrl } = consumer
   if (queue === undefined)

@@ -18,8 +18,8 @@ export function checkVerifier({ verifier, outboxTable, consumers }: Deployment):
 }
 
 /**
- * Warns if the table is too large for a verifier with the default memory size. Skipped if the last scan took at most a
- * day, which implies more memory.
+ * Warns if the verifier function cannot scan this many rows in time with its default memory size. There is no warning
+ * if its last scan took a day or less (`passDays`), because it then evidently has enough memory.
  */
 function checkSize({ name, load }: TableFacts, passDays: number | undefined): readonly Finding[] {
   if (load === undefined || load.rows <= mostRows() || (passDays !== undefined && passDays <= 1)) return []

@@ -30,7 +30,7 @@ export type Deployment = {
   readonly alarms: readonly AlarmFacts[]
   /** The SNS topics that the alarms notify. */
   readonly topics?: readonly TopicFacts[]
-  /** Parts that were not read. Each becomes a warning. */
+  /** Resources that `doctor` could not read. It reports a warning for each. */
   readonly unchecked?: readonly Unchecked[]
 }
 
@@ -41,8 +41,8 @@ export type ConsumerFacts = {
   /** Undefined if the operator did not name the function. Then the function and its mapping are not checked. */
   readonly handlerName: string | undefined
   /**
-   * Set if the user deploys the function with another tool. `mappings` then lists the queue's event source mappings,
-   * and the first one identifies the function.
+   * Set if the user deploys the function with another tool, such as SAM. `doctor` then lists the queue's event source
+   * mappings in `mappings`, and checks the function that the first mapping invokes.
    */
   readonly ownFunction?: true | undefined
   readonly timeLimit?: DeclaredTimeLimit | undefined
@@ -156,7 +156,10 @@ export type Finding = {
   /** Marks purely informational advice, which no setting can resolve. Even `--strict` ignores it. */
   readonly note?: true
   readonly resource: string
-  /** Printed instead of `resource`, if that lists names which the command repeats. */
+  /**
+   * A shorter text to print instead of `resource`. Used when `resource` is a list of names that `command` already
+   * shows.
+   */
   readonly label?: string
   readonly wrong: string
   /** The consequence of the problem. */
@@ -169,7 +172,10 @@ export type Finding = {
   readonly shell?: string
   /** What `--fix` does. Absent if AWS cannot change this in place. */
   readonly fix?: Fix
-  /** Another tool deploys this function or mapping. Its next deployment undoes a fix that was made in place. */
+  /**
+   * Set if another tool, such as SAM, deploys this function or mapping. That tool's next deployment would undo a fix
+   * made directly in AWS.
+   */
   readonly ownFunction?: true
 }
 
@@ -216,7 +222,10 @@ export function notChecked({ resource, reason, advice }: Unchecked): Finding {
   }
 }
 
-/** One change in place. It contains only the setting that is wrong, so all other settings stay as they are. */
+/**
+ * A change that `doctor --fix` applies directly to an AWS resource. It contains only the wrong setting, so the others
+ * stay as they are.
+ */
 export type Fix =
   | { readonly kind: 'time-to-live'; readonly table: string; readonly attribute: string }
   | { readonly kind: 'mapping'; readonly id: string; readonly change: MappingChange }

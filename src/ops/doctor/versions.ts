@@ -9,8 +9,8 @@ import { readDeployed } from '../wiring/wiring.ts'
 export const FIRST_RECORDED = '0.2.0'
 
 /**
- * A package version that was not recorded for this long (two hours) is idle or no longer deployed. Active processes
- * record their version every hour.
+ * Active processes record their package version every hour. A record older than this (two hours) means that the process
+ * is idle or no longer deployed.
  */
 export const RECENT_MS = 2 * MANIFEST_EVERY_MS
 

@@ -38,8 +38,8 @@ export type Chain = {
   /** Whether there is another page. */
   readonly more: boolean
   /**
-   * The id of the event that caused the tree's root. That event is omitted because it is too many levels up, or is in
-   * no known ledger.
+   * The id of the parent of the tree's root, if it has one. The tree omits this parent because it is too many levels
+   * up, or is in no known ledger.
    */
   readonly earlier?: string
 }
@@ -47,8 +47,8 @@ export type Chain = {
 type Step = Pick<ChainEvent, 'id' | 'depth' | 'cause' | 'writtenBy'> & { readonly names: EventNames | undefined }
 
 /**
- * Traverses an event and its follow-up events depth first, with one query per event and ledger. Follow-up events that a
- * handler wrote in pages are loaded lazily.
+ * Yields an event and the follow-up events that its handlers wrote, depth first, with one query per event and ledger.
+ * The long event lists of a paginated handler are loaded lazily.
  *
  * Ids in `seen` are skipped. `ahead` maps a parent's id to the child that is visited first.
  */
@@ -94,14 +94,14 @@ async function hasEffect({ ledgerEntries }: LedgerEvent, id: string, most: numbe
 }
 
 /**
- * The maximum number of follow-up events searched to confirm a parent. A handler that works in pages can write too many
- * to search them all.
+ * How many of a parent's follow-up events to search for a given child. A paginated handler can write too many events to
+ * search them all.
  */
 const MAX_SEARCHED = 1000
 
 /**
- * Reads up to `most` ancestors of an event, nearest first. A parent is accepted only if its ledger rows list the child,
- * or if it has too many children to search.
+ * Reads up to `most` ancestors of an event, nearest first. Any producer can name a parent in a header, so this stops at
+ * a parent whose ledger rows do not list the child. A parent with too many children to search is trusted.
  */
 export async function readCauses(
   system: CheckedSystem,
@@ -120,8 +120,8 @@ export async function readCauses(
 }
 
 /**
- * For each ancestor with a large fan-out, returns the child that leads to the requested event, so that it is listed
- * first. Otherwise any number of siblings could precede it.
+ * Picks the child to list first under each ancestor with a large fan-out: the child that leads to the requested event.
+ * Otherwise thousands of siblings could push that event off the first page.
  */
 async function linksAhead(path: readonly FoundEvent[], near: number): Promise<ReadonlyMap<string, Link>> {
   const links = new Map<string, Link>()

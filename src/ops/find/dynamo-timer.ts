@@ -13,8 +13,8 @@ import { type EventRef, readKnown } from './find-event.ts'
  * Finds the event that a named timer last scheduled, even if the timer has since been cleared. Returns undefined if
  * there is no record of one.
  *
- * The timer's pointer row outlives the event's row, so another event may have reused the key. If so, and the pointer
- * has no event id because the timer was cleared, the result is `expired`.
+ * A cleared timer stores only its event's key, not its id. Returns `expired` if that event's row has expired and an
+ * unrelated event now uses the key.
  */
 export async function findTimer(
   system: OutboxSystem,

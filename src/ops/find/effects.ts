@@ -32,7 +32,10 @@ type Walk = ProgressOptions & {
    * read, which is enough to traverse the tree.
    */
   readonly withOwed: boolean
-  /** The ids of events to count without reading them again. They must have no follow-up events. */
+  /**
+   * The ids of events that the caller has already checked. The traversal counts them but does not read them, so list
+   * only events without follow-up events.
+   */
   readonly settled?: ReadonlySet<string>
   /** The maximum number of follow-up events to visit. */
   readonly most?: number
@@ -82,8 +85,8 @@ async function* namedBy(causes: readonly LedgerEntry[]): AsyncGenerator<Named> {
 }
 
 /**
- * Whether the handler may have written follow-up events. A handler that works in pages always counts, because its
- * events are listed in separate items.
+ * Whether the handler may have written follow-up events. Always true for a paginated handler, which lists its events in
+ * separate items instead of `row.wrote`.
  */
 export function hasWritten({ row }: LedgerEntry): boolean {
   return row?.wrote !== undefined || row?.paged !== undefined
@@ -115,8 +118,8 @@ async function readBatch({ system, recipients, withOwed }: Walk, batch: readonly
 type Key = Pick<LedgerEntry, 'id' | 'name' | 'ledger'>
 
 /**
- * Returns the `consumer/-` ledger keys of consumers that were sent the event but have no handler row for it. A dead
- * letter that belongs to no handler is stored under that key.
+ * A consumer stores a dead letter that belongs to no handler under the name `<consumer>/-`. Returns that ledger key for
+ * each consumer that was sent the event but has no ledger row for it.
  */
 function keysOfNoHandler(recipients: Recipients, { id, names, row, ledgerEntries }: Effect): readonly Key[] {
   return (row?.sent?.to ?? [])
@@ -140,7 +143,7 @@ async function readInLedgers(keys: readonly Key[]): Promise<ReadonlyMap<string, 
   return Map.groupBy((await Promise.all([...tables.values()].map(read))).flat(), ({ id }) => id)
 }
 
-/** The ids of an event and of all its effects. */
+/** Returns the ids of an event and of all its direct and indirect follow-up events. */
 export async function readTree(
   system: CheckedSystem,
   id: string,

@@ -39,7 +39,7 @@ type NamedRef = Exclude<EventRef, { readonly id: string }>
 export type FoundEvent = StoredEvent & {
   /** True if the event may have an outbox row that only a table scan would find. */
   readonly needsScan: boolean
-  /** Its messages in the dead-letter queues, if those were read. */
+  /** The event's messages in the DLQs. Undefined if the search did not read the DLQs. */
   readonly copies?: readonly Copy[] | undefined
 }
 
@@ -58,7 +58,7 @@ export function checkRef(owner: string, ref: EventRef): void {
     throw invalidSetting(owner, 'must name an event with a shorter source, key or group')
 }
 
-/** Longer names do not fit into the key of a row. */
+/** The size limit for a source plus a key or group. Together they must fit into a DynamoDB partition key. */
 const MAX_NAME_BYTES = 1536
 
 /**
@@ -105,8 +105,8 @@ export async function findRow(system: CheckedSystem, ref: EventRef, how: SearchO
 const AMBIGUOUS = ['have this name', 'Use an id, or --key, or --group with --sequence'] as const
 
 /**
- * Finds an event's outbox row and ledger rows. Either can be derived from the other, so a broader search runs only if
- * direct lookups fail.
+ * Finds an event's outbox row and ledger rows. Tries lookups by primary key first, and searches the tables and DLQs
+ * only if those fail.
  *
  * Returns undefined if a key or sequence number matches no event. A lookup by id always returns a result, even if
  * nothing is stored.
@@ -225,8 +225,8 @@ async function findById(system: CheckedSystem, id: string, search: Search): Prom
 }
 
 /**
- * Scans the outbox table for an event's row. If a row's format needs a consumer's custom `decode`, its event id is
- * unreadable here, so its body is compared with the message stored in the ledger.
+ * Scans the outbox table for an event's row. Some rows can be parsed only by a consumer's custom `decode`, so their
+ * event id is unknown here. Such a row matches if its body equals the message stored in the ledger.
  */
 async function scanForRow(
   system: CheckedSystem,

@@ -2,7 +2,7 @@ import { stripVTControlCharacters } from 'node:util'
 
 /* Cleans up event ids that were copied from a file, spreadsheet, chat or log. */
 
-/** Line ends, spaces of any kind, a byte order mark, and other characters that you cannot see. */
+/** Matches leading and trailing whitespace and invisible characters, such as a byte order mark. */
 const BLANK = /^[\s\p{Cc}\p{Cf}]+|[\s\p{Cc}\p{Cf}]+$/gu
 /** Matches the artifacts of reading a UTF-16 file as UTF-8: the garbled byte order mark, and NUL bytes. */
 const OF_UTF_16 = /^\uFFFD{2}|\0/g
@@ -27,7 +27,10 @@ export function spellingsOf(text: string): readonly string[] {
   return [...new Set([text, trimmed, bare, ...[hex].flat().flatMap((id) => [id, id.toLowerCase()])])]
 }
 
-/** Splits one argument that has a list of ids: one on each line, or UUIDs with spaces between them. */
+/**
+ * Splits a pasted list of ids. UUIDs can be separated by any whitespace. Other ids may contain spaces, so they need one
+ * line each.
+ */
 export function splitIds(text: string): readonly string[] {
   const isId = (part: string): boolean => spellingsOf(part).length > 0
   const words = text.split(/\s+/).filter(isId)

@@ -110,7 +110,8 @@ async function isInLedger(system: CheckedSystem, id: string): Promise<boolean> {
 
 async function resolveId(system: CheckedSystem, text: string, search: Search, completes: boolean): Promise<string> {
   const spellings = spellingsOf(text)
-  // Only a UUID typed in lowercase is returned without a lookup. An uppercase UUID could be another program's exact id.
+  // This package generates lowercase UUIDs, so those need no lookup. An uppercase UUID does, because another program
+  // may have stored it in uppercase.
   const uuid = spellings.find((id) => !mayHaveOtherId({ id }))
   if (uuid !== undefined && isOwnId(uuid)) return uuid
   for (const id of spellings) if (await isInLedger(system, id)) return id

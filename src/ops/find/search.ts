@@ -97,7 +97,7 @@ export async function searchLedgers(
   return { found: [...found.values()], whole }
 }
 
-/** Searches the dead-letter queues. Nobody else can receive their messages in the meantime. */
+/** Searches the DLQs by receiving their messages, which hides the messages from other readers until the search ends. */
 export async function searchQueues(
   system: CheckedSystem,
   fits: (known: Known) => boolean,

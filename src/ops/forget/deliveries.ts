@@ -19,8 +19,8 @@ import { readWiring, type WiredConsumer, type Wiring } from '../wiring/wiring.ts
 export type Deliveries = Wiring & { readonly sent: ReadonlyMap<string, Sent> }
 
 /**
- * Reads where the events were sent. Data for which access is denied is omitted, so `forget` then warns about more
- * queues.
+ * Reads where the relay sent the events. If IAM denies a read, that data is omitted. `forget` can then rule out fewer
+ * queues, and warns about more.
  */
 export async function readDeliveries(system: CheckedSystem, events: readonly FoundEvent[]): Promise<Deliveries> {
   const { dynamo: client, outboxTable: tableName = '', clock } = system
@@ -35,9 +35,9 @@ export async function readDeliveries(system: CheckedSystem, events: readonly Fou
   for (const item of items) {
     const event = byKey.get(keyText(keyOf(item) ?? { pk: '', sk: '' }))
     const mark = readSent(item)
-    // Trust `sent` only if it was written before `forget` cleared the row. If written afterward, it lists only the
-    // destinations in `accepted`, and may miss others. If both happened within the same second, `sent` is trusted only
-    // if it lists destinations although the row has no `accepted`.
+    // `sent` lists all destinations only if the relay wrote it before `forget` cleared the row. Afterward, the relay
+    // can only copy the partial list in `accepted`. Within the same second the order is unknown, but a non-empty `sent`
+    // on a row without `accepted` must have come first.
     const isWhole = mark !== undefined && mark.to.length > 0 && item['accepted'] === undefined
     const latest = (event?.row.forgotten ?? clock.now()) - (isWhole ? 0 : 1000)
     if (event && mark && mark.at <= latest) sent.set(event.id, mark)
@@ -79,8 +79,8 @@ export function wasNotMeantFor(
 }
 
 /**
- * Whether the handler or consumer `name` might subscribe to the event's type. Returns false only if its versions are
- * known, and none of them does.
+ * Whether the handler or consumer `name` might subscribe to the event's type. Returns false only if the subscriptions
+ * of its deployed versions are known, and none includes the type.
  */
 export function mayTake(
   { manifests = [], declared, hasUnknownTypes }: WiredConsumer,
@@ -96,12 +96,11 @@ export function mayTake(
 }
 
 /**
- * Whether the event can no longer be queued for a consumer that has no handler for it. Such a consumer drops the
- * message without writing a ledger row.
+ * Whether the consumer must have dropped the event by now. A consumer without a handler for the event deletes the
+ * message and writes no ledger row, so this has to be inferred.
  *
- * Call this only if the queue has no visible messages. The event can then still be there only if the function fails to
- * start, or if a retry is blocking its group. `after` is when the message's first visibility timeout ends, in epoch
- * milliseconds.
+ * Call this only if the queue has no visible messages. The event is then gone unless the function fails to start, or a
+ * retry is blocking its group. `after` is when the message's first visibility timeout ends, in epoch milliseconds.
  */
 export async function wasDropped(consumer: WiredConsumer, event: FoundEvent, after: number): Promise<boolean> {
   const { manifests = [], ledger } = consumer

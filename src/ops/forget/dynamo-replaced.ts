@@ -55,7 +55,7 @@ async function mayHaveData(system: CheckedSystem, pointerKey: RowKey, { summary 
 
 const SEGMENTS = 8
 
-/** Returns the keys of the canceled rows that have data, and the same timer as this row. */
+/** Scans for canceled events of the same named timer as `row` that still have their payload. Returns their row keys. */
 async function scanForReplaced(system: CheckedSystem, row: FoundRow, search: Search): Promise<readonly RowKey[]> {
   const { source = '', key } = row.summary
   const prefix = timerRowKey({ source, timer: '' }).pk

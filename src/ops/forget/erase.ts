@@ -82,8 +82,8 @@ export async function erase(
 }
 
 /**
- * Returns all ledger ids of an event. It has a second id if, for some handlers, its own id was already taken by an
- * event from another source.
+ * Returns the ids under which the ledgers store an event. There is usually one. If two sources use the same event id,
+ * the ledger stores the later event under a second id.
  */
 export function idsOf({ id, ledgerEntries }: FoundEvent): readonly string[] {
   return [...new Set([id, ...ledgerEntries.map((one) => one.id)])]

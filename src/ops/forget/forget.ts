@@ -34,7 +34,7 @@ export type ForgetOptions = SearchOptions & {
   readonly related?: boolean
   /** Reports which events would be forgotten, and changes nothing. Default: false. */
   readonly dryRun?: boolean
-  /** Always returns `events`, with the state of each in its handlers. Default: false. */
+  /** Always includes the `events` list in the report, with each event's state per handler. Default: false. */
   readonly listEvents?: boolean
 }
 
@@ -65,10 +65,13 @@ export type ForgetReport = MaybeUnchecked & {
    * if an event is still queued.
    */
   readonly events?: readonly NamedEvent[]
-  /** Causes and effects that were not forgotten, and may contain the same data. */
+  /** Parent (`cause`) and follow-up (`effect`) events that were not erased, and may contain the same personal data. */
   readonly related?: readonly (NamedEvent & {
     readonly relation: 'cause' | 'effect'
-    /** Set if this cause started a fan-out, so that its data may concern other people too. */
+    /**
+     * Set if this parent event fanned out into many events, such as one per customer. Its data may then concern other
+     * people too.
+     */
     readonly shared?: true
   })[]
   /** The places where the event's data remains, or may remain. */

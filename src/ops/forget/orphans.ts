@@ -41,8 +41,8 @@ type Scope = {
 }
 
 /**
- * Warns in `unchecked` about timers and dead letters whose ancestry cannot be traced, and that could therefore descend
- * from the selected events.
+ * Adds a warning to `search.unchecked` for timers and dead letters whose parent events can no longer be traced. They
+ * may be follow-up events of the events being erased, and contain the same data.
  */
 export async function reportOrphans(system: CheckedSystem, { named, found }: Scope, search: Search): Promise<void> {
   const expiredBefore = system.clock.now() - (await shortestKeep(system))
@@ -112,11 +112,11 @@ function createTracer(
     let effect = first
     for (let steps = 0; steps < MAX_STEPS && effect.at >= since; steps++) {
       const cause = await causeAt(effect.cause)
-      // The parent is in no known ledger. That is normal for a recent event from another outbox, whose parent is in
-      // another service's ledger.
+      // The parent is in no known ledger. For an event in this outbox, or an old event, the parent's row may have
+      // expired. Any other event presumably came from another service, whose ledger has the parent.
       if (cause === undefined) return effect.isInOutbox === true || effect.at < expiredBefore
-      // The parent is being erased, but did not list this event. That happens if its handler works in pages, and the
-      // event lists of the early pages have expired.
+      // `forget` is erasing the parent, but did not find this child. A paginated handler stores one list of children
+      // per page, and the early lists may have expired.
       if (cause.hasPages && own.has(effect.cause)) return true
       if (cause.cause === undefined) return false
       effect = { id: effect.cause, cause: cause.cause, at: cause.at }

@@ -70,7 +70,7 @@ export function inTables(
   ]
 }
 
-/** The longest time from a relay's read of a row until the end of the request that sends it. */
+/** The maximum time between the relay reading a row and its request to send the event finishing. */
 const SENDING_MS = READ_AGE_MS + LONGEST_CALL_MS
 
 /**
@@ -168,7 +168,10 @@ const AFTER_PAUSE_MS = 3_600_000
  */
 const COUNT_LAG_MS = 120_000
 
-/** For how long the relays keep a relayed row, in seconds. */
+/**
+ * Returns the possible retention periods of a sent outbox row, in seconds: the default, and any that the sweepers'
+ * heartbeats report.
+ */
 async function readOutboxRetentions(system: CheckedSystem): Promise<readonly number[]> {
   const beats = (await ifAllowed(readHeartbeats(system), 'heartbeats', new Set())) ?? []
   return [KEEP_RELAYED_SECONDS, ...beats.flatMap(({ keepSeconds }) => keepSeconds ?? [])]
@@ -176,15 +179,16 @@ async function readOutboxRetentions(system: CheckedSystem): Promise<readonly num
 
 /** Estimates from the tables when the event was last sent to a queue, in epoch milliseconds. */
 function lastSent({ row, ledgerEntries }: FoundEvent, keeps: readonly number[], now: number): number {
-  // If `forget` closed a ledger row whose message was still queued, the time of that change is an upper bound for the
-  // send time.
+  // If `forget` closed a ledger row while its message was still queued, the message was sent no later than
+  // `row.changed`.
   const closed = ledgerEntries.flatMap((one) => (one.row && messageDue(one.row) !== undefined ? one.row.changed : []))
   // A dead row may have been sent too: one destination can reject an event that others accept.
   if (row?.summary.state === 'dead') return Math.max((row.summary.due ?? 0) - GRACE_MS, ...closed)
   if (row?.summary.state !== 'relayed') return Math.max(0, ...closed)
   const { due = 0, expires = 0, forgotten = 0 } = row.summary
-  // Use the later of two estimates: `due` minus the sweeper's grace period, and the TTL minus the retention, which is
-  // when the row was marked as relayed. Ignore a TTL that `forget` has set.
+  // There are two estimates of the send time, and the later one wins. One is `due` minus the sweeper's grace period.
+  // The other is the TTL minus the retention period, because the relay sets the TTL after sending. Skip it if `forget`
+  // set the TTL.
   const marks = keeps.map((keep) => (expires - keep) * 1000).filter((at) => at < now + 1000)
   const marked = marks.filter((at) => at !== Math.floor(forgotten / 1000) * 1000)
   return Math.max(due - GRACE_MS, ...marked, ...closed)
@@ -284,8 +288,8 @@ function findOwner({ consumers }: Deliveries, clue: HandlerClue): ConsumerResour
 }
 
 /**
- * Explains why the event may still be in the consumer's queue. In a shared ledger, a finished row can be attributed
- * only by consumer name, so the message asks for matching names if the owner is unknown.
+ * Explains why the event may still be in the consumer's queue. If consumers share a ledger, only the name shows which
+ * of them handled the event. If that name matches no known consumer, the text asks the operator to correct the names.
  */
 function unhandledText(
   consumer: ConsumerResources,

@@ -50,15 +50,15 @@ export async function findNamed(system: CheckedSystem, ref: EventRef | GroupRef,
 }
 
 /**
- * Returns the key, or group and sequence number, that an earlier event may also have used. These become free when an
- * outbox row expires, even if its event is still a dead letter.
+ * Returns the selected key, or group and sequence number, or undefined for a selection by id. Producers can reuse these
+ * once an outbox row expires, so an older dead letter may have the same ones.
  */
 function reusableNames(ref: EventRef, { names }: FoundEvent): RowNames | undefined {
   if ('id' in ref) return undefined
   if (!('key' in ref)) return ref
   const { source, key } = ref
   const { group, sequence } = names ?? {}
-  // The key can also be the short form, "group sequence".
+  // `ref.key` may really be a group and a sequence number, such as `orders 7`.
   return group === undefined || sequence === undefined || names?.key === key
     ? { source, key }
     : { source, group, sequence }
@@ -87,7 +87,10 @@ async function findGroup(system: CheckedSystem, group: GroupRef, search: Search)
   return { ...older, events: [...events.values(), ...older.events] }
 }
 
-/** Searches the ledgers and DLQs for events with the same key, group or sequence number that are not in `known`. */
+/**
+ * Searches the ledgers and DLQs for more events that match `names` (a key, a group, or a group and sequence number).
+ * Skips the events in `known`.
+ */
 async function findOlder(
   system: CheckedSystem,
   names: Parameters<typeof hasNames>[1],
@@ -114,7 +117,7 @@ async function hasDeadLetters(system: CheckedSystem): Promise<boolean> {
 const MAX_CAUSES = 100
 
 type Related = Record<'causes' | 'effects', readonly FoundEvent[]> & {
-  /** The ids of the causes that have led to a fan-out. */
+  /** The ids of the ancestors that fanned out into many events. Their data may concern other people too. */
   readonly shared: ReadonlySet<string>
 }
 
@@ -151,8 +154,8 @@ export async function findRelated(
 }
 
 /**
- * Whether a parent event started a fan-out: one of its handlers works in pages, or wrote another event of the same type
- * as `effect` that is not in `own`.
+ * Whether a parent event fanned out into many events. True if it has a paginated handler, or another child of the same
+ * type as `effect`. Children in `own` do not count.
  */
 function fansOut({ ledgerEntries }: FoundEvent, effect: FoundEvent, own: ReadonlySet<string>): boolean {
   const isSibling = ({ id, type }: WrittenEvent): boolean =>

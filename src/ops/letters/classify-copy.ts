@@ -81,7 +81,10 @@ export async function classifyCopy(
   return { kind: isResolved ? 'resolved' : 'only', message, letter, items, ledgerEntries }
 }
 
-/** Whether a DLQ copy is stale. A current copy has a redrive round one higher than its ledger row. */
+/**
+ * Whether a DLQ message is stale. `round` counts redrives. A current message carries `row.round + 1`, the round that
+ * its redrive would start.
+ */
 function isOutdated(round: number, row: LedgerRow): boolean {
   if (isDone(row)) return true
   // If the row is unfinished and has no stored message, SQS moved the message to the DLQ during its retries. It is the

@@ -37,9 +37,12 @@ export type DeadItem = Names & {
   readonly state?: OpenState | 'unknown'
   /** Set if the event was redriven, and no consumer has started it yet. */
   readonly redriven?: true
-  /** In a held group: the id of the first event, which this one waits for. */
+  /** For a parked event: the id of the event that blocks its group. */
   readonly behind?: string
-  /** The handlers that are known to have failed. Set only for a worker's dead row that was selected by handler name. */
+  /**
+   * The handlers that are known to have failed. Set only if a worker dead-lettered the event, and you filtered by
+   * handler name.
+   */
   readonly handlers?: readonly string[]
 }
 

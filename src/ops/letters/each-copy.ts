@@ -23,8 +23,8 @@ type Options = {
   readonly signal?: AbortSignal | undefined
   readonly unchecked: Unchecked
   /**
-   * The ledger rows of the events that the caller is looking for. They identify legacy DLQ messages whose body only the
-   * consumer's custom `decode` can parse.
+   * The ledger rows of the events that the caller is looking for. A legacy DLQ message in a custom format has no
+   * readable event id, so it is matched to these rows by its deduplication id.
    */
   readonly named?: readonly LedgerEntry[]
   /** Restricts the search to the groups of `letters`, and stops it once their DLQ copies have been received. */
@@ -34,15 +34,15 @@ type Options = {
 /** The messages that remain in one DLQ after it was read. */
 type DlqRemainder = {
   readonly queueUrl: string
-  /** The number of messages that SQS did not return, and that match nothing in the ledger. */
+  /** How many messages SQS counts in the queue but did not return, not including those in `unseen`. */
   readonly hidden: number
   /** The DLQ copies that should exist according to the ledger, but that SQS did not return. */
   readonly unseen: readonly ExpectedCopy[]
   /** The number of stale copies, whose dead letters were resolved before this read. */
   readonly leftover: number
   /**
-   * Records in the ledger which of these resolved dead letters still have an unreachable DLQ copy. Returns their
-   * number.
+   * Call this with the dead letters that the command has resolved. If SQS did not return a letter's DLQ copy, the copy
+   * could not be deleted, and this records that in the ledger. Returns the number of such copies.
    */
   readonly leave: (resolved: readonly DeadLetter[]) => Promise<number>
 }
@@ -92,8 +92,8 @@ async function readQueue(
   const staying = new Map<string, number>()
   const notedIds = new Set(noted.map((copy) => copy.copyId))
   /**
-   * Whether a redriven dead letter's DLQ copy is presumably gone, because a redrive deletes every copy that it can
-   * receive. Such a copy is neither searched for nor counted as still in the queue.
+   * Whether an earlier redrive presumably deleted this DLQ copy, so that there is no need to look for it. A redrive
+   * deletes every copy that it can receive.
    */
   const isDeleted = (id: string, group: string): boolean =>
     dead.get(id)?.item.redriven === true &&
@@ -210,8 +210,8 @@ export function rememberBody(letter: DeadLetter, ledgerEntry: LedgerEntry | unde
 }
 
 /**
- * Hashes a body that is too large for its DLQ copy to carry the identifying message attribute. Returns '' for smaller
- * bodies.
+ * Hashes a body that is close to the SQS size limit. Its DLQ copy has no room for the attribute with the event id, so
+ * it is matched by this hash. Returns '' for smaller bodies.
  */
 function largeHash(body = ''): string {
   return Buffer.byteLength(body) > MAX_BODY_BYTES ? sha256(body) : ''

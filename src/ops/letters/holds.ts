@@ -18,9 +18,9 @@ import { byHold, type DeadLetter, headOf, storedLetter } from './stored-letters.
  */
 
 /**
- * Returns the first event of each selected held group that is no longer blocked by a dead letter, as after an
- * interrupted command. The `failure` and `ids` filters are ignored, because they describe the dead letter that is
- * already gone.
+ * Finds groups whose events are still parked although the dead letter that blocked them is gone, as after an
+ * interrupted command. Returns the first event of each. The `failure` and `ids` filters are ignored, because they
+ * describe that dead letter.
  */
 export function stalledHolds(
   letters: readonly DeadLetter[],
@@ -40,8 +40,8 @@ function groupOf({ event }: LedgerEntry): { readonly source: string; readonly gr
 }
 
 /**
- * Filters `heads`, the first events of held groups, to those with the same handler and group as one of `rows`. A
- * discarded, erased or moved row no longer stores which held group it blocked.
+ * Returns the `heads` (the first events of held groups) that may have been waiting behind one of `rows`. It compares
+ * handler and group, because a row loses its link to the held group when it is discarded, erased or moved.
  */
 export function holdsBehind(heads: readonly DeadLetter[], rows: readonly LedgerEntry[]): readonly DeadLetter[] {
   const isBehind = ({ name, item }: DeadLetter, row: LedgerEntry): boolean =>
@@ -52,11 +52,11 @@ export function holdsBehind(heads: readonly DeadLetter[], rows: readonly LedgerE
 }
 
 type Waking = {
-  /** The dead or parked events that this command has discarded or erased, or found in that state. */
+  /** The dead or parked events that are now discarded or erased, whether by this command or an earlier one. */
   readonly left: readonly DeadLetter[]
   /**
-   * The ledger rows of the requested events, as read before this command. Any that an earlier run already discarded or
-   * erased may still have events parked behind them.
+   * The ledger rows of the requested events, as read before this command. An interrupted run may have discarded or
+   * erased one without resuming the events parked behind it.
    */
   readonly named?: readonly LedgerEntry[]
   /** The first events of other held groups that are no longer blocked. */
@@ -73,8 +73,8 @@ const CONCURRENCY = 8
  * If a queue rejects a message, throws `UNAVAILABLE` after trying the other groups.
  */
 export async function wakeHolds(system: CheckedSystem, { left, named = [], stalled = [] }: Waking): Promise<number> {
-  // Skip a stalled group if its consumer is unknown and this command did not change it, because it may belong to
-  // another system.
+  // Also resume groups that an earlier command left stalled. Skip those with an unknown consumer, because they may
+  // belong to another system.
   const others = [...stalled, ...(await findStalled(system, named))].filter(({ consumer }) => consumer !== undefined)
   const holds = new Map([...others, ...left].map((letter) => [`${letter.ledger.tableName} ${letter.hold}`, letter]))
   const unsent: string[] = []
@@ -97,8 +97,8 @@ export async function wakeHolds(system: CheckedSystem, { left, named = [], stall
 }
 
 /**
- * Finds held groups that are still waiting behind already resolved rows, with one query per handler and group. If the
- * ledger's GSI is missing, it finds nothing, and the listing commands report that.
+ * Finds groups that are still parked behind one of the `named` rows, although that row is already resolved. Takes one
+ * GSI query per handler and group. A missing GSI gives an empty result, and is reported by the listing commands.
  */
 async function findStalled(system: CheckedSystem, named: readonly LedgerEntry[]): Promise<readonly DeadLetter[]> {
   const closed = named.filter(({ row }) => isClosed(row))

@@ -4,8 +4,8 @@ import type { OutboxSystem } from '../system.ts'
 import { consumerOf, matchConsumer } from '../wiring/consumer-of.ts'
 
 /**
- * The approximate number of messages in a consumer's queue that have no unfinished ledger row. Commands that select
- * ledger rows cannot reach them.
+ * The approximate number of queued messages for which the ledger has no unfinished row, such as those not yet received.
+ * Commands find events through the ledger, so they miss these.
  */
 export type OnlyQueued = { readonly consumer: string; readonly messages: number }
 

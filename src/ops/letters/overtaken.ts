@@ -14,8 +14,8 @@ import type { DeadItem } from './dead-item.ts'
 import type { DeadLetter } from './stored-letters.ts'
 
 /**
- * Whether later events of the group run before a redriven event. `unknown` means that this could not be checked, for
- * example because their rows have expired.
+ * Whether a redriven event runs out of order. `yes`: a later event of its group runs first. `unknown`: this could not
+ * be checked, for example because the rows have expired. Undefined: the order is kept.
  */
 export type Overtaken = 'yes' | 'unknown' | undefined
 
@@ -28,7 +28,8 @@ export type Overtaken = 'yes' | 'unknown' | undefined
 type HandledUpTo = { readonly handled: number; readonly checked: number; readonly doubted: number }
 
 /**
- * Whether the handler keeps the group held behind its dead letter, and which event types it subscribes to, if known.
+ * `isHeld`: the handler parks a group's later events until its dead letter is resolved. `types`: the event types that
+ * it subscribes to, if known.
  */
 type HandlerFacts = { readonly isHeld: boolean; readonly types: readonly string[] | undefined }
 
@@ -70,8 +71,8 @@ export function createOrderCheck(
       ({ name }) => name === as || handler === 'sqs' || covers(handler.replace(/\/-$/, ''), name),
     )
     if (own.some((one) => stateOf(one.row) === 'handled' && wasHandled(one.row))) return true
-    // Queued events normally run first, because a redriven event joins the end of the queue. That does not apply to a
-    // held group, which parks them, or if SQS may have moved them to the DLQ too.
+    // A redriven event joins the end of the queue, so later events that are already queued normally run first. There
+    // are two exceptions. A held group parks them. And if SQS moved this event to the DLQ, it may have moved them too.
     if (isHeld || handler === 'sqs') return false
     if (own.length > 0) return own.some((one) => isActive(one.row))
     return types?.includes(row.type ?? '') ?? (row.type === type || 'unknown')
@@ -94,8 +95,8 @@ export function createOrderCheck(
       taker ??= { isHeld: staysHeld(letter), types: letter && (await typesOf(letter)) }
       const isFirst = await comesFirst(item, row, taker)
       if (isFirst === true) return { handled: checked, checked, doubted }
-      // A dead letter under `consumer/-` had no handler, so there is no handler whose other event types could overtake
-      // it.
+      // The name `<consumer>/-` means that no handler took this dead letter. Order applies per handler, so events of
+      // other types cannot overtake it.
       if (isFirst === 'unknown' && !item.handler.endsWith('/-')) doubted = Math.max(doubted, checked)
     }
     return { handled: -1, checked, doubted }

@@ -17,7 +17,10 @@ import type { DeadLetter } from './stored-letters.ts'
 const NO_OWN_ID =
   'it has written pages, and its message has no id of its own, so a redrive would start at the first page again. Read its cursor with `show` and --data, send a new message that starts there, and discard this one'
 const STILL_PAGING = 'it is writing pages under its old name. Deploy the new name first, then run this again'
-/** If a ledger row has not changed for this long, its handler is assumed to have stopped working through its pages. */
+/**
+ * A paginated handler updates its ledger row after each page. After this long without an update, it is assumed to have
+ * stopped.
+ */
 const BETWEEN_PAGES_MS = 60_000
 
 export const hasCursor = ({ row }: LedgerEntry): boolean => !isDone(row) && cursorOf(row) !== undefined
@@ -54,16 +57,14 @@ function hasIdOfSqs({ id, letter }: LedgerEntry, copy: Copy | undefined): boolea
   return !isStated && readDeadLetter(copy.message).event === undefined
 }
 
-/**
- * `pages` is how many pages of work the handler has committed. `note` explains why the event cannot be redriven, if so.
- */
+/** `pages` is how many pages a paginated handler has committed. If the event cannot be redriven, `note` says why. */
 export type PagesAhead = { readonly pages?: number; readonly note?: string }
 
 type Looked = { readonly letter: DeadLetter; readonly copy?: Copy }
 
 /**
- * Reads how many pages of work each dead letter's handler has committed. Takes one batch read per ledger, plus one read
- * per dead letter with a cursor.
+ * For dead letters of paginated handlers, reads how many pages were committed before the failure. Takes one batch read
+ * per ledger, plus one read per dead letter with a cursor.
  */
 export async function readPagesAhead(
   targets: readonly Looked[],

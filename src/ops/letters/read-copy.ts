@@ -28,7 +28,7 @@ export type CopyFacts = {
   readonly since?: number
 }
 
-/** Reads a message that `ReceiveMessage` has returned. Never throws. */
+/** Extracts the event's id and the failure details from a DLQ message. Never throws. */
 export function readDeadLetter({ Body = '', MessageId = '', Attributes, MessageAttributes }: Message): CopyFacts {
   const decoded = readContent(Body)
   const event = decoded.ok ? decoded.event : undefined

@@ -27,8 +27,12 @@ import { copyId, type DeadLetter } from './stored-letters.ts'
 export type Target = { readonly letter: DeadLetter; readonly copy?: Copy }
 
 /**
- * The outcome for one dead letter. `left`: it has changed since it was listed, and no longer matches. `spared`: it
- * matches, but `discard` skips it because of its state.
+ * The outcome of redriving or discarding one dead letter:
+ * - `done`: it succeeded.
+ * - `kept`: it failed, and `note` says why.
+ * - `left`: skipped, because the dead letter has changed since it was listed.
+ * - `spared`: selected, but `discard` skips events in this state.
+ * - `planned`: nothing was done, because this is a dry run.
  */
 export type Resolution = { readonly outcome: 'done' | 'kept' | 'left' | 'spared' | 'planned'; readonly note?: string }
 
@@ -44,8 +48,8 @@ type Prepared = {
 }
 
 /**
- * The redrive round to use under the handler's new name. `mark` is set if the event was a dead letter under that name
- * too, and has now been marked as redriven.
+ * The redrive round to use under the handler's new name. If the event is a dead letter under that name too, its row is
+ * marked as redriven, and `mark` can undo that.
  */
 type Renamed = Pick<Rerun, 'round'> & { readonly mark?: Mark }
 
@@ -75,8 +79,8 @@ export function createRedrive(system: CheckedSystem, act: HistoryEntry, as: stri
   }
 
   /**
-   * Prepares a redrive to a different ledger row. The old row is marked as moved only after SQS accepts the message,
-   * because a crash in between would otherwise lose the event.
+   * Prepares a redrive after which the event has a different ledger row, as with a renamed handler. The old row is
+   * marked as moved only after SQS accepts the message. In the opposite order, a crash could lose the event.
    */
   const moving = async (message: Message, found: LedgerEntry, keepsLetter: boolean): Promise<Prepared> => {
     await recordOperatorAction(found, act)
@@ -131,14 +135,15 @@ export function createRedrive(system: CheckedSystem, act: HistoryEntry, as: stri
     const refusal = await keepCursor(found)
     if (refusal !== undefined) return refusal
 
-    // Without a ledger row, use the stored message's timestamp as the redrive round. It is higher than any DLQ copy's
-    // round, and the same if the redrive is repeated.
+    // The ledger row normally counts the redrives (`round`). If the row is gone, use the stored message's timestamp. It
+    // is higher than any DLQ copy's round, and stays the same if the command is repeated.
     const round = row === undefined ? (found.since ?? 0) : nextRound(row)
     const to: Renamed = as === undefined ? { round } : await renamed(listed, as)
     const rerun = { round: to.round, handlers: [as ?? name], attempts: row?.attempts ?? 0, id }
     const hasOwnId = !id.includes(letter.messageId)
-    // Reuse the DLQ copy's deduplication id only for a plain first redrive. Otherwise SQS could drop the message as a
-    // duplicate of one that never ran, because it was purged or its group was held.
+    // A first redrive reuses the DLQ copy's deduplication id, so that SQS delivers only one of the two. A repeated
+    // redrive, a renamed handler or a held group needs a new id. SQS could otherwise drop the message, although the
+    // earlier one never ran.
     const isLikeCopy = row !== undefined && row.hold === undefined && as === undefined && !listed.item.redriven
     const deduplicationId = isLikeCopy ? copyId({ ...row, round: round - 1 }) : system.clock.id()
     const message = messageFromLetter(letter, rerun, consumer?.queueUrl ?? '', deduplicationId)
@@ -156,7 +161,7 @@ export function createRedrive(system: CheckedSystem, act: HistoryEntry, as: stri
     return hasDiedAgain ? { outcome: 'left' } : { message, unsent: undo }
   }
 
-  /** Returns the messages that SQS has accepted. */
+  /** Sends the prepared messages to their consumers' queues, and returns those that SQS accepted. */
   const sendAll = async (plans: readonly Plan[], mayHave: Message[]): Promise<readonly Message[]> => {
     const ready = plans.flatMap(({ letter, plan }) => {
       const group = `${letter.name} ${letter.groupHash}`

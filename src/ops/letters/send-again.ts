@@ -23,9 +23,9 @@ export function messageFromLetter(letter: Letter, rerun: Rerun, queueUrl: string
  * Builds the SQS message for redriving a DLQ message. The content is unchanged, except that `change` is merged into
  * `RERUN_ATTRIBUTE`.
  *
- * A copy sent by a consumer keeps its deduplication id, which is derived from the event, handler and redrive round. SQS
- * therefore drops a second redrive within five minutes, but does not mistake the first for the original message. A
- * message that SQS moved to the DLQ uses its message id instead.
+ * The deduplication id must differ from the original message's. It must also be stable, so that SQS drops a second
+ * redrive within five minutes. A message that a consumer sent to the DLQ already has such an id. For a message that SQS
+ * moved there, the message id is used.
  */
 export function messageFromDlqCopy(message: Message, change?: Partial<Rerun>): Message {
   const { Attributes, MessageAttributes, MessageId = '' } = message

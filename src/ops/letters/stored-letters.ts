@@ -28,8 +28,8 @@ export type DeadLetter = LedgerKey & {
   readonly hold?: string
   readonly position?: number
   /**
-   * The hash of a large body, set once the stored message has been read. It identifies a DLQ copy that was too large to
-   * carry the identifying message attribute.
+   * The hash of a body close to the SQS size limit, set once the stored message has been read. Its DLQ copy has no room
+   * for the attribute with the event id, so it is matched by this hash.
    */
   bodyHash?: string
 }
@@ -91,8 +91,8 @@ export type Stored = {
   /** All ledger entries of the events that were requested by id. */
   readonly named: readonly LedgerEntry[]
   /**
-   * True if reading the requested ids directly was sufficient. The ledger's GSI was then not queried, so other dead
-   * letters are not listed.
+   * True if all requested events were found by primary key, so that the ledger's GSI was not queried. `letters` then
+   * contains only those events.
    */
   readonly isExact: boolean
 }
@@ -138,11 +138,14 @@ export async function readStored(system: CheckedSystem, reading: LetterQuery): P
   return { letters: withHeads(letters), finished, named, isExact }
 }
 
-/** A group whose later events a handler does not run, because one of its events became a dead letter. */
+/**
+ * An ordered group that is blocked for one handler: one event became a dead letter, and the later events are parked
+ * behind it.
+ */
 export type HeldGroup = Pick<Names, 'source' | 'group'> &
   /**
-   * Describes the group's first unfinished event. If its state is `parked`, the dead letter is gone, and a redrive
-   * resumes the group.
+   * These fields describe the group's first unfinished event, normally the dead letter. A `state` of `parked` means
+   * that the dead letter is already gone. Redrive the group to resume it.
    */
   Pick<DeadItem, 'id' | 'handler' | 'state' | 'since'> & {
     /** How many events are parked. */

@@ -14,8 +14,9 @@ import type { DeadLetter } from './stored-letters.ts'
 export type WaitingEvent = { readonly id: string; readonly handler: string }
 
 /**
- * Creates a check for a possible deadlock. A redriven event joins the end of its FIFO group, so if an event ahead of it
- * is waiting for it, neither can run. The check returns such a waiting event.
+ * Creates a check for a possible deadlock. A redriven event A joins the end of its FIFO group. If a handler is
+ * deferring event B of that group until A is handled, B blocks A, and neither can finish. The check returns such an
+ * event B.
  *
  * It lists each ledger's retries once. With `byGroup`, it queries only the groups that it is called for.
  */
@@ -45,7 +46,8 @@ export function createWaitCheck(
         return isInQueue && isFifo(queueUrl) && !(id === item.id && name === item.handler)
       }
       const found = (await lists.get(key))?.get(hash)?.find(blocks)
-      // Ignore waits for a rate limit or the next page of work, because they do not depend on the redriven event.
+      // An event that waits for a rate limit, or between the pages of a paginated handler, continues by itself. It
+      // cannot cause a deadlock.
       const [row] = found === undefined ? [] : await readRows(ledger, [found])
       if (found !== undefined && !(row && plannedWait(row))) return { id: found.id, handler: found.name }
     }

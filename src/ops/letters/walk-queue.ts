@@ -9,16 +9,19 @@ type Visit = (messages: readonly Message[]) => Promise<readonly Message[]>
 /** SQS returns at most ten messages of a group at a time. */
 export const VISIBLE_PER_GROUP = 10
 /**
- * The search stops after this many consecutive released groups return no messages, which suggests that another process
- * is reading the queue.
+ * The search makes a group's messages visible, and expects to receive them again. After this many empty receives in a
+ * row it stops, because another process is probably reading the queue.
  */
 const MAX_EMPTY_GROUPS = 3
 /**
- * Limits the search for missed messages: this many unsuccessful requests are allowed per batch of the first pass. That
- * keeps it cheaper than the first pass, which takes two per batch (receive and release).
+ * After a first pass over the DLQ, a second pass looks for missed messages. It may waste this many requests per batch
+ * of the first pass. The value is below 2, which is what a batch cost in the first pass (receive and release).
  */
 const EMPTY_REQUESTS_PER_PAGE = 1.6
-/** The minimum budget of unsuccessful requests, so that a small queue is always searched completely. */
+/**
+ * The search for missed messages may always make this many requests that find nothing, so that a small queue is
+ * searched completely.
+ */
 const MIN_EMPTY_REQUESTS = 16
 
 type WalkOptions = {
@@ -97,10 +100,13 @@ export async function walkDeadLetters(
 
   try {
     const before = await countMessages(queue)
-    /** The groups that came last in a full batch. They were probably cut off, so they are searched first. */
+    /**
+     * The group of the last message in each full batch. The limit of ten per receive probably cut these groups off, so
+     * they are searched first.
+     */
     const cut = new Set<string>()
-    // During a long read, visibility timeouts expire and messages are redelivered. Stop once the consecutive repeats
-    // outnumber the messages held, because nothing new is left.
+    // During a long read, visibility timeouts expire and SQS returns the same messages again. `known` counts such
+    // repeats in a row. Once it exceeds the number of messages held, nothing new is left.
     for (let known = 0; known <= inHand.size() && !signal?.aborted; ) {
       const { page, fresh } = await readPage()
       if (page.length === 0) break
@@ -126,16 +132,16 @@ export async function walkDeadLetters(
     }
     const likelyFirst = groups.filter((group) => !isFull(group)).sort((a, b) => Number(cut.has(b)) - Number(cut.has(a)))
     for (const some of inChunks(likelyFirst, (group) => inHand.handles(group).length)) {
-      // Search cut-off groups even if the request budget is spent. There is at most one per batch, so this costs no
-      // more than the first pass.
+      // Groups that were cut off by a full batch probably have more messages, so search them even if the request budget
+      // is spent. There is at most one per batch, which limits the cost.
       const isLikely = some.some((group) => cut.has(group))
       if ((inVain >= allowed && !isLikely) || !isMissing()) break
       await search(some)
     }
     const full = groups.filter(isFull)
     if (!Number.isFinite(total)) return { hidden: full.length === 0 ? 0 : explained() + full.length }
-    // SQS's count may still include messages that were just deleted. If no group has reached the limit of ten, cap the
-    // total at the count from before the read.
+    // SQS's count may still include messages that were just deleted, so cap it at the count from before the read. Skip
+    // the cap if a group returned ten messages, because more may really be hidden behind those.
     const counted = full.length > 0 ? total : Math.min(total, before ?? total)
     return { hidden: Math.max(explained(full), counted - seen) }
   } finally {
@@ -143,7 +149,10 @@ export async function walkDeadLetters(
   }
 }
 
-/** Packs groups into chunks of at most nine known messages, so that one receive has room for a new message too. */
+/**
+ * Splits message groups into chunks with at most nine already received messages. A receive returns up to ten, so
+ * rereading a chunk leaves room for a missed message.
+ */
 function inChunks(groups: readonly string[], sizeOf: (group: string) => number): readonly (readonly string[])[] {
   const chunks: string[][] = []
   let size = VISIBLE_PER_GROUP
@@ -159,7 +168,7 @@ function inChunks(groups: readonly string[], sizeOf: (group: string) => number):
 }
 
 type InFlightMessages = {
-  /** Adds a page of messages, and returns the new ones. */
+  /** Records a batch of received messages, and returns those not seen before. */
   readonly take: (page: readonly Message[]) => readonly Message[]
   readonly drop: (messages: readonly Message[]) => void
   readonly handles: (group: string) => readonly string[]

@@ -24,8 +24,9 @@ export function handlersSeen(rows: readonly LedgerRow[]): readonly MapHandler[] 
 }
 
 /**
- * Derives the map's sources and links from ledger rows. A follow-up event is linked to the handlers that write events
- * of its source and type. Any other event, or one with no such handler, is linked to its source.
+ * Derives the edges of the system map from ledger rows. Each edge ends at a handler that received an event. For a
+ * follow-up event, it starts at any handler known to write that source and type. Otherwise it starts at the event's
+ * source.
  */
 export function linksOf(rows: readonly LedgerRow[]): Pick<SystemMap, 'sources' | 'links'> {
   const writers = distinct(

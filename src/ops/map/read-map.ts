@@ -134,12 +134,15 @@ export async function readMap(
   }
 }
 
-/** Maximum number of follow-up events to sample for a handler that commits its work in pages. */
+/** The maximum number of follow-up events to sample for a paginated handler, which can write very many. */
 const SAMPLED_OF_PAGES = 200
 
 type SampledRow = LedgerRow & { readonly ledger: LedgerTable }
 
-/** Reads the first 1 MB of each ledger, so its cost does not grow with the table. `sampled`: some rows were not read. */
+/**
+ * Reads only the first 1 MB of each ledger, so that the cost does not grow with the table. `sampled` is true if some
+ * rows were not read.
+ */
 async function sampleLedgers(
   system: CheckedSystem,
   unchecked: Unchecked,
@@ -151,7 +154,8 @@ async function sampleLedgers(
       return false
     })
   const whole = await Promise.all(ledgers(system).map(read))
-  // For each handler that commits its work in pages, sample only one ledger row, and only that row's first pages.
+  // A paginated handler lists the events that it wrote in separate items. To limit the cost, read those for only one
+  // ledger row per handler.
   const paging = new Map(rows.filter(({ paged }) => paged).map((row) => [row.name, row]))
   const addPages = (row: SampledRow): Promise<SampledRow> =>
     withPages(row.ledger, row, SAMPLED_OF_PAGES).catch((error: unknown) => {
@@ -286,8 +290,9 @@ function sourcesOf(routes: readonly RouteOutline[]): SystemMap['sources'] {
 }
 
 /**
- * Finds the workers, which the system does not list. A worker is recognized by a manifest without a queue URL. Workers
- * of older releases store no manifest, so they are found through their ledger rows.
+ * Finds the workers, which the system's configuration does not list. Like a consumer, a worker records its handlers in
+ * the ledger (a manifest), but without a queue URL. Workers of older releases record none, so they are found through
+ * their ledger rows.
  */
 function workersOf({ others }: Wiring, rows: readonly LedgerRow[]): readonly MappedConsumer[] {
   const newestFirst = others.filter(({ queueUrl }) => queueUrl === undefined).sort((a, b) => b.lastSeen - a.lastSeen)

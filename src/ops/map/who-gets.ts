@@ -81,7 +81,8 @@ export type EventMap = MaybeUnchecked & {
   /** True if some ledger rows were skipped or could not be read, so `writtenBy` may be incomplete. */
   readonly sampled: boolean
   /**
-   * Notes about consumers whose details are unknown, and about source or type names that look like wildcard patterns.
+   * Warnings for the reader: consumers whose handlers or routes are unknown, and configured names that look like
+   * wildcard patterns but are matched literally.
    */
   readonly notes: readonly string[]
 }
@@ -215,8 +216,8 @@ function verdictOn(
   source?: string,
 ): 'yes' | 'no' | 'unknown' {
   const statuses = receivers.map(({ status }) => status)
-  // A worker handles events of only one source, which it does not record. So it counts as a sure receiver only without
-  // a source filter.
+  // A worker handles only one source, and does not record which. With a `source` filter, it is therefore unknown
+  // whether the worker gets the event.
   if (statuses.includes('handled') || (statuses.includes('worker') && source === undefined)) return 'yes'
   const isSure = statuses.every((status) => status === 'ignored' || status === 'no-handler' || status === 'unrouted')
   return isSure && routes !== undefined && consumers.every(({ kind }) => kind !== 'unknown') ? 'no' : 'unknown'

@@ -4,8 +4,8 @@ import { emptyLedgerEntry } from '../../ledger/ledger-entries.ts'
 import type { LedgerRow, WrittenEvent } from '../../ledger/ledger-row.ts'
 
 /**
- * If a handler commits its work in pages, the ledger row's `wrote` lists only the events written by the last page. This
- * adds up to `most` events from the earlier pages.
+ * Completes `row.wrote`, the events that a handler wrote. For a paginated handler, the row lists only those of the last
+ * page. This adds up to `most` events from earlier pages.
  */
 export async function withPages<Row extends LedgerRow>(
   ledger: LedgerTable,

@@ -33,8 +33,8 @@ export async function findPaused(
   // During a deployment, a handler that is no longer declared may still run.
   const versions = [...owners.flatMap(({ manifests = [] }) => manifests), ...deployed.others]
   const hasRun = versions.some((one) => hasHandler(one, name))
-  // If the name is in no recorded handler list, also check the ledger rows. After a rollback to a release that does not
-  // record its handlers, the lists may be outdated.
+  // Consumers record their handler names, but after a rollback to an older release that list may be outdated. So if
+  // `name` is not listed, also look for it in the ledger rows.
   const isRecorded = hasRun || areDeclared(owners)
   const all = await Promise.all(
     ledgers(system).map(async (ledger) => {

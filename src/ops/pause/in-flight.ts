@@ -15,8 +15,8 @@ export function* aboutFillingQueues({ consumers }: Queues): Generator<Concern> {
 }
 
 /**
- * Notes when a FIFO queue approaches 120,000 messages, beyond which SQS does not look for deliverable ones. This is not
- * reported as a problem, because a long queue is healthy as long as it is draining.
+ * Yields a notice for each very long FIFO queue, because SQS looks at only the first 120,000 messages when it picks the
+ * next to deliver. It does not count as a problem: a long queue is healthy while it is draining.
  */
 export function* aboutLongQueues({ consumers }: Queues): Generator<Notice> {
   for (const { name, queue } of consumers) {
@@ -30,8 +30,8 @@ export function* aboutLongQueues({ consumers }: Queues): Generator<Notice> {
 }
 
 /**
- * Warns if a repair would bring the queue close to the SQS in-flight limit. A repair adds a message for every event,
- * because it cannot tell which are still queued.
+ * Warns if resending `more` missing events would bring the queue close to the SQS in-flight limit. A repair cannot tell
+ * which events are still queued, so it sends all of them.
  */
 export function warnBeforeRepair(name: string, { visible, inFlight }: QueueDepth, more: number): string | undefined {
   if (visible + inFlight + more < IN_FLIGHT.warning) return undefined

@@ -15,9 +15,7 @@ export type HandlerChoice = {
     readonly name: string
     readonly state: State | 'unknown'
     readonly hasFinished?: boolean
-    /**
-     * True if the handler will resume from its saved cursor, without repeating the pages of work that it has committed.
-     */
+    /** True if a paginated handler will resume from its saved cursor, instead of starting at its first page. */
     readonly hasCursor?: boolean
   }[]
   /** The handlers that are skipped because an operator discarded the event for them. */
@@ -36,8 +34,8 @@ export const subscriberOf = ({ name, row }: HandlerRow): HandlerChoice['subscrib
 })
 
 /**
- * Returns a function that selects the requested handlers for an event, except those for which an operator discarded it.
- * AWS SDK errors stop the replay.
+ * Returns a function that picks the handlers to replay an event to. It skips a handler if an operator discarded the
+ * event for it. AWS SDK errors stop the replay.
  */
 export function chooseUndiscarded(
   system: CheckedSystem,

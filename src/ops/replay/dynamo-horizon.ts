@@ -7,12 +7,15 @@ import { knownSince } from './ledger-retention.ts'
 import type { ReplayOptions } from './replay-options.ts'
 import { readKeepSeconds } from './stale-start.ts'
 
-/** How far back the outbox table is complete. Rows older than `at` (epoch milliseconds) may have expired. */
+/**
+ * TTL may have deleted outbox rows older than `at` (epoch milliseconds). `hidesEvents` is true if the replay could miss
+ * events because of that.
+ */
 export type Horizon = { readonly at: number; readonly hidesEvents: boolean }
 
 /**
- * Finds how far back the outbox table is complete. `hidesEvents` is true if the replay starts before that time, and the
- * system is old enough for rows to have expired.
+ * Finds the time before which TTL may have deleted outbox rows. `hidesEvents` is true if the replay starts before that
+ * time, and the system already existed then.
  */
 export async function readHorizon(
   system: CheckedSystem,
@@ -24,8 +27,8 @@ export async function readHorizon(
   const at = clock.now() - keepSeconds * 1000
   if (from >= at) return { at, hidesEvents: false }
   if (knownSince(consumer) < at) return { at, hidesEvents: true }
-  // Also check the table's age. The system can be older than the consumer's first manifest, because a consumer that
-  // fails to start writes none.
+  // The consumer's first recorded run is recent, but it may have been failing to start before that. So check the
+  // table's age too.
   const described = await ifAllowed(dynamo.send(new DescribeTableCommand({ TableName })), 'its age', new Set())
   return { at, hidesEvents: described === undefined || Number(described.Table?.CreationDateTime) < at }
 }

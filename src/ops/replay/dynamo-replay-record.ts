@@ -19,8 +19,8 @@ const KEEP_SECONDS = 30 * 86_400
 export type ReplayRecord = {
   readonly name: string
   /**
-   * When the replay began, in epoch milliseconds. It is also the messages' round number, which keeps the consumer from
-   * dropping them as duplicates.
+   * When the replay began, in epoch milliseconds. Each replayed message carries this number. A handler runs an event
+   * once per `round`, so a new value makes it run again.
    */
   readonly round: number
   /** The checkpoint to resume from. Undefined until the first one is saved. */

@@ -14,7 +14,10 @@ import { collectLossWarnings, type LossWarnings } from './loss-warnings.ts'
 import { type HandlerRow, readHandlers, staysDiscarded } from './read-handlers.ts'
 import type { ReplayOptions } from './replay-options.ts'
 
-/** Warns of handlers that may have been renamed within the selected time. */
+/**
+ * Warns about handlers that may have been renamed during the replayed period. Events handled under the old name would
+ * count as missing, and run again.
+ */
 export function renameWarnings(consumer: WiredConsumer, { handlers = [], from = 0 }: ReplayOptions): readonly string[] {
   const keepMs = (consumer.current?.keepSeconds ?? 0) * 1000
   const since = Math.max(from, consumer.ledger.clock.now() - keepMs)

@@ -63,8 +63,8 @@ export function collectLossWarnings(
   }
   const doubts = (): LossWarnings => {
     const waited = oldest === undefined ? 0 : waitOf(consumer, oldest)
-    // SQS retains a message longer than the outbox retains its row, so a message that expired in SQS has no row left.
-    // The only sign of such an outage is that the oldest remaining event waited a long time.
+    // Detect an outage that may have lost events. By the time a message expires in SQS, its outbox row has expired too,
+    // so nothing records the loss. The only sign is that the oldest remaining event waited a long time.
     const wasBehind = horizon.hidesEvents && waited > (clock.now() - horizon.at) / 2
     const warnings = [
       ...Array.from(repeated, ([former, events]) => `${former} has already handled ${events} of these events.`),

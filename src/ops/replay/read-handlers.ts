@@ -11,8 +11,8 @@ export type HandlerRow = {
   readonly name: string
   readonly own: LedgerRow | undefined
   /**
-   * The handler's own row, or else the `<consumer>/-` row. The latter is a dead letter that never reached a handler, so
-   * it applies to all handlers.
+   * The same as `own`, if that exists. Otherwise the row named `<consumer>/-`, which records a dead letter that reached
+   * no handler, and so applies to all of them.
    */
   readonly row: LedgerRow | undefined
 }
@@ -48,9 +48,10 @@ export async function readHandlers(
 export const unhandled = (name: string): string => name.replace(/\/.*/, '/-')
 
 /**
- * Whether a replay must skip the event because an operator discarded it for this handler. False if the handler had
- * handled it earlier: the operator then discarded only a failed repetition, and rebuilding a read model without the
- * event would leave outdated data.
+ * Whether a replay must skip the event because an operator discarded it for this handler.
+ *
+ * False if the handler once succeeded, and the operator discarded only a failed rerun. That event is valid, and a read
+ * model rebuilt without it would be outdated.
  */
 export function staysDiscarded({ row }: HandlerRow): boolean {
   return stateOf(row) === 'discarded' && !wasHandled(row)

@@ -57,8 +57,8 @@ export type ReplayOptions = ProgressOptions &
      */
     readonly withEvents?: boolean
     /**
-     * Also sends events that an operator has discarded. Cannot be combined with `missing`. Default: a handler does not
-     * receive an event that was discarded for it, unless it had finished that event earlier.
+     * Also sends events that an operator has discarded. Cannot be combined with `missing`. Default: discarded events
+     * are skipped, unless the handler once succeeded and only a failed rerun was discarded.
      */
     readonly withDiscarded?: boolean
     /** Who runs the replay, for the audit trail. 1–64 printable ASCII characters. */
@@ -68,8 +68,8 @@ export type ReplayOptions = ProgressOptions &
     /** Counts the events and sends nothing. It still reads the whole table. */
     readonly dryRun?: boolean
     /**
-     * Repeats a replay that has already finished. Default: a replay with the same options does nothing and returns
-     * `ended`.
+     * Repeats a replay that has already finished. Default: a second call with the same options sends nothing, and
+     * returns the first replay's end time in `ended`.
      */
     readonly again?: boolean
     /** Maximum events per second, 1–1000. Default: 100, so that the consumer can also handle new events. */

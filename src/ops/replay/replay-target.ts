@@ -16,7 +16,10 @@ import type { ReplayOptions } from './replay-options.ts'
 /** Sends one event of a replay. Resolves to false if the event is rejected. */
 export type Send = (row: PendingRow, handlers: readonly string[]) => Promise<boolean>
 
-/** Passes each event to the caller's function. If that throws, `stop` aborts before another call can begin. */
+/**
+ * Returns a sender that passes each event to the `handle` callback. If the callback throws, it aborts `stop`
+ * immediately, so that no concurrent group starts another call.
+ */
 export function callHandle({ handle }: ReplayOptions, stop: AbortController): Send {
   return async ({ body }) => {
     const event = eventIn(body)
@@ -44,8 +47,8 @@ export function openQueue(
   const pause = createPause(clock)
   const sender = createSender({ publisher, pause, clock, budget, logger, telemetry: silentTelemetry })
   return async (row, handlers) => {
-    // With `missing`, reuse round 0, the round of the original delivery. A handler that has finished in the meantime
-    // then drops the message as a duplicate.
+    // A handler runs an event once per `round`, and the original delivery is round 0. `missing` reuses 0, so that a
+    // handler that has finished in the meantime drops the message as a duplicate.
     const rerun = encodeRerun({ round: missing ? 0 : round, handlers, ...(withEvents && { events: true }) })
     const message = { ...outgoingMessage(row), deduplicationId: sha256(`${name} ${round} ${keyText(row)}`), rerun }
     const outcome = await sender.send(message, Number.POSITIVE_INFINITY)

@@ -32,25 +32,25 @@ export type ReplaySummary = MaybeUnchecked &
     /** Events that this call has sent. In a dry run: events that would be sent. */
     readonly replayed: number
     /**
-     * How many replayed events have a type that the handlers did not subscribe to when they last ran. The consumer
-     * drops these events.
+     * How many replayed events the consumer will drop because no selected handler subscribes to their type. Based on
+     * the subscriptions when the consumer last ran.
      */
     readonly notTaken?: number
     /**
-     * How many replayed events a handler has already finished, or may have, and will commit again. A handler that
-     * increments a counter counts them twice. Absent if there are none.
+     * How many replayed events a handler will process a second time, including those for which the ledger cannot tell.
+     * A handler that increments a counter counts them twice. Absent if there are none.
      */
     readonly repeated?: number
     /**
-     * How many replayed events a handler resumes from its saved cursor, instead of starting at the first page of work.
-     * Absent if there are none.
+     * The number of events for which a paginated handler resumes from its saved cursor, instead of starting at its
+     * first page. Absent if there are none.
      */
     readonly resumed?: number
     /** @deprecated Use `round`. */
     readonly life?: number | undefined
     /** @deprecated Always 0. Events that an earlier run also sent are included in `replayed`. */
     readonly before?: number
-    /** Selected events that were not sent. */
+    /** The number of selected events that were not sent. `leftBecause` gives the reasons. */
     readonly left: number
     /** The number of unsent events for each reason. Absent if `left` is 0. */
     readonly leftBecause?: Readonly<Partial<Record<LeftReason, number>>>
@@ -60,8 +60,9 @@ export type ReplaySummary = MaybeUnchecked &
      */
     readonly discarded?: Readonly<Record<string, number>>
     /**
-     * Probable typos: values of `source`, `type` or `group` that matched no event. Only values that are part of a list
-     * or contain a comma are checked. Absent if there are none, or if this call did not read all selected events.
+     * Values of `source`, `type` or `group` that matched no event, and are probably typos. It checks the entries of a
+     * list, and strings such as `'a,b'` that look like a list. Absent if all matched, or if this call did not read all
+     * selected events.
      */
     readonly unmatched?: Unmatched
     /**
@@ -89,10 +90,7 @@ export type ReplaySummary = MaybeUnchecked &
      * resume. In a dry run, whether all selected events were read.
      */
     readonly whole: boolean
-    /**
-     * Set if this call did nothing because the same replay had already finished: the time it finished, in epoch
-     * milliseconds.
-     */
+    /** When an earlier replay with the same options finished, in epoch milliseconds. If set, this call sent nothing. */
     readonly ended?: number
   }
 

@@ -5,7 +5,10 @@ import { anyOf } from '../several.ts'
 import { eventIn } from '../store/row-event.ts'
 import type { ReplayOptions } from './replay-options.ts'
 
-/** Whether a row is an event that the options select, in any state. */
+/**
+ * Whether an outbox row is an event that matches the replay's source, type and time filters. Its delivery state is not
+ * checked.
+ */
 export function fitsReplay(image: RowImage, options: ReplayOptions): boolean {
   const { source, type, from = 0, to = Number.POSITIVE_INFINITY } = options
   const key = keyOf(image)

@@ -5,10 +5,10 @@ import { isDiscarded } from '../store/row-event.ts'
 import type { CheckedSystem } from '../system.ts'
 
 /**
- * Returns a function that tells whether TTL may already have deleted newer rows of a row's group. Replaying the row
- * without them could leave the handler with outdated data. This applies to expired rows, because DynamoDB deletes them
- * late and in any order. It also applies to old rows that were dead letters, because their TTL starts only when they
- * are redriven or discarded.
+ * Returns a function that tells whether a row may have outlived newer rows of its group. Replaying only the older row
+ * could leave the handler with outdated data. There are two cases:
+ * - The row has expired. DynamoDB deletes expired rows late and in any order.
+ * - The row is old and was a dead letter. Its TTL starts only when it is redriven or discarded.
  */
 export function createStaleCheck(system: CheckedSystem): (image: RowImage) => Promise<boolean> {
   let keepSeconds: Promise<number> | undefined

@@ -30,7 +30,7 @@ export function commandOf(options: ReplayOptions): string {
 /** A replay that has started but not finished. Times are in epoch milliseconds. */
 export type UnfinishedReplay = Pick<ListedReplay, 'round' | 'by' | 'changed' | 'command'>
 
-/** The replays of the last 30 days that are running or have stopped, the newest first. One query. */
+/** Lists the running or interrupted replays of the last 30 days, newest first, with one query. */
 export async function readUnfinished(system: CheckedSystem): Promise<readonly UnfinishedReplay[]> {
   const all = (await listReplays(system)).toSorted((one, other) => other.round - one.round)
   // Every run of `replay --missing` creates a new record and starts over, so only the latest run with the same options

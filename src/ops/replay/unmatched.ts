@@ -5,7 +5,7 @@ import { namesIn } from './select-row.ts'
 
 const FIELDS = ['source', 'type', 'group'] as const
 
-/** A list of names for each of the options `source`, `type` and `group`. @opaque */
+/** The values of the `source`, `type` and `group` filters that matched no event. @opaque */
 export type Unmatched = { readonly [Field in (typeof FIELDS)[number]]?: readonly string[] }
 
 type Matches = { readonly notice: (image: RowImage) => void; readonly unmatched: () => Unmatched | undefined }

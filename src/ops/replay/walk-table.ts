@@ -11,7 +11,7 @@ import { groupsOf, type ReplayOptions } from './replay-options.ts'
 import { fitsReplay } from './select-row.ts'
 import { createStaleCheck } from './stale-start.ts'
 
-/** A replay's checkpoint. Progress is tracked per lane, which is either one ordered group or one ungrouped event. */
+/** The checkpoint from which an interrupted replay resumes: the scan's position, and the rows to continue with. */
 export type Position = {
   /** The key at which the table scan resumes. The replay has started every group and ungrouped event up to this key. */
   readonly after?: RowKey | undefined
@@ -20,8 +20,8 @@ export type Position = {
 }
 
 /**
- * The next row to replay. `leading` is set until the first row of its group is sent. Expired rows are skipped only
- * until then, so that a replay never stops in the middle of a group.
+ * The next row to replay. `leading` means that no row of its group has been sent yet. Only then may expired rows be
+ * skipped, because skipping them later would leave a gap.
  */
 type Next = RowKey & { readonly leading?: true }
 
@@ -54,13 +54,13 @@ const SAVE_MS = 5000
  */
 const FRESH_MS = 5000
 /**
- * How many seconds a replay waits for the relay to send a pending row. After the first timeout, it stops waiting for
- * pending rows.
+ * How many seconds a replay waits for the relay to send a pending row. If this times out once, the replay does not wait
+ * for any other row.
  */
 const WAIT_SECONDS = 5
 /**
- * If a group receives new events faster than they are replayed, the replay leaves the group unfinished once its lag has
- * grown by this much.
+ * A replay could never finish a group that gets new events faster than it replays them. It gives up on the group once
+ * its lag has grown by this much.
  */
 const BEHIND_MS = 60_000
 /**
@@ -135,8 +135,8 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
   const walkLane = async (key: Next, scanned?: Rows): Promise<boolean> => {
     const isBehind = watchLag(system)
     let isBlocked = false
-    // With `missing`, do not skip a group's expired rows. Only unhandled events are sent, so no old event is applied a
-    // second time.
+    // A replay normally skips expired rows at the start of a group, because rerunning them could overwrite newer data.
+    // `missing` sends only unhandled events, so it skips none.
     let leading = key.leading === true && !missing
     for await (const [image, readAt] of rowsOf(key, scanned)) {
       notice?.(image)
@@ -173,8 +173,8 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
   }
 
   const scan = async (): Promise<void> => {
-    // Ignore scanned rows of a group that has already been started, because that group queries its remaining rows
-    // itself.
+    // Once the replay starts a group, it reads the rest of that group with Query. So ignore those rows when the scan
+    // reaches them.
     const hasBegun = (key: RowKey): boolean => isOrderedKey(key) && key.pk === after?.pk && key.sk <= after.sk
     for await (const items of scanItems(system, { index: 0, total: 1, after })) {
       const readAt = clock.now()

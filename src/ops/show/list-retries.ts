@@ -39,13 +39,13 @@ export type Retry = Names &
      */
     readonly reason: string
     /**
-     * Set if the event is waiting, or has just waited, without a failed attempt: `turn` for a rate limit, or `page`
-     * between pages of work.
+     * Set if the wait is expected, and no attempt has failed: `turn` for a rate limit, or `page` for a paginated
+     * handler's next page. It stays set during the run that follows the wait.
      */
     readonly planned?: 'turn' | 'page'
     /**
-     * Set together with `planned` if the last handler call was deferred without using up an attempt, for example by
-     * `retryLater`. `reason` says why.
+     * Set if the event was deferred without using up an attempt, for example by `retryLater`, and must now wait for the
+     * rate limit again. `reason` says why it was deferred.
      */
     readonly putOff?: true
   }
@@ -107,7 +107,7 @@ async function withRows(listed: readonly Listed[], unchecked: Unchecked): Promis
     const rows = (await ifAllowed(readRows(ledger, entries), NEEDS_ROWS, unchecked)) ?? []
     for (const [n, entry] of entries.entries()) {
       if (isActive(rows[n])) retries.set(entry, retryOf(entry, rows[n]))
-      // Drop an event that has finished since the GSI was updated. Its stale entry would make a normal wait look like a
+      // The GSI is eventually consistent, and this event has already finished. Drop it, or it would be listed as a
       // failure.
       else if (isDone(rows[n])) retries.delete(entry)
     }

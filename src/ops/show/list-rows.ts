@@ -19,8 +19,8 @@ import type { MaybeUnchecked } from '../unchecked.ts'
 export type ListOptions = ProgressOptions &
   ScanConsent & {
     /**
-     * The state to list. `worker` means pending for a worker, and `pull` is its deprecated name. `waiting` is the older
-     * name of `scheduled`, and is still the `state` of the returned rows.
+     * The state to list. `worker` selects rows that are pending for a worker. `pull` is a deprecated alias of `worker`,
+     * and `waiting` is an alias of `scheduled`. Scheduled rows are returned with `state: 'waiting'`.
      */
     readonly state: RowState | 'scheduled' | 'pull'
     /** The maximum number of rows to return. Default: 1000. */
@@ -78,7 +78,7 @@ export async function listRows(system: OutboxSystem, options: ListOptions): Prom
   return { rows: [...rows].sort((a, b) => (a.created ?? 0) - (b.created ?? 0)), more }
 }
 
-/** The shards that contain all rows of a state. Empty if the index does not have them all. */
+/** Returns the GSI shards to query for rows in this state. An empty list means that a table scan is needed. */
 function shardsOf(system: CheckedSystem, state: RowState): readonly string[] {
   if (state === 'pending') return ALL_PENDING_SHARDS
   if (state === 'dead') return ALL_DEAD_SHARDS

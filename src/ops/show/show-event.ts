@@ -27,13 +27,13 @@ import { type Blocker, findBlockers } from './waits-behind.ts'
 
 export type ShowOptions = SearchOptions & {
   /**
-   * Also returns the body, which contains the event's data, and the `cursor` of any handler that commits its work in
-   * pages. Default: false.
+   * Also returns fields that may contain customer data: the event's body, and the `cursor` of paginated handlers.
+   * Default: false.
    */
   readonly data?: boolean
   /** Which page of related events to return in `chain`, starting at 1. Default: 1. */
   readonly page?: number
-  /** Events on a page of `chain`, 1–1000. Default: 50. */
+  /** The number of related events per page of `chain`, 1–1000. Default: 50. */
   readonly pageSize?: number
   /** Also counts the follow-up events, up to 50,000. This takes about three requests per 100 events. Default: false. */
   readonly totals?: boolean
@@ -61,11 +61,15 @@ export type EventView = MaybeUnchecked &
     readonly id: string
     /** Its source, type, key and group. Absent if the message is not an event. */
     readonly event?: EventNames
-    /** Absent if the row has expired, was never written, or cannot be found by its id without a scan. */
+    /**
+     * The event's outbox row. Absent if it has expired, was never written, or could be found only with a table scan.
+     */
     readonly row?: RowSummary
     /** The event as CloudEvents JSON. Only with `data`. */
     readonly body?: string
-    /** What each handler has done with the event. Those that have not started are only in `owedBy`. */
+    /**
+     * The event's state in each handler that has started it. Handlers that have yet to start are listed in `owedBy`.
+     */
     readonly handlers: readonly (HandlerState & { readonly ledgerTable: string })[]
     /** The event's dead letters, and its parked messages. */
     readonly deadLetters: readonly DeadItem[]
@@ -86,8 +90,8 @@ export type EventView = MaybeUnchecked &
     readonly totals?: EffectTotals
     readonly forgotten?: true
     /**
-     * Set if the only remaining trace of the event is the daily verifier's record of its loss. `sentAt` is in epoch
-     * milliseconds.
+     * Set if the daily verifier reported the event as lost, and no other record of it remains. `sentAt` is when the
+     * relay sent it, in epoch milliseconds.
      */
     readonly lost?: { readonly sentAt?: number }
   }
@@ -195,8 +199,8 @@ async function showLost(system: CheckedSystem, id: string): Promise<EventView | 
 }
 
 /**
- * If nothing proves that the event is dead, the DLQs are searched only if they hold at most this many messages in
- * total.
+ * Searching the DLQs means receiving all their messages. Above this many in total, `show` searches only if the ledger
+ * confirms that the event is a dead letter.
  */
 const SHORT_QUEUES = 1000
 

@@ -21,7 +21,7 @@ import { type EventProgress, type FindProgress, readProgress } from '../wiring/o
 import { NO_LEDGER } from './list-retries.ts'
 
 export type ShowGroupOptions = {
-  /** Events on a page, 1–1000. Default: 50. */
+  /** The number of events per page, 1–1000. Default: 50. */
   readonly limit?: number
   /**
    * The `next` cursor from the previous page. It is a sequence number as a string, so you can also start after any
@@ -34,7 +34,7 @@ export type ShowGroupOptions = {
   readonly data?: boolean
   /** Scans entire ledger tables, to also list handled events whose outbox rows have expired. Default: false. */
   readonly scanLedgers?: boolean
-  /** Stops the call, which then rejects with the reason of the signal. */
+  /** Aborts the call, which then rejects with `signal.reason`. */
   readonly signal?: AbortSignal
 }
 
@@ -62,9 +62,12 @@ export type GroupEvent = EventProgress & {
   readonly created?: number
   /** When a scheduled event is sent. */
   readonly due?: number
-  /** Why its row is dead. */
+  /** The error message, if the event's outbox row is a dead letter. */
   readonly failure?: string
-  /** The event as CloudEvents JSON. Only with `data`, and only while it is stored. */
+  /**
+   * The event as CloudEvents JSON. Present if you set the `data` option, and the outbox or a ledger still stores the
+   * body.
+   */
   readonly body?: string
 }
 

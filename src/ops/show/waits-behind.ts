@@ -59,7 +59,11 @@ async function inHolds({ id, ledgerEntries }: FoundEvent, unchecked: Unchecked):
   return found
 }
 
-/** A consumer that has a row of the event has reached it, unless that row is an early claim which a crash has left. */
+/**
+ * Finds earlier events of the group that are being retried, and so block this event in a FIFO queue. A consumer that
+ * has a ledger row for this event is already past them, and is skipped. A row with only a first claim does not count,
+ * because a crash may have left it before the event ran.
+ */
 async function inQueues(
   system: CheckedSystem,
   { names, ledgerEntries }: FoundEvent,
@@ -90,8 +94,8 @@ async function inQueues(
 }
 
 /**
- * The maximum number of rows to search backward. For a longer backlog, the reported blocker is not the oldest pending
- * row.
+ * How many earlier rows of a group to read when looking for its oldest pending event. With a longer backlog, the oldest
+ * row read is reported as the blocker.
  */
 const MAX_ROWS = 1000
 

@@ -39,8 +39,8 @@ type Backlog = QueueDepth &
     readonly name: string
     readonly ageMs: number | undefined
     /**
-     * Whether the in-flight messages have a known cause: a retry, a paused handler, a rate limit, or work that is split
-     * into pages.
+     * Whether the in-flight messages have a known cause: a retry, a pause, a rate limit, or a paginated handler that is
+     * between pages.
      */
     readonly isExplained: boolean
     readonly planned?: readonly PlannedWaits[]
@@ -233,8 +233,8 @@ function* aboutHandlers({ at, handlers, holds, pauses, consumers }: StatusFacts,
 }
 
 /**
- * Whether a queue's old messages are an expected backlog: they wait for a rate limit or for paged work, none is late,
- * and their age is below 90% of the queue's retention.
+ * Whether a queue's old messages are harmless. They must be waiting for a rate limit or a paginated handler, be on
+ * schedule, and be younger than 90% of the queue's retention period.
  */
 function drainsInTime({ planned = [], ageMs = 0, retentionMs = LONGEST_RETENTION_MS }: Backlog): boolean {
   return planned.length > 0 && planned.every(({ late }) => late === 0) && ageMs < 0.9 * retentionMs

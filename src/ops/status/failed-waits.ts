@@ -23,8 +23,8 @@ import { hasFailed, type OpenEvent, OVERDUE_ATTEMPTS, OVERDUE_MS, wasPostponed }
 export type FailedWaits = {
   readonly count: number
   /**
-   * How many of these events were postponed without using an attempt. The handler's own `putOff` count includes them
-   * too. Absent if there are none.
+   * How many of these events were deferred without using up an attempt, as with `retryLater`. They are also counted in
+   * `PlannedWaits.putOff`. Absent if there are none.
    */
   readonly putOff?: number
   /** The time of the earliest failure among these events, in epoch milliseconds. */
@@ -32,7 +32,10 @@ export type FailedWaits = {
   /** The most frequent error. `example` is the id of an event that failed with it. */
   readonly failure: string
   readonly example: string
-  /** More than half of the recent calls have failed, and polling with `retryLater` does not explain that. */
+  /**
+   * True if more than half of the handler's recent calls failed. A handler that only polls with `retryLater` does not
+   * count as failing.
+   */
   readonly isMost: boolean
 }
 
@@ -49,7 +52,7 @@ export type LimitedHandler = {
 
 const MIN_FAILED_ATTEMPTS = 5
 const MIN_CALLS = 10
-/** How far back the rules look where one minute has too few calls. */
+/** The time window for detecting an outage when the usual window of one minute contains too few calls. */
 const OUTAGE_MS = 600_000
 /** Minimum number of upcoming scheduled calls used to estimate the call rate of a slow backlog. */
 const MIN_TURNS = 50
@@ -76,8 +79,8 @@ export function judgeFailedWaits(handler: LimitedHandler, now: number): FailedWa
 }
 
 /**
- * Whether more than half of the recent calls were failed attempts. Each failure is tested as the start of the time
- * window, so that earlier hours of success cannot hide an outage.
+ * Whether more than half of the recent calls were failed attempts. It checks the period from each failure until now.
+ * With one long window, earlier hours of success could hide a new outage.
  */
 function mostAttemptsFail(handler: LimitedHandler, now: number): boolean {
   const isFailed = ({ error, row }: OpenEvent): boolean => error !== undefined && hasFailed(row, now)
@@ -106,8 +109,8 @@ function hasFailureStreak(handler: LimitedHandler, now: number): boolean {
   const nextCallAt = handler.waits.reduce((first, { row }) => Math.min(first, lastDue(row)), Number.POSITIVE_INFINITY)
   return eventsOf(handler).some(({ row: { streak } }) => {
     if (streak === undefined || streak.count < MIN_CALLS) return false
-    // A successful call does not clear the stored failure streak. So trust a streak only if it grew recently, or if
-    // this handler cannot run because other handlers are using the whole rate limit.
+    // A successful call does not clear the stored failure streak, so the streak may be outdated. Trust it if its last
+    // failure is recent. Allow up to `OUTAGE_MS` if the rate limit has not let this handler run again.
     const quietMs = Math.max(OVERDUE_MS, 3 * meanGap(streak))
     const isCurrent = now - streak.at <= quietMs || (nextCallAt - now > quietMs && now - streak.at <= OUTAGE_MS)
     return isCurrent && streak.at - streak.since > OVERDUE_MS
@@ -125,10 +128,14 @@ function mostCallsCrash({ waits }: LimitedHandler, now: number): boolean {
 }
 
 /**
- * A handler that polls with `retryLater` defers the first call for every event of a backlog, just as in an outage. The two
- * differ once an event has been deferred for more than a minute, because it would then be overdue without a rate limit too.
- * If the handler chooses its own delays, only these count, and not the time that the event has spent in the backlog.
- * From its third deferral on, an event is overdue during each delay. After ten minutes, that also holds between the delays.
+ * Whether the handler's deferrals may be normal polling with `retryLater`, rather than an outage. In a backlog the two
+ * look alike at first, because each event's first call is deferred.
+ *
+ * It counts as polling if the handler requested most deferrals, and no polled event is overdue. An event is overdue
+ * after either:
+ * - more than a minute of deferrals, as it would be without a rate limit. If the handler chooses its delays, time in
+ * the backlog does not count.
+ * - three deferrals, and ten minutes since the first.
  */
 function mayBePolling(handler: LimitedHandler, now: number): boolean {
   const deferrals = eventsOf(handler).flatMap(({ row }) => deferralOf(row) ?? [])

@@ -13,8 +13,8 @@ export type HandlerStatus = {
   readonly name: string
   readonly retrying: number
   /**
-   * The number of events that are postponed without using an attempt, as after `retryLater`. Events waiting for a rate
-   * limit or their next page of work are counted in `planned` instead.
+   * The number of events that are deferred without using up an attempt, as after `retryLater`. Waits for a rate limit
+   * or a paginated handler's next page are counted in the status's `planned` instead.
    */
   readonly waiting: number
   readonly dead: number
@@ -36,8 +36,8 @@ export type HandlerStatus = {
   readonly failure: string
   readonly example: string
   /**
-   * `since`, `failure` and `example` for the handler's dead letters. Present only if the handler also has retrying or
-   * waiting events, which the top-level properties then describe.
+   * Describes the dead letters of a handler that also has retrying or waiting events. The top-level `since`, `failure`
+   * and `example` then describe only the retrying and waiting events.
    */
   readonly ofDead?: { readonly since: number; readonly failure: string; readonly example: string }
   /** When the next retry is due, in epoch milliseconds. */
@@ -49,8 +49,8 @@ export type Failures = {
   readonly handlers: readonly HandlerStatus[]
   readonly holds: readonly HeldGroup[]
   /**
-   * For each handler, the events that are waiting for a rate limit or for their next page of work. Absent if there are
-   * none.
+   * Each handler's expected backlog: events that wait for a rate limit, or for a paginated handler's next page. Absent
+   * if there are none.
    */
   readonly planned?: readonly PlannedWaits[]
 }

@@ -61,7 +61,10 @@ type Known = {
   readonly pendingKinds: readonly PendingKind[]
 }
 
-/** One handler's rate limit and backlog, collected from its waiting events, its consumer's manifest, or both. */
+/**
+ * One handler's rate limit and backlog. `waits` comes from its waiting ledger rows, and `declared` from the
+ * configuration that its consumer recorded. Either can be missing.
+ */
 type Line = Pick<LimitStatus, 'name' | 'limit'> & {
   readonly waits?: PlannedWaits
   readonly declared?: DeclaredLimit
@@ -139,8 +142,9 @@ async function readLine(
   const isPaused = facts.pauses.some((pause) => covers(pause.name, name))
   const stopped: Backlog['stopped'] = isPaused ? 'paused' : waits?.late || starvedSince ? 'late' : undefined
   const lastAt = Math.max(facts.at, waits?.lastAt ?? 0)
-  // If only a sample of the waiting events was read, the others are counted in `queued` although they are already
-  // scheduled. So estimate the end from now, instead of adding them after `lastAt`.
+  // Normally the `queued` events run after the last scheduled one (`lastAt`). If the waiting events were only sampled
+  // (`capped`), `queued` includes scheduled events too. Then estimate the whole backlog from now, to avoid counting
+  // those twice.
   const endAt = Math.max(
     lastAt,
     waits?.capped ? facts.at + (waiting.length + queued) * intervalOf(limit) : lastAt + queued * intervalOf(limit),
@@ -171,8 +175,8 @@ async function readLine(
 
 function boundOf(line: Line, queued: number, pending: number, facts: Known['facts']): Backlog['bound'] {
   if ((pending > 0 && facts.pending.capped) || (queued === 0 && line.waits?.capped)) return 'at least'
-  // Pending outbox events make the count an upper bound, because they may already be in the queue or be routed
-  // elsewhere.
+  // The count may be too high. Pending outbox events may already be in the queue or be routed elsewhere, and queued
+  // events may not fall under this rate limit.
   return pending > 0 || (queued > 0 && !needAllTurns(line)) ? 'at most' : undefined
 }
 
@@ -241,8 +245,8 @@ async function countTooLate(system: CheckedSystem, line: Line, plan: Plan): Prom
 }
 
 /**
- * The latest time at which the event's SQS message can have been sent. After a redrive or replay, the stored times
- * belong to an earlier message, so the row's last update is used.
+ * Returns an upper bound for when the event's SQS message was sent. A redrive or replay (`round` above 0) sends a new
+ * message, so the original times no longer apply, and the row's last update is used.
  */
 function sentAt({ entry, row }: OpenEvent): number {
   return row.round === 0 ? Math.min(entry.since, entry.sentAt ?? entry.since) : row.changed

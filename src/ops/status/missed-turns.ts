@@ -45,12 +45,12 @@ export async function readStarvedSince(
   if (now - since < STARVED_MS) return undefined
 
   const recentMisses = every * misses.reduce((sum, one) => sum + countSince(one, from), 0)
-  // Estimate how many calls were scheduled in the past time window. For a long backlog, assume as many as are scheduled
-  // in the next window.
+  // Estimate how many calls were due in the past window, which is not stored. If the backlog extends beyond the next
+  // window, use that window's count. Otherwise assume at least the full rate.
   const upcoming = waiting.filter(({ row }) => lastDue(row) <= now + windowMs).length
   const turns = upcoming < waiting.length ? upcoming : Math.max(upcoming, windowMs / intervalOf(limit))
-  // A short backlog schedules fewer calls than the limit allows, so it may never reach the ratio below. Also check for
-  // a single event that misses many calls in a row.
+  // With only a few waiting events, the misses may never reach the `MOST` threshold. So one event that misses many
+  // calls in a row counts as starvation too.
   const keepsMissing = misses.some(({ count, at }) => count >= MISSES_IN_A_ROW && at >= from)
   return keepsMissing || recentMisses > MOST * turns ? since : undefined
 }

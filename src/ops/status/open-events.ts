@@ -15,14 +15,17 @@ import { ifAllowed, type Unchecked } from '../unchecked.ts'
  * reads a sample of full rows, and extrapolates to the other events of the same handler.
  */
 
-/** Why an event is waiting by design: for the rate limit in `limit`, or otherwise for its next page of work. */
+/**
+ * The reason for an expected wait. If `limit` is set, the event waits for that rate limit. Otherwise a paginated
+ * handler is between two pages.
+ */
 type Plan = { readonly limit?: Rate; readonly pages?: number }
 
 export type OpenEvent = {
   readonly entry: OpenEntry
   /** The full ledger row if it was read, otherwise only the attributes projected into the GSI. */
   readonly row: LedgerRow
-  /** The rate limit or page of work that the event is waiting for. Undefined if it waits for neither. */
+  /** Set if the wait is expected: for a rate limit, or for a paginated handler's next page. */
   readonly plan: Plan | undefined
   /** The error of the event's last call, if its retry is now waiting for a rate limit. */
   readonly error: string | undefined
@@ -38,8 +41,8 @@ export const OVERDUE_ATTEMPTS = 3
  */
 const MAX_PLANNED_IN_SHARD = 1000
 /**
- * Maximum number of full ledger rows to read per handler. It applies separately to finding out why events wait and to
- * reading their errors.
+ * The maximum number of full ledger rows to read per handler and purpose. There are two purposes: finding out why
+ * events wait, and reading their errors.
  */
 const MAX_ROWS = 500
 const CONCURRENT_ROWS = 100
@@ -55,8 +58,9 @@ export const hasFailed = (row: LedgerRow, now: number): boolean =>
   row.attempts > 0 || (isClaimed(row) && lastDue(row) > now)
 
 /**
- * Whether the event has run and was postponed without using an attempt, as with `retryLater`. Redriven, replayed and
- * paged events are excluded, because their earlier runs also count in `runs`.
+ * Whether the handler ran and deferred the event without using up an attempt, as with `retryLater`. This is inferred
+ * from a run without a failure. Redrives, replays and paginated handlers also add to `runs`, so their events are
+ * excluded.
  */
 export const wasPostponed = (row: LedgerRow, now: number): boolean =>
   row.runs > 0 && row.round === 0 && !isKeptForever(row) && !isClaimed(row) && !hasFailed(row, now)
@@ -107,7 +111,7 @@ export async function readOpenEvents(
 
 /**
  * Decides why an event's full row must be read: to learn what it waits for (`plan`), or why it failed (`error`).
- * Returns undefined if the GSI item is enough, together with what is `known` from similar events.
+ * Returns undefined if no read is needed. `known` is what a similar event was found to wait for.
  */
 function purposeOfRead(
   row: LedgerRow,

@@ -10,12 +10,14 @@ import { type FailedWaits, judgeFailedWaits } from './failed-waits.ts'
 import { isPlanned, type OpenEvent, OVERDUE_ATTEMPTS, OVERDUE_MS, readOpenEvents, wasPostponed } from './open-events.ts'
 
 /**
- * A handler's expected backlog: events that are waiting for a rate limit or their next page of work, or are running
- * after such a wait. Times are in epoch milliseconds.
+ * A handler's expected backlog: events that wait for a rate limit, or for a paginated handler's next page. Includes
+ * events that are running after such a wait. Times are in epoch milliseconds.
  */
 export type PlannedWaits = {
   readonly name: string
-  /** The rate limit that the events are waiting for. Absent if they are waiting for their next page of work. */
+  /**
+   * The rate limit that the events are waiting for. Absent if they are only between the pages of a paginated handler.
+   */
   readonly limit?: Rate
   readonly count: number
   /** Set if more than `count` events are waiting. The other figures are then based on an unbiased sample. */
@@ -30,7 +32,9 @@ export type PlannedWaits = {
    */
   readonly nextAt: number
   readonly lastAt: number
-  /** The id of one waiting event. `pages` is the number of pages of work committed for that event so far. */
+  /**
+   * The id of one waiting event. For a paginated handler, `pages` is how many pages it has committed for that event.
+   */
   readonly example: string
   readonly pages?: number
   /**
@@ -46,8 +50,8 @@ export type PlannedWaits = {
 export type JudgedRetry = Retry & { readonly isOverdue: boolean }
 
 /**
- * Tells whether a worker's outbox row is delayed by design: its event, or another in its group, is waiting for a rate
- * limit or its next page of work.
+ * Tells whether a worker's outbox row has a good reason to be late. That is the case if its event, or another in its
+ * group, waits for a rate limit or a paginated handler's next page.
  */
 export type Explains = (source: string, row: IndexedRow) => boolean
 
@@ -68,7 +72,10 @@ type Listed = {
 /** An event is late if it has not run this long after it was due. */
 export const LATE_MS = 120_000
 
-/** Splits a ledger's unfinished events into retries and expected waits (for a rate limit or the next page of work). */
+/**
+ * Splits a ledger's unfinished events into retries and expected waits. A wait is expected if it is for a rate limit or
+ * a paginated handler's next page.
+ */
 export async function readRetriesAndWaits(ledger: LedgerTable, unchecked: Unchecked): Promise<RetriesAndWaits> {
   const { events, capped } = await readOpenEvents(ledger, unchecked)
   for (const name of capped)
@@ -94,16 +101,16 @@ function judgeRetry(event: OpenEvent, now: number): JudgedRetry {
 function isOverdue({ entry, row }: OpenEvent, now: number): boolean {
   if (row.attempts >= OVERDUE_ATTEMPTS) return true
   if (row.turn === undefined && row.paged === undefined) return now - entry.since > OVERDUE_MS
-  // A rate-limited or paged event can be old without having failed, so use its recent runs and first failure instead of
-  // its age.
+  // With a rate-limited or paginated handler, a healthy event can be old. So ignore its age, and check the runs since
+  // its last committed page and the time since its first failure.
   const runsSinceLastPage = row.runs - (row.paged?.runs ?? 0)
   const failedAt = row.errors?.[0]?.at ?? row.changed
   return runsSinceLastPage >= OVERDUE_ATTEMPTS || now - failedAt > OVERDUE_MS
 }
 
 /**
- * Whether an event should have run by now. For a claimed event, the later of its lease expiry and due time counts,
- * because a crashed event's lease expires before its retry is due.
+ * Whether an event should have run by now. A claimed event is late only after both its lease expiry and its due time.
+ * After a crash, the lease can expire long before the retry is due.
  */
 function isLate({ row }: OpenEvent, now: number): boolean {
   return now - Math.max(lastDue(row), isClaimed(row) ? row.lease : 0) > LATE_MS
@@ -112,8 +119,8 @@ function isLate({ row }: OpenEvent, now: number): boolean {
 const pagesOf = ({ plan }: OpenEvent): number => plan?.pages ?? 0
 
 /**
- * Summarizes the waiting events of one handler and rate limit. The event with the most committed pages of work is used
- * as the example.
+ * Summarizes the waiting events of one handler and rate limit. For a paginated handler, `example` is the event with the
+ * most committed pages.
  */
 function summarize(waits: readonly OpenEvent[], listed: Listed, now: number): PlannedWaits {
   const { entry, plan } = waits.reduce((most, one) => (pagesOf(one) > pagesOf(most) ? one : most))
@@ -148,8 +155,9 @@ function failuresUnder(
 }
 
 /**
- * Returns a check for whether an outbox row belongs to a waiting event or its group. If a handler's backlog was only
- * sampled, every row from the same sources passes, because the sample is enough to detect a late backlog.
+ * Returns a check for whether a worker's outbox row is delayed by an expected wait of its event or group. If a backlog
+ * was only sampled, the check accepts every row from that backlog's sources. A stalled backlog still shows up in the
+ * sample.
  */
 function explainsRows({ waits, capped }: Listed): Explains {
   const events = waits.flatMap(({ entry: { id, name, event } }) => (event === undefined ? [] : { id, ...event, name }))

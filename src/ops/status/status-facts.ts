@@ -7,7 +7,7 @@ import type { Verified } from './verified.ts'
 
 export type RowCount = {
   readonly count: number
-  /** Whether there are more rows than `count`. */
+  /** True if counting stopped at a limit, so that there are more rows than `count`. */
   readonly capped: boolean
   /** The age of the oldest row, in ms. Absent if there are no rows. */
   readonly oldestMs?: number

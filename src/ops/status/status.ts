@@ -59,7 +59,10 @@ export async function readStatus(system: OutboxSystem): Promise<OutboxStatus & R
   return asResult(await readNotedStatus(system))
 }
 
-/** Turns the notes into strings, and adds `systemFlags` to each command. */
+/**
+ * Converts the status to its public form. Notes become strings, and each suggested command gets `systemFlags`, the CLI
+ * flags that select this deployment.
+ */
 export function asResult(status: NotedStatus, systemFlags = ''): OutboxStatus & Required<Pick<OutboxStatus, 'pull'>> {
   return {
     ...status,
@@ -160,7 +163,10 @@ async function countWorkers(
   )
 }
 
-/** Reads only the sweepers and the queues: one query, and two requests per consumer. Throws like {@link readStatus}. */
+/**
+ * Reads only the sweepers' heartbeats and the queues' message counts. This takes one query, and two requests per
+ * consumer. Throws like {@link readStatus}.
+ */
 export async function readPulse(system: OutboxSystem): Promise<Pulse> {
   const checked = checkSystem('readPulse', system)
   const { sqs, consumers, clock } = checked

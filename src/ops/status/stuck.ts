@@ -16,9 +16,9 @@ const STUCK_SECONDS = 1200
 const SAMPLE_ROWS = 500
 
 /**
- * Detects consumers on standard queues that cannot reach their ledger. Such a consumer records no failures, and SQS
- * omits its repeatedly received messages from the oldest-message age. So this runs the `verify` check on one scan page
- * of the outbox table, looking for unfinished events.
+ * Detects a consumer that has a standard queue and cannot reach its ledger. Nothing else shows this: the consumer
+ * cannot record failures, and `ApproximateAgeOfOldestMessage` ignores messages received three times. So this samples
+ * the outbox table for sent events that the consumer has not finished.
  */
 export async function findStuck(
   system: CheckedSystem,
@@ -52,8 +52,9 @@ export async function findStuck(
 const isUnfinished = ({ isExcused, traces }: Loss): boolean => !isExcused && !traces.some(({ row }) => isDone(row))
 
 /**
- * Whether the consumer may simply ignore the event's type. Older releases record neither their event types nor the
- * events they ignore, so any row in the ledger is taken as proof that the consumer works.
+ * Whether an event may lack a ledger row only because the consumer ignores its type. Older releases do not record their
+ * event types, so this cannot be checked. For them, assume so if the ledger has any rows, which shows that they can
+ * write to it.
  */
 async function mayIgnore({ recipient: { current, ledger } }: Loss): Promise<boolean> {
   return current === undefined && (await sampleRetention(ledger.client, ledger.tableName)) !== undefined

@@ -25,8 +25,8 @@ export type Verified = {
    */
   readonly unknown: number
   /**
-   * The number of possibly lost events, from any run, that have been neither handled since nor accepted as lost by an
-   * operator. Includes events whose outbox rows have expired.
+   * The number of possibly lost events, over all runs. An event counts until it is handled or an operator accepts the
+   * loss, even if its outbox row has expired.
    */
   readonly unaccounted: number
   /** The first 1,000 of the possibly lost events. */

@@ -35,8 +35,8 @@ export type FoundRow = {
   readonly body: string | undefined
   readonly sent?: Sent | undefined
   /**
-   * The `id` attribute as it is stored. It can differ from `summary.id`, which may be derived for a row written by
-   * another program.
+   * The row's raw `id` attribute. If another program wrote the row without a usable id, `summary.id` is a generated
+   * one, and the two differ.
    */
   readonly storedId?: ExpectedRow['storedId']
 }
@@ -196,8 +196,8 @@ export async function findWorkerSources({
 }
 
 /**
- * Reads the event id from the pointer row that reserves a grouped event's idempotency key. The pointer row outlives the
- * event's own row.
+ * An event with both a group and an idempotency key has a second row that reserves the key. Reads the event id from
+ * that row, which outlives the event's own row.
  */
 export async function readKeptId({ dynamo, outboxTable }: CheckedSystem, key: RowKey): Promise<string | undefined> {
   if (outboxTable === undefined) return undefined
@@ -207,7 +207,7 @@ export async function readKeptId({ dynamo, outboxTable }: CheckedSystem, key: Ro
 
 type Segment = { readonly index: number; readonly total: number; readonly after?: RowKey | undefined }
 
-/** Reads all rows of the table without their data. See {@link scanItems}. */
+/** Scans one segment of the outbox table, omitting payloads. See {@link scanItems}. */
 export async function* scanRows(system: CheckedSystem, segment: Segment): AsyncGenerator<readonly RowSummary[]> {
   for await (const items of scanItems(system, segment, PROJECTION)) yield items.flatMap(summaryOf)
 }

@@ -5,8 +5,8 @@ import { ifAllowed } from '../unchecked.ts'
 import { readHeartbeats } from './dynamo-outbox-rows.ts'
 
 /**
- * A sweeper counts as stopped, as in a retired Region, if its heartbeat is this many milliseconds older than the newest
- * heartbeat.
+ * A global table keeps the sweeper heartbeat of a retired Region. So a heartbeat is ignored if it is this much older
+ * than the newest one.
  */
 const STOPPED_MS = 3_600_000
 

@@ -55,7 +55,8 @@ export async function forgetKey(
   { source, key, id }: Pick<Event, 'source' | 'key' | 'id'>,
 ): Promise<void> {
   if (key === undefined || outboxTable === undefined) return
-  // If the condition fails, the row has expired, or belongs to a newer event.
+  // Ignore a failed condition. It means that the key's row has expired or belongs to a newer event, so there is nothing
+  // to erase.
   await sendUpdate(dynamo, guardedUpdate(outboxTable, { ...rowKey({ source, key }), storedId: id }, TO_FORGET_KEY))
 }
 
@@ -66,8 +67,8 @@ function actOn({ clock }: CheckedSystem, row: RowSummary, entry: HistoryEntry): 
 async function changeRow(system: CheckedSystem, row: RowSummary, change: Change): Promise<RowChange> {
   const { dynamo, outboxTable = '' } = system
   let found = await sendUpdate(dynamo, guardedUpdate(outboxTable, { ...row, storedId: row.id }, change))
-  // A row written by another program may have a derived id that differs from its `id` attribute, which fails the
-  // condition. Retry with the stored value that the failed write returned.
+  // The condition compares the `id` attribute with `row.id`. If another program wrote the row without a usable id,
+  // `row.id` was generated and cannot match. Retry with the stored value that the failed write returned.
   if (found !== undefined && storedIdOf(found) !== row.id && identify(found, row).id === row.id)
     found = await sendUpdate(dynamo, guardedUpdate(outboxTable, { ...row, storedId: storedIdOf(found) }, change))
   return found === undefined ? 'written' : 'changed'

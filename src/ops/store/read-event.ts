@@ -28,8 +28,8 @@ export function joinLedgers(all: readonly LedgerEvent[]): LedgerEvent {
 }
 
 /**
- * Reads an event's ledger records, ignoring those of an event with the same id from another source. After such an id
- * collision, the ledger stores the event under an id that includes its source, so that id is read too.
+ * Reads an event's ledger records, allowing for id collisions. If two sources use the same event id, the ledger stores
+ * the later event under an id that includes its source. This reads both ids, and drops the other source's records.
  */
 export async function readNamed(
   system: CheckedSystem,

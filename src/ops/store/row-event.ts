@@ -53,9 +53,10 @@ export function identityOf(row: PendingRow): { readonly id: string; readonly typ
 }
 
 /**
- * The earliest time at which a handler can have received the event, in epoch milliseconds. It is derived from `due`,
- * which is reset when a timer fires or a row is redriven. If a destination is already listed in `accepted`, it may have
- * received the event long before `due`, so the creation time is used.
+ * The earliest time at which a handler can have received the event, in epoch milliseconds.
+ *
+ * Normally this is `due` minus the sweeper's grace period, which also covers timers and redrives. But a destination in
+ * `accepted` may have received the event before `due` last changed, so then it is the creation time.
  */
 export function firstDelivery({
   created = 0,

@@ -49,7 +49,7 @@ export async function scanTable<Row, Wanted>(
   return { rows: rows.slice(0, limit), more: more || rows.length > limit }
 }
 
-/** A scan is eventually consistent, so 4 KB cost half a read unit. */
+/** Estimates the cost of a full table scan. Eventually consistent reads cost half a read unit per 4 KB. */
 export function estimateScan({ rows, bytes }: { readonly rows: number; readonly bytes: number }): ScanEstimate {
   return { rows, bytes, readUnits: Math.ceil(bytes / 4096) / 2 }
 }

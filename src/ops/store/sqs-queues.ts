@@ -64,7 +64,7 @@ export async function send(
     MessageBody: Body,
     MessageAttributes,
     MessageGroupId: Attributes?.MessageGroupId,
-    // A standard queue can have groups, but no deduplication ids.
+    // A standard queue accepts `MessageGroupId`, but not `MessageDeduplicationId`.
     MessageDeduplicationId: fifo ? Attributes?.MessageDeduplicationId : undefined,
   }))
   const { Successful = [] } = await client.send(new SendMessageBatchCommand({ QueueUrl: queueUrl, Entries }))

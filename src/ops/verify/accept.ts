@@ -32,16 +32,16 @@ export function acceptLoss(
 export type EarlierLoss = Omit<UnaccountedEvent, 'expired'> &
   Partial<Pick<KeptEvent, 'source' | 'life'>> & {
     /**
-     * Set only if no known handler subscribes to the event. A consumer that ignores the type writes no ledger row, so
-     * these fields are needed to detect that case and clear the loss.
+     * The event's type and earliest delivery time, stored only if no known handler subscribes to it. A later run uses
+     * them to check whether the consumer ignores the type, which means that the event was not lost.
      */
     readonly unowed?: Pick<KeptEvent, 'type' | 'first'>
   }
 
 /**
- * Rechecks an event that an earlier run reported as lost, using only the ledger. Returns it with the handlers that have
- * yet to finish it, or undefined if it has since been handled, closed, erased or accepted as lost. If its consumer
- * cannot be checked, it is returned unchanged.
+ * Rechecks an event that an earlier run reported as lost, using only the ledger. If it is still lost, returns it with
+ * its unfinished handlers. Returns undefined if a handler or an operator has since resolved it. If its consumer cannot
+ * be checked, returns it unchanged.
  */
 export async function stillLost({ recipients, times }: Check, lost: EarlierLoss): Promise<EarlierLoss | undefined> {
   const recipient = recipients.all.find(({ name }) => name === lost.consumer)

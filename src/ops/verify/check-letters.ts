@@ -23,9 +23,9 @@ type Count = (tally: Tally) => readonly Loss[]
 const NOTHING: Count = () => []
 
 /**
- * Returns a check for redriven or parked events in a ledger whose SQS message never arrived. The outbox scan can miss
- * these events, because their outbox row may have expired or, for external events, never existed. Events that the scan
- * will check are skipped here.
+ * Returns a check that finds redriven or parked events whose SQS message never arrived. It works from the ledger,
+ * because such an event's outbox row may have expired, and external events have none. It skips events that the scan of
+ * the outbox table will check.
  */
 export function createLetterCheck(check: Check, ledger: LedgerTable): (entry: OpenEntry) => Promise<Count> {
   const sharing = check.recipients.all.filter(({ ledgerTable }) => ledgerTable === ledger.tableName)

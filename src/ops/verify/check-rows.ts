@@ -31,8 +31,8 @@ import {
 } from './look-up.ts'
 
 /**
- * State that the scan carries from a FIFO group's earlier events to its later ones, to tell waiting events from lost
- * ones. Consumers are identified by queue URL.
+ * What the scan has seen of one FIFO group so far. An unfinished event is not lost if it is merely queued behind an
+ * earlier one. Consumers are identified by queue URL.
  */
 export type Lane = {
   pk: string

@@ -40,7 +40,7 @@ export type Loss = {
   readonly recipient: Recipient
   /** The event from the outbox table. Absent if it was found only as a message stored in the ledger. */
   readonly event?: KeptEvent
-  /** The event's identifying fields. Undefined if the message is not a valid event. */
+  /** The event's source, type, group and sequence number. Undefined if the message is not a valid event. */
   readonly names: Pick<EventNames, 'source' | 'type' | 'group' | 'sequence'> | undefined
   /** The consumer's ledger records for this event, one per handler. */
   readonly traces: readonly ConsistentRecord[]
@@ -49,8 +49,8 @@ export type Loss = {
 }
 
 /**
- * Prepares a `verify` run by reading each consumer's manifests and pauses. If IAM denies a read, that is reported only
- * for consumers that `isRequired` selects.
+ * Prepares a `verify` run by reading each consumer's recorded handlers and pauses. If IAM denies access to a consumer's
+ * ledger, `isRequired` decides whether that is reported in `unchecked`.
  */
 export async function openCheck(
   system: CheckedSystem,

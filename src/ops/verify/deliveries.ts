@@ -9,7 +9,7 @@ import type { Identity, SentEvent, Times } from '../wiring/classify-delivery.ts'
 import type { Recipient, Recipients } from '../wiring/recipients.ts'
 import { type UnknownReason, whyUnknown } from '../wiring/recipients.ts'
 
-/** An event of the outbox table, without its data. */
+/** The metadata of a sent event whose row is still in the outbox table. It has no payload. */
 export type KeptEvent = SentEvent &
   Pick<Event, 'source' | 'group' | 'sequence' | 'life'> & {
     /** The id under which the ledger stores the event. */

@@ -14,9 +14,11 @@ export type Deployed = {
 }
 
 /**
- * Decides which handlers a repair resends a lost event to. Removed handlers are skipped, because a message without a
- * handler would block its group for 10 minutes and then become a dead letter. Only the deployment's handler list can
- * prove a removal, since a consumer may have been redeployed after it last wrote to the ledger.
+ * Decides which handlers a repair resends a lost event to. It skips removed handlers, because their message would block
+ * its group for 10 minutes and then become a dead letter.
+ *
+ * A handler counts as removed only if the deployment lists its handlers. The list in the ledger is not enough, because
+ * it is outdated until a new deployment first runs.
  */
 export function deployedFor({ recipients }: Check, { found, recipient, names, traces }: Loss): Deployed {
   const taking =
@@ -33,7 +35,7 @@ export function deployedFor({ recipients }: Check, { found, recipient, names, tr
 
 /**
  * Returns the deployed handlers that may subscribe to an event type, or undefined if the deployment lists no handlers.
- * That list contains only names, so the types come from the routes or, once the consumer has run, from its manifest.
+ * That list has only names. Their types come from the routes, or from what the consumer recorded when it last ran.
  */
 function declaredSubscribers(
   { handlers: declared, current, queueUrl }: Recipient,

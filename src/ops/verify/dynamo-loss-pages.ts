@@ -15,8 +15,8 @@ import { addCount, type CountedLosses, isSameKind, type KeptLoss, type KeptLosse
  */
 
 /**
- * The lost events as the verifier's state item stores them. `pages` contains the keys of the overflow items, and
- * `paged` is how many of the counted events those items list.
+ * The lost events as the verifier's state item stores them. It lists the first 1,000, and only counts the rest. `pages`
+ * has the keys of the overflow items that list those. `paged` is the part of a count that the overflow items cover.
  */
 type StoredLosses = KeptLosses & {
   readonly counted: readonly (CountedLosses & { readonly paged?: number })[]
@@ -64,8 +64,8 @@ export function createPageWriter(
     const name = `${PAGE_PREFIX}${await dynamo.config.region()} ${sha256(text).slice(0, 32)} `
     const known = before.find((key) => key.startsWith(name))
     if (known !== undefined) return known
-    // Include the revision in the key, so that the new item cannot collide with an identical one that an earlier write
-    // is about to expire.
+    // Include the revision in the key. Otherwise a new item could share its key with a replaced item of the same
+    // content, whose TTL another process is about to shorten.
     const key = { pk: VERIFIER_PK, sk: `${name}${revision}` }
     const set = { losses: { B: gzipSync(text) }, expires: numberValue(Math.floor(clock.now() / 1000) + KEEP_SECONDS) }
     await updateItem(dynamo, { tableName, key, set })

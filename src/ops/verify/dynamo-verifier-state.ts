@@ -25,15 +25,16 @@ export type VerifierState = {
     /** The names of the consumers that were known during that run. */
     readonly consumers: readonly string[]
     /**
-     * A fingerprint of the consumers and of the run's access to their ledgers, used to detect changes. It is cleared
-     * when an operator accepts losses.
+     * A fingerprint of the consumers, and of which ledgers the run could read. If the run skipped checks and this
+     * changes, as after an IAM fix, the verifier scans again early. `verify --accept` clears it.
      */
     readonly sight?: string | undefined
   }
   /** The checkpoint of the run in progress, and the new lost events that it has found. */
   readonly running?: { readonly pass: Pass; readonly found: KeptLosses } | undefined
   /**
-   * Who last ran `verify --accept`. For a lost event without a stored id or a ledger, this is the only audit record.
+   * Who last ran `verify --accept`, when and why. Acceptances are normally recorded in the ledger too. That is
+   * impossible if the event's id was not stored, or its consumer was removed.
    */
   readonly accepted?: Omit<HistoryEntry, 'action'>
 }

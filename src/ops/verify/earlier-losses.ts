@@ -30,11 +30,11 @@ export type EarlierLosses = {
    * their outbox rows have expired.
    */
   readonly rest: () => Promise<KeptLosses>
-  /** A note for each consumer that is excluded from this call although it has recorded losses. */
+  /** One note for each consumer that has recorded losses, but that this `verify` call does not check. */
   readonly notes: readonly string[]
   /**
-   * Marks the recorded losses as accepted, and removes them from the verifier's state. Call this after a complete scan
-   * has accepted the losses that it found itself.
+   * Accepts the losses that the daily verifier recorded, and removes them from its state. Call this last, after this
+   * `verify` call has finished its own scan.
    */
   readonly accept: (act: Omit<HistoryEntry, 'action'>) => Promise<void>
 }
@@ -77,9 +77,9 @@ export async function openEarlierLosses(check: Check): Promise<EarlierLosses | u
 }
 
 /**
- * Whether this `verify` call may report and accept a recorded loss. Losses of consumers that the call excludes are out
- * of scope. If the daily verifier does not know the consumer either, it has been removed, so any call may accept its
- * losses.
+ * Whether this `verify` call may report and accept a recorded loss. Normally the call must be checking the loss's
+ * consumer. If the daily verifier no longer knows that consumer either, it was removed, and any call may accept the
+ * loss.
  */
 function isInScope(check: Check, { last }: VerifierState, loss: KeptLoss | CountedLosses): boolean {
   const recipient = recipientOf(check, loss)

@@ -13,8 +13,8 @@ export type UnaccountedEvent = {
    */
   readonly handlers: readonly string[]
   /**
-   * The metadata that the verifier saved, present only if the event's outbox row has expired. `sentAt` is in epoch
-   * milliseconds. Key, group and payload are not saved, because `forget` could not erase them there.
+   * Describes the event if its outbox row has expired. `sentAt` is in epoch milliseconds. The verifier does not save
+   * the key, group or payload, because `forget` cannot erase personal data from its records.
    */
   readonly expired?: { readonly source?: string; readonly type?: string; readonly sentAt?: number }
 }
@@ -25,11 +25,11 @@ export type OvertakenGroup = {
   readonly source: string
   readonly group: string
   /**
-   * All affected handlers: those in `late`, plus those that subscribe only to the group's later events, since both
-   * often write the same item.
+   * The handlers in `late`, plus those that receive only the group's later events. Handlers often write the same item,
+   * so the resent event could overwrite their work too.
    */
   readonly handlers: readonly string[]
-  /** The handlers that get the repaired event. */
+  /** The handlers that receive the resent event, possibly out of order. */
   readonly late?: readonly string[]
   /** When the repaired event was written, in epoch milliseconds. Absent if its outbox row has expired. */
   readonly from?: number
@@ -102,7 +102,7 @@ export type Findings = MaybeUnchecked & {
   readonly notes?: readonly string[]
 }
 
-/** The findings so far, as plain JSON. */
+/** The running totals of a `verify` scan. They are plain JSON, so that a checkpoint can store them. */
 export type Tally = {
   checked: number
   unaccounted: number

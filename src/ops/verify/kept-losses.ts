@@ -25,8 +25,8 @@ export type KeptLoss = EarlierLoss &
   }
 
 /**
- * A count of lost events whose ids are not stored. There is one count per consumer and hour in which the outbox rows
- * expire.
+ * Beyond `MAX_KEPT`, lost events are only counted, without their ids. Each count covers one consumer's events whose
+ * outbox rows expire in the same hour.
  */
 export type CountedLosses = Pick<KeptLoss, 'consumer' | 'ledgerTable' | 'expires'> & { count: number }
 
@@ -127,9 +127,9 @@ export function hasExpired({ expires }: Pick<KeptLoss, 'expires'>, now: number):
 }
 
 /**
- * Returns the earlier loss counts that must be kept although a complete run did not find those events again. Their
- * outbox rows may have expired, or the run could not check their consumer. `wasDenied` is true if IAM denied access to
- * a ledger during the run.
+ * Returns the earlier counts of lost events that a complete scan cannot clear. Normally a loss is resolved if the scan
+ * does not find it again. That proves nothing if its outbox row has expired, its consumer was not checked, or IAM
+ * denied access to a ledger (`wasDenied`).
  */
 export function unproven(check: Check, before: KeptLosses, found: KeptLosses, wasDenied: boolean): CountedLosses[] {
   const { now } = check.times()

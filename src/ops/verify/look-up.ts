@@ -105,8 +105,8 @@ export function createReader({ ledger, owns, queueUrls }: Recipient): Reader {
 }
 
 /**
- * Whether an operator's `verify --accept` still covers this lost event. It does not if the event was later redriven or
- * became the first of its held group, because a new message is then expected.
+ * Whether an operator's `verify --accept` still covers this lost event. A later redrive sends a new message, and so
+ * does reaching the front of a held group. Losing that message is a new loss.
  */
 export function isAccepted(
   { accepted }: EventRecords,
@@ -143,11 +143,12 @@ export function lastHandled(
 }
 
 /**
- * Whether a later event of the FIFO group was handled while this one is unfinished. That proves that this event's
- * message is lost, because SQS would otherwise have blocked the group.
+ * Whether a later event of the FIFO group was handled while this one is unfinished. SQS delivers a group in order, so
+ * this event's message must then be lost.
  *
- * The proof does not hold for a resent event, which joins the end of its group. Nor does it hold for an event that was
- * written after the handled one, because sequence numbers taken from an item's version can restart.
+ * Returns false in two cases where a lower sequence number can be queued later:
+ * - The event was resent, and joined the end of its group.
+ * - It was written after the handled event. Sequence numbers taken from an item's version can restart.
  */
 export function isOvertaken(
   { sequence = Number.POSITIVE_INFINITY, first = 0, life = 0, wasRedriven }: Partial<KeptEvent>,
@@ -182,8 +183,8 @@ export function createQueueCheck(timesNow: () => Times, unchecked: Unchecked): I
     for await (const entry of openEntries(recipient.ledger, { list: 'retrying' }, unchecked)) {
       const { name, row, event: { sequence } = {} } = entry
       if (sequence === undefined || !recipient.owns(name) || !isActive(row)) continue
-      // A claimed row that looks overdue may belong to a crashed event whose retry is waiting for a rate limit. The GSI
-      // does not show this, so read the full row.
+      // After a crash, a row stays claimed while its retry waits for a rate limit. In the GSI that looks overdue, so
+      // read the full row, which shows the wait.
       const mayWait = isClaimed(row) && !classifyUnfinished([{ name, row }], recipient, timesNow()).blocks
       const [whole = row] = (mayWait && (await ifAllowed(readRows(recipient.ledger, [entry]), '', new Set()))) || []
       const traces = [{ name, row: whole }]

@@ -41,8 +41,8 @@ type Watched = Pick<OvertakenGroup, 'source' | 'group'> & {
   /** The types of the events that follow the first resent event. Undefined until the scan has seen such an event. */
   laterTypes?: Set<string>
   /**
-   * The earliest creation time among the rows from `first` onward. Because of clock skew between producers, it is not
-   * always that of the first row.
+   * The earliest creation time of the first resent event and the events after it. A later event can have an earlier
+   * time, because producers' clocks differ.
    */
   from?: number
   /**
@@ -72,8 +72,8 @@ export function createOrderWatch({ recipients }: Check): OrderWatch {
   }
 
   /**
-   * Whether the row's event goes to this consumer. Pending rows and rows sent by an older relay have no `sent`
-   * attribute, so for those the consumer's event types decide.
+   * Whether the row's event goes to this consumer. Normally the row's `sent` attribute lists the destinations. Pending
+   * rows and rows from older relays lack it, so check whether the consumer subscribes to the type.
    */
   const goesTo = (recipient: Recipient, image: RowImage): boolean =>
     readSent(image)?.to.some((hash) => recipients.of(hash, textOf(image['region'])).includes(recipient)) ??

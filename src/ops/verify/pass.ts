@@ -46,11 +46,11 @@ export function beginPass(now: number): Pass {
 
 export type Visit = ProgressOptions & {
   /**
-   * Called after each step with its unfinished events, in order within each group. Includes events that seem to be
-   * merely waiting (`isExcused`).
+   * Called after each batch of rows with the unfinished events found, in order within each group. Includes events that
+   * seem to be merely waiting (`isExcused`).
    */
   readonly onLosses?: (losses: readonly Loss[]) => unknown
-  /** Called with each step's outbox items, after `onLosses`. */
+  /** Called with each batch of scanned outbox items, after `onLosses`. */
   readonly onRows?: (images: readonly RowImage[]) => void
 }
 
@@ -108,8 +108,8 @@ export async function continuePass(check: Check, pass: Pass, visit: Visit = {}):
 }
 
 /**
- * Returns notes for a lost event whose handlers seem to have been removed. Unless the deployment lists its handlers,
- * this is not certain: a version that has not run yet may have restored them.
+ * Returns a note for each handler of a lost event that seems to have been removed. If the deployment does not list its
+ * handlers, this relies on the consumer's last run, and may be outdated.
  */
 function removedHandlers({ found, isExcused, recipient, event }: Loss): readonly string[] {
   const { name, current, handlers: deployed = current && handlerNames(current) } = recipient

@@ -159,17 +159,19 @@ async function send({ sqs }: CheckedSystem, queueUrl: string, message: OutgoingM
 }
 
 /**
- * Returns the `rerun` attribute of each message to send, which lists the handlers to run. If no handler has seen the
- * event, the attribute is omitted as in the original message, so the consumer runs its current handlers. Reusing round
- * 0, that of the original delivery, keeps a handler that has finished in the meantime from running again.
+ * Returns one `rerun` message attribute per message to send. Each lists the handlers to run, and keeps the lost
+ * message's `round`. A handler that has finished in the meantime then drops the message as a duplicate.
+ *
+ * Returns `[undefined]` if no handler has seen the event. Without the attribute, the consumer runs all its current
+ * handlers for the type.
  */
 function rerunsOf({ traces }: Loss, handlers: readonly string[]): readonly (string | undefined)[] {
   if (handlers.length === 0 || handlers.some((name) => name.endsWith('/-') && roundOf(name) === 0)) return [undefined]
   return [...Map.groupBy(handlers, roundOf)].map(([round, names]) => encodeRerun({ round, handlers: names }))
 
   /**
-   * Returns the round number to resend with: 0 for a lost original message, or the redrive's round for a lost redrive.
-   * A redrive is rebuilt from the outbox row only if an older release did not store the dead letter in the ledger.
+   * Returns the `round` of the lost message: 0 for the original delivery, or higher for a redrive. Lost redrives are
+   * normally resent from the ledger. They get here only if an older release did not store the message.
    */
   function roundOf(name: string): number {
     const row = handlerRecordsOf([name], traces)[0]?.row

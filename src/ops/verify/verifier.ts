@@ -14,11 +14,13 @@ import { beginPass, continuePass } from './pass.ts'
 import { lookedUp } from './words.ts'
 
 export type VerifierRun = {
-  /** The deadline in epoch milliseconds. No new step starts after it. */
+  /**
+   * The invocation's deadline, in epoch milliseconds. After it, the scan finishes its current batch of rows and stops.
+   */
   readonly until: number
   /**
-   * The queues that the outbox sends to. A consumer of any other queue is silently skipped if IAM denies access to its
-   * ledger.
+   * The queues that the outbox sends to directly. If IAM denies access to a consumer's ledger, the verifier reports
+   * that only for these queues.
    */
   readonly queueUrls: readonly string[]
 }
@@ -72,11 +74,11 @@ async function review(check: Check, state: VerifierState): Promise<VerifierState
   const { losses, last } = state
   const { now } = check.times()
   const isNewDay = last === undefined || now - last.began >= DAY_MS
-  // Recheck all lost events only once a day. Otherwise stop once 1,000 are confirmed, because those keep the alarm on
-  // anyway.
+  // Recheck all lost events once a day. On other invocations, stop after confirming that 1,000 are still lost, because
+  // the alarm stays on anyway.
   const listed = await stillOpen(check, losses.listed, isNewDay && !state.running ? undefined : MAX_EVENTS)
-  // Start an extra scan after a repair or a permission change. Only a scan can clear losses that are stored as bare
-  // counts, or check a ledger that was denied before.
+  // Scan again early in two cases. After a repair, losses that are only counted have no ids to recheck, so only a scan
+  // can clear them. After a permission change, a denied ledger may now be readable.
   const wasRepaired = listed.length < losses.listed.length && losses.counted.some((some) => !hasExpired(some, now))
   const seesMore = last !== undefined && last.unchecked.length > 0 && last.sight !== accessFingerprint(check)
   const isDue = isNewDay || wasRepaired || seesMore

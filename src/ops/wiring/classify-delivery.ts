@@ -38,7 +38,7 @@ export type Versions = {
 
 export type Times = { readonly now: number; readonly afterMs: number }
 
-/** What the rest of an event's FIFO group reveals about its SQS message. */
+/** Evidence from the other events of a FIFO group about whether an event is still in the queue. */
 export type QueuePosition = {
   /**
    * When the event began to wait, in epoch milliseconds: when it was sent or, if later, when the previous event of its
@@ -68,8 +68,8 @@ export type SentEvent = {
 
 export type Verdict = {
   /**
-   * `ignored` means that the outcome is unknown: the event has no ledger row, and could have reached either a consumer
-   * version that ignores its type or one that handles it.
+   * `unaccounted` means possibly lost. `ignored` means that there is no way to tell: the event has no ledger row, but a
+   * consumer version that ignores its type may have received it.
    */
   readonly status: 'finished' | 'waiting' | 'unaccounted' | 'ignored'
   /** The handlers that have yet to finish the event. Also empty if no known consumer version has a handler for it. */
@@ -107,8 +107,8 @@ export function classifyDelivery(
   const open = openHandlers(owed, traces)
   const more = { lacksManifest, skipped: findSkipped(event, traces, took, versions) }
   const standing = { ...times, since: Math.max(times.since ?? 0, lastChange(traces)) }
-  // Check every subscribed handler without a ledger row for a pause, even one that is not expected to run this event. A
-  // paused handler writes no row, but keeps the message in the queue.
+  // A paused handler keeps the message in the queue without writing a ledger row. So look for pauses among all handlers
+  // that ever subscribed to this type and have no row.
   const rowless = everTook.map(({ name }) => name).filter((name) => !traces.some((one) => one.name === name))
   const blocks = !times.isPassed && waitsForPause(rowless, open, versions, standing)
   if (open.length === 0 && traces.length > 0) return { status: 'finished', handlers: [], blocks, ...more }
@@ -118,15 +118,18 @@ export function classifyDelivery(
     ...(blocks && { status: 'waiting' as const, blocks }),
     ...more,
   }
-  // Report a waiting event before its outbox row expires, unless its message is stored in the ledger, where it never
-  // expires.
+  // Once its outbox row expires, a lost event cannot be resent. So shortly before that, report even an event that seems
+  // to be waiting. There is no need if the ledger stores its message, which never expires.
   const needsRow = open.length === 0 || open.some(({ hasLetter }) => !hasLetter)
   return needsRow && times.now >= event.expires - REPAIR_WINDOW_MS ? { ...verdict, status: 'unaccounted' } : verdict
 }
 
 /**
- * If no row names a version, the current handlers owe the event. But the rows of a stopped fan-out have no version either,
- * and a repair must not send those events to a handler that was added or renamed after the stop.
+ * Returns the handlers that should run an event whose ledger rows do not say which consumer version received it.
+ * Normally these are the current subscribers.
+ *
+ * Rows written by `discard --related` have no version either. For those, exclude handlers added or renamed since, or a
+ * repair would run the discarded event.
  */
 function owedWithoutVersion(
   { type, first }: SentEvent,
@@ -138,7 +141,8 @@ function owedWithoutVersion(
   if (stopped.length === 0) return current
   const { handlers } = historyOf(versions).ofType(type)
   const firstRun = (name: string): number => handlers.find((one) => one.name === name)?.from ?? 0
-  // A stopped handler may have first run after the stop. Handlers that were deployed with it were spared on purpose.
+  // `discard` can target a handler that is deployed but has not run yet. So extend the cutoff to that handler's first
+  // run. Other handlers from the same deployment were left out on purpose, and should still run.
   const knownUntil = Math.max(first, lastChange(stopped), ...stopped.map(({ name }) => firstRun(name)))
   return current.filter((name) => firstRun(name) <= knownUntil)
 }
@@ -178,8 +182,8 @@ export function openHandlers(owed: readonly string[], traces: readonly HandlerRe
 }
 
 /**
- * Extra time for Lambda to poll a message that is due after a rate-limit wait or between pages of work. It applies even
- * if the grace period `afterMs` is 0.
+ * How long Lambda may take to poll a message after an expected wait, for a rate limit or a paginated handler's next
+ * page. It applies even if the grace period `afterMs` is 0.
  */
 const POLLING_MS = 60_000
 

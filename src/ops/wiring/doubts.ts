@@ -13,8 +13,8 @@ export type Doubt =
 export type OnDoubt = (doubt: Doubt) => void
 
 /**
- * For each kind of uncertainty, whether an unknown handler could receive the event. `false` means that all candidate
- * handlers are known, just not which of them will run.
+ * `true` if this kind of doubt means that a handler we do not know about could receive the event. `false` if all
+ * possible handlers are known, and only which of them will run is uncertain.
  */
 const HIDES_HANDLERS = {
   'no-manifest': true,

@@ -23,7 +23,7 @@ export type EventFacts = {
   readonly recipients: Recipients
   readonly onDoubt: OnDoubt
   readonly row: RowSummary | undefined
-  /** The hashes of the destinations that the relay has stored in the row. */
+  /** Hashes of the destinations that the relay sent the event to. Undefined if the outbox row does not record them. */
   readonly sentTo: readonly string[] | undefined
   readonly source: string
   readonly type: string
@@ -39,13 +39,14 @@ export type ExpectedDelivery<Who = Subscriber> = { readonly subscriber: Who; rea
 /** The delivery time (`first`) of an event that has not been sent yet. */
 export const NOT_SENT = Number.POSITIVE_INFINITY
 /**
- * The maximum SQS retention period. It bounds how much later one handler can start an event than another handler of the
- * same message.
+ * The maximum SQS retention period. If a handler started an event at some time, the message cannot have arrived more
+ * than this much earlier.
  */
 const LONGEST_IN_QUEUE_MS = 14 * 86_400_000
 
 /**
- * Returns the consumers or workers that receive the event, omitting those whose ledger cannot show what happened to it.
+ * Returns the consumers or workers that should receive the event. If a consumer's ledger cannot be checked, as when IAM
+ * denies access, it is omitted and reported to `onDoubt`.
  */
 export function expectedDeliveries(facts: EventFacts): readonly ExpectedDelivery[] {
   const { row } = facts

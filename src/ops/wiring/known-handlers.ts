@@ -56,7 +56,8 @@ function findHandlers({ all, others, routes }: Recipients, type: string): readon
     routes === undefined ||
     current.length === 0 ||
     routesInto(consumer, routes).some((route) => route.type?.includes(type) ?? true)
-  // Without declared types, a deployment that only gives a handler a new type looks like the version that last ran.
+  // If the deployment does not declare event types, a newly added subscription is invisible until the consumer runs. So
+  // any handler of a consumer that may receive this type is a possible subscriber.
   const isPossible = (one: Recipient): boolean => one.hasUnknownTypes || (one.declared === undefined && mayReceive(one))
   return firstOfEach([
     ...current,
@@ -66,7 +67,7 @@ function findHandlers({ all, others, routes }: Recipients, type: string): readon
   ])
 }
 
-/** Keeps the first item of each name in each ledger. */
+/** Removes duplicates with the same ledger and name, keeping the first. */
 function firstOfEach<Item extends Pick<KnownHandler, 'name' | 'ledger'>>(items: readonly Item[]): readonly Item[] {
   return [...Map.groupBy(items, handlerKey).values()].flatMap((same) => same.slice(0, 1))
 }

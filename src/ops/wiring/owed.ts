@@ -119,8 +119,9 @@ export function progressAmong(
 }
 
 /**
- * Whether `forget` keeps handlers from running this event. For a legacy id hashed from the key (`life` is set), a
- * tombstone in the ledger proves nothing, because it may belong to an earlier event with the same id.
+ * Whether `forget` keeps handlers from running this event. It marks both the outbox row and the ledger. For a legacy
+ * event (`life` is set), only the outbox row counts: its id is a hash of its key, so the ledger's mark may be for an
+ * earlier event.
  */
 function isStoppedByForget({ row, forgotten, isEnded }: StoredEvent, life: number | undefined): boolean {
   // A message that was already sent still runs, unless `forget` was called with the `undelivered` option.
@@ -137,7 +138,10 @@ function unfinished(ledgerEntries: readonly LedgerEntry[]): readonly LedgerEntry
   })
 }
 
-/** The handlers that have no ledger row of the event, and should have one. */
+/**
+ * Returns the handlers that have not started the event, or missed it while they were not deployed. Neither kind has a
+ * ledger row.
+ */
 export function withoutRow({ owedBy, skippedBy = [] }: Owed): readonly HandlerProgress[] {
   return [...owedBy.filter(({ state }) => state === 'not started'), ...skippedBy]
 }
@@ -164,7 +168,7 @@ function progressOf({ name, ledger, row, redrivenAt }: LedgerEntry): HandlerProg
   return { name, ledgerTable: ledger.tableName, state, ...omitUndefined({ reason }), ...headwayOf(row) }
 }
 
-/** The handlers of one consumer or worker that have no ledger row of the event, and should have one. */
+/** Returns the handlers of one consumer or worker that should run the event, but have no ledger row for it. */
 function missingHandlers({ subscriber, first }: ExpectedDelivery, facts: EventFacts): readonly HandlerProgress[] {
   const { system, type, row, onDoubt } = facts
   const now = system.clock.now()
@@ -204,8 +208,8 @@ function doubtAbout(subscriber: Subscriber, verdict: Verdict, traces: readonly H
   if (verdict.status === 'ignored') return { kind: 'sometimes-ignored', consumer }
   if (hasUnknownTypes && (traces.length === 0 || current === undefined)) return { kind: 'types-unknown', consumer }
   if (verdict.lacksManifest) return { kind: (declared ?? current) ? 'version-unknown' : 'no-manifest', consumer }
-  // The consumer receives a type that none of its declared handlers subscribes to. It may ignore or decode that type,
-  // but without a manifest there is no way to tell.
+  // No declared handler subscribes to this type. The consumer may ignore it, or convert it with `decode`. We cannot
+  // tell, because the consumer has not recorded its configuration yet.
   if (current === undefined && traces.length + verdict.handlers.length === 0) return { kind: 'no-manifest', consumer }
   return undefined
 }

@@ -29,7 +29,10 @@ export type Recipients = Pick<Wiring, 'others' | 'routes'> & {
   readonly of: (hash: string, region: string | undefined) => readonly Recipient[]
 }
 
-/** Reads the manifests and pauses of all consumers. If IAM denies that for a consumer, its `unknown` says so. */
+/**
+ * Reads the recorded handlers and the pauses of all consumers. If IAM denies access to a consumer's ledger, that
+ * consumer is returned with `unknown: 'denied'`.
+ */
 export async function readRecipients(system: CheckedSystem, except: readonly string[] = []): Promise<Recipients> {
   const denied: Unchecked = new Set()
   const wiring = await readWiring(system, denied)
@@ -43,8 +46,8 @@ export async function readRecipients(system: CheckedSystem, except: readonly str
       ...consumers.filter((one) => one !== consumer && one.ledgerTable === ledger.tableName).flatMap(namesOf),
       ...others.filter((one) => one.ledger.tableName === ledger.tableName).map((one) => one.name),
     ]
-    // Until a consumer has stored a manifest, the name it uses in the ledger is unknown. So assume that it owns every
-    // row that belongs to no other consumer or worker.
+    // Ledger rows are named `consumer/handler`, using the name from `createConsumer`. Until the consumer has recorded
+    // that name, assume that it owns every row that belongs to no other consumer or worker.
     const owns = (handler: string): boolean =>
       names.includes(consumerIn(handler)) || (manifests?.length === 0 && !foreign.includes(consumerIn(handler)))
     const unknown = isExcepted ? 'except' : pauseEnds === undefined ? 'denied' : undefined

@@ -5,7 +5,7 @@ import { MANIFEST_EVERY_MS, type Manifest } from '../../ledger/dynamo-manifests.
  * once, so that the work for one event does not grow with their number. Times are in epoch milliseconds.
  */
 
-/** The period during which consumer versions that include this handler may have run. */
+/** The period in which a handler may have run, in epoch milliseconds. */
 type HandlerLifetime = { readonly name: string; readonly from: number; readonly until: number }
 
 type TypeHistory = {
@@ -17,7 +17,10 @@ type TypeHistory = {
 
 export type VersionHistory = {
   readonly byVersion: ReadonlyMap<string, readonly Manifest[]>
-  /** The latest time at which a consumer version with the `decodeFirst` option may have run. */
+  /**
+   * The latest time at which the consumer may have run with `decodeFirst`. That option can change event ids and types,
+   * so `verify` cannot trace events delivered until then.
+   */
   readonly decodedUntil: number
   readonly shortestKeepSeconds: number
   /** Returns the handler history for one event type, or for all types if none is given. */

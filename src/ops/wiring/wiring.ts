@@ -9,7 +9,8 @@ import { type CheckedSystem, type ConsumerResources, covers, ledgerNamed, ledger
 import { ifAllowed, type Unchecked } from '../unchecked.ts'
 
 /**
- * A consumer's resources, together with the manifests in which it has recorded the handlers of each of its versions.
+ * A consumer's AWS resources, plus its manifests. A manifest is a ledger row that lists the handlers of one version of
+ * the consumer.
  */
 export type WiredConsumer = ConsumerResources & {
   readonly ledger: LedgerTable
@@ -22,9 +23,16 @@ export type WiredConsumer = ConsumerResources & {
    * The newest manifest whose handlers match those that the deployment declares, or else simply the newest manifest.
    */
   readonly current: Manifest | undefined
-  /** The version that the deployment declares with `takes`, even if it has not run yet, or else the one with its `takesHash`. */
+  /**
+   * The handlers and event types that are deployed now. If the deployment lists the types (`takes`), this manifest is
+   * built from that list. If it only has their hash (`takesHash`), this is the stored manifest with the same hash.
+   * Otherwise undefined.
+   */
   readonly declared: Manifest | undefined
-  /** The deployment declares its handlers without their types, and no version that matches the declaration has run. */
+  /**
+   * True if the deployed handlers' event types are unknown: the deployment lists only handler names, and that version
+   * has not yet run and stored its manifest.
+   */
   readonly hasUnknownTypes: boolean
   /** The consumer's current and former queues. A deployment may have replaced a queue that still contained messages. */
   readonly queueUrls: readonly string[]
@@ -38,13 +46,15 @@ export type Wiring = {
    */
   readonly others: readonly (Manifest & { readonly ledger: LedgerTable })[]
   /**
-   * The routes that the sweepers stored on their last run. Undefined if they are unknown, which is not reported in
-   * `unchecked`.
+   * The routing rules, as the sweepers stored them on their last run. Undefined if they are unknown. That case adds no
+   * warning to `unchecked`.
    */
   readonly routes: readonly RouteOutline[] | undefined
 }
 
-/** Reads the handlers as {@link readDeployed} does, and the routes with two more queries. */
+/**
+ * Reads the consumers' handlers (see {@link readDeployed}) and the relay's routes. The routes cost two extra queries.
+ */
 export async function readWiring(system: CheckedSystem, unchecked: Unchecked): Promise<Wiring> {
   const [deployed, routes] = await Promise.all([readDeployed(system, unchecked), readRoutes(system)])
   return { ...deployed, routes }
@@ -82,8 +92,9 @@ export async function readDeployed(system: CheckedSystem, unchecked: Unchecked):
 }
 
 /**
- * Selects a consumer's manifests: those for its current queue, and those for its former queues. A former queue is
- * recognized by a manifest that has the consumer's name and a queue that no consumer uses now.
+ * Selects the manifests (stored handler lists) that belong to a consumer. Normally they name the consumer's queue. A
+ * deployment may have replaced that queue, so a manifest also matches if it has the consumer's name and no consumer
+ * uses its queue now.
  */
 function ownManifests(
   { consumers }: CheckedSystem,

@@ -16,8 +16,8 @@ export type Failed = {
   readonly call: Call
   readonly attempt: WriteAttempt
   /**
-   * Whether the transaction may have been committed, because a request was sent and no response confirmed that it
-   * failed.
+   * True if the transaction may have been committed despite the error, for example because an earlier request timed
+   * out.
    */
   readonly maybeApplied: boolean
   readonly error: unknown
@@ -98,8 +98,8 @@ async function resolveUnknownOutcome(session: Session, failed: Failed): Promise<
     const decision = decideCancellation({ ...cancellation, rows })
     const outcome = outcomeOf(decision, failed, rows)
     if (outcome !== undefined) return outcome
-    // Ignore timer pointers and canceled rows. A later call may have overwritten them, so they cannot prove that this
-    // transaction failed.
+    // If another call's event occupies one of our keys, our transaction was not committed. Timer pointers and canceled
+    // rows are no such proof, because another call can overwrite them after our commit. So leave them out.
     const lasting = rows.filter(({ event, holds }) => event !== undefined || holds === 'number')
     if (decideCancellation({ ...cancellation, rows: lasting }).kind === 'change')
       return { status: 'busy', reason: classifyError(cause, 0).name, cause }
@@ -162,8 +162,9 @@ async function afterCancellation(
     case 'change':
       return { pace: 'busy', reason: FAILED, maybeApplied: false, findings: addFindings(attempt.findings, rows) }
     case 'again':
-      // The conflicting transaction has probably taken our sequence number, so return `findings` to have the
-      // transaction rebuilt. But if an earlier request may have been committed, the retry must be identical to it.
+      // The conflicting transaction has probably taken our sequence number. Returning `findings` makes the caller
+      // rebuild the transaction with a new number. Omit them if an earlier request may have been committed, because the
+      // retry must then be identical.
       return {
         pace: 'busy',
         reason: decision.code,
@@ -179,9 +180,9 @@ async function afterCancellation(
 type SeenRow = RowAction & { readonly code: string } & Partial<Seen>
 
 /**
- * Builds the input for `decideCancellation` from DynamoDB's cancellation reasons. Without `failure`, no action counts
- * as failed. If `failure` has no readable reasons, every outbox action counts as failed, so that all their rows get
- * read.
+ * Pairs each action with its code from DynamoDB's `CancellationReasons`, as input for `decideCancellation`. If
+ * `failure` is omitted, every code is `None`. If the error has no readable reasons, every outbox action gets
+ * `ConditionalCheckFailed`, which makes the caller read their rows.
  */
 function describe({ call, attempt, maybeApplied }: Failed, failure?: SendFailure) {
   const { writes, guards = [], onExisting } = call.request
@@ -216,8 +217,8 @@ function outcomeOf(decision: Decision, { call, attempt }: Failed, rows: readonly
 }
 
 /**
- * Adds what the existing rows reveal to the earlier findings: which events are already stored, which were canceled in
- * advance, and the state of each event to cancel.
+ * Records what a failed attempt found in the table, for planning the next attempt: which events are duplicates, which
+ * were canceled before they were written, and the state of each event to cancel.
  */
 function addFindings(before: Findings, rows: readonly SeenRow[]): Findings {
   const stored = new Map(before.stored)

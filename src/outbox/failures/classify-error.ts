@@ -50,8 +50,8 @@ const KINDS: ReadonlyMap<string, SendFailure['kind']> = new Map(
 )
 
 /**
- * Classifies an error by its name, so that it works for any copy of the SDK. `count`: the number of actions that were
- * sent. Never throws.
+ * Classifies an error from a DynamoDB transaction. It compares error names, because `instanceof` fails if two copies of
+ * the SDK are installed. `count` is the number of actions in the request. Never throws.
  */
 export function classifyError(error: unknown, count: number): SendFailure {
   const known = findKnown(error)

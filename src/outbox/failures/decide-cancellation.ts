@@ -84,15 +84,15 @@ export function decideCancellation({ writes, guards, rows, onExisting, maybeAppl
   const look = rows.some(({ found }) => found === undefined) ? ({ kind: 'look' } as const) : undefined
   const guard = guards.indexOf(FAILED)
   if (guard >= 0) return look ?? { kind: 'guard-failed', index: guard }
-  // A legacy event with a hashed id is identified by its sequence number. If the call repeats such an event, treat its
-  // sequence numbers as idempotency keys.
+  // Duplicates are normally detected by the event's `key`. Legacy events with a hashed id are identified by their
+  // sequence number instead. So if the call repeats a legacy event, treat its sequence numbers as keys too.
   const bySequence = rows.some(({ holds, found }) => holds === 'own' && found === 'equal')
   const keys = rows.filter(({ holds }) => holds === 'key' || (bySequence && holds === 'own'))
   const equal = keys.filter(({ found }) => found === 'equal')
   const mayCancel = equal.length > 0 && onExisting === 'cancel'
   if (mayCancel && equal.length === keys.length) {
-    // A `duplicate` result also reports which cancellations were too late, so read those rows first if they are not
-    // known yet.
+    // The call is a duplicate, but its result must still say which `cancels` were too late. If we have not seen those
+    // rows yet, `look` asks the caller to read them.
     const isSeen = rows.every(({ holds, found }) => holds !== 'cancel' || found !== undefined)
     return isSeen ? { kind: 'duplicate' } : { kind: 'look' }
   }
@@ -116,8 +116,8 @@ export function decideCancellation({ writes, guards, rows, onExisting, maybeAppl
   const isStored = ({ event }: Cancellation['rows'][number]) => equal.some((key) => key.event === event)
   const taken = rows.find((row) => row.holds === 'own' && row.found === 'other' && !isStored(row))
   if (taken !== undefined) return look ?? conflict(`The sequence of ${taken.path} is taken. Use the next one`)
-  // A changed timer pointer does not prove that our earlier request failed: another call may have overwritten the
-  // pointer since. Read the remaining rows to find out.
+  // An earlier request of ours may have been committed, and another call may then have overwritten the timer's pointer
+  // row. So before retrying, read the remaining rows to see whether we wrote them.
   if (look && maybeApplied && rows.some(({ holds }) => holds === 'pointer')) return look
   const isTaken = equal.length > 0 || rows.some(({ found }) => found === 'other' || found === 'canceled')
   return isTaken ? { kind: 'change' } : { kind: 'again', code: 'TransactionCanceledException' }

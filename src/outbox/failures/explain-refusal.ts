@@ -136,8 +136,9 @@ function tablesOf({ request, tableName }: Pick<Call, 'request' | 'tableName'>): 
 }
 
 /**
- * Adds troubleshooting advice to a session's failed outcomes. This is optional because `ctx.commit` has its own error
- * messages: the default ledger does without it, which keeps this code out of a small consumer's bundle.
+ * Returns a session that can explain its failures with troubleshooting advice. The default ledger does not use this
+ * wrapper, because `ctx.commit` has its own error messages. That keeps the advice code out of a small consumer's
+ * bundle.
  */
 export function withAdvice(session: Session): Session {
   return {

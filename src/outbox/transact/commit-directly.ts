@@ -30,7 +30,10 @@ const OPTIONS = {
 
 const STEPS: DirectSteps = { checkWrites, checkOutbox, checkDelivery, currentTrace }
 
-/** Commits a transaction for an outbox or committer that users can call directly, and so checks all its options. */
+/**
+ * Validates the request's options, and then commits the transaction. This is the entry point for requests that may come
+ * straight from user code.
+ */
 export async function commitDirectly(deps: CommitDeps, request: CommitRequest): Promise<CommitOutcome> {
   checkOptions('transaction', request, OPTIONS)
   checkLists(request)
@@ -43,7 +46,10 @@ export async function commitDirectly(deps: CommitDeps, request: CommitRequest): 
   return await commitTransaction({ ...deps, direct: STEPS, send: send && customSend(send, deps.session.kind) }, request)
 }
 
-/** A custom `send` function gets this package's actions in the format that the user's client expects. */
+/**
+ * Wraps the user's `send` function. The wrapper appends this package's actions (`own`) to the user's writes, and
+ * marshals them if the user has a low-level `DynamoDBClient`.
+ */
 function customSend(send: SendTransaction, kind: ClientKind): CustomSend {
   return (writes, own, ClientRequestToken) => {
     const converted = kind === 'client' ? own.map(marshalAction) : (own as readonly ClientWrite[])
@@ -52,8 +58,9 @@ function customSend(send: SendTransaction, kind: ClientKind): CustomSend {
 }
 
 function checkWrites({ writes, guards, send }: CommitRequest, kind: ClientKind): void {
-  // `ctx.commit`, which always passes guards, accepts both plain values and AttributeValues, because its TypeScript
-  // type cannot know which client is in use.
+  // Writes must normally match the client: plain values or AttributeValues. `ctx.commit`, recognized by its `guards`,
+  // accepts both, because its type cannot know the client. That does not apply with a custom `send`, which gets the
+  // writes unconverted.
   const takesBothForms = guards !== undefined && send === undefined
   for (const [n, write] of writes.entries()) checkForm(write, n, takesBothForms ? undefined : kind)
 }

@@ -40,16 +40,16 @@ export async function commitTransaction(deps: CommitDeps, request: CommitRequest
 }
 
 /**
- * Rejects a call that is certain to have too many actions. This runs before planning, which would waste one query per
- * group.
+ * Throws early if the call cannot fit in DynamoDB's 100 actions per transaction. That saves querying each group's
+ * sequence number for a call that would fail anyway.
  */
 function checkBeforeReads(call: Call): void {
   const { request, drafts, cancels, timers } = call
   const { writes, guards = [] } = request
   const keyRows = drafts.filter(({ event }) => event.key !== undefined && event.group !== undefined)
   const canceled = new Set(cancels.flatMap((cancel) => ('timer' in cancel ? [] : rowKey(cancel).pk)))
-  // Do not count the two actions with which a handler reschedules the timer that triggered it. They are dropped if
-  // another caller has changed that timer in the meantime.
+  // A handler needs two actions to reschedule the timer that triggered it. Both are dropped if another caller has
+  // changed that timer, so leave them out of this minimum count.
   const optional = timers.some((timer) => isOwnTimer(call, timer)) ? 2 : 0
   checkActionCount({
     writes: writes.length,
@@ -62,7 +62,8 @@ function checkBeforeReads(call: Call): void {
 
 /**
  * Returns the names of the in-process locks that a call must wait for: one per named timer, and one per group with
- * `auto` sequence numbers. A timer's lock name omits the Region, because a call that only cancels does not resolve it.
+ * `auto` sequence numbers. A timer's lock name omits the Region, because `call.region` is empty if the call only clears
+ * timers.
  */
 function contendedBy(call: Call): readonly string[] {
   const names = call.timers.map((timer) => `${call.tableName} ${timerRowKey(timer).pk}`)

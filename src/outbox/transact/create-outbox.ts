@@ -234,13 +234,15 @@ export function createCommitter(options: CommitterOptions): Committer {
   return directCommitterOf(chooseClient(options), options.clock ?? systemClock)
 }
 
-/** Returns a committer that users can call directly. It checks all options, and adds advice to its outcomes. */
+/**
+ * Returns a committer for user code. It validates each request's options, and adds troubleshooting advice to failures.
+ */
 export function directCommitterOf(chosen: ChosenClient, clock: Clock): Committer {
   const session = withAdvice(createSession(chosen))
   return { kind: session.kind, commit: (request) => commitDirectly({ session, clock }, request) }
 }
 
-/** Returns a committer that only `ctx.commit` may call. */
+/** Returns a minimal committer for `ctx.commit`. It does not validate options, so do not expose it to user code. */
 export function committerOf(session: Session, clock: Clock): Committer {
   return { kind: session.kind, commit: (request) => commitTransaction({ session, clock }, request) }
 }
@@ -260,7 +262,8 @@ export function createEventCommitter(tableName: string, clock: Clock, logger?: L
     inOrder: callOrderOf(clock),
   } as const
   const commit: Committer['commit'] = async (request) => {
-    // Create the client lazily, because that slows down a cold start, and many invocations commit nothing.
+    // Create the DynamoDB client on first use. Creating it at startup would slow down the cold start, and many
+    // invocations commit nothing.
     session ??= createSession(defaultClient())
     return commitTransaction({ session, clock, outbox }, request)
   }

@@ -35,8 +35,9 @@ export type Hints = HintQueues & {
    */
   throttledAt?: number
   /**
-   * For each group's partition key, until when the long backward search for missed events is suspended, in epoch
-   * milliseconds. It is suspended after a search that did not clear the group's backlog.
+   * A cooldown for each group: maps its partition key to the end of the cooldown, in epoch milliseconds. After a
+   * hand-over, the relay normally searches far back in the group for missed events. If rows stay pending anyway, it
+   * searches only nearby rows until this time, to save reads.
    */
   readonly nearUntil: Map<string, number>
 }

@@ -8,14 +8,14 @@ import type { IndexEntry } from '../../table/queries.ts'
 import type { Hint, Hints } from './hint.ts'
 
 /**
- * A `Run` that can send to the relay's internal queues. `timeIsUp` checks only the deadline, whereas `over` is also
- * true when all destinations are down.
+ * The context of a relay or sweeper invocation, plus its hand-over and wake-up queues (`hints`). `timeIsUp()` checks
+ * only the deadline. The inherited `over()` is also true when all destinations are down.
  */
 export type HintingRun = Run & Pick<TimeBudget, 'call'> & { readonly hints: Hints; readonly timeIsUp: () => boolean }
 
 /**
- * A wake-up message is sent for timers that are due within this many milliseconds. That covers the minute until the
- * next sweep, even if the sweep starts late.
+ * A timer gets a delayed SQS wake-up message once it is due within this many milliseconds. The sweeper runs every 60 s,
+ * and the extra 10 s allow for a sweep that starts late.
  */
 export const NEAR_MS = 70_000
 /**

@@ -6,9 +6,9 @@ export type SqsHintsOptions = {
   /** An SQS client. */
   readonly client: SQSClient
   /**
-   * The URL of a FIFO queue through which the relay passes busy groups to its other invocations. The queue must invoke
-   * the relay with a batch size of 1, or of 10 if the event source mapping has a maximum concurrency. Default: none, so
-   * a busy group delays other events.
+   * The URL of a FIFO queue through which the relay passes busy groups to its other invocations. Connect it to the
+   * relay with a batch size of 1. If you set a maximum concurrency on that event source mapping, use 10 instead.
+   * Default: none, so a busy group delays other events.
    */
   readonly handOverQueueUrl?: string | undefined
   /**

@@ -152,8 +152,9 @@ function splitBody(body: string): Pick<Entry, 'Detail' | 'Resources'> {
 }
 
 /**
- * Returns the reason why EventBridge would never accept an entry, or undefined. This is checked before sending, because
- * EventBridge would reject the whole request without identifying the bad entry.
+ * Checks that an entry has a source and a type, and that its `Resources` are not too long. Returns the problem, or
+ * undefined if there is none. Without this check, EventBridge would reject the whole request, and not say which entry
+ * is bad.
  */
 function faultOf({ Source, DetailType, Resources = [] }: Entry): string | undefined {
   if (!Source || !DetailType)
@@ -238,7 +239,7 @@ function httpStatus(error: unknown): unknown {
   return propertyOf(propertyOf(error, '$metadata'), 'httpStatusCode')
 }
 
-/** How long a successful check of the bus is valid, in ms. */
+/** How long to cache the result that the event bus exists, in milliseconds. */
 const BUS_CHECK_TTL_MS = 60_000
 
 /** Checks that the event bus exists. Returns undefined if it does, and otherwise a failure reason. Never rejects. */

@@ -79,9 +79,9 @@ function messageBytes({ body, rerun }: OutgoingMessage): number {
 }
 
 /**
- * Builds the `SendMessageBatch` entry for a message. On a standard queue, `MessageGroupId` does not affect order, and
- * only identifies the tenant for SQS fair queuing. An event without a group uses its source there, because otherwise
- * each such event would be a tenant of its own.
+ * Builds the `SendMessageBatch` entry for a message. A FIFO queue orders messages by `MessageGroupId`. A standard queue
+ * uses it only as the tenant id for fair queuing. So on a standard queue, ungrouped events use their source as that id,
+ * instead of each being a tenant of its own.
  */
 function createEntry(message: OutgoingMessage, isOrdered: boolean): Omit<SendMessageBatchRequestEntry, 'Id'> {
   const { body: MessageBody, rerun, groupId, deduplicationId, source = '' } = message
@@ -113,7 +113,7 @@ function requestOutcome(error: unknown): PublishOutcome {
   return classifyFailure(errorName(error), typeof message === 'string' ? message : '')
 }
 
-/** Errors of a whole request that one of its entries may have caused. */
+/** The error codes with which SQS may reject a whole `SendMessageBatch` request because of one bad entry. */
 const ENTRY_ERRORS: ReadonlySet<string> = new Set([
   'BatchRequestTooLong',
   'InvalidMessageContents',

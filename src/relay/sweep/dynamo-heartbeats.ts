@@ -8,7 +8,10 @@ import { type RouteOutline, routesUpdate } from '../../table/stored-routes.ts'
  * The DynamoDB requests with which the sweeper maintains its heartbeat item. Each method rejects if its request fails.
  */
 export type HeartbeatStore = {
-  /** Counts the rows in a shard of the index, up to about 1 MB of them. */
+  /**
+   * Counts the rows in one shard of the GSI `pending`. It makes a single query, so the count stops at DynamoDB's 1 MB
+   * page limit.
+   */
   readonly countShard: (shard: string, signal: AbortSignal) => Promise<number>
   readonly readHeartbeat: (region: string, signal: AbortSignal) => Promise<Heartbeat | undefined>
   readonly writeHeartbeat: (region: string, beat: Heartbeat, signal: AbortSignal) => Promise<void>

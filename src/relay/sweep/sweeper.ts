@@ -68,9 +68,9 @@ export function createSweeper(options: RelayOptions): Sweeper {
  */
 const CONCURRENT_GROUPS = 100
 /**
- * If there is a hand-over queue, a sweep stops picking up rows after this many milliseconds, so that it does not
- * overlap with the next sweep. Otherwise the next sweep would skip groups that still look active although this sweep is
- * about to exit, and both sweeps would send the same ungrouped rows.
+ * With a hand-over queue, a sweep starts no new sends after this many milliseconds, so that it is idle before the next
+ * sweep begins. An overlap would cause two problems. Both sweeps would send the same ungrouped rows. And the next sweep
+ * would skip this sweep's groups as still being sent, although this sweep is about to exit.
  */
 const SENDING_MS = 58_000 - ACTIVE_MS
 /**
@@ -93,7 +93,9 @@ export type SweepReport = {
    * The total number of dead letters in the outbox. Only set if this run counted them, which happens every 15 minutes.
    */
   readonly deadTotal?: number
-  /** How late the most overdue event with `deliverAt` was, in ms. Only if that is more than 10 seconds. */
+  /**
+   * How late the most overdue scheduled event was, in milliseconds. Missing if no event was more than 10 seconds late.
+   */
   readonly overdueTimerMs?: number
   /** True if the deadline passed before everything was sent. The next run sends the rest. */
   readonly timeIsUp: boolean
@@ -150,9 +152,11 @@ function rotated(now: number): readonly ShardCursor[] {
 }
 
 /**
- * Pages through the index of pending rows, and sends the rows concurrently with further reads. A long group or a slow
- * destination therefore delays neither other events nor the paging. Returns the number of failed reads, and whether
- * work remained at the deadline `sendingEnd` (epoch milliseconds).
+ * Pages through the index of pending rows, and sends them. Sending runs in the background while the next page is read,
+ * so a long group or a slow destination does not hold up other events.
+ *
+ * Returns the number of `failed` reads. `stopped` is true if the deadline `sendingEnd` (epoch milliseconds) cut the
+ * work short.
  */
 async function drain(
   run: RelayRun,
@@ -171,8 +175,9 @@ async function drain(
     result.stopped ||= run.clock.now() >= sendingEnd
     return result.stopped || run.over()
   }
-  // The groups that this sweep has started to send. A group that was skipped because its destinations are down is not
-  // added, since a later index page may contain a row of that group for a healthy destination.
+  // Tracks the groups that this sweep has started, so that each starts only once. A group that is skipped because its
+  // destinations are down can still start later: the next index page may have one of its rows for a healthy
+  // destination.
   const begun = new Set<string>()
   const startGroups = async (groups: SweepWork['groups']): Promise<void> => {
     for (const [pk, entries] of groups) {

@@ -25,7 +25,7 @@ export type AppTable = {
 /** The tables of an app, by their names. */
 export type AppTables = Readonly<Record<string, Keys | AppTable>>
 
-/** The requests that create these tables. Throws `INVALID_SETTING` for wrong keys. */
+/** Builds a `CreateTable` input for each of the app's tables. Throws `INVALID_SETTING` if a key schema is invalid. */
 export function tableInputs(tables: AppTables): readonly CreateTableInput[] {
   return Object.entries(tables).map(([name, table]) =>
     tableInput(name, Array.isArray(table) ? { keys: table } : (table as AppTable)),

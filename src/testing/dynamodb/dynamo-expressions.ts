@@ -16,7 +16,7 @@ import {
 } from './dynamo-values.ts'
 import { RESERVED_WORDS } from './reserved-words.ts'
 
-/** The names and values of a request, and the parameters of a PartiQL statement. */
+/** What the placeholders in a request stand for: `#name` and `:value` in expressions, and `?` in PartiQL. */
 export type Bindings = {
   readonly ExpressionAttributeNames?: Readonly<Record<string, string>> | undefined
   readonly ExpressionAttributeValues?: DynamoItem | undefined
@@ -30,7 +30,7 @@ export type Comparison = {
   readonly name: string
   readonly operator: string
   readonly value: AttributeValue
-  /** The second value of `BETWEEN`. */
+  /** The upper bound of a `BETWEEN`. `value` is the lower bound. */
   readonly high?: AttributeValue | undefined
 }
 

@@ -32,7 +32,9 @@ export type Slot = {
 export type Source = {
   readonly partition: string
   readonly sort: string | undefined
-  /** The projected attributes. Undefined: all. */
+  /**
+   * The attributes that an index projects. Undefined for the base table, or for an index that projects all attributes.
+   */
   readonly shows: ReadonlySet<string> | undefined
   /**
    * The stored items (slots) by partition key. An index is cleaned up lazily, so it may still list items that no longer
@@ -68,11 +70,12 @@ export type StoredTable = {
    * key is invalid.
    */
   readonly slotOf: (item: DynamoItem) => Slot
-  /** Throws if DynamoDB would not store the item. */
+  /** Throws a `ValidationException` if the item is over 400 KB, or has an invalid index key or set. */
   readonly check: (item: DynamoItem) => void
   /**
-   * Adds the new item to the indexes and notifies the `onChange` listeners. It is called before `store`, so a listener
-   * can learn of a change that some reads do not return yet.
+   * The first step of a write: adds the new item to the indexes, and notifies the `onChange` listeners. `store`
+   * completes the write. During a slow transaction, a listener can therefore learn of an item that reads do not return
+   * yet.
    */
   readonly announce: (slot: Slot, after: DynamoItem | undefined) => void
   readonly store: (slot: Slot, item: DynamoItem | undefined) => void

@@ -3,7 +3,10 @@ import type { AttributeValue } from '@aws-sdk/client-dynamodb'
 export type DynamoItem = Readonly<Record<string, AttributeValue>>
 export type Value = AttributeValue | undefined
 
-/** An error like those of the AWS SDK. */
+/**
+ * Creates an error in the shape that the AWS SDK throws, with `name` and `$metadata`. `members` are extra properties,
+ * such as `CancellationReasons`.
+ */
 export function dynamoError(name: string, message = name, members: object = {}): Error {
   const httpStatusCode = name === 'InternalServerError' ? 500 : 400
   return Object.assign(new Error(message), { name, $metadata: { httpStatusCode, attempts: 1 }, ...members })
@@ -13,7 +16,10 @@ export function invalid(message: string): Error {
   return dynamoError('ValidationException', message)
 }
 
-/** Throws for a set that is empty or has a member twice, also inside of lists and maps. */
+/**
+ * Throws a `ValidationException`, as DynamoDB does, if a set is empty or contains duplicates. Also checks sets nested
+ * in lists and maps.
+ */
 export function refuseInvalidSets(values: readonly AttributeValue[]): void {
   for (const { SS, NS, BS, L, M } of values) {
     const members = SS ?? NS ?? BS?.map((bytes) => Buffer.from(bytes).toString('base64'))

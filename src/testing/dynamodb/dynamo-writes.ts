@@ -13,12 +13,12 @@ import { type Condition, createExpressions, type Update } from './dynamo-express
 import type { Slot, StoredTable } from './dynamo-table.ts'
 import { type DynamoItem, dynamoError, invalid } from './dynamo-values.ts'
 
-/** The state that reads and writes share. */
+/** What the fake DynamoDB's read and write operations share: the clock, a random source (`luck`) and the tables. */
 export type DynamoState = {
   readonly now: () => number
   readonly sleep: (ms: number) => Promise<void>
   readonly luck: (...about: readonly (string | number)[]) => number
-  /** Throws for a table that does not exist. */
+  /** Returns the table with this name. Throws `ResourceNotFoundException` if it does not exist. */
   readonly tableOf: (name: string | undefined) => StoredTable
 }
 
@@ -30,12 +30,15 @@ export type DynamoState = {
 export type PartFault = { readonly code: string; readonly message?: string; readonly applied?: boolean }
 export type FailPart = (part: number) => PartFault | undefined
 
-/** An action on one item. */
+/**
+ * A parsed Put, Update, Delete or ConditionCheck. `holds` evaluates its condition. `showsItem` is true if a failed
+ * condition returns the stored item (`ALL_OLD`).
+ */
 type Action = {
   readonly table: StoredTable
   readonly slot: Slot
   readonly holds: Condition
-  /** Returns the new item, or the same one if nothing changes. */
+  /** Returns the item as it will be after this action. Undefined means that there is no item, as after a Delete. */
   readonly change: (item: DynamoItem | undefined) => DynamoItem | undefined
   readonly showsItem: boolean
 }
@@ -76,7 +79,7 @@ export function createWrites({ now, sleep, luck, tableOf }: DynamoState) {
     }
   }
 
-  /** Executes a single write. */
+  /** Executes a `PutItem`, `UpdateItem` or `DeleteItem` request. `returns` is its `ReturnValues`. */
   const write = (input: TransactWriteItem & { readonly returns?: string | undefined }): object => {
     const { returns = 'NONE', ...given } = input
     const { table, slot, holds, change, showsItem } = actionOf(given)
@@ -291,7 +294,8 @@ function statementOf(request: BatchStatementRequest, tableOf: DynamoState['table
   return {
     table,
     slot: table.slotOf(Object.fromEntries(keys.map(({ name, value }) => [name, value]))),
-    // UPDATE and DELETE never create an item.
+    // Unlike `UpdateItem`, a PartiQL UPDATE never creates an item. Here, both UPDATE and DELETE fail their condition if
+    // the item is missing.
     holds: (item) => item !== undefined && condition(item),
     change: (item = {}) => (isDelete ? undefined : updated(table, update, item)),
     showsItem,

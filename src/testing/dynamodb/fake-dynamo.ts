@@ -74,7 +74,7 @@ export type FakeDynamo = {
   /** The name of the ledger table, which the fake creates automatically. */
   readonly ledgerTable: string
   readonly createTable: (input: CreateTableInput) => FakeTable
-  /** Throws if the table does not exist. */
+  /** Returns a table by name, for direct access to its items. Throws if the table does not exist. */
   readonly table: (name: string) => FakeTable
   /**
    * Executes an operation such as `GetItem` directly, bypassing the SDK client. Rejects with the same errors as the
@@ -178,7 +178,10 @@ const INDEX_STATUS = {
   active: { IndexStatus: 'ACTIVE' },
 } as const satisfies Record<IndexState, object>
 
-/** Creates the actions that create and describe tables. */
+/**
+ * Implements the fake's control plane operations: `CreateTable`, `DescribeTable`, and reading and setting the TTL
+ * attribute.
+ */
 function createDefinitions(tables: Map<string, StoredTable>, { now, tableOf }: DynamoState) {
   type Named = { readonly TableName?: string | undefined }
   const expiries = new Map<string, string | undefined>()

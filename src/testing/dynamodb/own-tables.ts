@@ -13,8 +13,9 @@ type OwnTables = {
 }
 
 /**
- * Creates all tables of a local AWS, and returns their names. The database may be the user's own. So after a failure, this
- * deletes the tables that it has created, and no others. Throws `ResourceInUseException` if a table of the app exists.
+ * Creates the outbox table, the ledger table and the app's tables, and returns their names. Throws
+ * `ResourceInUseException` if one of the app's tables already exists. After a failure, it deletes only the tables that
+ * it created, because the database may hold the user's own data.
  */
 export async function createOwnTables(client: DynamoDBClient, tables: OwnTables): Promise<readonly string[]> {
   const { outboxTable, ledgerTable, appTables, setting } = tables
@@ -41,7 +42,8 @@ export async function createOwnTables(client: DynamoDBClient, tables: OwnTables)
   await deleteTables(client, created).catch(() => {})
   const [inUse] = existing.values()
   if (inUse === undefined) throw failure.reason
-  // Programs catch the SDK's error by its name or class, so only its message is replaced.
+  // Rethrow the SDK's own error with a more helpful message. A new error would break callers that check for
+  // `ResourceInUseException` by name or class.
   const message =
     `The database at ${setting} already has ${existing.size === 1 ? 'the table' : 'the tables'} ${[...existing.keys()].sort().join(', ')}. ` +
     'To use an existing table, leave it out of --table, or out of `tables` in a test. ' +

@@ -75,8 +75,8 @@ export type LocalAws = AsyncDisposable &
     /** Finds a queue by its URL or name, for example to read its depth. */
     readonly queue: (urlOrName: string) => LocalQueue
     /**
-     * All events that were written to the outbox table so far, the oldest first, as a handler would get them. It includes
-     * scheduled events, also canceled ones. It needs no relay and no consumer.
+     * Returns all events written to the outbox table so far, oldest first, in the form that a handler receives.
+     * Scheduled events are included, even if they were canceled later. It works without starting a relay or a consumer.
      */
     readonly events: () => Promise<readonly Event[]>
     /** While true, SQS answers every request with 503, and consumers get no messages. */

@@ -39,9 +39,9 @@ export function connectHints(
 }
 
 /**
- * Creates the client through which a local relay sends to its internal queues. It stops sending timer wake-up messages
- * once the test kit's clock has skipped ahead of `Date.now()`. Otherwise a timer that the app sets for an hour after
- * `Date.now()` could already look due, and fire in the middle of a test.
+ * Creates the `hints` option for a local relay, which sends to its internal queues. Once the test has skipped the clock
+ * ahead, it drops timer wake-up messages. The app still computes times from the real `Date.now()`, so after skipping a
+ * day, a timer set for "in one hour" would already look due.
  */
 export function createRelayHints({ sqs }: LocalAwsConnection, urls: HintUrls, hasSkipped: () => boolean): HintQueues {
   const hints = createSqsHints({ client: sqs, ...urls })
@@ -54,8 +54,8 @@ export function createRelayHints({ sqs }: LocalAwsConnection, urls: HintUrls, ha
 }
 
 /**
- * Gives a local sweeper access to the internal queues of the currently running relay, if there is one. The result is
- * also a `Source`, which makes `idle` wait until the timer wake-up messages that the sweeper has sent are due.
+ * Lets a local sweeper send timer wake-up messages to the running relay's queue, if there is one. It also tracks these
+ * delayed messages, so that `aws.idle()` waits until the last one is due.
  */
 export function createSweeperHints(
   { sqs, clock }: LocalAwsConnection,

@@ -39,7 +39,9 @@ export type RunHandlerOptions = {
    * `timeoutSeconds`. 0–3,600,000. Default: 2,000.
    */
   readonly hangsAfterMs?: number
-  /** The handler gets it as `ctx.lambdaContext`. Default: a context with only `getRemainingTimeInMillis`. */
+  /**
+   * The object to pass to the handler as `ctx.lambdaContext`. Default: a context with only `getRemainingTimeInMillis`.
+   */
   readonly lambdaContext?: object
 }
 
@@ -65,8 +67,9 @@ const NO_QUEUE: ConsumerQueue = {
 export const isOfRunHandler = (name: string): boolean => /^test-[0-9a-f-]{36}\//.test(name)
 
 /**
- * Implements `runHandler`: runs the handler in a real consumer against the local tables, without retries. A handler
- * that splits its work into pages runs once per page. Rejects if the handler does not finish the event.
+ * Implements `runHandler`: runs the handler in a real consumer against the local tables, without retries. If the
+ * handler passes a `next` cursor to `ctx.commit`, it runs again with that cursor until it is done. Rejects if the
+ * handler does not finish the event.
  */
 export async function runOneHandler(
   aws: LocalAwsConnection & { readonly report: Reporter },
@@ -105,7 +108,8 @@ export async function runOneHandler(
     if (limitMs > 0) skipToLimit(clock, limitMs, hangsAfterMs, ended.signal).catch(() => {})
     const timedOut = (): void => void (limitMs > 0 && thrown.push(signal.reason))
     signal.addEventListener('abort', timedOut)
-    // Put a `RetryLater` error first, so that it takes precedence over a timeout error that was already recorded.
+    // `runHandler` rethrows the first error in `thrown`. If the handler reacts to its timeout by throwing `RetryLater`,
+    // put that error first, so that the test sees it instead of the timeout.
     await next().catch((error: unknown) =>
       errorName(error) === 'RetryLater' ? thrown.unshift(error) : thrown.push(error),
     )

@@ -145,7 +145,7 @@ type StarterDependencies = Connections & {
    */
   readonly lack: string | undefined
   readonly gaps: GapWatch
-  /** Whether the clock has jumped forward. */
+  /** Whether `skipToNextEvent` has advanced the test kit's clock. */
   readonly hasSkipped: () => boolean
   /** Called with the relay's options when the relay starts. */
   readonly onRelay: (options: RelayOptions) => void
@@ -156,7 +156,9 @@ type StarterDependencies = Connections & {
   readonly onFunction: () => void
 }
 
-/** The functions that start relay, sweeper and consumer with the same settings as in AWS. */
+/**
+ * Creates the test kit's methods for starting a local relay, sweeper and consumers, with the same settings as on AWS.
+ */
 export function createStarters(
   connection: LocalAwsConnection,
   { keep, lack, gaps, hasSkipped, onRelay, onFunction, ...aws }: StarterDependencies,
@@ -324,14 +326,17 @@ const isConsumer = (consumer: FunctionCode<SqsEvent> | HandlersStart): boolean =
   typeof consumer === 'function' || ['handlers', 'createRunner'].some((member) => member in Object(consumer))
 
 /**
- * Chooses the option validator. If the user passes their own Lambda function, unknown options only cause a warning,
- * because earlier releases ignored them in that case.
+ * Chooses how to validate options. Unknown options normally throw. If the user passes their own Lambda function
+ * (`own`), they only cause a warning, because earlier releases ignored them in that case.
  */
 function checkFor(own: unknown): typeof checkOptions {
   return own === undefined ? checkOptions : checkOptionsLeniently
 }
 
-/** Lets `idle` also wait for pending rows, because the relay can leave some to the sweeper. */
+/**
+ * Makes `aws.idle()` wait until the outbox has no pending rows. An empty stream is not enough, because the relay can
+ * leave rows for the sweeper to send.
+ */
 function watchPendingRows(client: DynamoDBClient, tableName: string): Source {
   return {
     pending: () => [],

@@ -73,7 +73,10 @@ type ConnectDependencies = {
   readonly onError: (functionName: string, error: unknown) => void
   /** Creates the callback through which one consumer function reports its handlers and commits. */
   readonly reporter: () => Reporter
-  /** Registers a source, so that `idle` waits for it and `stop` stops it. */
+  /**
+   * Registers an event source (a stream, queue or schedule) with the test kit, so that `aws.idle()` waits for it and
+   * `aws.stop()` stops it.
+   */
   readonly keep: <Kind extends Source>(source: Kind) => Kind
 }
 

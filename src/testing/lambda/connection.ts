@@ -56,7 +56,7 @@ export function connectLocalAws(address: LocalAwsAddress = addressFromEnvironmen
   return { address, dynamo, sqs, outboxTable, ledgerTable, clock: scaledClock(scale), close }
 }
 
-/** Where consumers put their dead letters, if you give them no other queue. */
+/** The name of the default dead-letter queue for local consumers. */
 export const DEAD_LETTER_QUEUE = 'dead-letters.fifo'
 
 /**
@@ -87,7 +87,7 @@ function addressFromEnvironment(): LocalAwsAddress {
   return JSON.parse(text) as LocalAwsAddress
 }
 
-/** Undefined if the table has no stream. */
+/** Returns the ARN of a table's stream, or undefined if the table has no stream. */
 export async function streamArnOf(client: DynamoDBClient, TableName: string): Promise<string | undefined> {
   const { Table } = await client.send(new DescribeTableCommand({ TableName }))
   return Table?.LatestStreamArn

@@ -1,8 +1,9 @@
 import { invalidSetting } from '../../base/options.ts'
 
 /**
- * A pattern of Lambda's event filtering: nested objects that end in lists of rules. A rule is a value, `prefix`,
- * `suffix`, `exists`, `equals-ignore-case` or `anything-but`.
+ * A Lambda event filter pattern, such as `{ eventName: ['INSERT'] }`. It mirrors the record's structure, with an array
+ * of rules for each field to match. A rule is an exact value, or one of the operators `prefix`, `suffix`, `exists`,
+ * `equals-ignore-case` and `anything-but`.
  * @opaque
  */
 export type FilterPattern = { readonly [key: string]: FilterPattern | readonly FilterRule[] }

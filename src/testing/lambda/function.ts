@@ -31,7 +31,7 @@ export type InvokeOutcome =
   /** The handler threw an error, its process crashed, or its response is not JSON. */
   | { readonly status: 'error'; readonly error: unknown }
   | { readonly status: 'timeout' }
-  /** The function did not run, because its concurrency was used up. */
+  /** The invocation was throttled, because the function had reached its concurrency limit. */
   | { readonly status: 'throttled' }
 
 export type FunctionOptions = {

@@ -35,7 +35,9 @@ const OPTIONS = { module: true, export: true, env: true, nodeArgs: true, onOutpu
 export type ProcessFunction = {
   /** @hidden */
   readonly createRunner: <Event>(scale: TimeScale, env: Readonly<Record<string, string>>) => Runner<Event>
-  /** Kills all processes that are running an invocation, with SIGKILL. Returns their number. */
+  /**
+   * Simulates a crash: sends SIGKILL to every child process that is running an invocation. Returns how many it killed.
+   */
   readonly kill: () => number
   /** The ids of the processes that are running an invocation. */
   readonly running: () => readonly number[]
@@ -43,9 +45,9 @@ export type ProcessFunction = {
 
 /** Extra settings for the `dev` command, which have no equivalent in Lambda. */
 type DevSettings = {
-  /** How many invocations share a process. */
+  /** The maximum number of concurrent invocations in one child process. On Lambda, it is always 1. */
   readonly perProcess: number
-  /** Gets the path of each file that a process loads, except those in `node_modules`. */
+  /** Called with the path of each file that a child process imports, except files in `node_modules`. */
   readonly onLoad: (file: string) => void
 }
 
@@ -62,14 +64,15 @@ type Sandbox = {
   readonly loaded: Promise<void>
   /** The callbacks that are waiting for a response from the child process, by request id. */
   readonly waiting: Map<string, (answer: Answer) => void>
-  /** Resolves with the reason when the process has ended. */
+  /** Resolves when the child process has ended, with a reason such as `SIGKILL` or `exit code 1`. */
   readonly gone: Promise<string>
 }
 
 /**
- * Runs a handler in child processes, like Lambda. Each process runs one invocation at a time, and is used again for the
- * next one. It is killed at the timeout, or by `kill`. If a process crashes, its invocation fails, and the next one
- * gets a new process. All of them end with this process, even if it crashes.
+ * Runs a handler in child processes, which act like Lambda's execution environments. Each process runs one invocation
+ * at a time, and is then reused. A timeout or a call to `kill` kills the process. If a process crashes, its invocation
+ * fails, and the next invocation gets a new process. The child processes exit with your test process, even if it
+ * crashes.
  */
 export function processFunction(options: ProcessFunctionOptions): ProcessFunction {
   checkOptionsLeniently('processFunction', options, OPTIONS)
@@ -165,7 +168,8 @@ function startSandbox(
   })
   for (const stream of [child.stdout, child.stderr]) {
     stream?.setEncoding('utf8').on('data', (text: string) => onOutput?.(text, sandbox.requestId))
-    // A process that the handler has started may keep the pipe open. That must not keep this process from ending.
+    // If the handler spawns a subprocess, that subprocess can keep this pipe open. Unref the pipe, so that the test
+    // process can still exit.
     if (stream instanceof Socket) stream.unref()
   }
   return sandbox
@@ -181,7 +185,10 @@ type Answer = {
   readonly error?: { readonly name: string; readonly message: string }
 }
 
-/** What a child process sends. */
+/**
+ * An IPC message from a child process: a response, a report, a `ready` signal, the path of a loaded `file`, or console
+ * `output`.
+ */
 type Message = Answer & {
   readonly ready?: true
   readonly file?: string

@@ -17,7 +17,7 @@ import { failureItems } from './stream-batches.ts'
  * @opaque
  */
 export type QueueSettings = {
-  /** 1–10. Default: 10. */
+  /** The maximum number of messages per invocation, 1–10. Default: 10. */
   readonly batchSize?: number
   /**
    * How long to collect messages for a batch, in milliseconds on the test kit's clock. Only for standard queues.
@@ -30,11 +30,14 @@ export type QueueSettings = {
   readonly maxConcurrency?: number
   /** Whether the test kit's `idle` also waits for messages whose `DelaySeconds` have not elapsed yet. Default: true. */
   readonly awaitsDelayed?: boolean
-  /** Whether the function returns the messages that failed. Default: false. */
+  /**
+   * Enables partial batch responses: only the messages that the function lists in `batchItemFailures` are retried.
+   * Default: false.
+   */
   readonly reportBatchItemFailures?: boolean
   /**
-   * Patterns for the record, with its body parsed as JSON. Messages that match no pattern are deleted. Default: no
-   * filter.
+   * Lambda event filter patterns. They are matched against each SQS record, with its body parsed as JSON. A message
+   * that matches no pattern is deleted without invoking the function. Default: no filter.
    */
   readonly filter?: FilterPattern | readonly FilterPattern[]
 }

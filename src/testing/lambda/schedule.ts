@@ -2,7 +2,7 @@ import type { Clock } from '../../base/clock.ts'
 import type { Source } from '../wait.ts'
 import type { InvokeOutcome, LocalFunction } from './function.ts'
 
-/** The event of a schedule, with the most important fields of EventBridge Scheduler. */
+/** The event that a scheduled function receives. It is a subset of the event that EventBridge Scheduler sends. */
 export type ScheduledEvent = { readonly source: 'aws.scheduler'; readonly time: string }
 
 /** A running schedule. `run()` invokes its function now, and `stop()` ends it. @opaque */

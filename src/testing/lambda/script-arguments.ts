@@ -1,7 +1,9 @@
 /**
- * Returns the `node` arguments that run `code`, a CommonJS script that loads a user's file. Worker threads and child
- * processes started by that file inherit `process.execArgv`, so the script first removes its own `-e` argument from
- * that list. `--input-type` is omitted, because they would fail to start if they inherited it.
+ * Returns the `node` arguments that run `code`, a CommonJS script that loads a user's file.
+ *
+ * If that file starts worker threads or child processes, they inherit `process.execArgv`. So the script first removes
+ * `-e <code>` from that list. For the same reason, we do not pass `--input-type`: Node rejects that flag when it runs a
+ * file.
  */
 export function scriptArguments(code: string): readonly string[] {
   return ['-e', `process.execArgv.splice(-2);${code}`]

@@ -9,7 +9,7 @@ import type { InvokeOutcome, LocalFunction } from './function.ts'
  * @opaque
  */
 export type StreamSettings = {
-  /** 1–10,000. Default: 100. */
+  /** The maximum number of records per invocation, 1–10,000. Default: 100. */
   readonly batchSize?: number
   /** How long to collect records for a batch, in milliseconds on the test kit's clock. Default: 0. */
   readonly windowMs?: number
@@ -25,13 +25,21 @@ export type StreamSettings = {
   readonly maxAgeMs?: number
   /** Whether a failed batch is split into halves. Default: false. */
   readonly bisect?: boolean
-  /** Whether the function returns the records that failed. Default: false. */
+  /**
+   * Enables partial batch responses: a retry starts at the earliest record that the function lists in
+   * `batchItemFailures`. Default: false.
+   */
   readonly reportBatchItemFailures?: boolean
   /** Default: TRIM_HORIZON. */
   readonly startingPosition?: 'TRIM_HORIZON' | 'LATEST'
-  /** Gets discarded records, like a failure destination. */
+  /**
+   * Called with the records that are discarded after `maxRetries` or `maxAgeMs`, like a Lambda on-failure destination.
+   */
   readonly onFailure?: (discarded: DiscardedRecords) => void
-  /** Changes the records that were read from the stream. A test can drop, repeat or shuffle them. */
+  /**
+   * Injects faults: receives the records read from the stream, and returns the records to deliver. Use it to drop,
+   * repeat or shuffle records.
+   */
   readonly faults?: (records: StreamRecord[]) => StreamRecord[]
 }
 
@@ -43,7 +51,7 @@ export type DiscardedRecords = {
 /** Passes records to a function, one batch after the other. */
 export type StreamLane = {
   readonly push: (record: StreamRecord) => void
-  /** The number of records that are not done yet. */
+  /** Returns how many records are queued or still being processed. */
   readonly pending: () => number
   readonly stop: () => Promise<void>
 }
@@ -206,7 +214,7 @@ function recordsFrom(batch: readonly StreamRecord[], from: bigint): StreamRecord
 type BatchTry = { readonly records: readonly StreamRecord[]; readonly retries: number }
 
 type RetryRules = {
-  /** −1: no limit. */
+  /** How often a failed batch is retried before its records are discarded. −1 means no limit. */
   readonly maxRetries: number
   readonly bisect: boolean
 }
@@ -222,11 +230,11 @@ type NextStep =
 
 /**
  * Decides whether a stream batch is done, retried or discarded. A partially failed batch resumes at its first failed
- * record. With `bisect`, a completely failed batch is split in half, and a retry of a smaller batch does not count
+ * record. With `bisect`, a completely failed batch is split in half, and a retry that shrinks the batch does not count
  * toward `maxRetries`.
  *
- * AWS does not document whether such progress resets the retry count. This emulation assumes the stricter behavior, and
- * does not reset it.
+ * AWS does not document whether a smaller batch starts with a fresh retry count. This emulation assumes the stricter
+ * behavior, and keeps the count.
  */
 export function nextStep(attempt: BatchTry, verdict: StreamVerdict, { maxRetries, bisect }: RetryRules): NextStep {
   const { records, retries } = attempt

@@ -178,8 +178,8 @@ type StreamReaderOptions = {
 type Description = { StreamDescription: { Shards?: { ShardId: string }[] } }
 
 /**
- * Opens a DynamoDB stream by its HTTP API. When a shard is closed, it finds the new ones and reads them from the
- * beginning.
+ * Opens a reader for a DynamoDB stream, using plain HTTP calls to the Streams API. When a shard closes, the reader
+ * looks for new shards and reads them from `TRIM_HORIZON`.
  */
 export async function openStream({
   endpoint,
@@ -209,7 +209,8 @@ export async function openStream({
   return {
     read: async () => {
       const open = [...iterators].filter((entry): entry is [string, string] => entry[1] !== undefined)
-      // If one shard fails, the records of the others must not be lost. The next call reads the failed shard again.
+      // Use `allSettled`, because a successful read advances its shard's iterator. Throwing for one failed shard would
+      // lose the other shards' records. The next call retries the failed shard.
       const pages = await Promise.allSettled(open.map(([shardId, iterator]) => readShard(shardId, iterator)))
       const records = pages.flatMap((page) => (page.status === 'fulfilled' ? page.value : []))
       const failed = pages.find((page) => page.status === 'rejected')

@@ -16,7 +16,7 @@ export function createHeap<Item>(rankOf: (item: Item) => number): Heap<Item> {
   const byItem = new Map<Item, Node>()
   const rankAt = (at: number): number => nodes[at]?.rank ?? Number.POSITIVE_INFINITY
 
-  /** Moves a node up or down, until it is in order. */
+  /** Sifts a node up or down until the heap property holds again. */
   const settle = (node: Node): void => {
     for (;;) {
       const left = 2 * node.at + 1

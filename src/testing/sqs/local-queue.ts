@@ -68,8 +68,9 @@ export type LocalQueue = {
    */
   readonly setCountLag: (ms: number) => void
   /**
-   * Returns the time after `since` at which an in-flight or delayed message next becomes visible. Pass a timestamp from
-   * just before your last `receive`, so that you do not miss a message that has become visible since then.
+   * Returns when the next in-flight or delayed message becomes visible, in epoch milliseconds, or undefined if there is
+   * none. For `since`, pass the time just before your last `receive`. If a message has become visible in the meantime,
+   * the result is in the past, so you do not miss it.
    * @hidden
    */
   readonly nextVisibleAt: (since: number) => number | undefined
@@ -258,7 +259,7 @@ function createLocalQueue({ name, url, arn, attributes: initial, clock, findByAr
   }
 }
 
-/** The queues of an endpoint. `find` accepts a name, a URL or an ARN. */
+/** All queues of one local SQS server. `find` accepts a queue's name, URL or ARN. */
 export type QueueRegistry = {
   readonly create: (name: string, attributes?: Readonly<Record<string, string>>) => LocalQueue
   readonly find: (urlOrArn: string | undefined) => LocalQueue | undefined

@@ -29,7 +29,10 @@ export type StoredMessage = {
 
 export type HandleResult =
   | 'ok'
-  /** The message was received again or deleted, or its visibility timeout in a FIFO queue has ended. */
+  /**
+   * The receipt handle is no longer valid, because its message was deleted or received again. In a FIFO queue, a handle
+   * also expires when the visibility timeout ends.
+   */
   | 'expired'
   /** The queue never returned this handle. */
   | 'unknown'
@@ -57,7 +60,10 @@ type ReceiveRequest = {
   readonly max: number
   readonly now: number
   readonly visibilityMs: number
-  /** Messages that were received this often go to `deadLetter` instead. Default: no limit. */
+  /**
+   * The redrive policy's limit. A message that has already been received this many times is passed to `deadLetter`
+   * instead of being returned. Default: no limit.
+   */
   readonly maxReceiveCount?: number
   readonly deadLetter?: (message: StoredMessage) => void
 }
@@ -70,8 +76,8 @@ const LONGEST_INVISIBLE_MS = 12 * 3_600_000
 type Group = { readonly id: string; readonly number: number; readonly messages: StoredMessage[] }
 
 /**
- * An offset that is larger than any group's `number`. Adding it sorts a group that is being redelivered after all
- * groups that have not been received yet.
+ * Added to the rank of a message group that is being redelivered, so that groups on their first delivery go first. It
+ * must be larger than any group's `number`.
  */
 const AFTER_NEW_GROUPS = 2 ** 48
 
@@ -167,8 +173,8 @@ export function createQueueState({ fifo }: { readonly fifo: boolean }): QueueSta
     handles.set(message.handle, message)
   }
   /**
-   * Receives up to `max` visible messages from the front of a group. Unless `max` is 0, the group is then empty or
-   * blocked by an in-flight or delayed message.
+   * Receives up to `max` messages from the front of a group, and stops at the first in-flight or delayed message. A
+   * message that has reached `maxReceiveCount` moves to the dead-letter queue instead.
    */
   const takeFrom = ({ messages }: Group, max: number, request: ReceiveRequest): StoredMessage[] => {
     const taken: StoredMessage[] = []
@@ -248,7 +254,7 @@ export function createDeduplicationWindow<Value>(): DeduplicationWindow<Value> {
     set: (key, value, now) => {
       known.delete(key)
       known.set(key, { value, until: now + DEDUPLICATION_MS })
-      // A map keeps the order of insertion, so the oldest entries come first.
+      // Evict expired ids. A Map iterates in insertion order, so we can stop at the first id that has not expired.
       for (const [old, { until }] of known) {
         if (until >= now) break
         known.delete(old)

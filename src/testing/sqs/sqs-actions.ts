@@ -45,7 +45,7 @@ export type SqsInput = Partial<SqsEntry> & {
   readonly Entries?: readonly (Partial<SqsEntry> & { readonly Id: string })[]
 }
 
-/** The actions on an existing queue. */
+/** The local implementations of the SQS API actions that need an existing queue, by action name. */
 export const SQS_ACTIONS: Readonly<Record<string, SqsAction>> = {
   SendMessage: single(send),
   SendMessageBatch: batch(send, sendBatchFault),
@@ -113,7 +113,10 @@ function getAttributes(queue: LocalQueue, { AttributeNames = [] }: SqsInput): Sq
   return { body: { Attributes: pick(all, AttributeNames) } }
 }
 
-/** An action on one message, alone or in a batch. */
+/**
+ * Implements an SQS action for one message. `single` and `batch` turn it into both API variants, such as `SendMessage`
+ * and `SendMessageBatch`.
+ */
 type OneMessage = (queue: LocalQueue, entry: SqsEntry, context: SqsContext) => SqsAnswer
 
 function single(act: OneMessage): SqsAction {
@@ -199,7 +202,10 @@ async function receiveMessage(queue: LocalQueue, input: SqsInput, { clock, gone 
 
 type Wait = { readonly until: number; readonly gone: AbortSignal | undefined }
 
-/** Resolves when there may be a message to receive, at `until`, or when the client has disconnected. */
+/**
+ * Waits during a long poll. Resolves when the queue changes, when the time `until` is reached, or when the client
+ * disconnects (`gone`).
+ */
 async function nextChange(queue: LocalQueue, clock: Clock, { until, gone }: Wait): Promise<void> {
   const woken = new AbortController()
   const wake = (): void => woken.abort(new Error('woken'))

@@ -1,4 +1,7 @@
-/** The validation rules of SQS: https://docs.aws.amazon.com/AWSSimpleQueueService/latest/APIReference. */
+/**
+ * A message attribute as it appears in an SQS request. This file validates such requests by the rules in
+ * https://docs.aws.amazon.com/AWSSimpleQueueService/latest/APIReference.
+ */
 
 export type WireAttribute = { DataType: string; StringValue?: string; BinaryValue?: string }
 
@@ -16,9 +19,12 @@ export type SqsFault = { readonly code: string; readonly message: string; readon
 
 export type QueueRules = {
   readonly fifo: boolean
-  /** `ContentBasedDeduplication` */
+  /** Whether the queue has `ContentBasedDeduplication` enabled. */
   readonly contentBased: boolean
-  /** Whether a deduplication id counts only within its group. */
+  /**
+   * True if the queue's `DeduplicationScope` is `messageGroup`, so that different groups can use the same deduplication
+   * id.
+   */
   readonly perGroup: boolean
   readonly maxMessageBytes: number
 }
@@ -90,7 +96,10 @@ export function batchFault(entries: readonly { readonly Id: string }[]): SqsFaul
   return undefined
 }
 
-/** Like {@link batchFault}, and also checks the size of all messages together, and that none lacks a deduplication id. */
+/**
+ * Validates a `SendMessageBatch` request as a whole. In addition to {@link batchFault}, it checks the 1 MiB total size,
+ * and that each message has a deduplication id if the queue requires one.
+ */
 export function sendBatchFault(entries: readonly WireEntry[], rules: QueueRules): SqsFault | undefined {
   const bytes = entries.reduce((sum, entry) => sum + messageBytes(entry), 0)
   const tooLong = fault(

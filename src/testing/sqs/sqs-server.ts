@@ -16,7 +16,8 @@ export type SqsServer = {
 
 /** Serves SQS on a free port of 127.0.0.1. */
 export async function startSqsServer(clock: Clock): Promise<SqsServer> {
-  // Keeps idle connections open, because clients use them again.
+  // Disable Node's keep-alive timeout, so that the server never closes an idle connection that an SDK client is about
+  // to reuse.
   const server = createServer({ keepAliveTimeout: 0 })
   const endpoint = `http://127.0.0.1:${await listen(server)}`
   let down = false
@@ -103,7 +104,10 @@ export function createSqsService({ clock, endpoint, refuseRequest, refuseEntry }
   }
 }
 
-/** The action of a request. Undefined if the request is not for SQS. */
+/**
+ * Reads the SQS action, such as `SendMessage`, from the `x-amz-target` header. Returns undefined if the request is not
+ * for SQS.
+ */
 function actionOf(headers: Readonly<Record<string, unknown>>): string | undefined {
   const target = headers['x-amz-target']
   return typeof target === 'string' && target.startsWith('AmazonSQS.') ? target.slice('AmazonSQS.'.length) : undefined
@@ -111,7 +115,9 @@ function actionOf(headers: Readonly<Record<string, unknown>>): string | undefine
 
 type WireAnswer = { readonly status: number; readonly headers: Record<string, string>; readonly body: object }
 
-/** The HTTP status is 400 for errors of the sender, and 503 for errors of the service. */
+/**
+ * Builds the HTTP response for an SQS result. An error gets status 400 if it is the client's fault, and otherwise 503.
+ */
 function wireAnswer(answer: SqsAnswer): WireAnswer {
   const headers = { 'content-type': 'application/x-amz-json-1.0' }
   if ('body' in answer) return { status: 200, headers, body: answer.body }

@@ -10,7 +10,8 @@ export function draftOf(type: string, earlier: Answers['last-event'], source = '
 }
 
 /**
- * Returns the fields that the user has edited: those that are not empty, and differ from every draft in `replaceable`.
+ * Returns the names of the form fields that the user has typed into, which prefilling must not overwrite. A field does
+ * not count if it is empty, or still has a value from one of the earlier drafts in `replaceable`.
  */
 export function typedFields(current: Draft, replaceable: readonly Draft[]): readonly (keyof Draft)[] {
   return (['source', 'group', 'data'] as const).filter(

@@ -18,7 +18,10 @@ type Row = {
   readonly content: ComponentChildren
 }
 
-/** How many healthy handlers are shown per consumer before the rest are collapsed. A large map collapses them all. */
+/**
+ * How many healthy handlers the system map shows per consumer before it collapses the rest. If the map has more than
+ * `LARGE_MAP` handlers in total, it collapses all healthy ones.
+ */
 const MAX_QUIET = 6
 const LARGE_MAP = 40
 

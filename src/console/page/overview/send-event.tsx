@@ -32,8 +32,8 @@ export function SendEvent({ types }: { readonly types: readonly string[] }) {
     data: field('data').value,
   })
   /**
-   * Prefills the form from an earlier event. Fields that the user has edited are kept, unless they equal the values in
-   * `replaces`.
+   * Prefills the form from an earlier event, but keeps the fields that the user has edited. `replaces` lists edited
+   * values that may be overwritten anyway, such as those that were just sent.
    */
   const fill = (type: string, earlier: Answers['last-event'], replaces?: Draft): void => {
     const now = current()

@@ -17,7 +17,10 @@ const STEPS = {
 const MAX_CAUSES = 8
 const MAX_NOTES = 2
 
-/** Answers "is anything wrong, and since when?". It is green only if everything was read, and nothing fails. */
+/**
+ * The health banner of the overview screen. It shows whether anything is wrong, and for how long. It is green only if
+ * every check could run and found no problem.
+ */
 export function Verdict() {
   const { status, error } = useContext(StatusContext)
   if (status === undefined || error !== undefined)
@@ -95,7 +98,7 @@ function judge(status: Answers['status']): readonly [mood: string, headline: str
   const first = Math.min(...causes.flatMap(({ since }) => since ?? []))
   const lasting = Number.isFinite(first) ? `, for ${duration(at - first)}` : ''
   if (concerns.length > 0) return ['bad', `Something is wrong${lasting}`]
-  // Exclude planned waits (for a rate limit, or between pages of work), because they need no attention.
+  // Do not count events that wait by design (`planned`), such as for a rate limit, because they need no attention.
   const { retrying, waiting } = totalsOf({ ...status, planned: [] })
   const open = [
     retrying > 0 && `${count(retrying, 'event is', 'events are')} retrying`,

@@ -22,8 +22,9 @@ import { useAnswer } from '../server.ts'
 import { StatusContext } from '../status.ts'
 
 /**
- * Lists the dead letters. It reloads only when their counts change, because receiving DLQ messages makes them invisible
- * to the CloudWatch alarm.
+ * The screen that lists dead letters. Loading the list receives messages from the DLQ, which briefly hides them from
+ * the CloudWatch alarm on visible messages. So the screen does not poll, and reloads when the number of dead letters
+ * changes.
  */
 export function DeadLettersScreen() {
   const { status, error } = useContext(StatusContext)

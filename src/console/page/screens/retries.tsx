@@ -71,8 +71,8 @@ export function RetriesScreen() {
 }
 
 /**
- * Shows totals across all pages. Otherwise thousands of rate-limited events could push a real failure onto a later
- * page.
+ * Shows each handler's retry totals above the paginated list. Without them, a real failure could go unnoticed on a
+ * later page, behind thousands of rate-limited events.
  */
 function Totals() {
   const { handlers = [], planned = [] } = useContext(StatusContext).status ?? {}
@@ -112,7 +112,10 @@ function Totals() {
   )
 }
 
-/** The events that wait in one handler for the same reason. */
+/**
+ * Renders one section of the Retries screen: the events that are retrying or waiting in the same handler for the same
+ * reason.
+ */
 function Alike({ first, all }: { readonly first: Retry; readonly all: readonly Retry[] }) {
   const { isDev } = useAbout()
   const { handler, state, reason, turn } = first

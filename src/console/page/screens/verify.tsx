@@ -8,7 +8,7 @@ import { act, useAnswer } from '../server.ts'
 import { StatusContext } from '../status.ts'
 import { RunResult, StoredResult } from '../verify/results.tsx'
 
-/** The choices of `afterSeconds`. */
+/** The dropdown's choices for the minimum age of the events to check, in seconds. */
 const AGES = [0, 10, 60, 600, 3600, 21_600, 86_400]
 
 /**

@@ -18,14 +18,24 @@ type Action = 'repair' | 'accept'
 type Plan = { readonly action: Action; readonly found: VerifyResult }
 
 type SettleProps = {
-  /** The minimum event age of the `verify` run that found these events. Default: the default of `verify`. */
+  /**
+   * The `--after-seconds` value (minimum event age) of the `verify` run that found these events. A repair uses the same
+   * value, so that it covers the same events. Default: six hours.
+   */
   readonly afterSeconds?: number
   readonly again?: () => Promise<void>
-  /** True if no event is unaccounted, but some appear to be in transit and would be lost if their queue was purged. */
+  /**
+   * True if `verify` found no lost events, but assumed that some are still in SQS. The console then offers only Repair,
+   * in case the queue was purged.
+   */
   readonly isOnlyExcused?: boolean
 }
 
-/** Repairs or accepts unaccounted events after a dry run. For a deployed system, it shows the commands instead. */
+/**
+ * Renders the buttons for events that `verify` reports as possibly lost. Repair resends them, and Accept stops
+ * reporting them. Both show a dry run first. The console is read-only for a deployed system, so there it shows the CLI
+ * commands instead.
+ */
 export function Settle({ afterSeconds, again, isOnlyExcused }: SettleProps) {
   const { isDev } = useAbout()
   const plan = useSignal<Plan | undefined>(undefined)
