@@ -238,8 +238,9 @@ function findWrong(resource: string, id: string, settings: readonly Setting[]): 
 /** Formats a change as an AWS CLI option. For example, `{ BatchSize: 10 }` becomes `--batch-size 10`. */
 function flagOf(change: MappingChange): string {
   const [[name, value] = ['', '']] = Object.entries(change)
-  if (name === 'Enabled') return '--enabled'
   const flag = name.replace(/[A-Z]/g, (letter, at) => (at === 0 ? '' : '-') + letter.toLowerCase())
+  // A boolean flag of the AWS CLI takes no value.
+  if (value === true) return `--${flag}`
   if (Array.isArray(value)) return `--${flag} ${value.join(' ')}`
   return `--${flag} ${typeof value === 'object' ? shellWord(JSON.stringify(value)) : value}`
 }

@@ -195,6 +195,13 @@ describe('checkDeployment', () => {
     expect(findingOf(withMapping(facts))).toEqual({ text: expect.stringMatching(wrong), fix })
   })
 
+  it.each([
+    ['--bisect-batch-on-function-error', { bisects: false }],
+    ['--enabled', { state: 'Disabled' }],
+  ])('prints the AWS CLI flag %s without a value', (flag, facts) => {
+    expect(checkDeployment(withMapping(facts)).map(({ shell }) => shell?.split(' ').at(-1))).toEqual([flag])
+  })
+
   const THROUGHPUT = { DeduplicationScope: 'messageGroup', FifoThroughputLimit: 'perMessageGroupId' }
   const REDRIVE = {
     RedrivePolicy: JSON.stringify({ deadLetterTargetArn: redrive.targetArn, maxReceiveCount: 1000 }),
