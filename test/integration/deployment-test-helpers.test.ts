@@ -23,17 +23,14 @@ describe("the deployment test's step runner", () => {
   it.each([
     [false, 'skipped'],
     [true, 'passed'],
-  ])(
-    'still runs other test parts after one fails, and continues the failed part only with --keep-going (%s)',
-    async (keepGoing, later) => {
-      const { step, statuses } = setUp(keepGoing)
-      await step(['a', 'b'], 'first', fail, ['a'])
-      await step(['a', 'c'], 'later', pass)
-      await step(['a', 'b'], 'shared', pass)
-      await step(['c'], 'unwanted', fail)
-      expect(statuses()).toEqual(['first failed', `later ${later}`, 'shared passed'])
-    },
-  )
+  ])('skips the remaining steps of a failed suite unless --keep-going is set (%s)', async (keepGoing, later) => {
+    const { step, statuses } = setUp(keepGoing)
+    await step(['a', 'b'], 'first', fail, ['a'])
+    await step(['a', 'c'], 'later', pass)
+    await step(['a', 'b'], 'shared', pass)
+    await step(['c'], 'unwanted', fail)
+    expect(statuses()).toEqual(['first failed', `later ${later}`, 'shared passed'])
+  })
 
   it('stops polling and kills all child processes when it is interrupted', async () => {
     const { step, stop, statuses } = setUp()
@@ -50,7 +47,7 @@ describe("the deployment test's step runner", () => {
   })
 })
 
-it('cleanup deletes stacks first, continues after a failure, and lists the resources it could not delete', async () => {
+it('cleanup continues after a failure and lists the resources left behind', async () => {
   const removed: string[] = []
   const thing = (name: string, more: Partial<Thing> = {}): Thing => ({
     name,
@@ -62,7 +59,7 @@ it('cleanup deletes stacks first, continues after a failure, and lists the resou
   expect([await removeAll(all), removed]).toEqual([['stuck: Error: no'], ['stack', 'table']])
 })
 
-it('`untilTableRests` waits for a GSI to finish backfilling, and throws if access is denied', async () => {
+it('`untilTableRests` waits for a GSI to finish backfilling', async () => {
   const fake = createFakeDynamo()
   fake.table('ledger').setIndexState('open', 'backfilling')
   const rests = untilTableRests(fake.client, 'ledger')
@@ -86,7 +83,7 @@ it('the report redacts account ids, credentials and user names', () => {
   expect(report).toContain('stack Shop: in <account>')
 })
 
-it("the AWS workflow's timeouts allow for creating a GSI, and its credentials outlast each step", () => {
+it("the AWS workflow's timeouts and credentials last long enough to create a GSI", () => {
   const workflow = readFileSync('.github/workflows/aws.yml', 'utf8')
   const numbers = (name: string) =>
     Array.from(workflow.matchAll(new RegExp(`${name}: (\\d+)`, 'g')), ([, n]) => Number(n))

@@ -33,7 +33,7 @@ const name = fc
   .oneof(textOf([...SEPARATORS, '¦', 'é', 'e\u0301'], 3), fc.string({ unit: 'binary', maxLength: 128, size: 'max' }))
   .filter((text) => isName(text))
 
-it('different sources, keys and groups never share a partition key, and can be parsed back from the row key', () => {
+it('different sources, keys and groups never share a partition key', () => {
   const owners = new Map<string, string>()
   fc.assert(
     fc.property(source, name, (source, key) => {

@@ -17,7 +17,7 @@ const turns = async (count: number): Promise<void> => {
   for (let n = 0; n < count; n++) await new Promise((resolve) => setImmediate(resolve))
 }
 
-it('each batched job receives its own result, and jobs with the same key never run concurrently', async () => {
+it('coalesce batches jobs without running two jobs with the same key concurrently', async () => {
   const property = fc.asyncProperty(jobs, fc.integer({ min: 1, max: 5 }), async (all, maxJobs) => {
     const underWay = new Set<string>()
     const send = async (sent: readonly Job[]): Promise<number[]> => {

@@ -99,7 +99,7 @@ describe('a consumer', () => {
     'a function that can start': (command) => command === START,
   }
   it.each(sweep(Object.entries(outages)))(
-    'handles every event after 13 days without %s, and counts no failed attempt',
+    'recovers and handles every event after 13 days without %s',
     proves('outage-of-13-days'),
     async (_, refuses) => {
       let isDown = true
@@ -120,7 +120,7 @@ describe('a consumer', () => {
   )
 
   it(
-    'counts failed attempts only for the 20 events that crash the process, not for the others in their batches',
+    'counts a crash against the event that caused it, not the rest of the batch',
     proves('crashing-neighbor'),
     async () => {
       const GOOD = volume(1000, 200)

@@ -18,7 +18,7 @@ const attributes = fc.dictionary(fc.stringMatching(/^[a-z]{1,10}$/), text, { max
  */
 const room = fc.oneof(fc.constantFrom(0, 1), fc.nat({ max: 2000 }), fc.nat({ max: MAX_BYTES }))
 
-it("the DLQ copy of any message keeps the body, and drops attributes as needed to stay within SQS's limits", () => {
+it('a message copied to the DLQ always fits the SQS size and attribute limits', () => {
   const property = fc.property(attributes, room, text, (given, left, failure) => {
     const messageAttributes = Object.fromEntries(
       Object.entries(given).map(([name, stringValue]) => [name, { dataType: 'String', stringValue }]),

@@ -34,7 +34,7 @@ function rowOf(sequence: number, state: string): RowImage {
   return orderedRow('g', sequence, state === 'redriven' ? { redrives: 1 } : {})
 }
 
-it('in a group with a long backlog, the relay never skips an event that has not been sent yet', async () => {
+it('the relay never skips an unsent event in a group with a long backlog', async () => {
   const property = fc.asyncProperty(plan, async ({ sent, fresh, from, length }) => {
     const world = createRelayWorld()
     const states = [...sent, ...Array.from({ length: fresh }, () => 'fresh')]

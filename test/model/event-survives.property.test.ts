@@ -7,23 +7,19 @@ import { proves } from '../support/cases.ts'
 import { runs } from './runs.ts'
 
 describe('an event', () => {
-  it(
-    'is unchanged by encoding and decoding, and is encoded only with characters that SQS accepts',
-    proves('every-field-survives'),
-    () => {
-      fc.assert(
-        fc.property(event, fc.uuid(), ({ data: value, ...rest }, id) => {
-          const body = encodeBody({ ...rest, id, dataText: jsonText(value, 'data') })
-          expect(body).toMatch(/^[\t\n\r\u0020-\uD7FF\uE000-\uFFFD\u{10000}-\u{10FFFF}]*$/u)
-          expect(decodeBody(body)).toEqual({
-            ok: true,
-            event: { ...rest, id, data: JSON.parse(JSON.stringify(value)) },
-          })
-        }),
-        runs(500),
-      )
-    },
-  )
+  it('is unchanged by a round trip through an SQS message body', proves('every-field-survives'), () => {
+    fc.assert(
+      fc.property(event, fc.uuid(), ({ data: value, ...rest }, id) => {
+        const body = encodeBody({ ...rest, id, dataText: jsonText(value, 'data') })
+        expect(body).toMatch(/^[\t\n\r\u0020-\uD7FF\uE000-\uFFFD\u{10000}-\u{10FFFF}]*$/u)
+        expect(decodeBody(body)).toEqual({
+          ok: true,
+          event: { ...rest, id, data: JSON.parse(JSON.stringify(value)) },
+        })
+      }),
+      runs(500),
+    )
+  })
 })
 
 describe('jsonText', () => {

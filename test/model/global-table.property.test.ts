@@ -92,7 +92,7 @@ const ours = orderedRow('g', 7, { extra: { id: { S: 'ours' } } })
 const theirs = orderedRow('g', 7, { region: 'eu-west-1', extra: { id: { S: 'theirs' } } })
 const restored = { pk: 'K#shop/ours', sk: '-' }
 
-it('the relay retries the stream record of an overwritten row until its event is restored, even if the body is compressed', async () => {
+it('the relay keeps trying to restore an event that another Region overwrote', async () => {
   const world = createRelayWorld()
   const record = replacing({ ...ours, body: { B: gzipSync('{"large":1}').toString('base64') } }, theirs)
   world.store.fail('restore')

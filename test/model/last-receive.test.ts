@@ -28,67 +28,58 @@ const fail = (error: Error): never => {
   throw error
 }
 
-describe("a message that is close to SQS's maxReceiveCount", () => {
+describe("when a message nears SQS's maxReceiveCount", () => {
   it.for([
     ['a rate limit', { rateLimit: { runs: 1, perSeconds: 3 } }, 0],
     ['a slow handler', {}, 16_000],
-  ] as const)(
-    'dead-letters the next parked event if %s delays its held group, and a redrive resumes in order',
-    async ([, options, ms]) => {
-      const parked = volume(70, 40)
-      let isBroken = true
-      const site = open((_, { clock }) => (isBroken ? fail(permanentError('no')) : clock.sleep(ms)), {
-        ...options,
-        onDeadLetter: 'hold',
-      })
-      for (const _ of upTo(parked)) site.write('g')
-      await site.pass(MINUTE)
-      isBroken = false
-      await site.redrive()
-      await site.useUpReceives(940)
-      await site.pass(30 * MINUTE)
-      expect(site.dead()).toMatchObject([
-        { event: { sequence: site.effects.length + 1 }, failure: expect.stringContaining('received 950 times') },
-      ])
-      const { items } = await site.operate((system) => ops.listDeadLetters(system))
-      expect(items.filter(({ handler }) => handler === 'sqs')).toEqual([])
-      await site.redrive()
-      await site.pass(30 * MINUTE)
-      expect([site.effects, site.breaches]).toEqual([upTo(parked).map((n) => `h g${n}`), []])
-    },
-  )
+  ] as const)('a redriven group keeps its order even if delayed by %s', async ([, options, ms]) => {
+    const parked = volume(70, 40)
+    let isBroken = true
+    const site = open((_, { clock }) => (isBroken ? fail(permanentError('no')) : clock.sleep(ms)), {
+      ...options,
+      onDeadLetter: 'hold',
+    })
+    for (const _ of upTo(parked)) site.write('g')
+    await site.pass(MINUTE)
+    isBroken = false
+    await site.redrive()
+    await site.useUpReceives(940)
+    await site.pass(30 * MINUTE)
+    expect(site.dead()).toMatchObject([
+      { event: { sequence: site.effects.length + 1 }, failure: expect.stringContaining('received 950 times') },
+    ])
+    const { items } = await site.operate((system) => ops.listDeadLetters(system))
+    expect(items.filter(({ handler }) => handler === 'sqs')).toEqual([])
+    await site.redrive()
+    await site.pass(30 * MINUTE)
+    expect([site.effects, site.breaches]).toEqual([upTo(parked).map((n) => `h g${n}`), []])
+  })
 
-  it.runIf(TRIES_ALL)(
-    'loses none of the 1,300 events parked in its group, at a rate limit of one event per 3 seconds',
-    async () => {
-      let isBroken = true
-      const options = { rateLimit: { runs: 1, perSeconds: 3 }, onDeadLetter: 'hold' } as const
-      const site = open(() => isBroken && fail(permanentError('no')), options)
-      for (const _ of upTo(1300)) site.write('g')
-      await site.pass(30 * MINUTE)
-      isBroken = false
-      await site.redrive()
-      await site.pass(90 * MINUTE)
-      expect(site.dead()).toMatchObject([{ failure: expect.stringContaining('received 950 times') }])
-      await site.redrive()
-      await site.pass(30 * MINUTE)
-      expect([site.effects, site.dead(), site.breaches]).toEqual([upTo(1300).map((n) => `h g${n}`), [], []])
-    },
-  )
+  it.runIf(TRIES_ALL)('a rate-limited group of 1,300 redriven events loses no event', async () => {
+    let isBroken = true
+    const options = { rateLimit: { runs: 1, perSeconds: 3 }, onDeadLetter: 'hold' } as const
+    const site = open(() => isBroken && fail(permanentError('no')), options)
+    for (const _ of upTo(1300)) site.write('g')
+    await site.pass(30 * MINUTE)
+    isBroken = false
+    await site.redrive()
+    await site.pass(90 * MINUTE)
+    expect(site.dead()).toMatchObject([{ failure: expect.stringContaining('received 950 times') }])
+    await site.redrive()
+    await site.pass(30 * MINUTE)
+    expect([site.effects, site.dead(), site.breaches]).toEqual([upTo(1300).map((n) => `h g${n}`), [], []])
+  })
 
-  it.for([{}, { isStandard: true }])(
-    'becomes a dead letter if it keeps failing, while the later events of its group are handled: %j',
-    async (queue) => {
-      const site = open((name) => name === 'g1' && fail(new Error('broken')), {}, queue)
-      for (const _ of upTo(10)) site.write('g')
-      await site.useUpReceives(949)
-      await site.pass(MINUTE)
-      expect([site.effects.length, site.dead().length, site.dead()[0]?.runs]).toEqual([9, 1, 2])
-      expect(site.deadLetters.depth().visible).toBe(1)
-    },
-  )
+  it.for([{}, { isStandard: true }])('only the failing event of a group becomes a dead letter: %j', async (queue) => {
+    const site = open((name) => name === 'g1' && fail(new Error('broken')), {}, queue)
+    for (const _ of upTo(10)) site.write('g')
+    await site.useUpReceives(949)
+    await site.pass(MINUTE)
+    expect([site.effects.length, site.dead().length, site.dead()[0]?.runs]).toEqual([9, 1, 2])
+    expect(site.deadLetters.depth().visible).toBe(1)
+  })
 
-  it('is still retried if it fails once and is not the first message of its group', async () => {
+  it('an event in the middle of a group is still retried after one failure', async () => {
     const failing = new Set(['g2'])
     const site = open((name) => failing.delete(name) && fail(new Error('once')))
     for (const _ of upTo(3)) site.write('g')
@@ -100,7 +91,7 @@ describe("a message that is close to SQS's maxReceiveCount", () => {
   it.for([
     ['again and again', 0, {}],
     ['at once, after 949 receives', 949, { seconds: 12.9 * 86_400 }],
-  ] as const)('can still wait almost 13 days if its handler calls retryLater %s', async ([, receives, wait]) => {
+  ] as const)('the event can wait almost 13 days if the handler calls retryLater %s', async ([, receives, wait]) => {
     const site = open((_, { clock }) => clock.now() < end && fail(retryLater(wait)))
     const end = site.scheduler.now() + 12.7 * DAY
     site.write('g')
@@ -109,7 +100,7 @@ describe("a message that is close to SQS's maxReceiveCount", () => {
     expect(site.effects).toEqual(['h g1'])
   })
 
-  it('becomes a dead letter at the 1,000th receive if its handler keeps calling retryLater', async () => {
+  it('endless retryLater calls end in a dead letter at the 1,000th receive', async () => {
     const site = open(() => fail(retryLater()))
     site.write('g')
     await site.useUpReceives(990)
@@ -117,7 +108,7 @@ describe("a message that is close to SQS's maxReceiveCount", () => {
     expect(site.dead()).toMatchObject([{ failure: expect.stringContaining('received 1000 times') }])
   })
 
-  it('is still handled after its handler was paused for almost 13 days', async () => {
+  it('the event is still handled after a pause of almost 13 days', async () => {
     const site = open(() => {})
     await site.operate((system) => ops.pause(system, { name: 'c/h', by }))
     site.write('g')
@@ -128,7 +119,7 @@ describe("a message that is close to SQS's maxReceiveCount", () => {
     expect(site.effects).toEqual(['h g1'])
   })
 
-  it('is still handled after its handler was paused for ten minutes', async () => {
+  it('the event is still handled after a ten-minute pause', async () => {
     const site = open(() => {})
     const until = site.scheduler.now() + 10 * MINUTE
     await site.operate((system) => ops.pause(system, { name: 'c/h', by, until }))
@@ -138,7 +129,7 @@ describe("a message that is close to SQS's maxReceiveCount", () => {
     expect([site.effects, site.dead()]).toEqual([['h g1'], []])
   })
 
-  it('is still handled if its handler is paused while the message waits for the rate limit', async () => {
+  it('a rate-limited event is still handled after the handler pauses itself', async () => {
     let runs = 0
     const site = open(() => ++runs === 1 && fail(retryLater({ seconds: 60, all: true })), {
       rateLimit: { runs: 3, perSeconds: 1 },
@@ -149,7 +140,7 @@ describe("a message that is close to SQS's maxReceiveCount", () => {
     expect([site.effects.toSorted(), site.dead()]).toEqual([['h a1', 'h b1'], []])
   })
 
-  it('is not dead-lettered while its timed-out handler is still running, which would unblock its group', async () => {
+  it('the event is not dead-lettered while a timed-out handler is still running', async () => {
     const site = open((name) => name === 'g1' && new Promise(() => {}), { timeoutSeconds: 3 })
     for (const _ of upTo(2)) site.write('g')
     await site.useUpReceives(949)
@@ -157,7 +148,7 @@ describe("a message that is close to SQS's maxReceiveCount", () => {
     expect([site.rows().map(({ attempts }) => attempts), site.dead()]).toEqual([[1], []])
   })
 
-  it('can still wait 13 days while a redriven event of its held group is deferred with retryLater', async () => {
+  it('retryLater can still postpone a redriven event for 13 days', async () => {
     let isBroken = true
     const site = open(
       (_, { clock }) => (isBroken ? fail(permanentError('no')) : clock.now() < end && fail(retryLater())),

@@ -38,7 +38,7 @@ function spread(seed: number, role: Role, op: string, kinds: readonly FaultKind[
 }
 
 it.each(sweep(HINT_PLANS))(
-  'a scheduled event is either canceled, or handled once and never early, even if sweepers crash (wake-up messages: %s)',
+  'every uncanceled scheduled event is handled once, never early, despite crashes (SQS wake-up messages: %s)',
   {
     timeout: 300_000,
   },

@@ -26,80 +26,76 @@ const step = fc.record({
 })
 
 describe('ledger claims from randomly interleaved workers', () => {
-  it(
-    'have one owner at a time, never exceed maxAttempts, and reject every stale write',
-    proves('late-worker'),
-    async () => {
-      await fc.assert(
-        fc.asyncProperty(fc.array(step, { maxLength: 60, size: 'max' }), async (steps) => {
-          const clock = testClock(1_800_000_000_000)
-          const store = createLedgerRows(clock)
-          const ledger = createClaims({ store, clock, keepSeconds: 30 * 86_400 })
-          const key = { id: 'e', name: 'c/h' }
-          const held = new Map<number, Claim>()
-          let round = 1
-          for (const { worker, action, pause, later } of steps) {
-            clock.advance(pause)
-            const before = store.row(key)
-            const mine = held.get(worker)
-            const owns = mine !== undefined && before?.token === mine.token && before.status === mine.status
-            if (action === 'claim' || action === 'claim-alone') {
-              if (later) round++
-              const lease = clock.now() + LEASE_MS
-              const request = {
-                ...key,
-                round,
-                lease,
-                alone: action === 'claim-alone',
-                maxAttempts: MAX_ATTEMPTS,
-                backoff: DEFAULT_BACKOFF,
-              }
-              const outcome = await ledger.claim(request)
-              if (outcome.status === 'claimed') {
-                // A claim may succeed only if the previous owner has finished or its lease has expired.
-                const held = before?.status === 'running' || before?.status === 'alone'
-                expect(held && before.lease > clock.now()).toBe(false)
-                expect(outcome.claim.attempts).toBeLessThan(MAX_ATTEMPTS)
-                // After an expired lease, the event is normally retried in isolation (`alone`). The exception is a
-                // crash on the last attempt followed by a redrive, which starts as a normal run.
-                const anew = before?.status === 'alone' && before.attempts + 1 >= MAX_ATTEMPTS && round > before.round
-                if (held) expect(outcome.claim.status).toBe(anew ? 'running' : 'alone')
-              } else if (outcome.status === 'exhausted' && before?.status === 'alone') {
-                // The process of the last attempt may be frozen rather than dead. Marking the row as failed keeps it
-                // from completing later.
-                expect(store.row(key)).toMatchObject({ status: 'failed', due: NEVER, attempts: MAX_ATTEMPTS })
-              } else {
-                expect(store.row(key)).toEqual(before)
-              }
-              if (outcome.status === 'claimed') held.set(worker, outcome.claim)
-              if (outcome.status === 'exhausted') {
-                // Attempts that were used before a redrive must not make the redriven message a dead letter.
-                expect(outcome.exhausted.round).toBeGreaterThanOrEqual(round)
-                await ledger.markDead(outcome.exhausted)
-              }
-            } else if (action === 'forget') {
-              held.delete(worker)
-            } else if (mine !== undefined) {
-              const attempts = mine.attempts + 1
-              const outcome =
-                action === 'complete'
-                  ? await ledger.complete(mine)
-                  : action === 'release'
-                    ? await ledger.release(mine, { due: clock.now() + 1000, reason: 'busy' })
-                    : await ledger.fail(mine, {
-                        attempts,
-                        due: attempts >= MAX_ATTEMPTS ? NEVER : clock.now() + 1000,
-                        reason: 'failed',
-                      })
-              const after = store.row(key)
-              if (!owns) expect(after).toEqual(before)
-              else expect(outcome.status).toBe('written')
-              expect(after?.attempts ?? 0).toBeLessThanOrEqual(MAX_ATTEMPTS)
+  it('give an event only one owner at a time', proves('late-worker'), async () => {
+    await fc.assert(
+      fc.asyncProperty(fc.array(step, { maxLength: 60, size: 'max' }), async (steps) => {
+        const clock = testClock(1_800_000_000_000)
+        const store = createLedgerRows(clock)
+        const ledger = createClaims({ store, clock, keepSeconds: 30 * 86_400 })
+        const key = { id: 'e', name: 'c/h' }
+        const held = new Map<number, Claim>()
+        let round = 1
+        for (const { worker, action, pause, later } of steps) {
+          clock.advance(pause)
+          const before = store.row(key)
+          const mine = held.get(worker)
+          const owns = mine !== undefined && before?.token === mine.token && before.status === mine.status
+          if (action === 'claim' || action === 'claim-alone') {
+            if (later) round++
+            const lease = clock.now() + LEASE_MS
+            const request = {
+              ...key,
+              round,
+              lease,
+              alone: action === 'claim-alone',
+              maxAttempts: MAX_ATTEMPTS,
+              backoff: DEFAULT_BACKOFF,
             }
+            const outcome = await ledger.claim(request)
+            if (outcome.status === 'claimed') {
+              // A claim may succeed only if the previous owner has finished or its lease has expired.
+              const held = before?.status === 'running' || before?.status === 'alone'
+              expect(held && before.lease > clock.now()).toBe(false)
+              expect(outcome.claim.attempts).toBeLessThan(MAX_ATTEMPTS)
+              // After an expired lease, the event is normally retried in isolation (`alone`). The exception is a
+              // crash on the last attempt followed by a redrive, which starts as a normal run.
+              const anew = before?.status === 'alone' && before.attempts + 1 >= MAX_ATTEMPTS && round > before.round
+              if (held) expect(outcome.claim.status).toBe(anew ? 'running' : 'alone')
+            } else if (outcome.status === 'exhausted' && before?.status === 'alone') {
+              // The process of the last attempt may be frozen rather than dead. Marking the row as failed keeps it
+              // from completing later.
+              expect(store.row(key)).toMatchObject({ status: 'failed', due: NEVER, attempts: MAX_ATTEMPTS })
+            } else {
+              expect(store.row(key)).toEqual(before)
+            }
+            if (outcome.status === 'claimed') held.set(worker, outcome.claim)
+            if (outcome.status === 'exhausted') {
+              // Attempts that were used before a redrive must not make the redriven message a dead letter.
+              expect(outcome.exhausted.round).toBeGreaterThanOrEqual(round)
+              await ledger.markDead(outcome.exhausted)
+            }
+          } else if (action === 'forget') {
+            held.delete(worker)
+          } else if (mine !== undefined) {
+            const attempts = mine.attempts + 1
+            const outcome =
+              action === 'complete'
+                ? await ledger.complete(mine)
+                : action === 'release'
+                  ? await ledger.release(mine, { due: clock.now() + 1000, reason: 'busy' })
+                  : await ledger.fail(mine, {
+                      attempts,
+                      due: attempts >= MAX_ATTEMPTS ? NEVER : clock.now() + 1000,
+                      reason: 'failed',
+                    })
+            const after = store.row(key)
+            if (!owns) expect(after).toEqual(before)
+            else expect(outcome.status).toBe('written')
+            expect(after?.attempts ?? 0).toBeLessThanOrEqual(MAX_ATTEMPTS)
           }
-        }),
-        runs(300),
-      )
-    },
-  )
+        }
+      }),
+      runs(300),
+    )
+  })
 })

@@ -61,7 +61,7 @@ const translateConfig = fc.record(
   { requiredKeys: [] },
 )
 
-it('marshals and unmarshals values exactly like DynamoDBDocumentClient, with any of its options', async () => {
+it('the outbox marshals and unmarshals values exactly like DynamoDBDocumentClient', async () => {
   let sent: unknown
   const client = new DynamoDBClient({
     region: 'eu-west-1',

@@ -76,7 +76,7 @@ const commitFault = (kind: Fault['kind'], nth: number, seconds = 0): Fault => ({
 })
 
 describe.for(RUNNERS)('a handler that checkpoints its work in pages, in a %s', (runner) => {
-  it('gets a distinct idempotency key for each page, and finishes with no cursor and a TTL on every ledger item', async () => {
+  it('gets a distinct idempotency key for each page', async () => {
     const site = open(undefined, { runner })
     await site.settle()
     expect([site.effects, site.events(), new Set(site.runs.map(({ key }) => key)).size]).toEqual([upTo(5), 5, 5])
@@ -97,7 +97,7 @@ describe.for(RUNNERS)('a handler that checkpoints its work in pages, in a %s', (
     },
   )
 
-  it("runs the remaining pages if a commit's response is lost, even if it catches the error and tries a final commit", async () => {
+  it("does not skip pages after a commit's response is lost", async () => {
     const faults = [commitFault('cut-off', 1, 25)]
     const handle = async ({ commit, process }: Page) =>
       commit().catch(() => process.clock.sleep(1000).then(() => commit(false)))
@@ -142,7 +142,7 @@ describe.for(RUNNERS)('a handler that checkpoints its work in pages, in a %s', (
     expect([site.effects, site.row()?.failure]).toEqual([upTo(1), expect.stringContaining('equals ctx.cursor')])
   })
 
-  it('fails on a repeated pagination token, and finishes once it applies the fix that the error suggests', async () => {
+  it('fails with a suggested fix when a pagination token repeats', async () => {
     const site = open(({ commit }) => commit({ page: 2 }), { runner })
     await site.settle()
     expect(site.row()?.failure).toMatch(/token === ctx.cursor \? undefined : token.*page: page \+ 1 \}`\.$/)
@@ -151,7 +151,7 @@ describe.for(RUNNERS)('a handler that checkpoints its work in pages, in a %s', (
     expect([cured.effects.length, stateOf(cured.row()), cured.logs]).toEqual([2, 'handled', []])
   })
 
-  it('receives a Date in its cursor as an ISO string, and causes only one warning across all pages and events', async () => {
+  it('gets a Date in the cursor back as an ISO string', async () => {
     const cursors = new Set<unknown>()
     const handle = ({ page, commit, context }: Page) => {
       cursors.add(context.cursor?.at)
@@ -187,7 +187,7 @@ describe.for(RUNNERS)('a handler that checkpoints its work in pages, in a %s', (
     expect([keys, site.effects, site.logs]).toEqual([[undefined, { N: digits }], upTo(2), []])
   })
 
-  it('continues with one warning if its cursor loops, and leaves no cursor hash in the ledger', async () => {
+  it('triggers one warning if the cursor loops back to the start', async () => {
     const site = open(
       ({ page, commit }) => commit(site.runs.length < 10 && { page: page < 3 ? page + 1 : undefined }),
       {
@@ -215,7 +215,7 @@ describe.for(RUNNERS)('a handler that checkpoints its work in pages, in a %s', (
     expect(site.effects).toEqual(upTo(5))
   })
 
-  it('receives the original event on each page, even if the previous page mutated it', async () => {
+  it('does not see changes that an earlier page made to the event object', async () => {
     const seen: unknown[] = []
     const fan = ({ data }: Event, { cursor = 0, commit }: HandlerContext) => {
       seen.push(...(data as string[]).splice(cursor, 2))
@@ -254,7 +254,7 @@ describe.for(RUNNERS)('a handler that checkpoints its work in pages, in a %s', (
     expect([site.effects, site.events(), site.row()?.expires === FOREVER]).toEqual([upTo(5), 5, false])
   })
 
-  it('resumes within seconds if the ledger claim for the next page fails', async () => {
+  it('resumes within seconds after a ledger request fails between pages', async () => {
     const faults = [{ ...commitFault('dropped', 50), op: 'BatchExecuteStatement' }]
     const site = open(undefined, { runner, faults, pages: 30, options: { rateLimit: { runs: 1, perSeconds: 5 } } })
     await site.settle(4 * MINUTE)
@@ -306,7 +306,7 @@ describe.for(RUNNERS)('a handler that checkpoints its work in pages, in a %s', (
   })
 })
 
-it('a worker that is busy with long paginated handlers runs a new event between their pages', async () => {
+it('long paginated handlers do not keep a worker from handling a new event', async () => {
   const site = open(
     ({ name, commit, process }) => process.clock.sleep(500).then(() => commit(name === 'k1' ? false : undefined)),
     {
@@ -322,7 +322,7 @@ it('a worker that is busy with long paginated handlers runs a new event between 
   expect([site.effects.length, site.runs.length]).toEqual([401, 401])
 })
 
-it("a worker runs every page of a group's events in order when each page waits for the rate limit", async () => {
+it("a worker runs a group's pages in order under a rate limit", async () => {
   const [events, pages] = [volume(10, 3), volume(60, 10)]
   const site = open(undefined, { runner: 'worker', pages, options: { rateLimit: { runs: 6, perSeconds: 60 } } })
   for (let n = 1; n < events; n += 1) site.write('g')
@@ -356,7 +356,7 @@ describe('a handler that checkpoints its work in pages, in an SQS consumer', () 
     ])
   })
 
-  it('has its event dead-lettered at the 950th receive, and resumes from its cursor after a redrive', async () => {
+  it('keeps its progress when the event is dead-lettered for too many receives', async () => {
     const site = open(({ commit, process }) => process.clock.sleep(1500).then(() => commit()), { functionMs: 3000 })
     site.calm()
     await site.useUpReceives(947)
@@ -367,7 +367,7 @@ describe('a handler that checkpoints its work in pages, in an SQS consumer', () 
     expect(site.effects).toEqual(upTo(5))
   })
 
-  it('finishes ten events of one group, although every rate-limited page increases the SQS receive count', async () => {
+  it('finishes ten rate-limited events of one group without reaching maxReceiveCount', async () => {
     const pages = volume(60, 6)
     const site = open(undefined, { pages, options: { rateLimit: { runs: 6, perSeconds: 60 } } })
     for (let n = 1; n < 10; n += 1) site.write('g')
@@ -386,14 +386,14 @@ describe('a handler that checkpoints its work in pages, in an SQS consumer', () 
     expect([site.effects, stateOf(site.row())]).toEqual([upTo(12), 'handled'])
   })
 
-  it('keeps running pages within the current invocation, even if its message is close to maxReceiveCount', async () => {
+  it('can still finish when the message is close to maxReceiveCount', async () => {
     const site = open()
     await site.useUpReceives(960)
     await site.settle()
     expect(site.effects).toEqual(upTo(5))
   })
 
-  it('keeps its ledger row until after a timer from an earlier page is due, so that `forget` can find the timer', async () => {
+  it('keeps its ledger rows until after the events it scheduled are due', async () => {
     const site = open(({ page, commit, context, process }) => {
       const events = [{ source: 'mail', type: 'later', data: null, deliverAt: process.clock.now() + 90 * DAY }]
       return page === 1 ? context.commit([], { events, next: { page: 2 } }) : commit()
@@ -419,7 +419,7 @@ describe('a handler that checkpoints its work in pages, in an SQS consumer', () 
     expect([site.effects, site.runs.length, stateOf(site.row())]).toEqual([upTo(5), 5, 'handled'])
   })
 
-  it('has its event dead-lettered after 100,000 pages, and resumes from its cursor after a redrive', async () => {
+  it('stops with a dead letter after 100,000 pages', async () => {
     const site = open(({ commit, process }) => process.clock.sleep(1000).then(() => commit()))
     await site.until(() => site.effects.length === 1, MINUTE)
     const item = site.ledger.items().find(({ cursor }) => cursor)
@@ -431,7 +431,7 @@ describe('a handler that checkpoints its work in pages, in an SQS consumer', () 
     expect(site.effects).toEqual(upTo(5))
   })
 
-  it('restarts at the first page when a handled event is replayed, without writing its follow-up events again', async () => {
+  it('restarts at the first page when a handled event is replayed', async () => {
     const site = open()
     await site.settle()
     await replay(site)
@@ -440,7 +440,7 @@ describe('a handler that checkpoints its work in pages, in an SQS consumer', () 
     expect(site.logs.join()).not.toContain('go round')
   })
 
-  it('restarts at the first page in a replay, even if an older release left a cursor in the finished row', async () => {
+  it('ignores a leftover cursor when a handled event is replayed', async () => {
     const site = open()
     await site.settle()
     const item = site.ledger.items().find(({ sk }) => sk?.S === 'c/fan')
@@ -453,7 +453,7 @@ describe('a handler that checkpoints its work in pages, in an SQS consumer', () 
     expect(site.effects).toEqual([...upTo(5), ...upTo(5)])
   })
 
-  it('restarts at the first page in a replay, even if the previous replay was discarded halfway', async () => {
+  it('does not resume a new replay from the cursor of a discarded replay', async () => {
     let isBroken = false
     const site = open(({ page, commit }) => (page === 3 && isBroken ? Promise.reject(permanentError('no')) : commit()))
     await site.settle()
@@ -468,7 +468,7 @@ describe('a handler that checkpoints its work in pages, in an SQS consumer', () 
     expect([site.effects, site.events()]).toEqual([[...upTo(5), ...upTo(2), ...upTo(5)], 5])
   })
 
-  it('resumes from its cursor when a discarded event is replayed, and the discarded row has a TTL', async () => {
+  it('resumes from its cursor when a discarded event is replayed', async () => {
     let isBroken = true
     const site = open(({ page, commit }) => (page === 3 && isBroken ? Promise.reject(permanentError('no')) : commit()))
     await site.settle()
@@ -481,7 +481,7 @@ describe('a handler that checkpoints its work in pages, in an SQS consumer', () 
     expect([site.effects, site.events(), site.row()?.expires === FOREVER]).toEqual([upTo(5), 5, false])
   })
 
-  it('keeps pages and events in order when a group that is held behind a dead letter is redriven', async () => {
+  it('runs pages and events in order after a blocked group is redriven', async () => {
     let isBroken = true
     const handle = ({ name, page, commit }: Page) =>
       name === 'g1' && page === 2 && isBroken ? Promise.reject(permanentError('no')) : commit()

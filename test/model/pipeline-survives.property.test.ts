@@ -26,7 +26,7 @@ afterAll(() => pipeline.aws.stop())
 const events = fc.array(event, { minLength: EVENTS, maxLength: EVENTS })
 
 it(
-  'every event field and any Unicode text pass unchanged through the table, queue, handler, DLQ and redrive',
+  'every event field is unchanged after delivery, dead-lettering and redrive',
   proves('every-field-survives', 'odd-characters', 'empty-payload', 'ids-on-every-path'),
   async () => {
     const { aws, queue, outbox } = pipeline

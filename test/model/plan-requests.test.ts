@@ -12,7 +12,7 @@ const limits = fc.record({ maxEntries: fc.integer({ min: 1, max: 10 }), maxBytes
 
 describe('planRequests', () => {
   it(
-    'respects the entry and byte limits, batches at most one event per group, and returns all other events as the rest',
+    'builds batches within the size limits, with at most one event per group',
     proves('request-limits', 'group-never-overtaken'),
     () => {
       fc.assert(

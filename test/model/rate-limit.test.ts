@@ -63,19 +63,16 @@ describe.for(RUNNERS)('the rate limit in a %s', (runner) => {
   it.for([
     { runs: 5, perSeconds: 1 },
     { runs: 10, perSeconds: 60 },
-  ])(
-    'lets a backlog use over 90 percent of the rate without exceeding it, and runs each event once: %j',
-    async (limit) => {
-      const site = open(limit, 60, { runner })
-      await site.drain()
-      expect([site.runs.length, peakOf(site.starts(), limit.perSeconds * 1000)]).toEqual([60, limit.runs])
-      expect(useOf(site.starts(), limit)).toBeGreaterThan(0.9)
-      expect(new Set(site.rows().map(({ runs }) => runs))).toEqual(new Set([1]))
-      // Each waiting event is redelivered at its own reserved time. Without those reservations, the whole backlog would
-      // be redelivered and deferred repeatedly.
-      expect(site.counts.get('deferred')).toBeLessThan(100)
-    },
-  )
+  ])('drains a backlog at 90 to 100 percent of the configured rate: %j', async (limit) => {
+    const site = open(limit, 60, { runner })
+    await site.drain()
+    expect([site.runs.length, peakOf(site.starts(), limit.perSeconds * 1000)]).toEqual([60, limit.runs])
+    expect(useOf(site.starts(), limit)).toBeGreaterThan(0.9)
+    expect(new Set(site.rows().map(({ runs }) => runs))).toEqual(new Set([1]))
+    // Each waiting event is redelivered at its own reserved time. Without those reservations, the whole backlog would
+    // be redelivered and deferred repeatedly.
+    expect(site.counts.get('deferred')).toBeLessThan(100)
+  })
 
   it('is not exceeded when a backlog resumes after a pause or a DynamoDB outage', async () => {
     const site = open({ runs: 2, perSeconds: 1 }, 50, { runner, workers: 2 })
@@ -88,7 +85,7 @@ describe.for(RUNNERS)('the rate limit in a %s', (runner) => {
     expect(peakOf(site.starts(), 1000)).toBe(2)
   })
 
-  it('does not start the waiting events once the handler has paused itself with retryLater', async () => {
+  it('starts no further events after the handler throws `retryLater({ all: true })`', async () => {
     const handle = (name: string) => name && Promise.reject(retryLater({ seconds: 600, all: true }))
     const site = open({ runs: 3, perSeconds: 1 }, 3, { runner, handle })
     await site.pass(MINUTE)
@@ -103,7 +100,7 @@ describe.for(RUNNERS)('the rate limit in a %s', (runner) => {
     expect(site.runs.at(-1)?.name).toBe('k6')
   })
 
-  it('applies to each `key` separately, and stores the key only as a hash with a two-day TTL', async () => {
+  it('applies separately to each `rateLimit.key`', async () => {
     const site = open({ runs: 1, perSeconds: 60, key: ({ data }) => data as string }, 0, { runner })
     site.writeMany(5, 'ann@example.com')
     await site.pass(10_000)
@@ -125,7 +122,7 @@ describe.for(RUNNERS)('the rate limit in a %s', (runner) => {
   it.for([
     ['throws', () => assertNever()],
     ['returns an object', () => ({}) as never],
-  ] as const)('counts a failed attempt and uses no quota if the `key` function %s', async ([, key]) => {
+  ] as const)('fails the attempt if the `key` function %s', async ([, key]) => {
     const site = open({ runs: 1, perSeconds: 1, key }, 1, { runner })
     await site.pass(MINUTE)
     expect([site.runs, site.rows().map(stateOf), site.rows()[0]?.attempts]).toEqual([[], ['dead'], 2])
@@ -133,7 +130,7 @@ describe.for(RUNNERS)('the rate limit in a %s', (runner) => {
   })
 
   it.for([{ runs: 20, perSeconds: 1 }, undefined])(
-    'clears an existing backlog within six minutes after it is raised or removed (new limit: %j)',
+    'can be raised or removed to speed up an existing backlog (new limit: %j)',
     async (higher) => {
       const site = open({ runs: 1, perSeconds: 600 }, 20, { runner })
       await site.pass(higher ? 7 * MINUTE : MINUTE)
@@ -143,7 +140,7 @@ describe.for(RUNNERS)('the rate limit in a %s', (runner) => {
     },
   )
 
-  it("does not cause repeated redeliveries of a crashed event after the backlog's schedule is reset", async () => {
+  it('does not cause a redelivery loop for an event whose handler crashed', async () => {
     const handle = (_: string, __: HandlerContext, process: Process) =>
       site.runs.length === 1 && (process.kill('once') ?? new Promise(() => {}))
     const site = open({ runs: 1, perSeconds: 540 }, 1, { runner, handle })
@@ -159,7 +156,7 @@ describe.for(RUNNERS)('the rate limit in a %s', (runner) => {
     expect([site.runs.length, site.rows().map(stateOf)]).toEqual([2, ['handled']])
   })
 
-  it('ignores the redelivery times reserved by a process whose clock was a day ahead', async () => {
+  it('drains a backlog that was scheduled by a process with its clock a day ahead', async () => {
     let skew = 86_400_000
     const site = open({ runs: 1, perSeconds: 5 }, 10, { runner, skewOf: () => skew })
     await site.until(() => site.rows().filter(turnOf).length === 9, MINUTE)
@@ -169,7 +166,7 @@ describe.for(RUNNERS)('the rate limit in a %s', (runner) => {
     await site.drain(13, 2 * MINUTE)
   })
 
-  it('logs a warning with both rates if a handler is starved by another that shares the limit at a higher rate', async () => {
+  it('logs a warning when another handler uses the same limit name with a higher rate', async () => {
     const site = open({ name: 'provider', runs: 10, perSeconds: 1 }, 1, { runner })
     await site.drain()
     site.limit.now = { name: 'provider', runs: 1, perSeconds: 10 }
@@ -191,7 +188,7 @@ describe.for(RUNNERS)('the rate limit in a %s', (runner) => {
     await site.drain(2, MINUTE)
   })
 
-  it('applies immediately to an existing backlog when it is lowered', async () => {
+  it('can be lowered with immediate effect on an existing backlog', async () => {
     const site = open({ runs: 5, perSeconds: 1 }, 30, { runner })
     await site.pass(2000)
     site.limit.now = { runs: 1, perSeconds: 5 }
@@ -208,7 +205,7 @@ function assertNever(): never {
 
 describe('the rate limit', () => {
   it.for([{ isStandard: true, batch: 30 }, { isStandard: true }, { batch: 1, atOnce: 12 }])(
-    'is not exceeded by a backlog with the queue settings %j, and each event runs once',
+    'is not exceeded with the queue settings %j',
     async (mapping) => {
       const limit = { runs: 1, perSeconds: 1 }
       const site = open(limit, 30, mapping)
@@ -231,7 +228,7 @@ describe('the rate limit', () => {
     expect([starts.length, peakOf(starts, 1000)]).toEqual([20, 2])
   })
 
-  it("is not exceeded, and every event runs, if DynamoDB's responses to its reservations are slow or lost", async () => {
+  it('is not exceeded when DynamoDB responses are slow or lost', async () => {
     const faults = [
       gate('slow-answer', 2, 3, 0.9),
       gate('lost', 9, 2),
@@ -264,7 +261,7 @@ describe('the rate limit', () => {
     await site.drain(4, 20_000)
   })
 
-  it('runs no handler and counts no attempt while IAM denies updates of its counter item', async () => {
+  it('postpones events while IAM denies updates to the rate counter', async () => {
     const site = open({ runs: 5, perSeconds: 1 }, 1, { faults: [gate('denied', 0, 1e6)] })
     await site.pass(MINUTE)
     expect([site.runs, site.rows()]).toMatchObject([
@@ -275,15 +272,12 @@ describe('the rate limit', () => {
     await site.drain()
   })
 
-  it.for([3, 4, 5])(
-    'does not run an event twice if the response to UpdateItem number %d arrives after the lease has expired',
-    async (nth) => {
-      const faults = [gate('slow-answer', nth, 1, 150)]
-      const site = open({ runs: 86_400, perSeconds: 86_400 }, 1, { runner: 'worker', workers: 2, faults })
-      await site.pass(5 * MINUTE)
-      expect([site.runs.length, site.rows().map(stateOf)]).toEqual([1, ['handled']])
-    },
-  )
+  it.for([3, 4, 5])('does not run an event twice if UpdateItem response number %d is 150 seconds late', async (nth) => {
+    const faults = [gate('slow-answer', nth, 1, 150)]
+    const site = open({ runs: 86_400, perSeconds: 86_400 }, 1, { runner: 'worker', workers: 2, faults })
+    await site.pass(5 * MINUTE)
+    expect([site.runs.length, site.rows().map(stateOf)]).toEqual([1, ['handled']])
+  })
 
   it('is not exceeded if the process wakes early from its sleep', async () => {
     const starts: number[] = []
@@ -298,7 +292,7 @@ describe('the rate limit', () => {
     expect([starts.length, peakOf(starts, 1000)]).toEqual([10, 2])
   })
 
-  it('does not make an invocation sleep for long when other processes have reserved the next 15 seconds', async () => {
+  it('does not make an invocation sleep through a 15-second wait for capacity', async () => {
     const slept: number[] = []
     let gateMoves = true
     const handle = (_: string, __: HandlerContext, { born, clock }: Process) => {
@@ -313,7 +307,7 @@ describe('the rate limit', () => {
     expect(Math.max(...slept)).toBeLessThan(3000)
   })
 
-  it('starts no event close to the Lambda timeout, even while a held group is being redriven', async () => {
+  it('starts no redriven event close to the Lambda timeout', async () => {
     const starts: number[] = []
     let isBroken = true
     const options = { rateLimit: { runs: 50, perSeconds: 10 }, onDeadLetter: 'hold' } as const
@@ -330,7 +324,7 @@ describe('the rate limit', () => {
     expect([starts.length, Math.max(...starts) < 4600]).toEqual([30, true])
   })
 
-  it('does not start the waiting events after their worker is stopped', async () => {
+  it('starts no further events after the worker is stopped', async () => {
     const stop = new AbortController()
     const site = open({ runs: 5, perSeconds: 1 }, 3, {
       runner: 'worker',
@@ -355,7 +349,7 @@ describe('the rate limit', () => {
     expect(site.counts.get('deferred')).toBe(1)
   })
 
-  it('does not make a function with a 3-second timeout sleep until it times out', async () => {
+  it('causes no timeouts in a Lambda function limited to 3 seconds', async () => {
     const site = open({ runs: 2, perSeconds: 1 }, 20, { functionMs: 3000 })
     await site.drain()
     expect([site.counts.get('takenOver'), site.logs]).toEqual([undefined, []])
@@ -365,7 +359,7 @@ describe('the rate limit', () => {
     ['at once', 5000, 7 * MINUTE],
     ['later', 2 * MINUTE, 30_000],
   ] as const)(
-    'does not make new events wait for the whole backlog of a purged queue if they arrive %s',
+    'does not make new events wait for a purged backlog (new events arrive %s)',
     async ([, afterMs, withinMs]) => {
       const site = open({ runs: 1, perSeconds: 5 }, 300)
       for (let ms = 0; ms < MINUTE && site.rows().filter(turnOf).length <= 280; ms += 250) await site.pass(250)
@@ -379,7 +373,7 @@ describe('the rate limit', () => {
     },
   )
 
-  it('keeps the first retryLater delay short, even if the message was redelivered while it was rate-limited', async () => {
+  it('does not lengthen the first retryLater delay of an event that had to wait', async () => {
     const site = open({ runs: 1, perSeconds: 2400 }, 2, {
       handle: (name) => site.runs.length === 2 && name && Promise.reject(retryLater()),
     })
@@ -389,7 +383,7 @@ describe('the rate limit', () => {
     expect((waiting?.due ?? 0) - (waiting?.changed ?? 0)).toSatisfy((ms) => ms > 4000 && ms <= 6000)
   })
 
-  it('still counts the crashes of an event that waits hours between attempts, so that it becomes a dead letter', async () => {
+  it('does not prevent a repeatedly crashing event from becoming a dead letter', async () => {
     const handle = (name: string, _: HandlerContext, process: Process) =>
       name === 'k1' && (process.kill('by k1') ?? new Promise(() => {}))
     const site = open({ runs: 1, perSeconds: 7200 }, 1, { handle })
@@ -407,7 +401,7 @@ describe('the rate limit', () => {
     expect([site.runs.length, states.filter((state) => state === 'dead').length]).toEqual([6, 14])
   })
 
-  it('does not run an event that `forget` erased while it was waiting', async () => {
+  it('does not run a postponed event that `forget` has erased', async () => {
     const site = open({ runs: 1, perSeconds: 100 }, 2)
     await site.pass(10_000)
     const { id = '' } = site.rows().find(turnOf) ?? {}
@@ -417,7 +411,7 @@ describe('the rate limit', () => {
   })
 })
 
-it('a rate-limited backlog drains even if a slow ledger serves 50 invocations one request at a time', async () => {
+it('a Lambda consumer drains a rate-limited backlog even if the ledger table is slow', async () => {
   const { calls } = await simulateLimited({ limit: { runs: 50, perSeconds: 1 }, slowLedgerMs: 25 }, ({ send }) => {
     for (let n = 0; n < 500; n += 1) send()
   })
@@ -426,7 +420,7 @@ it('a rate-limited backlog drains even if a slow ledger serves 50 invocations on
   expect(Math.max(...starts) - Math.min(...starts)).toBeLessThan(2 * MINUTE)
 })
 
-it('a rate-limited backlog drains even if a slow ledger serves many workers one request at a time', async () => {
+it('workers drain a rate-limited backlog even if the ledger table is slow', async () => {
   const [workers, events] = [volume(50, 10), volume(300, 100)]
   const site = open({ runs: 50, perSeconds: 1 }, events, { runner: 'worker', workers, slowLedgerMs: 25 })
   await site.drain(events, 10 * MINUTE)

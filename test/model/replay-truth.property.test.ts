@@ -53,7 +53,7 @@ const plans = fc.record({
   throwsAt: fc.array(fc.integer({ min: 1, max: 8 }), { maxLength: 2 }),
 })
 
-it('a replay finishes, and reports accurate counts of sent and skipped rows for every row state', () =>
+it('a replay reports accurate counts of sent and skipped events', () =>
   holds(plans, 200, async ({ seed, rows, throwsAt }) => {
     const site = openSite({ seed, runner: 'Lambda consumer', handlers: () => [on('t', 'h', () => {})] })
     const { breach } = site

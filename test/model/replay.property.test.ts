@@ -24,7 +24,7 @@ const plan = fc.record({
   perSecond: fc.constantFrom(1, 1, 5, 1000),
 })
 
-it("a replay that crashes and is rerun resends every event, and a group's newest event arrives last", async () => {
+it('a replay that is rerun after crashes eventually resends every event', async () => {
   const property = fc.asyncProperty(plan, async ({ troubles, stored, followers, perSecond }) => {
     const arrived: string[] = []
     const stage = openStage({

@@ -28,7 +28,7 @@ function open(...handlers: Handler[]) {
 }
 
 describe('a replay', () => {
-  it('writes follow-up events again only with `withEvents`, and warns of possible repeats once the ledger row has expired', async () => {
+  it("writes a handler's follow-up events again only if `withEvents` is set", async () => {
     const events = [{ source: 'billing', type: 'charged', data: {} }]
     const site = open(on('t', 'h', (event, context) => count('h', event, context, { events })))
     const written = () => site.outbox.items().filter(({ type }) => type?.S === 'charged').length
@@ -43,7 +43,7 @@ describe('a replay', () => {
   })
 
   it.each([1, 7, 200])(
-    'stops when `handle` throws, and resumes at that event when rerun: 200 events in %i groups',
+    'resumes at the event for which the `handle` callback threw (200 events in %i groups)',
     async (groups) => {
       const site = open(on('t', 'h', () => {}))
       for (let n = 0; n < 200; n += 1) site.write(groups === 200 ? undefined : `g${n % groups}-`)
@@ -59,7 +59,7 @@ describe('a replay', () => {
     },
   )
 
-  it('does not query the groups of other sources, and does not scan the table when `group` is given', async () => {
+  it('queries only the groups of the requested source', async () => {
     const site = open(counting('t', 'h'))
     for (let n = 0; n < 100; n += 1) site.outbox.put(relayedRow(orderedRow(`g${n}`, 1, { source: 'other' })) as never)
     for (const group of ['a b/ü', 'a b/ü', 'b'])
@@ -71,7 +71,7 @@ describe('a replay', () => {
     expect(site.requests).not.toContain('ScanCommand')
   })
 
-  it('stops and reports that it is incomplete if a group grows faster than it is replayed', async () => {
+  it('ends as incomplete if a group grows faster than the replay can send', async () => {
     const site = open(on('t', 'h', () => {}))
     const handle = () => {
       for (const _ of [1, 2]) site.write('g')
@@ -81,7 +81,7 @@ describe('a replay', () => {
     expect(await site.run({ handle, perSecond: 1 })).toMatchObject({ whole: false })
   })
 
-  it('does not send an event that `forget` erased after the replay had read its row', async () => {
+  it('skips an event that `forget` erases while the replay is running', async () => {
     const site = open(on('t', 'h', () => {}))
     for (let n = 0; n < 20; n += 1) site.write('g')
     await site.pass(MINUTE)
@@ -95,8 +95,8 @@ describe('a replay', () => {
   })
 })
 
-describe('a replay of missing events', () => {
-  it('skips an event that was dead-lettered for lack of a handler, so that it runs only once after a redrive', async () => {
+describe('a replay with `missing: true`', () => {
+  it('skips an event that was dead-lettered because no handler existed', async () => {
     const site = open(counting('other', 'old'))
     site.write()
     await site.pass(20 * MINUTE)
@@ -111,7 +111,7 @@ describe('a replay of missing events', () => {
     expect(site.effects).toEqual(['h k1'])
   })
 
-  it('sends every type that the handler subscribes to, even a type it has never received, and lists the skipped types', async () => {
+  it('includes subscribed event types that the handler has never received', async () => {
     const site = open(counting(['t', 'rare'], 'h'), counting('other', 'else'))
     for (const type of ['t', 'other']) site.write(undefined, { type })
     await site.pass(MINUTE)
@@ -124,7 +124,7 @@ describe('a replay of missing events', () => {
     expect(site.effects.toSorted()).toEqual(['else k2', 'h k1', 'h k3', 'h k4'])
   })
 
-  it('decides whether an event is too old by its first delivery, not by its creation time', async () => {
+  it("measures an event's age from first delivery, not from creation", async () => {
     const site = open(counting('order.placed', 'h'))
     site.write(undefined, { type: 'order.placed' })
     await site.pass(MINUTE)

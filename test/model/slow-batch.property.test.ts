@@ -28,39 +28,35 @@ const plans = fc.record({
   ),
 })
 
-it(
-  'no event is lost or reordered when the consumer releases groups early from a batch with a slow handler',
-  { timeout: 600_000 },
-  () =>
-    holds(plans, 80, async ({ events, onDeadLetter, ...troubles }) => {
-      const scripts = new Map<string, (typeof events)[number]['script'][number][]>()
-      const handleIn =
-        (process: Process): HandleFunction =>
-        async (event, context) => {
-          const { ms = 0, ends = 'ok' } = scripts.get(nameOf(event))?.shift() ?? {}
-          site.story.tell(process.name, `runs ${nameOf(event)} for ${ms} ms: ${ends}`)
-          await process.clock.sleep(ms)
-          if (ends === 'throw') throw new Error('no')
-          if (ends === 'die') await new Promise(() => process.kill('by its handler'))
-          await count('h', event, context)
-        }
-      const site: Site = openSite({
-        ...troubles,
-        runner: 'Lambda consumer',
-        handlers: (process) => [on('t', 'h', handleIn(process), { onDeadLetter, maxAttempts: 100 })],
-      })
-      const { scheduler, effects, queue } = site
-      for (const { group, at, script } of events)
-        scheduler.in(at, () => scripts.set(site.write(group).name, [...script]))
-      await site.pass(5 * MINUTE)
-      site.calm()
-      await site.until(() => queue.depth().visible + queue.depth().invisible === 0, 60 * MINUTE)
-
-      for (const group of ['a', 'b', 'c']) {
-        const written = [...scripts.keys()].filter((name) => name.startsWith(group)).map((name) => `h ${name}`)
-        const handled = effects.filter((effect) => effect.startsWith(`h ${group}`))
-        if (handled.join() !== written.join()) site.breach(`lost, doubled or reordered: ${handled} of ${written}`)
+it('slow handlers in a batch never cause lost, duplicated or reordered events', { timeout: 600_000 }, () =>
+  holds(plans, 80, async ({ events, onDeadLetter, ...troubles }) => {
+    const scripts = new Map<string, (typeof events)[number]['script'][number][]>()
+    const handleIn =
+      (process: Process): HandleFunction =>
+      async (event, context) => {
+        const { ms = 0, ends = 'ok' } = scripts.get(nameOf(event))?.shift() ?? {}
+        site.story.tell(process.name, `runs ${nameOf(event)} for ${ms} ms: ${ends}`)
+        await process.clock.sleep(ms)
+        if (ends === 'throw') throw new Error('no')
+        if (ends === 'die') await new Promise(() => process.kill('by its handler'))
+        await count('h', event, context)
       }
-      return site
-    }),
+    const site: Site = openSite({
+      ...troubles,
+      runner: 'Lambda consumer',
+      handlers: (process) => [on('t', 'h', handleIn(process), { onDeadLetter, maxAttempts: 100 })],
+    })
+    const { scheduler, effects, queue } = site
+    for (const { group, at, script } of events) scheduler.in(at, () => scripts.set(site.write(group).name, [...script]))
+    await site.pass(5 * MINUTE)
+    site.calm()
+    await site.until(() => queue.depth().visible + queue.depth().invisible === 0, 60 * MINUTE)
+
+    for (const group of ['a', 'b', 'c']) {
+      const written = [...scripts.keys()].filter((name) => name.startsWith(group)).map((name) => `h ${name}`)
+      const handled = effects.filter((effect) => effect.startsWith(`h ${group}`))
+      if (handled.join() !== written.join()) site.breach(`lost, doubled or reordered: ${handled} of ${written}`)
+    }
+    return site
+  }),
 )

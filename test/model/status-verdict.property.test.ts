@@ -176,19 +176,21 @@ function check(n: number, option: Option, play: (plan: Plan) => Promise<void>): 
   })
 }
 
-it.each(crossed(FAILURES))('a handler that always %s, with %s, is reported after ten minutes', (name, option, n) =>
-  check(n, option, async (plan) => {
-    const [behave, expected] = FAILURES[name]
-    // A handler that uses a small part of its limit is only a concern once one process has made ten of the calls.
-    const losesStreak = plan.coldStarts && (option === 'a shared limit' || name === 'pauses itself')
-    for await (const { isDown, mostCalls, read } of observe(behave, option, plan)) {
-      if (!isDown) continue
-      const { concerns, notes, reasons } = await read()
-      const mayBeNote = option !== 'no option' && (losesStreak || mostCalls < (CALLS_TO_TELL[name] ?? 0))
-      if (!mayBeNote) expect(concerns).not.toEqual([])
-      expect(mayBeNote ? reasons + notes : reasons).toContain(expected)
-    }
-  }),
+it.each(crossed(FAILURES))(
+  'after ten minutes, `status` reports a handler that always %s (configured with %s)',
+  (name, option, n) =>
+    check(n, option, async (plan) => {
+      const [behave, expected] = FAILURES[name]
+      // A handler that uses a small part of its limit is only a concern once one process has made ten of the calls.
+      const losesStreak = plan.coldStarts && (option === 'a shared limit' || name === 'pauses itself')
+      for await (const { isDown, mostCalls, read } of observe(behave, option, plan)) {
+        if (!isDown) continue
+        const { concerns, notes, reasons } = await read()
+        const mayBeNote = option !== 'no option' && (losesStreak || mostCalls < (CALLS_TO_TELL[name] ?? 0))
+        if (!mayBeNote) expect(concerns).not.toEqual([])
+        expect(mayBeNote ? reasons + notes : reasons).toContain(expected)
+      }
+    }),
 )
 
 it.each(crossed(SOUND))(

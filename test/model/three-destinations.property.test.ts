@@ -18,7 +18,7 @@ const step = fc.record({
   sweeps: fc.boolean(),
 })
 
-it('while three queues randomly fail and recover, a sweep delivers all events to each healthy queue, once and in order', async () => {
+it('a sweep delivers every event to the healthy queues while other queues are down', async () => {
   const property = fc.asyncProperty(
     fc.array(step, { minLength: 3, maxLength: 7 }),
     fc.constantFrom(1, 1, 10),

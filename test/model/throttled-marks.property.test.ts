@@ -26,7 +26,7 @@ const plan = fc.record({
   ),
 })
 
-it('with a throttled table, groups stay in order, and only rows that the relay could not mark as relayed are sent twice', async () => {
+it('under DynamoDB throttling, only events that could not be marked as relayed are sent twice', async () => {
   const property = fc.asyncProperty(plan, async ({ seed, share, hintsAtOnce, batches }) => {
     const hints: { body: string }[] = []
     const world = createRelayWorld({ hints: { handOver: async (hint) => hints.push(hint) } })

@@ -74,7 +74,7 @@ describe.for(RUNNERS)('when a handler exceeds timeoutSeconds in a %s', (runner) 
     expect(site.row()?.failure).toMatch(/^TimeoutError: the handler has not ended after 3 s \(timeoutSeconds\)/)
   })
 
-  it("its commit is rejected, even if a blocked event loop has kept the timeout's timer from firing", async () => {
+  it('a late commit is rejected even if the abort signal has not fired yet', async () => {
     const site = limited((context, event, { clock }) => {
       const { now } = clock
       Object.assign(clock, { now: () => now() + 3001 })
@@ -84,7 +84,7 @@ describe.for(RUNNERS)('when a handler exceeds timeoutSeconds in a %s', (runner) 
     expect([stateOf(site.row()), site.effects]).toEqual(['dead', []])
   })
 
-  it('a commit that is already in flight is awaited, and the event counts as handled', async () => {
+  it('a commit that is already in flight can still succeed', async () => {
     const faults = [{ role: 'consumer', op: 'TransactWriteItems', nth: 0, times: 1, kind: 'slow', seconds: 8 }] as const
     const site = limited((context, event) => count('h', event, context), { faults })
     await site.pass(MINUTE)
@@ -100,7 +100,7 @@ describe.for(RUNNERS)('when a handler exceeds timeoutSeconds in a %s', (runner) 
     expect((site.row()?.changed ?? 0) - (site.run('g1')?.at ?? 0)).toSatisfy((ms) => ms > 0 && ms < 3200)
   })
 
-  it('the event is retried even if the handler reacts to the abort with a permanentError', async () => {
+  it('a permanentError thrown after the timeout does not prevent a retry', async () => {
     const first: First = ({ signal }) => once(signal, 'abort').then(() => Promise.reject(permanentError('no answer')))
     const site = open(first, { timeoutSeconds: 3, maxAttempts: 2 }, { runner })
     site.write('g')
@@ -108,7 +108,7 @@ describe.for(RUNNERS)('when a handler exceeds timeoutSeconds in a %s', (runner) 
     expect([stateOf(site.row()), site.runs.length]).toEqual(['dead', 2])
   })
 
-  it('no attempt is counted if the handler reacts to the abort with retryLater', async () => {
+  it('a retryLater thrown after the timeout does not count as a failed attempt', async () => {
     const site = limited(({ signal }) => once(signal, 'abort').then(() => Promise.reject(retryLater({ seconds: 600 }))))
     await site.pass(MINUTE)
     expect([stateOf(site.row()), site.row()?.attempts]).toEqual(['waiting', 0])
@@ -118,7 +118,7 @@ describe.for(RUNNERS)('when a handler exceeds timeoutSeconds in a %s', (runner) 
 describe('a timed-out handler that ignores its abort signal', () => {
   const options = { timeoutSeconds: 3, maxAttempts: 2, backoff: { firstSeconds: 0 } }
 
-  it('makes the Lambda process exit two seconds later, and never overlaps with the next event of its group', async () => {
+  it('makes the Lambda process exit two seconds after the timeout', async () => {
     const site = open(never, options)
     for (const group of ['g', 'g']) site.write(group)
     await site.pass(MINUTE)
@@ -135,7 +135,7 @@ describe('a timed-out handler that ignores its abort signal', () => {
     expect(site.deadLetters.depth().visible).toBe(1)
   })
 
-  it('blocks its group until the process exits, even if it has already committed', async () => {
+  it("blocks the event's group until the process exits, even after committing", async () => {
     const site = open((context, event) => count('h', event, context).then(never), options)
     for (const group of ['g', 'g']) site.write(group)
     await site.pass(MINUTE)
@@ -143,7 +143,7 @@ describe('a timed-out handler that ignores its abort signal', () => {
     expect((site.ends[0] ?? 0) - (site.run('g1')?.at ?? 0)).toBeLessThan(5500)
   })
 
-  it('makes the consumer finish running handlers, start no new ones, and delete finished messages before it exits', async () => {
+  it('makes the process exit only after the other running handlers have finished', async () => {
     const site = open((context, event) => count('h', event, context).then(never), options, { atOnce: 1 }, 2700)
     site.calm()
     site.write('g')
@@ -161,7 +161,7 @@ describe('a timed-out handler that ignores its abort signal', () => {
     expect([site.counts.get('duplicatesSuppressed'), site.counts.get('takenOver')]).toEqual([1, undefined])
   })
 
-  it('is not retried while its process is still alive, waiting for a slow handler in the same batch', async () => {
+  it('is not retried until the original process has exited', async () => {
     const hang = (process: Process) => {
       runs.push(first?.isAlive())
       first ??= process
@@ -181,7 +181,7 @@ describe('a timed-out handler that ignores its abort signal', () => {
     expect(runs).toEqual([undefined, false])
   })
 
-  it('keeps the process from starting another event whose ledger claim was already in flight', async () => {
+  it('prevents the process from starting another event', async () => {
     const faults = [
       { role: 'consumer', op: 'BatchExecuteStatement', nth: 1, times: 1, kind: 'slow-answer', seconds: 8 },
     ] as const
@@ -193,7 +193,7 @@ describe('a timed-out handler that ignores its abort signal', () => {
   })
 
   it.for([{ runner: 'worker' }, { canExit: false }] as const)(
-    'blocks its group until it returns, in a process that is not allowed to exit: %j',
+    "blocks the event's group while running if the process cannot exit: %j",
     async (more) => {
       const site = open(
         (_, __, { clock }) => clock.sleep(20_000),
@@ -218,7 +218,7 @@ describe.for([{}, { timeoutSeconds: 60 }])(
     it.each<[string, First]>([
       ['ignores its signal', never],
       ['throws at its signal', ({ signal }) => once(signal, 'abort').then(() => Promise.reject(new Error('aborted')))],
-    ])('is logged, and dead-lettered with the Lambda timeout as the reason, if it %s', async (_, first) => {
+    ])('fails with the Lambda timeout as the reason if the handler %s', async (_, first) => {
       const site = open(first, { maxAttempts: 1, ...limit })
       site.write('g')
       await site.pass(3 * MINUTE)
@@ -231,12 +231,12 @@ describe.for([{}, { timeoutSeconds: 60 }])(
   },
 )
 
-describe.for(RUNNERS)("in a %s whose own deadline comes before the handler's timeoutSeconds", (runner) => {
+describe.for(RUNNERS)('when a %s runs out of time before timeoutSeconds has elapsed', (runner) => {
   it.each<[string, First]>([
     ['returns', ({ signal }) => once(signal, 'abort')],
     ['commits', (context, event) => once(context.signal, 'abort').then(() => count('h', event, context))],
     ['gives up', ({ signal }) => once(signal, 'abort').then(() => permanentError('no answer'))],
-  ])('a handler that had the full time counts a failed attempt if it %s after the abort', async (_, first) => {
+  ])('the attempt fails even if the aborted handler %s', async (_, first) => {
     const site = open(first, { timeoutSeconds: 60, maxAttempts: 2 }, { runner })
     site.write('g')
     await site.pass(3 * MINUTE)
@@ -246,7 +246,7 @@ describe.for(RUNNERS)("in a %s whose own deadline comes before the handler's tim
   })
 })
 
-it('a handler that starts late in a batch and is aborted by the Lambda deadline is retried without counting an attempt', async () => {
+it('the Lambda timeout costs no attempt for a handler that started late in the batch', async () => {
   const attempts: number[] = []
   const handlers = ({ clock }: Process) => {
     const handle = async (event: Event, context: HandlerContext) => {
@@ -262,11 +262,11 @@ it('a handler that starts late in a batch and is aborted by the Lambda deadline 
   expect([attempts, site.effects]).toEqual([[1, 1], [1, 2, 3, 4, 5, 6, 7, 8, 9].map((n) => `h g${n}`)])
 })
 
-describe.for(RUNNERS)('a handler that blocks the event loop of a %s', (runner) => {
+describe.for(RUNNERS)('event loop blocking in a %s', (runner) => {
   const blocks: First = (_, __, process) => process.clock.sleep(100).then(() => blockEventLoop(process, 6000))
   const options = { timeoutSeconds: 5, maxAttempts: 2 }
 
-  it('has its event dead-lettered, while the nine concurrent events count no failed attempt', async () => {
+  it('counts as a failure only for the event whose handler is blocking', async () => {
     const site = open(blocks, options, { runner }, 1000)
     for (const group of 'abcdgefhij') site.write(group)
     await site.pass(5 * MINUTE)
@@ -278,14 +278,14 @@ describe.for(RUNNERS)('a handler that blocks the event loop of a %s', (runner) =
     expect(site.logged('the event loop was blocked').length).toBeGreaterThan(8)
   })
 
-  it('fails with a normal timeout if no other handler is running', async () => {
+  it('is treated as a normal timeout if only one handler is running', async () => {
     const site = open(blocks, options, { runner })
     site.write('g')
     await site.pass(MINUTE)
     expect([stateOf(site.row()), site.runs.length, site.logged('blocked')]).toEqual(['dead', 2, []])
   })
 
-  it('is not reported when a handler merely hangs asynchronously while others run', async () => {
+  it('is not reported for a handler that only hangs on a promise', async () => {
     const site = open(({ signal }) => once(signal, 'abort'), options, { runner }, 1000)
     for (const group of 'agb') site.write(group)
     await site.pass(MINUTE)

@@ -32,63 +32,60 @@ const plans = fc.record({
   daysUntilRedrive: fc.constantFrom(0, 31),
 })
 
-it(
-  'workers make progress despite hanging handlers and backlogs, and a redrive keeps order and repeats no commit',
-  { timeout: 600_000 },
-  () =>
-    holds(plans, 40, async ({ events, backlogs, daysUntilRedrive, ...options }) => {
-      let isFixed = false
-      const site = openSite({
-        ...options,
-        runner: 'worker',
-        handlers: ({ clock }) => [
-          on('slow', 'slow', () => clock.sleep(BACKLOG_MS)),
-          on('t', 'charge', (event, context) => count('charge', event, context)),
-          on(
-            't',
-            'mail',
-            (event, context) => {
-              if (isFixed && event.data === 'relapses' && context.attempt === 1) throw new Error(SECRET)
-              if (isFixed || event.data === 'ok') return count('mail', event, context)
-              if (event.data === 'hangs') return new Promise(() => {})
-              throw permanentError(`${nameOf(event)} of ${SECRET}`)
-            },
-            { maxAttempts: 2, backoff: { firstSeconds: 20 } },
-          ),
-        ],
-      })
-      const { breach, effects } = site
-      for (let n = 0; n < backlogs * 150; n += 1) site.write(`long${n % backlogs}-`, { type: 'slow' })
-      await site.pass(1000)
-      const written = events.map(({ group, fate }) => ({ ...site.write(group, { data: fate }), fate }))
-      const inShard = (prefix: string) =>
-        written.filter(({ key }) => site.outbox.get(key.pk, key.sk)?.shard?.S?.startsWith(prefix))
-      const settle = async (): Promise<void> => {
-        const hung = written.filter(({ fate }) => fate === 'hangs').length
-        if (!(await site.until(() => inShard('w#').length === 0, (10 + 2 * hung) * MINUTE)))
-          breach(`stuck: ${inShard('w#').map(({ name }) => name)} beside ${hung} hung, ${backlogs} backlogs`)
-        await site.pass(5000)
-      }
-      await settle()
-      if (site.breaches.length > 0) return site
-      site.calm()
-      await site.restart(daysUntilRedrive * DAY)
-      isFixed = true
-      const dead = inShard('d#')
-      const before = effects.length
-      const { done } = await site.operate((system) => redrive(system, { select: { all: true }, by: 'me' }))
-      await settle()
+it('workers keep handling events despite hanging handlers and long backlogs', { timeout: 600_000 }, () =>
+  holds(plans, 40, async ({ events, backlogs, daysUntilRedrive, ...options }) => {
+    let isFixed = false
+    const site = openSite({
+      ...options,
+      runner: 'worker',
+      handlers: ({ clock }) => [
+        on('slow', 'slow', () => clock.sleep(BACKLOG_MS)),
+        on('t', 'charge', (event, context) => count('charge', event, context)),
+        on(
+          't',
+          'mail',
+          (event, context) => {
+            if (isFixed && event.data === 'relapses' && context.attempt === 1) throw new Error(SECRET)
+            if (isFixed || event.data === 'ok') return count('mail', event, context)
+            if (event.data === 'hangs') return new Promise(() => {})
+            throw permanentError(`${nameOf(event)} of ${SECRET}`)
+          },
+          { maxAttempts: 2, backoff: { firstSeconds: 20 } },
+        ),
+      ],
+    })
+    const { breach, effects } = site
+    for (let n = 0; n < backlogs * 150; n += 1) site.write(`long${n % backlogs}-`, { type: 'slow' })
+    await site.pass(1000)
+    const written = events.map(({ group, fate }) => ({ ...site.write(group, { data: fate }), fate }))
+    const inShard = (prefix: string) =>
+      written.filter(({ key }) => site.outbox.get(key.pk, key.sk)?.shard?.S?.startsWith(prefix))
+    const settle = async (): Promise<void> => {
+      const hung = written.filter(({ fate }) => fate === 'hangs').length
+      if (!(await site.until(() => inShard('w#').length === 0, (10 + 2 * hung) * MINUTE)))
+        breach(`stuck: ${inShard('w#').map(({ name }) => name)} beside ${hung} hung, ${backlogs} backlogs`)
+      await site.pass(5000)
+    }
+    await settle()
+    if (site.breaches.length > 0) return site
+    site.calm()
+    await site.restart(daysUntilRedrive * DAY)
+    isFixed = true
+    const dead = inShard('d#')
+    const before = effects.length
+    const { done } = await site.operate((system) => redrive(system, { select: { all: true }, by: 'me' }))
+    await settle()
 
-      if (done !== dead.length) breach(`untrue: the redrive reports ${done} of ${dead.length}`)
-      for (const effect of written.flatMap(({ name }) => HANDLERS.map((handler) => `${handler} ${name}`))) {
-        const times = effects.filter((one) => one === effect).length
-        if (times !== 1) breach(`${times === 0 ? 'lost' : 'doubled'}: ${effect}`)
-      }
-      for (const group of ['g', 'h']) {
-        const order = effects.slice(before).filter((effect) => effect.startsWith(`mail ${group}`))
-        if (order.join() !== order.toSorted().join()) breach(`reordered: ${order}`)
-      }
-      if (site.logs.some((line) => line.includes(SECRET))) breach('leaked: a log has the text of an error')
-      return site
-    }),
+    if (done !== dead.length) breach(`untrue: the redrive reports ${done} of ${dead.length}`)
+    for (const effect of written.flatMap(({ name }) => HANDLERS.map((handler) => `${handler} ${name}`))) {
+      const times = effects.filter((one) => one === effect).length
+      if (times !== 1) breach(`${times === 0 ? 'lost' : 'doubled'}: ${effect}`)
+    }
+    for (const group of ['g', 'h']) {
+      const order = effects.slice(before).filter((effect) => effect.startsWith(`mail ${group}`))
+      if (order.join() !== order.toSorted().join()) breach(`reordered: ${order}`)
+    }
+    if (site.logs.some((line) => line.includes(SECRET))) breach('leaked: a log has the text of an error')
+    return site
+  }),
 )

@@ -56,7 +56,7 @@ async function act(process: Process, what: string | undefined, commit: () => Pro
   if (what === 'commit-die') process.kill('by its handler, afterwards')
 }
 
-it('workers handle every event once and each group in order, even if workers crash and responses are lost', {
+it('workers commit every event once and in group order, despite crashes and lost responses', {
   timeout: 600_000,
 }, async () => {
   const property = fc.asyncProperty(plan, async ({ troubles, workers, events, acts }) => {

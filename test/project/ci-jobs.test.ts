@@ -27,7 +27,7 @@ function run(names: readonly string[], jobs = JOBS, env = {}) {
   return { ...ran, table: Array.from(rows, ([, name, result]) => `${name} ${result}`) }
 }
 
-it('continues after a job fails, lists the jobs that did not pass, and exits with 1', () => {
+it('the CI runner runs the remaining jobs after one job fails', () => {
   const { status, stdout, table } = run([])
   expect([status, table.join(', ')]).toEqual([
     1,
@@ -38,30 +38,30 @@ it('continues after a job fails, lists the jobs that did not pass, and exits wit
   expect(stdout.match(/installs tools/g)).toHaveLength(1)
 })
 
-it('runs only the named jobs, and the setups that they need', () => {
+it('the CI runner runs only the requested jobs and their setup steps', () => {
   expect(run(['last'])).toMatchObject({ status: 0, table: ['tools passed', 'last passed'] })
   expect(run(['last', 'first'])).toMatchObject({ status: 1, table: ['tools passed', 'first FAILED', 'last passed'] })
 })
 
-it.each(['lats', 'tools', ''])('runs nothing if given the invalid job name "%s"', (name) => {
+it.each(['lats', 'tools', ''])('the CI runner rejects the invalid job name "%s"', (name) => {
   expect(run(['last', name])).toMatchObject({ status: 2, stdout: '', stderr: expect.stringContaining('first waits') })
 })
 
 const HANGS = `job hangs '' 'echo has begun; tail -f /dev/null | cat' 'never ends'`
 
-it('kills a hanging job and its child processes at the timeout', () => {
+it('the CI runner kills a hanging job at the timeout', () => {
   const { status, stdout } = run([], HANGS, { JOB_LIMIT_SECONDS: '1' })
   expect([status, stdout]).toEqual([1, expect.stringContaining('hangs was stopped')])
 })
 
-it('stops its jobs on Ctrl-C', async () => {
+it('the CI runner stops running jobs on Ctrl-C', async () => {
   const child = spawn('bash', bash(HANGS, []))
   child.stdout.on('data', (line) => String(line).includes('has begun') && child.kill('SIGINT'))
   // The output closes only when all processes of the job have ended.
   expect(await once(child, 'close')).toEqual([130, null])
 })
 
-it('.ci/run --list prints the job names in the first column, as the CI workflow expects', () => {
+it('`.ci/run --list` prints the job names in the first column', () => {
   const listed = execFileSync('bash', ['.ci/run', '--list'], { cwd: ROOT, encoding: 'utf8' })
   expect(listed).toMatch(/^check +\S.*\ntests +\S.*\n([a-z]+ +\S.*\n)+$/)
 })

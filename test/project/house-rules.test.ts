@@ -126,7 +126,7 @@ it('package-lock.json contains no registry URLs', async () => {
   expect(Array.from(places, ([, place]) => place)).toEqual(['test/support/sources', 'test/support/dynoxide'])
 })
 
-it('no docs page, example or message tells users to install this unpublished package from npm', async () => {
+it('users are never told to install this unpublished package from the npm registry', async () => {
   const byName = /\b(?:npm|pnpm) (?:install|i|add)(?: [@\w/.-]+)* dynamodb-outbox\b|"dynamodb-outbox": "(?!file:)/
   expect(await linesLike('{*.md,docs/**/*.md,examples/*/{README.md,package.json},src/**/*.ts}', byName)).toEqual([])
 })

@@ -80,7 +80,7 @@ it('a subfolder of src/ops never imports from a subfolder later in the layer ord
   expect(linesOf(within.filter(({ from, to }) => place(from) < place(to)))).toEqual([])
 })
 
-it('the consumer does not import the relay, and the worker imports neither of them', () => {
+it('consumer code never imports the relay, and worker code never imports the relay or consumer', () => {
   expect(linesOf(inner.filter(({ from, to }) => APART[layerOf(from)]?.includes(layerOf(to))))).toEqual([])
 })
 
@@ -89,7 +89,7 @@ it('in src, only entry points import the adapters for deprecated names', () => {
   expect(linesOf(outside.filter(({ to }) => layerOf(to) === DEPRECATED))).toEqual([])
 })
 
-it('src has no circular imports between folders, including a folder and its subfolder', () => {
+it('src has no circular imports between folders', () => {
   expect(findCircle(inner.filter(({ from }) => from.startsWith('src/')))).toEqual([])
 })
 

@@ -40,7 +40,7 @@ it.for([
   'const { id, due } = row ?? {}',
   'function f({ name, waits }: LedgerRow) {}',
   'last.closed !== undefined',
-])('detects the direct read of a ledger state field in %s', (line) => {
+])('the source scan flags `%s` as a direct read of a ledger state field', (line) => {
   expect(faultsIn(line)).not.toEqual([])
 })
 
@@ -57,7 +57,7 @@ it("only src/ledger reads the fields that encode a ledger row's state", async ()
   expect(faults).toEqual([])
 })
 
-it('docs/internals/ledger.md covers every ledger state in its diagram and its redrive and replay tables', async () => {
+it('docs/internals/ledger.md documents every ledger state', async () => {
   const source = await readFile(join(ROOT, 'src/ledger/state.ts'), 'utf8')
   const page = await readFile(join(ROOT, 'docs/internals/ledger.md'), 'utf8')
   const named = [...source.matchAll(/^ {2}\| '(\w+)'$/gm)].map(([, state]) => state)

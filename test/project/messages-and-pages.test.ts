@@ -30,12 +30,12 @@ const REFERENCED: readonly string[] = [
   'docs/reference/own-resources.md',
 ]
 
-it('every docs page and section that a message in any release refers to still exists', () => {
+it('docs links printed by current and past releases still resolve', () => {
   const existing = [...pages].flatMap(([page, text]) => [page, ...anchorsOf(text).map((anchor) => `${page}#${anchor}`)])
   expect(REFERENCED.filter((target) => !existing.includes(target))).toEqual([])
 })
 
-it('every docs section that a current message refers to is on the list of links that must keep working', () => {
+it('every docs section cited in a user-facing message is listed as a permanent link', () => {
   const withoutComments = source.replace(/^\s*(\/\/|\/?\*).*/gm, '')
   const sections = Array.from(
     withoutComments.matchAll(/"([^"\n]+)" in (?:the runbook|(docs\/[\w/-]+\.md))/g),

@@ -40,13 +40,13 @@ it('every option, and every property of the main types, has a doc comment', () =
   for (const name of MAIN_TYPES) expect(sectionOf(name)?.match(/^.*\| +\|$/gm), name).toBeNull()
 })
 
-it('the API reference shows return types in signatures, and lists all metrics', () => {
+it('the API reference includes return types and metric names', () => {
   expect(sectionOf('createConsumer')).toContain('createConsumer(options: ConsumerOptions): Consumer')
   expect(sectionOf('Outbox')).toMatch(/`collect`.*Promise<TransactResult & \{ result: Result \}>/)
   for (const { name } of Object.values(METRICS)) expect(sectionOf('Metrics')).toContain(`| \`${name}\` |`)
 })
 
-it("each entry point's page documents its main exports first, in the order of its overview table", () => {
+it('each API reference page documents the main exports first', () => {
   for (const { file } of ENTRY_PAGES) {
     const page = built.get(`docs/reference/${file}`) ?? ''
     const first = found(page.split('\n## ')[0] ?? '', /^\| \[(\w+)\]/gm)
@@ -55,7 +55,7 @@ it("each entry point's page documents its main exports first, in the order of it
   }
 })
 
-it('every main function and construct has an @example that uses it', () => {
+it('every main function and construct has an @example', () => {
   const main = ENTRY_PAGES.flatMap(({ first }) => first.map(([name]) => name))
   const callable = main.filter((name) => /^[a-z]/.test(name) || sources.includes(`export class ${name} `))
   expect(callable.length).toBeGreaterThan(20)
@@ -83,7 +83,7 @@ it('the API reference lists required options first', () => {
   }
 })
 
-it('every type of this package that appears in a signature or table is documented', () => {
+it('the API reference documents every package type used in a signature or table', () => {
   const signatures = found(renewed, /^```typescript\n(?!import )(.*?)^```$/gms).map((code) =>
     code.replace(/\/\/.*/g, ''),
   )

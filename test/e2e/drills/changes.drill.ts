@@ -40,7 +40,7 @@ async function open(section: string, handlers: readonly Handler[], names: Record
   return { ...drill, release, expectCalm, next: await drill.read(`guides/changes.md#${section}`, names) }
 }
 
-it('redrive delivers the events of a new type that were written long before its route or handler was deployed', async () => {
+it('`redrive` delivers events that were written before their type had a route or handler', async () => {
   const { runs, handler } = createHandlers()
   const before = [handler('pay')]
   const after = { handlers: [...before, handler('track', 'parcel.lost')] }
@@ -67,7 +67,7 @@ it('redrive delivers the events of a new type that were written long before its 
   await drill.expectCalm()
 })
 
-it('a newly added handler receives queued events, and replay backfills it with past events', async () => {
+it('`replay` backfills a newly added handler with past events', async () => {
   const { runs, handler } = createHandlers()
   const drill = await open('add-a-handler', [handler('pay')], { 'shipping/prepare-parcel': 'shop/index' })
   for (const key of ['1', '2']) await drill.write({ key, group: 'g' })
@@ -83,7 +83,7 @@ it('a newly added handler receives queued events, and replay backfills it with p
   expect(runs).toEqual(['index 1', 'index 2', 'index 3'])
 })
 
-it('a renamed handler receives the retrying event and the redriven dead letter of its old name', async () => {
+it('renaming a handler loses neither retrying events nor dead letters', async () => {
   const { runs, handler, failing } = createHandlers()
   const drill = await open('rename-a-handler', [failing('confirm')])
   for (const key of ['done', 'dead', 'retrying']) await drill.write({ key })
@@ -96,7 +96,7 @@ it('a renamed handler receives the retrying event and the redriven dead letter o
   await drill.expectCalm()
 })
 
-it('after a handler is removed, its events become dead letters unless their type is listed in `ignore`', async () => {
+it('`ignore` keeps the events of a removed handler from becoming dead letters', async () => {
   const { runs, handler, failing } = createHandlers()
   const drill = await open('remove-a-handler', [handler('pay'), failing('confirm', 'mail')])
   for (const key of ['dead', 'retrying']) await drill.write({ type: 'mail', key })
@@ -118,7 +118,7 @@ it('after a handler is removed, its events become dead letters unless their type
   expect((await drill.type('dead-letters', 1)).words).toContain('no route takes')
 })
 
-it('an old event that fails a stricter schema becomes a dead letter, and can be redriven after the schema is fixed', async () => {
+it('an event rejected by a stricter schema can be redriven once the schema is fixed', async () => {
   const { runs, handler } = createHandlers()
   const version = (schema: z.ZodType) => ({
     handlers: [handler('send-confirmation', defineEvent({ type: 'order.placed', schema }))],

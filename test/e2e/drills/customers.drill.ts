@@ -9,7 +9,7 @@ import { createProvider } from './provider.ts'
 
 const ADDRESS = 'zoe@example.org'
 
-it("`forget` erases an event's data when given only a prefix of its id", async () => {
+it('`forget` accepts a prefix of the event id', async () => {
   const drill = await openDrill({ shop: { handlers: [on('order.placed', 'mail', () => {})] } })
   const id = await drill.write({ key: 'order/17', data: ADDRESS })
   await drill.run()
@@ -18,7 +18,7 @@ it("`forget` erases an event's data when given only a prefix of its id", async (
   expect(await drill.search(ADDRESS)).toEqual([])
 })
 
-it('`forget --undelivered` stops the retries of an event, and warns that its data may still be in the queue', async () => {
+it('`forget --undelivered` erases an event that is still being retried', async () => {
   const provider = createProvider()
   const drill = await openDrill({ shop: { handlers: [provider.handler('pay', {})] } })
   await drill.write({ key: 'order/17', data: ADDRESS })
@@ -77,7 +77,7 @@ it('`show` traces an order and its follow-up events across three consumers, with
   expect(requests.calls).not.toContain('ScanCommand')
 })
 
-it("`forget --related` erases one customer's events and their follow-up events, and keeps another customer's data", async () => {
+it("`forget --related` erases only the given customer's events, including follow-up events", async () => {
   const drill = await openChain()
   const next = await drill.read('operate/forget.md')
   expect((await next('forget')).words).toMatch(

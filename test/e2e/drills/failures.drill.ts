@@ -13,7 +13,7 @@ import { createProvider } from './provider.ts'
 const DEAD_LETTERS = 'operate/runbook.md#newdeadletters-deadletters'
 const PAY = { 'shop/send-confirmation': 'shop/pay' }
 
-it('the CLI shows the retrying events while a payment provider returns 503, and no problems after it recovers', async () => {
+it('the CLI shows which events are retrying while a downstream service returns 503', async () => {
   const provider = createProvider()
   const drill = await openDrill({ shop: { handlers: [provider.handler('pay', {})] } })
   const ids = []
@@ -32,7 +32,7 @@ it('the CLI shows the retrying events while a payment provider returns 503, and 
   expect((await drill.type('status')).words).toContain('Nothing needs attention.')
 })
 
-it('`status` reports pending, scheduled and worker events as overdue after three days without delivery', async () => {
+it('`status` reports overdue events after delivery has stopped for three days', async () => {
   const drill = await openDrill({ shop: { handlers: [createProvider().handler('pay')] } })
   const [first, second] = [await drill.write({ group: 'g' }), await drill.write({ group: 'g' })]
   await drill.write({ deliverAt: new Date(drill.clock.now() + DAY) })
@@ -47,7 +47,7 @@ it('`status` reports pending, scheduled and worker events as overdue after three
   expect((await drill.type(`show ${second}`)).words).toContain(`waits behind ${first}`)
 })
 
-it('redrives a dead letter whose DLQ copy is behind ten other messages of the same group', async () => {
+it('`redrive` can select a dead letter that is behind ten others in a FIFO DLQ', async () => {
   const provider = createProvider()
   const drill = await openDrill({
     shop: { handlers: [provider.handler('pay'), provider.handler('mail', { maxAttempts: 1 }, 'mail')] },
@@ -65,7 +65,7 @@ it('redrives a dead letter whose DLQ copy is behind ten other messages of the sa
   expect(drill.deadLetters.depth()).toMatchObject({ visible: 0, invisible: 0 })
 })
 
-it('redrives dead letters from the ledger 60 days after the DLQ was purged, including a 1 MiB third-party message', async () => {
+it('dead letters can still be redriven 60 days after the DLQ was purged', async () => {
   const provider = createProvider()
   const large = randomBytes(786_432).toString('base64')
   const decode = (body: string) => ({
@@ -113,7 +113,7 @@ it('`show` prints the error details of handlers that throw a TypeError, a connec
   expect(JSON.stringify(drill.logs)).not.toContain('zip')
 })
 
-it('the CLI accepts the event ids that are logged for messages and rows written by other programs', async () => {
+it('the CLI finds third-party events by the ids shown in the logs', async () => {
   const provider = createProvider()
   const decode = (body: string) =>
     body.startsWith('csv')
@@ -151,7 +151,7 @@ it('the CLI accepts the event ids that are logged for messages and rows written 
   expect(await drill.search('secret')).toEqual([])
 })
 
-it('the CLI asks for --key when a name matches both an event key and a group with a sequence number', async () => {
+it('the CLI asks for --key when an argument matches two different events', async () => {
   const drill = await openDrill({ shop: { handlers: [createProvider().handler('pay')] } })
   const source = 'https://example.org/shop'
   const ids = [

@@ -3,7 +3,7 @@ import { on, permanentError, retryLater } from '../../../src/consumer/index.ts'
 import { MINUTE } from '../../support/on-call.ts'
 import { openDrill } from './drill.ts'
 
-it('`discard --related` stops all emails of a campaign, while an unrelated password reset is still sent', async () => {
+it('`discard --related` stops all follow-up events of one event, but no unrelated events', async () => {
   const sent: string[] = []
   let isSlow = true
   const fanOut = on('campaign.started', 'fan-out', async (_, ctx) => {
@@ -42,7 +42,7 @@ it('`discard --related` stops all emails of a campaign, while an unrelated passw
   await drill.type('verify')
 })
 
-it('`status` shows a backlog that a rate limit causes, and raising the limit clears the backlog', async () => {
+it("raising a handler's rate limit clears the backlog that `status` reports", async () => {
   const sent: unknown[] = []
   const limitedTo = (runs: number) => ({
     handlers: [on('order.placed', 'send', ({ key }) => void sent.push(key), { rateLimit: { runs, perSeconds: 3600 } })],

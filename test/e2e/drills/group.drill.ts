@@ -9,7 +9,7 @@ const charge = ({ key }: { readonly key?: string }): void => {
   if (key === 'order/18') throw permanentError('The card has expired')
 }
 
-it("`show --group` lists a customer's events with each handler's state, including a dead letter whose outbox row is gone", async () => {
+it("`show --group` lists a group's events with the state of each handler", async () => {
   const drill = await openDrill({
     payments: { handlers: [on('order.placed', 'charge', charge, { onDeadLetter: 'hold' })] },
     mail: { handlers: [on('order.placed', 'confirm', () => {})] },

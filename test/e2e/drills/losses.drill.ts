@@ -54,7 +54,7 @@ it('`verify` finds and resends a redriven dead letter that was lost in a queue p
   await drill.expectOk()
 })
 
-it('after a handler is renamed, `verify` resends only the purged event, not the events handled under the old name', async () => {
+it('`verify` does not resend events that a renamed handler handled under the old name', async () => {
   const { handler, runs } = createRecorder()
   const drill = await open([handler('confirm')], runs)
   for (const key of '12345') await drill.send(key)
@@ -69,7 +69,7 @@ it('after a handler is renamed, `verify` resends only the purged event, not the 
   await drill.expectOk()
 })
 
-it('`verify` resends the events that a paused handler missed while a rollback had removed it', async () => {
+it('`verify` resends the events that were lost when a rollback removed a paused handler', async () => {
   const { handler, runs } = createRecorder()
   const drill = await open([handler('pay'), handler('mail')], runs)
   await drill.send('before')

@@ -10,7 +10,7 @@ import { upTo } from '../../support/up-to.ts'
 import { openDrill } from './drill.ts'
 import { createProvider } from './provider.ts'
 
-it('a handler that is paused for a three-hour outage makes no calls, and handles its events in order after `resume`', async () => {
+it('a handler paused for three hours catches up in order after `resume`', async () => {
   const provider = createProvider()
   const drill = await openDrill({ shop: { handlers: [provider.handler('pay', {})] } })
   const start = drill.clock.now()
@@ -61,7 +61,7 @@ async function openPrices(onDeadLetter: 'hold' | 'continue') {
   return { drill, prices, ids, next }
 }
 
-it('`redrive` warns that later events have overtaken a dead letter, and suggests a replay that restores the latest value', async () => {
+it("`redrive` warns when later events of the dead letter's group were already handled", async () => {
   const { drill, prices, next } = await openPrices('continue')
   const { out, words } = await next('redrive')
   expect(words).toMatch(/Later events of group .* were handled/)
@@ -75,7 +75,7 @@ it('`redrive` warns that later events have overtaken a dead letter, and suggests
   expect(prices.at(-1)).toBe(3)
 })
 
-it('the CLI shows the event that is parked behind a dead letter, and a redrive delivers both in order', async () => {
+it('the CLI shows which dead letter is blocking a group', async () => {
   const { drill, prices, ids, next } = await openPrices('hold')
   for (const { words } of [await drill.type('status', 1), await next('dead-letters', 1)])
     expect(words).toContain(`shop/price holds group ${shellWord(GROUP)} of shop: 1 parked event behind ${ids[1]}`)
@@ -88,7 +88,7 @@ it('the CLI shows the event that is parked behind a dead letter, and a redrive d
   await drill.type('status')
 })
 
-it('after a crashing deployment is rolled back, `status` explains that messages wait for the visibility timeout', async () => {
+it('`status` explains the visibility timeout delay that follows a broken deployment', async () => {
   const provider = Object.assign(createProvider(), { isDown: false })
   const drill = await openDrill({ shop: { handlers: [provider.handler('pay')] } })
   await drill.write({ key: '1', group: 'g' })

@@ -9,7 +9,7 @@ import { through } from '../../support/through.ts'
 import { createRecorder, LATER } from '../../support/verified.ts'
 import { openDrill } from './drill.ts'
 
-it('the MessagesStuck alarm fires while the consumer of a standard queue is denied access to its ledger', async () => {
+it('the MessagesStuck alarm fires while a consumer cannot access the ledger table', async () => {
   const { handler, runs } = createRecorder()
   const drill = await openDrill({ shop: { handlers: [handler('pay')] } }, { fifo: false })
   const client = through(drill.system.dynamo, () => Promise.reject(awsError('AccessDeniedException')))
@@ -39,7 +39,7 @@ it('the MessagesStuck alarm fires while the consumer of a standard queue is deni
   await drill.type('status')
 })
 
-it('the verifier detects an event lost in a queue purge, and `status` reports it until an operator accepts the loss', async () => {
+it('`status` keeps reporting a lost event until an operator runs `verify --accept`', async () => {
   const drill = await openDrill({ shop: { handlers: [createRecorder().handler('pay')] } })
   await drill.write({ key: 'handled' })
   await drill.run()

@@ -62,7 +62,7 @@ it('`status` reports an interrupted replay, and prints the command that resumes 
   expect((await drill.json('status')).notes).toEqual([])
 })
 
-it("`forget` does not warn that an old event's data may remain just because another queue has a message in flight", async () => {
+it('`forget` does not warn about leftover data because of messages in an unrelated queue', async () => {
   const track = on('parcel.lost', 'track', () => Promise.reject(retryLater({ seconds: 3600 })))
   const drill = await open({ parcels: { handlers: [track] } })
   await drill.write({ key: '1', data: { name: 'Carla Diaz' } })
@@ -73,7 +73,7 @@ it("`forget` does not warn that an old event's data may remain just because anot
   expect(await drill.search('Carla Diaz')).toEqual([])
 })
 
-it('`replay --missing` skips a redriven dead letter whose message was purged, and advises another redrive', async () => {
+it('`replay --missing` advises a second redrive when a redriven message was lost', async () => {
   const drill = await open()
   drill.broken.add('1')
   await drill.order(['1'])
@@ -87,7 +87,7 @@ it('`replay --missing` skips a redriven dead letter whose message was purged, an
   expect(drill.runs).toEqual(['pay 1'])
 })
 
-it('`replay --missing` warns that a renamed handler may already have handled the events under its old name', async () => {
+it('`replay --missing` warns of duplicate work when the handler appears to have been renamed', async () => {
   const drill = await open()
   await drill.order(['1', '2', '3', '4', '5'])
   await drill.run(DAY)
@@ -105,7 +105,7 @@ it('`replay --missing` warns that a renamed handler may already have handled the
   expect(drill.runs.slice(5)).toEqual(['charge 6', 'charge 7'])
 })
 
-it('`replay --missing` warns that it cannot check events that expired from the outbox during a 15-day outage', async () => {
+it('`replay --missing` warns that events already expired from the outbox were not checked', async () => {
   const drill = await open()
   await drill.order(['before'])
   for (let day = 0; day < 16; day++) {

@@ -36,7 +36,7 @@ async function lineWith({ logs }: RuntimeFunction, text: string): Promise<string
 
 describe.concurrent.for(VARIANTS)('Node $node, $format, $logFormat logs', (variant) => {
   it.for(['hangsInHandler', 'hangsBehindMiddy5', 'hangsInAround', 'hangsInSchema'])(
-    '%s: the event that hangs becomes a dead letter, and the other nine are handled once, in order',
+    '%s: only the event that hangs becomes a dead letter, not the whole batch',
     async (name, test) => {
       const { aws, queue, names, deploy, consume, write } = await openDeployment(variant, test)
       await write(1, 2, 3, 4, 5, 6, 7, 8, 9, 10)
@@ -56,10 +56,13 @@ describe.concurrent.for(VARIANTS)('Node $node, $format, $logFormat logs', (varia
     },
   )
 
-  it.for(['hangsInProcessOnce', 'hangsInSend', 'hangsInCollect'])('%s: the function times out', async (name, test) => {
-    const { deploy } = await openDeployment(variant, test)
-    await expect(deploy(`faulty.${name}`, { timeoutSeconds: 3 }).invoke({})).rejects.toThrow('{"status":"timeout"}')
-  })
+  it.for(['hangsInProcessOnce', 'hangsInSend', 'hangsInCollect'])(
+    '%s: a call that never settles ends in a Lambda timeout',
+    async (name, test) => {
+      const { deploy } = await openDeployment(variant, test)
+      await expect(deploy(`faulty.${name}`, { timeoutSeconds: 3 }).invoke({})).rejects.toThrow('{"status":"timeout"}')
+    },
+  )
 
   it('the relay abandons a publisher that hangs, and the event stays pending', async (test) => {
     const { aws, deploy, write } = await openDeployment(variant, test)
@@ -72,7 +75,7 @@ describe.concurrent.for(VARIANTS)('Node $node, $format, $logFormat logs', (varia
     expect(await leftoversOf(relay)).toEqual(NOTHING)
   })
 
-  it("the built functions deliver the README's events across Lambda freezes, and leave no timer or request pending", async (test) => {
+  it('the bundled Lambda functions deliver events without leaving timers or requests pending', async (test) => {
     const { aws, queue, names, deploy, consume } = await openDeployment(variant, test)
     const { outboxTable } = aws
     const Parameters = [
@@ -112,13 +115,13 @@ describe.concurrent.for(VARIANTS)('Node $node, $format, $logFormat logs', (varia
     ])
   })
 
-  it("the test's leak check detects a timer and a request that are still pending after an invocation", async (test) => {
+  it("this suite's leak check detects timers and requests that outlive an invocation", async (test) => {
     const leaking = (await openDeployment(variant, test)).deploy('faulty.leavesWork')
     await leaking.invoke({})
     expect(await leftoversOf(leaking)).toEqual(['timers=1 requests=1'])
   })
 
-  it('an unhandled rejection after Lambda unfreezes the process fails the invocation, and the batch stays in the queue', async (test) => {
+  it('the batch stays in the queue when an unhandled rejection fails the invocation', async (test) => {
     const { aws, queue, deploy, consume, write } = await openDeployment(variant, test)
     const consumer = deploy('faulty.rejectsAtThaw')
     const mapping = consume(consumer)
@@ -132,7 +135,7 @@ describe.concurrent.for(VARIANTS)('Node $node, $format, $logFormat logs', (varia
     expect(aws.queue(queue.url).depth()).toMatchObject({ visible: 0, invisible: 1 })
   })
 
-  it("a handler can read the Lambda context, and the default logger's JSON appears as the message of Lambda's log record", async (test) => {
+  it('a handler can log the request id from the Lambda context as JSON', async (test) => {
     const { aws, queue, deploy, consume, write } = await openDeployment(variant, test)
     const consumer = deploy('faulty.logsRequestId')
     consume(consumer)

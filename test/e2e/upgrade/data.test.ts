@@ -16,7 +16,7 @@ describe.each([...UPGRADES, ...ROLLBACKS])('data written by version %s and read 
     return { ...world, old: await world.deploy(from), now: await world.deploy(to) }
   }
 
-  it('pending, queued and retrying events arrive in order, and no finished handler runs again', async () => {
+  it('events in flight during the version change are handled once and in order', async () => {
     const { old, now, troubles, sqs, runs, finished } = await start()
     troubles.set('g2', 'retry')
     await old.write(order('done'), inGroup('g1'), inGroup('g2'))
@@ -45,7 +45,7 @@ describe.each([...UPGRADES, ...ROLLBACKS])('data written by version %s and read 
     expect(sqs.queue.depth()).toMatchObject({ visible: 0, invisible: 0 })
   })
 
-  it('reusing a key with the same data is a duplicate with the same id, and with different data is a conflict', async () => {
+  it('reusing an event key is still detected as a duplicate or a conflict', async () => {
     const { old, now } = await start()
     const events = [order('a'), order('b', { key: 'b', data: { name: 'b', list: [1, { z: 1, a: 2 }] } })]
     const first = await old.write(...events)
@@ -59,7 +59,7 @@ describe.each([...UPGRADES, ...ROLLBACKS])('data written by version %s and read 
     expect(mixed.events).toMatchObject([{ inserted: false }, { inserted: true }])
   })
 
-  it('all dead letters are listed, and both a first and a second redrive run only the handler that failed', async () => {
+  it('redriving a dead letter runs only the handler that failed', async () => {
     const { old, now, troubles, finished } = await start()
     troubles.set('key', 'dead').set('group', 'dead').set('row', 'refused')
     await old.write(order('key'), inGroup('group'), order('row'))
@@ -103,7 +103,7 @@ describe.each([...UPGRADES, ...ROLLBACKS])('data written by version %s and read 
     expect([finished('ship'), finished('mail')]).toEqual([['a'], ['a']])
   })
 
-  it('the claim of a crashed process is taken over only after its lease expires, and keeps its attempt count', async () => {
+  it('processOnce takes over from a crashed process only after the lease expires', async () => {
     const { old, now, clock } = await start()
     const options = { consumer: 'shop', handler: 'own', eventId: 'e-1', clock, logger: old.app.logger }
     await old.api.processOnce(old.ledger, options, () => Promise.reject(new Error('no answer')))
@@ -116,7 +116,7 @@ describe.each([...UPGRADES, ...ROLLBACKS])('data written by version %s and read 
     expect(await run()).toEqual({ status: 'duplicate' })
   })
 
-  it('workers handle their pending outbox rows, and their dead rows after a redrive', async () => {
+  it('workers handle the pending and redriven events that the other version wrote', async () => {
     const { old, now, troubles, finished, sqs } = await start()
     troubles.set('dead', 'dead')
     await old.forWorkers.transact({ events: [order('dead'), inGroup('g1')] })
@@ -162,7 +162,7 @@ describe.each([...UPGRADES, ...ROLLBACKS])('data written by version %s and read 
     expect(finished('ship').sort()).toEqual(['done', 'g', 'new', 'old'])
   })
 
-  it("a replay started by the first version completes, and a new replay resends that version's events", async () => {
+  it('replay works across the version change', async () => {
     const { old, now, system, finished } = await start()
     await old.write(order('a'))
     await old.deliver()
@@ -182,7 +182,7 @@ describe.each([...UPGRADES, ...ROLLBACKS])('data written by version %s and read 
     ])
   })
 
-  it('a key that was used again after its row had expired is a new event', async () => {
+  it('reusing the key of an expired event creates a new event', async () => {
     const { old, now, system, finished } = await start()
     await old.write(order('first', { key: 'a' }))
     await old.deliver()
@@ -216,7 +216,7 @@ describe.each([...UPGRADES, ...ROLLBACKS])('data written by version %s and read 
 })
 
 describe('events written by release cf28da9', () => {
-  it('are recognized as duplicates by their sequence number, and conflict if the data differs or the call adds a new event', async () => {
+  it('are still deduplicated by group and sequence number', async () => {
     const { deploy } = await createWorld('cf28da9')
     const [old, now] = [await deploy('cf28da9'), await deploy('main')]
     const version = (sequence: number, name = 'a') => order(name, { group: 'ann', sequence })
@@ -226,7 +226,7 @@ describe('events written by release cf28da9', () => {
     await expect(now.write(version(1), version(2))).rejects.toMatchObject({ code: 'EVENT_CONFLICT' })
   })
 
-  it('reach only the selected handler when a current worker picks up a replay that the old release started', async () => {
+  it('are replayed to only the selected handler by a worker of the current version', async () => {
     const { deploy, system, clock, finished } = await createWorld('cf28da9')
     const [old, now] = [await deploy('cf28da9'), await deploy('main')]
     await old.forWorkers.transact({ events: [order('a')] })
@@ -237,7 +237,7 @@ describe('events written by release cf28da9', () => {
     expect([finished('ship'), finished('mail')]).toEqual([['a'], ['a', 'a']])
   })
 
-  it('keep the handler results and idempotency keys from an intermediate upgrade to release a141603', async () => {
+  it('are not handled twice after a two-step upgrade through release a141603', async () => {
     const { deploy, troubles, finished, runs } = await createWorld('cf28da9')
     const [first, second, now] = [await deploy('cf28da9'), await deploy('a141603'), await deploy('main')]
     troubles.set('failed', 'retry').set('dead', 'dead').set('twice', 'dead')

@@ -49,7 +49,7 @@ describe.each(bothWaysSince('1dce0ea'))('ledger data written by version %s and r
   })
 
   it.each(['first', 'next'] as const)(
-    "a dead letter can be redriven again if the first redrive's message is lost (consumer: %s version)",
+    'a redrive can be repeated after the redriven message is lost (consumer: %s version)',
     async (which) => {
       const world = await start()
       const { first, next, troubles, sqs, finished } = world
@@ -68,7 +68,7 @@ describe.each(bothWaysSince('1dce0ea'))('ledger data written by version %s and r
   )
 
   it.each(['first', 'next'] as const)(
-    'a discarded dead letter does not run when its DLQ copy is moved back to the queue (discarded by the %s version)',
+    'a DLQ redrive does not run a dead letter that the %s version discarded',
     async (which) => {
       const world = await start()
       const { first, troubles, sqs, system, finished } = world
@@ -86,7 +86,7 @@ describe.each(bothWaysSince('1dce0ea'))('ledger data written by version %s and r
     },
   )
 
-  it('a group held behind a dead letter is listed, parks new events, and resumes in order after a redrive', async () => {
+  it('a group blocked by a dead letter resumes in order after a redrive', async () => {
     const { next, system, ids, finished } = await startHeld()
     await next.write(inGroup('g4'))
     await next.deliver()
@@ -100,7 +100,7 @@ describe.each(bothWaysSince('1dce0ea'))('ledger data written by version %s and r
   })
 
   it.each(['first', 'next'] as const)(
-    'a held group resumes after its dead letter is discarded (consumer: %s version)',
+    'discarding a dead letter unblocks the rest of the group (consumer: %s version)',
     async (which) => {
       const world = await startHeld()
       const { next, system, ids, finished } = world
@@ -111,7 +111,7 @@ describe.each(bothWaysSince('1dce0ea'))('ledger data written by version %s and r
   )
 
   it.each(['first', 'next'] as const)(
-    'the rest of a held group runs in order after `forget` erases a parked event (erased by the %s version)',
+    'a blocked group stays in order after the %s version erases one event with `forget`',
     async (which) => {
       const world = await startHeld()
       const { next, system, ids, finished } = world
@@ -152,7 +152,7 @@ describe.each(bothWaysSince('1dce0ea'))('ledger data written by version %s and r
     expect([finished('ship'), finished('mail')]).toEqual([['a'], ['a']])
   })
 
-  it('retryLater with `all: true` pauses the handler for the requested time, and uses up no attempt', async () => {
+  it('retryLater with `all: true` keeps the handler paused for the requested time', async () => {
     const { first, next, troubles, system, clock, finished } = await start({ maxAttempts: 1 })
     troubles.set('a', first.api.retryLater({ seconds: 3600, all: true, reason: 'no provider' }))
     await first.write(order('a'))
@@ -172,7 +172,7 @@ describe.each(bothWaysSince('1dce0ea'))('ledger data written by version %s and r
 
 describe.each(since('1dce0ea'))('the current version together with release %s', (release) => {
   it.each([release, 'main'] as const)(
-    'after a held group is moved to a new handler name, version %s can redrive and handle its events',
+    'version %s can redrive a blocked group that was moved to a renamed handler',
     async (version) => {
       const { deploy, troubles, system, sqs, clock } = await createWorld(release)
       const [old, now, last] = [await deploy(release, HOLD), await deploy('main', HOLD), await deploy(version, HOLD)]
@@ -193,7 +193,7 @@ describe.each(since('1dce0ea'))('the current version together with release %s', 
     },
   )
 
-  it('a held group stays in order whichever version dead-letters, parks, redrives or handles its events', async () => {
+  it('a group blocked by a dead letter stays in order with any mix of versions', async () => {
     const { deploy, troubles, finished } = await createWorld(release)
     const [old, now] = [await deploy(release, HOLD), await deploy('main', HOLD)]
     const names: string[] = []
@@ -216,7 +216,7 @@ describe.each(since('1dce0ea'))('the current version together with release %s', 
   })
 
   it.each([release, 'main'] as const)(
-    'a held group that is redriven to a renamed handler runs in order in a consumer of version %s',
+    'version %s keeps a group in order after a redrive to a renamed handler',
     async (version) => {
       const { deploy, troubles, system } = await createWorld(release)
       const [old, now] = [await deploy(release, HOLD), await deploy('main', HOLD)]

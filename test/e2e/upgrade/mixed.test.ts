@@ -16,44 +16,38 @@ async function start(mailOptions = {}, release: Release = 'a141603') {
   return { ...world, old: await world.deploy(release), now: await world.deploy('main', mailOptions) }
 }
 
-it.each(BESIDE)(
-  'delivery and redrive work with any mix of the current version and %s as producer, sweeper, consumer and operator',
-  async (release) => {
-    const { old, now, troubles, finished, system } = await start({}, release)
-    const names: string[] = []
-    for (let mix = 0; mix < 2 ** 5; mix++) {
-      const part = (n: number) => ((mix >> n) & 1 ? now : old)
-      const [failed, dead] = [`failed ${mix}`, `dead ${mix}`]
-      names.push(failed, dead)
-      troubles.set(failed, 'retry').set(dead, 'dead')
-      await part(0).write(inGroup(dead), inGroup(failed))
-      await part(1).sweep()
-      await part(2).consume()
-      troubles.clear()
-      expect(await part(3).redrive(), dead).toMatchObject({ done: 1 })
-      system.clock.skip(6 * MINUTE)
-      await part(4).consume()
-      expect(finished('mail')).toEqual(names)
-      expect(await now.deadLetters(), dead).toEqual([])
-    }
-    expect(finished('ship').sort()).toEqual(names.sort())
-    expect((await now.api.listRetries(system)).items).toEqual([])
-  },
-)
+it.each(BESIDE)('delivery and redrive work while some components still run release %s', async (release) => {
+  const { old, now, troubles, finished, system } = await start({}, release)
+  const names: string[] = []
+  for (let mix = 0; mix < 2 ** 5; mix++) {
+    const part = (n: number) => ((mix >> n) & 1 ? now : old)
+    const [failed, dead] = [`failed ${mix}`, `dead ${mix}`]
+    names.push(failed, dead)
+    troubles.set(failed, 'retry').set(dead, 'dead')
+    await part(0).write(inGroup(dead), inGroup(failed))
+    await part(1).sweep()
+    await part(2).consume()
+    troubles.clear()
+    expect(await part(3).redrive(), dead).toMatchObject({ done: 1 })
+    system.clock.skip(6 * MINUTE)
+    await part(4).consume()
+    expect(finished('mail')).toEqual(names)
+    expect(await now.deadLetters(), dead).toEqual([])
+  }
+  expect(finished('ship').sort()).toEqual(names.sort())
+  expect((await now.api.listRetries(system)).items).toEqual([])
+})
 
-it.each(BESIDE)(
-  'current workers and workers of release %s together handle each event of a group once, in order',
-  async (release) => {
-    const { old, now, finished } = await start({}, release)
-    const names = Array.from({ length: 12 }, (_, n) => `g${n}`)
-    for (const [n, name] of names.entries()) await (n % 2 ? old : now).forWorkers.transact({ events: [inGroup(name)] })
-    await Promise.all([old.work(), now.work()])
-    expect([finished('ship'), finished('mail')]).toEqual([names, names])
-  },
-)
+it.each(BESIDE)('current workers keep a group in order alongside workers of release %s', async (release) => {
+  const { old, now, finished } = await start({}, release)
+  const names = Array.from({ length: 12 }, (_, n) => `g${n}`)
+  for (const [n, name] of names.entries()) await (n % 2 ? old : now).forWorkers.transact({ events: [inGroup(name)] })
+  await Promise.all([old.work(), now.work()])
+  expect([finished('ship'), finished('mail')]).toEqual([names, names])
+})
 
 describe('a dead letter stored by the current version', () => {
-  it('can be redriven after it has failed again in release a141603 and its DLQ copies are gone', async () => {
+  it('can still be redriven after failing again in release a141603', async () => {
     const { old, now, troubles, sqs, finished } = await start()
     troubles.set('a', 'dead')
     await now.write(order('a'))
@@ -67,7 +61,7 @@ describe('a dead letter stored by the current version', () => {
     expect([finished('ship'), finished('mail'), await now.deadLetters()]).toEqual([['a'], ['a'], []])
   })
 
-  it('does not run in release a141603 once discarded, even if its DLQ copy is moved back to the queue', async () => {
+  it('stays discarded when release a141603 receives the message again', async () => {
     const { old, now, troubles, sqs, system, finished } = await start()
     troubles.set('a', 'dead')
     await now.write(order('a'))
@@ -82,7 +76,7 @@ describe('a dead letter stored by the current version', () => {
     expect(finished('mail')).toEqual([])
   })
 
-  it('is not erased by `forget` in release a141603, but is erased by the current `forget`', async () => {
+  it('is erased only by the current `forget`, not by `forget` of release a141603', async () => {
     const { old, now, troubles, system } = await start()
     troubles.set('a', 'dead')
     await now.write(order('a'))
@@ -97,7 +91,7 @@ describe('a dead letter stored by the current version', () => {
 })
 
 describe('after a rollback to a141603', () => {
-  it('events that were deferred by a pause or by retryLater are handled once', async () => {
+  it('events postponed by `pause` or retryLater are handled once', async () => {
     const { old, now, troubles, system, finished } = await start()
     troubles.set('waits', now.api.retryLater({ seconds: 600 }))
     await now.write(order('waits'))
@@ -112,7 +106,7 @@ describe('after a rollback to a141603', () => {
   })
 
   it.each(['old', 'now'] as const)(
-    'events parked behind a dead letter stay stored, and a redrive delivers them (consumer version: %s)',
+    'a redrive delivers the events that a dead letter was blocking (consumer version: %s)',
     async (which) => {
       const world = await start({ onDeadLetter: 'hold' })
       const { old, now, troubles, finished } = world
@@ -131,7 +125,7 @@ describe('after a rollback to a141603', () => {
     },
   )
 
-  it('events whose key, group or source the old release does not support stay pending, but its consumer handles them once sent', async () => {
+  it('events with an unsupported key, group or source stay pending until the next upgrade', async () => {
     const { old, now, finished } = await start()
     await now.write(
       order('key', { key: 'Müller & Söhne' }),
@@ -146,7 +140,7 @@ describe('after a rollback to a141603', () => {
     expect(finished('mail').sort()).toEqual(['group', 'key', 'plain', 'source'])
   })
 
-  it('a rescheduled named timer fires only its latest event, and a canceled timer does not fire', async () => {
+  it('rescheduling or canceling a timer before the rollback still takes effect', async () => {
     const { old, now, clock, finished } = await start()
     const timer = (name: string, timer: string) => order(name, { timer, deliverAt: new Date(clock.now() + 3 * MINUTE) })
     await now.write(timer('replaced', 'unpaid/1'), timer('cleared', 'unpaid/2'))

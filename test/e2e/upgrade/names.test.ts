@@ -11,7 +11,7 @@ const FILES = ['src/index.ts', 'src/relay/index.ts']
 const [released, main] = [await load('a141603', ...FILES), await load('main', ...FILES)]
 const where = { tableName: 'outbox', region: 'us-east-1' }
 
-it('writes the same rows as release a141603 for every source, key and group that the release accepts', async () => {
+it('the current version writes the same outbox rows as release a141603', async () => {
   const rowsOf = async ({ createOutbox }: Untyped, given: object, delivery: string) => {
     const dynamo = createFakeDynamo()
     const clock = { ...createManualClock(1_800_000_000_000), id: () => 'the-id' }
@@ -31,7 +31,7 @@ it('writes the same rows as release a141603 for every source, key and group that
   )
 })
 
-it('release a141603 leaves rows pending if it does not support their source, key or group, and the current sweeper sends them', async () => {
+it('the current sweeper sends events whose source, key or group release a141603 does not support', async () => {
   const dynamo = createFakeDynamo()
   const names = [{ key: 'zoë' }, { key: 'a b' }, { group: 'g'.repeat(129) }, { source: '/billing' }, { source: 'A B' }]
   const events = [{ key: 'zoë 2', group: 'plain' }, ...names].map((more, data) => ({

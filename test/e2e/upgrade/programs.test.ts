@@ -21,7 +21,7 @@ describe.each(['cf28da9', 'main'] as const)('code written for release cf28da9, r
     return { ...world, ...deployed, pulled, pull }
   }
 
-  it('pulls events in order without a ledger, and each event belongs to one worker until its lease expires', async () => {
+  it('can lease events in order with `outbox.pull`', async () => {
     const { pulled, pull, clock } = await start()
     await pulled.transact({ events: [...['g1', 'g2', 'g3', 'g4'].map(inGroup), order('a')] })
     const [one, other] = [pull(), pull()]
@@ -120,7 +120,7 @@ describe.each(['cf28da9', 'main'] as const)('code written for release cf28da9, r
     expect((await system.dynamo.send(new GetItemCommand(item))).Item?.['n']).toEqual({ N: '2' })
   })
 
-  it('can use processOnce with the `life` option and `bury()`, and read the result of `commit` as an array', async () => {
+  it('can still use the old options and result shapes of processOnce', async () => {
     const { api, ledger, outbox, clock } = await start()
     const once = (life: number, run: (context: Untyped) => unknown) =>
       api.processOnce(ledger, { consumer: 'shop', handler: 'own', eventId: 'e', life, outbox, clock, logger }, run)

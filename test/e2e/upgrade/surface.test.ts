@@ -36,7 +36,7 @@ async function commandLinesOf(version: Release | 'main'): Promise<string[]> {
 }
 
 describe.each(RELEASES)('code written for release %s', (release) => {
-  it('still finds every export, option and result field in the current types, apart from the listed differences', async () => {
+  it('sees no breaking type changes other than the known ones', async () => {
     expect(compareTypes(await sourcesOf(release), await sourcesOf('main'))).toEqual(DIFFERENCES[release].toSorted())
   })
 

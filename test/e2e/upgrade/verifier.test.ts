@@ -37,7 +37,7 @@ it.for(bothWaysSince('4fcef0a'))(
   },
 )
 
-it('the verifier of release 4fcef0a counts lost events stored across several items, even after it has run a new scan', async () => {
+it('the verifier of release 4fcef0a still counts over 1,000 losses recorded by the current version', async () => {
   const { invoke, system, clock } = await open()
   await invoke('main')
   const checked = checkSystem('test', system)

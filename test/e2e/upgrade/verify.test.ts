@@ -27,7 +27,7 @@ it('verify reports events sent by release 1dce0ea as unknown, because their dest
   expect(await check()).toMatchObject({ checked: 0, unaccounted: 0, unknownBecause: { 'not-recorded': 2 } })
 })
 
-it('verify reports a consumer of release 1dce0ea as not fully checked, but can still resend a lost event to it', async () => {
+it('verify can resend a lost event to a consumer of release 1dce0ea', async () => {
   const { old, now, check, sqs, finished } = await open()
   await old.write(order('a'))
   await now.sweep()
@@ -50,7 +50,7 @@ it('verify reports a consumer of release 1dce0ea as not fully checked, but can s
   expect(await check()).toMatchObject({ ok: true, checked: 3 })
 })
 
-it('verify reports the name of the ledger table when access to it is denied', async () => {
+it('verify names the ledger table in the report after an AccessDeniedException', async () => {
   const { now, check, system, ledgerTable } = await open()
   await now.write(order('a'))
   await now.deliver()
@@ -147,13 +147,13 @@ describe.each(bothWaysSince('4fcef0a'))('data written by version %s and verified
     for (const version of [first, next]) expect(await check(version)).toMatchObject({ ok: true, checked: 2 })
   })
 
-  it('a lost event that an operator accepted in one version is not reported by the other', async () => {
+  it('a loss acknowledged with `accept` in one version is not reported by the other', async () => {
     const { first, next, check } = await start()
     expect(await check(first, { accept: { by: 'bob', reason: 'a test order' } })).toMatchObject({ accepted: 1 })
     expect(await check(next)).toMatchObject({ ok: true, unaccounted: 0 })
   })
 
-  it('status shows the lost event that the first verifier found, and the second verifier reports it until it is repaired', async () => {
+  it('the verifier keeps reporting a lost event across the version change, until a repair', async () => {
     const { next, system, clock, queues, check } = await start()
     const invoke = async (version: Release | 'main') => {
       const { runVerifier } = await load(version, 'src/ops/verify/verifier.ts')

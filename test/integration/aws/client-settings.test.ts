@@ -55,7 +55,7 @@ const CLIENTS = [
   ['your own client', () => ({ client: new DynamoDBClient({ maxAttempts: 2 }) })],
 ] as const
 
-it.each(CLIENTS)('with %s, writes a grouped event after idle connections were dropped', async (_, own) => {
+it.each(CLIENTS)('with %s, transact succeeds after idle connections were dropped', async (_, own) => {
   const { answer, drop, seen } = await startEndpoint()
   const outbox = createOutbox({ tableName: 'outbox', ...own() })
   await Promise.all([times(4, () => outbox.transact({ events: [EVENT] })), answer(4)])
@@ -67,7 +67,7 @@ it.each(CLIENTS)('with %s, writes a grouped event after idle connections were dr
 it.each([
   [1, 1],
   [60, 0],
-])('publishes to SQS after 20 connections were dropped during %i s of idle time', async (seconds, resets) => {
+])('the SQS publisher recovers from connections dropped during %i s of idle time', async (seconds, resets) => {
   const { url, answer, drop, seen } = await startEndpoint()
   const { publish } = createSqsPublisher({ client: createSqsClient(), queueUrl: `${url}/1/q.fifo` })
   const send = () => publish([{ body: '{}', groupId: 'g', deduplicationId: 'd' }])
@@ -98,20 +98,17 @@ it.each(CLIENTS)(
   },
 )
 
-it.each(CLIENTS)(
-  'with %s, retries a request that gets no response, even while later requests succeed',
-  async (_, own) => {
-    const { answer, take } = await startEndpoint()
-    const outbox = createOutbox({ tableName: 'outbox', ...own() })
-    const call = outbox.transact({ events: [EVENT] })
-    const [lost] = await take()
-    vi.advanceTimersByTime(1500)
-    await Promise.all([outbox.transact({ events: [EVENT] }), answer()])
-    vi.advanceTimersByTime(4000)
-    const [[again]] = await Promise.all([answer(), call])
-    expect(again?.body).toBe(lost?.body)
-  },
-)
+it.each(CLIENTS)('with %s, a hung request is retried even while other requests succeed', async (_, own) => {
+  const { answer, take } = await startEndpoint()
+  const outbox = createOutbox({ tableName: 'outbox', ...own() })
+  const call = outbox.transact({ events: [EVENT] })
+  const [lost] = await take()
+  vi.advanceTimersByTime(1500)
+  await Promise.all([outbox.transact({ events: [EVENT] }), answer()])
+  vi.advanceTimersByTime(4000)
+  const [[again]] = await Promise.all([answer(), call])
+  expect(again?.body).toBe(lost?.body)
+})
 
 it('a request that gets no response is retried once, then fails with TimeoutError', async () => {
   const { take } = await startEndpoint()

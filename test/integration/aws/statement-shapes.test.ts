@@ -135,7 +135,7 @@ async function handleEvents(): Promise<void> {
 }
 
 describe("the deployment test's PartiQL check", () => {
-  it('passes on the fake DynamoDB, and covers every statement shape that the library sends', async () => {
+  it('covers every form of statement that the library sends', async () => {
     const results = await check(createFakeDynamo())
     expect(results.filter(({ problem }) => problem !== undefined)).toEqual([])
     for (const use of [walkLedger, relayAllRows, handleEvents]) await use()

@@ -54,7 +54,7 @@ const conditions = (of: Readonly<Record<string, Resource>>) =>
   Object.entries(of).map(([id, alarm]) => `${id.replace('Alarms', ' ')}: ${conditionOf(alarm)}\n`)
 
 describe('alarms', () => {
-  it('cover only late events and dead letters, unless `causes` is set', proves('oldest-pending-age'), async () => {
+  it('cover only late events and dead letters by default', proves('oldest-pending-age'), async () => {
     const effects = conditions(byDefault)
     const causes = conditions(alarms).filter((condition) => !effects.includes(condition))
     expect(effects.length + causes.length).toBe(Object.keys(alarms).length)
@@ -73,7 +73,7 @@ describe('alarms', () => {
     }
   })
 
-  it('say what they mean and which command to run next, in at most 1,024 characters', () => {
+  it('have a short description that names the command to run next', () => {
     for (const { Properties } of Object.values(alarms)) {
       const text = textOf(Properties['AlarmDescription'])
       expect(text).toMatch(/^[A-Z].+\. Next: (dynamodb-outbox [a-z-]+|aws [a-z]+ [a-z-]+)/)
@@ -83,7 +83,7 @@ describe('alarms', () => {
     }
   })
 
-  it('include the outbox and the Region in the commands that their descriptions suggest', () => {
+  it('suggest commands with --system and --region already filled in', () => {
     for (const { Properties } of Object.values(alarms))
       for (const command of textOf(Properties['AlarmDescription']).split(' Next: ')[1]?.split('; ') ?? [''])
         expect(command).toMatch(
@@ -91,7 +91,7 @@ describe('alarms', () => {
         )
   })
 
-  it('notify the topic of the outbox, unless a consumer has its own topic or no alarms', () => {
+  it("of a consumer notify the outbox's SNS topic unless overridden", () => {
     const other = synthesise((stack) => {
       const outbox = new TransactionalOutbox(stack, 'Outbox', { alarms: { topic: new Topic(stack, 'Pager') } })
       const consumer = (id: string, own: OutboxConsumerProps['alarms'] & {}) =>
@@ -108,7 +108,7 @@ describe('alarms', () => {
     expect([...new Set(notified)].sort()).toEqual(expected)
   })
 
-  it('have no alarm action by default, and use custom thresholds', () => {
+  it('use custom `oldestPending` and `oldestMessage` thresholds', () => {
     const other = synthesise((stack) => {
       const outbox = new TransactionalOutbox(stack, 'Outbox', { alarms: { oldestPending: Duration.minutes(30) } })
       outbox.addConsumer('Orders', { handler: someFunction(stack), alarms: { oldestMessage: Duration.hours(1) } })

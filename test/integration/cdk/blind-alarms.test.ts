@@ -56,7 +56,7 @@ describe('stuck messages of a standard queue', () => {
     expect([Duration.hours(1), Duration.days(3)].map(periodsFor)).toEqual([13, 288])
   })
 
-  it('`status` reports an event that is in flight for 21 minutes as stuck, but not a newly received event', async () => {
+  it('`status` reports an event as stuck after 21 minutes in flight', async () => {
     const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } }, { fifo: false })
     const read = async () => {
       const { concerns, unchecked } = await readStatus({ ...world.system, readOldestMessage: async () => 0 })
@@ -79,7 +79,7 @@ describe('a queue that approaches the SQS limit of in-flight messages', () => {
     expect([59_999, 60_000].map((held) => goesOff(alarm, series([held], [held])))).toEqual([false, true])
   })
 
-  it('is reported by `status` at 60,000 in-flight messages, and by `pause` at 60,000 in-flight plus visible messages', async () => {
+  it('triggers a warning from `status` and `pause` at 60,000 messages', async () => {
     const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
     await world.deliver({})
     const counting = (visible: number, inFlight: number) => {

@@ -32,8 +32,8 @@ const warningsOf = (stack: Stack): string[] =>
     .findWarning('*', Match.stringLikeRegexp('dynamodb-outbox:'))
     .map(({ entry }) => String(entry.data))
 
-describe('addConsumer with `consumer`', () => {
-  it('routes each handled type to the consumer even if another route matches it, and gives ignored types no destination', () => {
+describe('addConsumer with the `consumer` prop', () => {
+  it('derives routes from the event types that the consumer handles or ignores', () => {
     const { stack, outbox, add } = openStack()
     outbox.addRoute({ to: new SqsDestination(new Queue(stack, 'Archive')) })
     add('Shipping', { consumer: { ...shipping, ignore: ['order.viewed', 'order.paid'] }, source: 'shop' })
@@ -45,7 +45,7 @@ describe('addConsumer with `consumer`', () => {
     expect(warningsOf(stack)).toEqual([])
   })
 
-  it("warns if the Lambda timeout does not exceed a handler's timeout, and stores only the longest handler timeout in SSM", () => {
+  it("warns if the Lambda timeout is not longer than a handler's timeout", () => {
     const { stack, add } = openStack()
     const limited = (name: string, ...limits: number[]) => ({
       name,
@@ -70,7 +70,7 @@ describe('addConsumer with `consumer`', () => {
     expect(deployedRoutes(resourcesIn(stack))).toEqual([{ to: ['All'] }, { type: 'legacy', to: ['Some'] }])
   })
 
-  it('uses the declared name in metrics and SSM, lists the handlers in SSM, and changes no logical id', () => {
+  it("records the consumer's name and handlers in SSM without changing any logical id", () => {
     const [declared, plain] = [openStack(), openStack()]
     const consumer = declared.add('Billing', { consumer: shipping })
     plain.add('Billing', {})
@@ -104,7 +104,7 @@ describe('addConsumer with `consumer`', () => {
     expect(() => openStack().add('Shipping', props)).toThrow(refusal)
   })
 
-  it("rejects `onDeadLetter: 'hold'` on an existing standard queue, and allows it on a FIFO queue", () => {
+  it("allows `onDeadLetter: 'hold'` only on a FIFO queue", () => {
     const { stack, add } = openStack()
     const queues = (id: string, fifo: boolean) => ({
       queue: new Queue(stack, id, { fifo }),
@@ -205,34 +205,31 @@ describe('synthesis warns of', () => {
   })
 })
 
-describe('the order of a deployment', () => {
+describe('CloudFormation deployment order', () => {
   const waitsFor = (resources: Resources, name: string): string[] =>
     (resourceNamed(resources, name).DependsOn ?? []).flatMap((id) => /^Outbox(Relay|Sweeper)\w{8}$/.exec(id)?.[1] ?? [])
 
   it.each([
     [{ consumer: shipping }, ['Relay', 'Sweeper']],
     [{}, []],
-  ])(
-    'with the props %o, every producer depends on %j, whether it was added before or after the consumer',
-    (props, expected) => {
-      const { stack, outbox, add } = openStack()
-      outbox.addProducer(someFunction(stack, 'Earlier'))
-      add('Emitting', { emitsEvents: true })
-      add('Shipping', props)
-      outbox.grantEnqueue(someFunction(stack, 'Later').addAlias('live'))
-      outbox.addProducer(someFunction(new NestedStack(stack, 'Inner')))
-      outbox.grantEnqueue(someFunction(stack, 'ByRole').grantPrincipal)
-      const code = { runtime: Runtime.NODEJS_24_X, handler: 'index.handler', code: Code.fromInline(' ') }
-      outbox.addProducer(new SingletonFunction(stack, 'Shared', { ...code, lambdaPurpose: 'Single', uuid: 'ton' }))
-      const resources = resourcesIn(stack)
-      const nested = 'InnerNestedStackInnerNestedStackResource'
-      for (const name of ['ByRole', 'Earlier', 'EmittingFunction', 'Later', 'Singleton', nested])
-        expect(waitsFor(resources, name), name).toEqual(expected)
-      expect(waitsFor(resources, 'ShippingFunction')).toEqual([])
-    },
-  )
+  ])('with consumer props %o, every producer function depends on %j', (props, expected) => {
+    const { stack, outbox, add } = openStack()
+    outbox.addProducer(someFunction(stack, 'Earlier'))
+    add('Emitting', { emitsEvents: true })
+    add('Shipping', props)
+    outbox.grantEnqueue(someFunction(stack, 'Later').addAlias('live'))
+    outbox.addProducer(someFunction(new NestedStack(stack, 'Inner')))
+    outbox.grantEnqueue(someFunction(stack, 'ByRole').grantPrincipal)
+    const code = { runtime: Runtime.NODEJS_24_X, handler: 'index.handler', code: Code.fromInline(' ') }
+    outbox.addProducer(new SingletonFunction(stack, 'Shared', { ...code, lambdaPurpose: 'Single', uuid: 'ton' }))
+    const resources = resourcesIn(stack)
+    const nested = 'InnerNestedStackInnerNestedStackResource'
+    for (const name of ['ByRole', 'Earlier', 'EmittingFunction', 'Later', 'Singleton', nested])
+      expect(waitsFor(resources, name), name).toEqual(expected)
+    expect(waitsFor(resources, 'ShippingFunction')).toEqual([])
+  })
 
-  it("a consumer in a second stack gets a route for its event types, and its stack depends on the outbox's stack", () => {
+  it("a consumer's stack depends on the outbox's stack", () => {
     const { app, stack, add } = openStack()
     const other = new Stack(app, 'Other')
     add('Shipping', { consumer: shipping, emitsEvents: true }, other)
@@ -257,18 +254,18 @@ describe('the order of a deployment', () => {
     return { writers, outbox, before }
   }
 
-  it("a producer's stack depends on the relay's stack, even if it only references a table in a third stack", () => {
+  it("a producer's stack depends on the relay's stack when a third stack owns the table", () => {
     expect(withTableElsewhere().before()).toContain('Stack')
   })
 
-  it('warns instead of adding a circular dependency between stacks', () => {
+  it('synthesis warns instead of adding a circular dependency between stacks', () => {
     const { writers, outbox, before } = withTableElsewhere()
     outbox.addRoute({ to: new SqsDestination(new Queue(writers, 'Audit')) })
     expect(before()).not.toContain('Stack')
     expect(warningsOf(writers)).toEqual([expect.stringContaining('cannot be deployed after the routes')])
   })
 
-  it('warns about a producer in another CDK stage, which cannot depend on the outbox', () => {
+  it('synthesis warns when a producer and the outbox are in different CDK stages', () => {
     const app = createApp()
     const [stack, writers] = [new Stack(app, 'Stack'), new Stack(new Stage(app, 'Stage'), 'Writers')]
     const tableArn = 'arn:aws:dynamodb:eu-central-1:111111111111:table/outbox'
@@ -280,7 +277,7 @@ describe('the order of a deployment', () => {
   })
 
   it.each(['a permission to call it', 'a queue in its nested stack'])(
-    "warns instead of making a producer's dependency circular through %s",
+    'synthesis warns when deploying a producer last would create a cycle through %s',
     (way) => {
       const { stack, outbox, add } = openStack()
       add('Shipping', { consumer: shipping })
@@ -296,7 +293,7 @@ describe('the order of a deployment', () => {
   )
 })
 
-it('declares `decodeFirst`, and a hash if the types of 100 handlers do not fit into the SSM parameter', () => {
+it("a consumer's SSM parameter stores a hash when the event types do not fit", () => {
   const { stack, add } = openStack()
   const handlers = Array.from({ length: 100 }, (_, n) => ({ name: `send-reminder-${n}`, types: [`order.step${n}`] }))
   add('Large', { consumer: { name: 'shipping', handlers: handlers.toReversed(), decodeFirst: true } })

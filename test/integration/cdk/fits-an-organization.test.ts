@@ -74,7 +74,7 @@ describe("the constructs under an organization's policies", () => {
   })
 })
 
-it('a customer managed KMS key encrypts tables, queues and logs, and is granted to every role that needs it', () => {
+it('`encryptionKey` encrypts all tables, queues and logs with a customer managed KMS key', () => {
   const build = (stack: Stack) => {
     const outbox = new TransactionalOutbox(stack, 'Outbox', { encryptionKey: new Key(stack, 'Key') })
     outbox.addConsumer('Orders', { handler: someFunction(stack), emitsEvents: true })
@@ -113,7 +113,7 @@ it('a customer managed KMS key encrypts tables, queues and logs, and is granted 
 })
 
 describe('with several stacks', () => {
-  it("SSM parameter names include the root stack's name, even for an outbox deep in a nested stack", () => {
+  it("an outbox in a nested stack uses the root stack's name in SSM parameter paths", () => {
     const stack = new Stack(createApp(), 'Shop')
     const nested = new NestedStack(stack, 'Data')
     const levels = Array.from({ length: 14 }, (_, level) => `${level}`)

@@ -30,7 +30,7 @@ function openStack(scope: Construct = createApp(), id = 'Stack') {
   return { stack, outbox, timed, add, said }
 }
 
-it('gives a consumer the outbox table only if it sets `emitsEvents` or declares `emits`, even as an empty list or plain JSON', () => {
+it('a consumer gets the OUTBOX_TABLE variable only with `emitsEvents` or `emits`', () => {
   const { stack, add, said } = openStack()
   const emits = ['placed']
   const consumers = [
@@ -74,7 +74,7 @@ it('reports a consumer that declares `emits` but has no write access to the outb
   ])
 })
 
-it('warns about a type in `emits` that matches no route, taking other stacks and later addRoute calls into account', () => {
+it('synthesis warns when a handler emits an event type that has no route', () => {
   const { stack, outbox, add, said } = openStack()
   const emits = ['placed', 'ignored', 'routed', 'lost']
   add('Shop', { consumer: declare('shop', { emits }, { ignore: ['ignored'] }) })
@@ -100,7 +100,7 @@ it.each(['all types', 'a parameter'])(
   },
 )
 
-it('reports misconfigurations only as info if no handler declares `emits`, so that `cdk synth --strict` passes', () => {
+it('synthesis reports misconfigurations as info, not warnings, when no handler declares `emits`', () => {
   const { stack, add, said } = openStack()
   add('Alias', { handler: someFunction(stack).addAlias('live') as never, consumer: declare('alias', LIMITED) })
   add('Ledger', { consumer: declare('ledger', LIMITED, { ledger: {} }), emitsEvents: true })
@@ -114,7 +114,7 @@ it('reports misconfigurations only as info if no handler declares `emits`, so th
   ])
 })
 
-it('does not report a queue without a type filter if it is the only queue, or the only queue for its source', () => {
+it("synthesis does not report a missing type filter on a source's only consumer", () => {
   const [alone, apart] = [openStack(), openStack()]
   alone.add('Only', {})
   apart.add('Shop', { source: 'shop' })
@@ -122,7 +122,7 @@ it('does not report a queue without a type filter if it is the only queue, or th
   expect([alone.said(), apart.said()]).toEqual([[], []])
 })
 
-it('reports a rate limit that spans two ledgers, and treats a table imported by name or ARN as the same ledger', () => {
+it('synthesis reports a rate limit shared by consumers with different ledger tables', () => {
   const { stack, timed, add, said } = openStack()
   const { ledgerTable } = add('A', { consumer: declare('a', LIMITED) })
   add('B', {
@@ -144,7 +144,7 @@ it('prints an info message when handlers share a named rate limit but configure 
   ])
 })
 
-it('does not report a rate limit as shared between copies of an app in different stacks or stages', () => {
+it('separate copies of an app can reuse a rate limit name without a warning', () => {
   const app = createApp()
   const copies = [openStack(app, 'Dev'), openStack(app, 'Prod'), openStack(new Stage(app, 'Stage'))]
   for (const { add } of copies)

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { TransactionalOutbox } from '../../../cdk/index.ts'
 import { resourceOf, someFunction, synthesise } from '../../support/cdk.ts'
 
-it('with `reservedConcurrency: 10`, the relay reads its hand-over queue in batches of 10, with a maximum concurrency of 2', () => {
+it("`reservedConcurrency: 10` limits the relay's SQS event source to two concurrent batches", () => {
   const template = synthesise((stack) => {
     const outbox = new TransactionalOutbox(stack, 'Outbox', { reservedConcurrency: 10 })
     outbox.addConsumer('Orders', { handler: someFunction(stack) })

@@ -22,7 +22,7 @@ function outboxWith(props: (stack: Stack) => TransactionalOutboxProps = () => ({
   }
 }
 
-it('by default, an outbox has hand-over and wake-up queues, a stream filter that includes timers, and a 1,769 MB sweeper', () => {
+it("by default, the construct creates the relay's two internal SQS queues", () => {
   expect(outboxWith()).toMatchObject({
     batches: [10, 1, 1000],
     filters: expect.stringContaining('t#'),
@@ -39,19 +39,16 @@ it.each([
     'a role that takes no permissions',
     (stack: Stack) => ({ role: Role.fromRoleName(stack, 'Role', 'relay', { mutable: false }) }),
   ],
-])(
-  'with %s, an outbox has no hand-over or wake-up queue, no stream filter for timers, and a 512 MB sweeper',
-  (_, props) => {
-    expect(outboxWith(props)).toMatchObject({
-      batches: [1000],
-      filters: expect.not.stringContaining('t#'),
-      memory: 512,
-      urls: [],
-    })
-  },
-)
+])("with %s, the construct omits the relay's internal SQS queues", (_, props) => {
+  expect(outboxWith(props)).toMatchObject({
+    batches: [1000],
+    filters: expect.not.stringContaining('t#'),
+    memory: 512,
+    urls: [],
+  })
+})
 
-it("keeps the URLs of the relay's own queues in the environment variables when the routes are very large", () => {
+it("large routes do not displace the internal queue URLs from the sweeper's environment", () => {
   const types = Array.from({ length: 35 }, (_, n) => String(n).padEnd(100, 'x'))
   expect(outboxWith(undefined, types).urls).toEqual(['OUTBOX_HAND_OVER_QUEUE_URL', 'OUTBOX_WAKE_UP_QUEUE_URL'])
 })

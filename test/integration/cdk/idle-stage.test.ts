@@ -31,7 +31,7 @@ it('a stage without metrics, alarms and dashboard costs $1.31 a month, instead o
   expect(usual.total).toBeCloseTo(6.11, 1)
 })
 
-it("`metrics: false` affects only the package's functions, and keeps the EventCount metrics that a consumer's alarms need", () => {
+it("`metrics: false` disables the outbox's metrics, but not those that a consumer's alarms need", () => {
   const silent = ['OutboxRelay', 'OutboxSweeper']
   expect(settings(stage({ ...IDLE, verify: true }))).toEqual({ silent: [...silent, 'OutboxVerifier'], counting: 0 })
   expect(settings(stage(IDLE, { alarms: { causes: true } }))).toEqual({ silent, counting: 1 })

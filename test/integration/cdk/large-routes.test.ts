@@ -60,20 +60,15 @@ it.each([
   [9, false],
   [11, true],
   [12, true],
-])(
-  'with %i consumers of 5 types each, the relay keeps its queue URLs and stays within 4 KB of environment variables (routes in a layer: %s)',
-  (count, hasLayer) => {
-    const { resources, layer } = withConsumers(count, 5, false).synthesize()
-    expectToFit(resources)
-    expect(layer !== undefined).toBe(hasLayer)
-    expect(variablesOf(resources, 'OutboxRelay')['OUTBOX_ROUTES']?.startsWith('[')).toBe(!hasLayer)
-    expect(deployedRoutes(resources, layer)).toEqual(
-      upTo(count).map((n) => ({ type: typesOf(n, 5), to: [`Team${n}`] })),
-    )
-  },
-)
+])("the relay's environment stays within 4 KB with %i consumers (routes in a Lambda layer: %s)", (count, hasLayer) => {
+  const { resources, layer } = withConsumers(count, 5, false).synthesize()
+  expectToFit(resources)
+  expect(layer !== undefined).toBe(hasLayer)
+  expect(variablesOf(resources, 'OutboxRelay')['OUTBOX_ROUTES']?.startsWith('[')).toBe(!hasLayer)
+  expect(deployedRoutes(resources, layer)).toEqual(upTo(count).map((n) => ({ type: typesOf(n, 5), to: [`Team${n}`] })))
+})
 
-it("moves the routes to 16 imported queues into a layer, because JSON escaping counts toward Lambda's 4 KB limit", () => {
+it('routes move to a Lambda layer when JSON escaping pushes the environment over 4 KB', () => {
   const { stack, outbox, synthesize } = openStack()
   for (const n of upTo(16)) {
     const queue = Queue.fromQueueArn(stack, `Team${n}`, `arn:aws:sqs:eu-central-1:111111111111:team-${n}.fifo`)
@@ -91,7 +86,7 @@ it("counts user-added environment variables toward Lambda's 4 KB limit", () => {
   expectToFit(synthesize().resources)
 })
 
-it("fails validation when an outbox has too many queues for its SSM parameter or for Lambda's environment", () => {
+it('validation fails when the routes have more than 26 queues', () => {
   const queues = (count: number): string[] => {
     const { stack, outbox } = openStack()
     outbox.addRoute({ to: upTo(count).map((n) => new SqsDestination(new Queue(stack, `Queue${n}`))) })

@@ -45,7 +45,7 @@ describe('the queue of a consumer in another stack', () => {
   it.each<[string, Place]>([
     ['moves into a stage', { inStage: true, stackName: 'Billing' }],
     ['gets another id', { id: 'Payments', stackName: 'Billing' }],
-  ])('causes a warning with its old and new generated names if the stack keeps its `stackName` but %s', (_, place) => {
+  ])('triggers a warning that the generated queue name changes when the stack %s', (_, place) => {
     const [before, moved] = [deploy({}), deploy(place)]
     expect(before.warnings).toEqual([])
     expect(moved.warnings).toEqual([expect.stringContaining(`'${before.name}' if it was deployed as Billing`)])
@@ -81,7 +81,7 @@ describe('an outbox that is moved into a parent construct', () => {
   }
   const data: Parts = ({ outbox, consumer }) => [outbox.table, consumer.queue, consumer.ledgerTable]
 
-  it('keeps all logical ids if the parent takes its id and the outbox is named `Default`', () => {
+  it('keeps all logical ids when the path changes from `Outbox` to `Outbox/Default`', () => {
     const moved = deploy((stack) => new TransactionalOutbox(new Construct(stack, 'Outbox'), 'Default'))
     const ids = (stack: Stack) => Object.keys(Template.fromStack(stack).toJSON()['Resources'])
     expect(ids(moved.stack)).toEqual(ids(atFirst().stack))
@@ -136,7 +136,7 @@ describe("the outbox's CloudFormation exports", () => {
     return Object.keys(Template.fromStack(shop).findOutputs('*'))
   }
 
-  it('can be created when `encryptionKey` is a KMS alias, whose ARN is not a resource attribute', () => {
+  it('are created when `encryptionKey` is a KMS alias', () => {
     const outputs = outputsBesideAnotherStack(
       (shop) => new TransactionalOutbox(shop, 'Outbox', { encryptionKey: new Key(shop, 'Key').addAlias('events') }),
     )

@@ -37,7 +37,7 @@ it.each<[string, (stack: Stack) => Props]>([
   expect(suggestions(props)).toEqual([meant])
 })
 
-it('does not warn about unrelated extra props, or about a similar name when the correct prop is also set', () => {
+it('extra props that are not typos cause no "Did you mean" warning', () => {
   const config = { stage: 'blue', region: 'eu-west-1' }
   const consumer = { ...config, handlers: [], type: 'a', types: ['a'] }
   expect(suggestions(() => ({ outbox: config, consumer, route: config }))).toEqual([])

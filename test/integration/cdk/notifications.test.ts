@@ -31,7 +31,7 @@ it.each<[string, TopicProps, (topic: ITopic) => unknown]>([
   ['enforceSSL', { enforceSSL: true }, () => {}],
   ['a later grant', {}, (topic) => topic.grantPublish(new ServicePrincipal('budgets.amazonaws.com'))],
   ['a policy of its own', {}, (topic) => new TopicPolicy(topic.stack, 'Own', { topics: [topic], enforceSSL: true })],
-])('allows CloudWatch to publish to a topic with %s, and keeps the existing policy statement', (_, props, later) => {
+])('lets CloudWatch publish to an alarm topic that has %s', (_, props, later) => {
   const { shop, topic } = createShop(() => props)
   later(topic)
   const Condition = { StringEquals: { 'aws:SourceAccount': { Ref: 'AWS::AccountId' } } }
@@ -54,7 +54,7 @@ it('warns if the alarm topic uses the AWS managed KMS key, whose policy cannot b
   expect(warnings(shop, 'alias/aws/sns never does')).not.toEqual([])
 })
 
-it("a consumer in another stack inherits the outbox's alarm topic, or gets a warning if that would create a dependency cycle", () => {
+it('a consumer in another stack inherits the alarm topic unless that creates a dependency cycle', () => {
   const { app, outbox } = createShop()
   const [added, writing, routed] = [new Stack(app, 'Added'), new Stack(app, 'Writing'), new Stack(app, 'Routed')]
   outbox.addConsumer('Added', { handler: someFunction(added) })

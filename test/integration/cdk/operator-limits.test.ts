@@ -103,13 +103,13 @@ it('grantOperate for a single consumer attaches no managed policy to an imported
   expect(policiesOf(Template.fromStack(stack), 'OnCall').managed).toEqual([])
 })
 
-it("warns when the grants to several imports of the same role together exceed IAM's policy limits", () => {
+it("grantOperate warns when repeated imports of one role together exceed IAM's policy limits", () => {
   const { stack, operate } = createShop(4)
   for (let n = 0; n < 7; n++) operate(Role.fromRoleName(stack, `OnCall${n}`, 'on-call'))
   Annotations.fromStack(stack).hasWarning('*', FULL)
 })
 
-it("grantOperate to the consumer's own function creates no dependency cycle if its role is imported", () => {
+it('grantOperate creates no dependency cycle for a consumer function with an imported role', () => {
   const stack = new Stack(createApp(), 'Shop')
   const handler = someFunction(stack, 'Handler', { role: Role.fromRoleName(stack, 'Shared', 'shared') })
   new TransactionalOutbox(stack, 'Outbox').addConsumer('Orders', { handler }).grantOperate(handler)
@@ -118,7 +118,7 @@ it("grantOperate to the consumer's own function creates no dependency cycle if i
   )
 })
 
-it('permissions on a KMS key that was imported by alias have a condition on that alias', () => {
+it('grantOperate adds an alias condition for a KMS key imported by alias', () => {
   const stack = new Stack(createApp(), 'Shop', { env })
   const outbox = new TransactionalOutbox(stack, 'Outbox', { alarms: false, dashboard: false })
   const team = new Group(stack, 'Team')

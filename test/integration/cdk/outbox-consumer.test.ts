@@ -28,7 +28,7 @@ beforeAll(() => {
 
 describe('OutboxConsumer', () => {
   it.each(['StockQueue', 'StockDeadLetterQueue'])(
-    'creates an encrypted FIFO queue for high throughput that keeps messages for 14 days: %s',
+    'creates %s as an encrypted high-throughput FIFO queue with 14-day retention',
     (name) => {
       const throughput = { DeduplicationScope: 'messageGroup', FifoThroughputLimit: 'perMessageGroupId' }
       const more = { MessageRetentionPeriod: 1_209_600, SqsManagedSseEnabled: true }
@@ -39,7 +39,7 @@ describe('OutboxConsumer', () => {
     },
   )
 
-  it("sets the visibility timeout to six times the function's timeout, at least 30 minutes, and maxReceiveCount to 1000", () => {
+  it('gives the queue a 30-minute visibility timeout and a maxReceiveCount of 1000 by default', () => {
     const { Properties } = queueOf(template)
     expect(Properties).toMatchObject({ VisibilityTimeout: 1800, RedrivePolicy: { maxReceiveCount: 1000 } })
     const { deadLetterTargetArn } = Properties['RedrivePolicy'] as { deadLetterTargetArn: unknown }
@@ -68,7 +68,7 @@ describe('OutboxConsumer', () => {
     expect(DependsOn).toContainEqual(expect.stringMatching(/^HandlerServiceRoleDefaultPolicy/))
   })
 
-  it("sets the function's environment variables, and applies custom retention, concurrency and batch size", () => {
+  it("configures the function's environment and event source mapping from the props", () => {
     const queues = { QUEUE_URL: 'StockQueue', DEAD_LETTER_QUEUE_URL: 'StockDeadLetterQueue' }
     expect(environmentOf(template, 'Handler')).toEqual({ ...queues, LEDGER_TABLE: 'StockLedger' })
     const set = synthesise((stack) => {
@@ -122,7 +122,7 @@ describe('OutboxConsumer', () => {
     expect(ledger.Properties).not.toHaveProperty('StreamSpecification')
   })
 
-  it('prints an info message, not a warning, that other TransactGetItems calls on a user-supplied ledger count toward an alarm', () => {
+  it('notes at synthesis that your own TransactGetItems calls on the ledger can trigger an alarm', () => {
     const stack = new Stack(createApp(), 'Stack')
     const ledgerTable = TableV2.fromTableName(stack, 'Shared', 'shared') as OutboxConsumerProps['ledgerTable'] & object
     new OutboxConsumer(stack, 'Given', { handler: someFunction(stack, 'A'), ledgerTable })
@@ -133,7 +133,7 @@ describe('OutboxConsumer', () => {
     annotations.hasNoWarning('*', about)
   })
 
-  it('retains tables, queues and log groups with RemovalPolicy.SNAPSHOT, which they do not support', () => {
+  it('retains resources when given the unsupported RemovalPolicy.SNAPSHOT', () => {
     const template = synthesise((stack) => {
       const outbox = new TransactionalOutbox(stack, 'Outbox', { removalPolicy: RemovalPolicy.SNAPSHOT, verify: true })
       outbox.addConsumer('Orders', { handler: someFunction(stack) })

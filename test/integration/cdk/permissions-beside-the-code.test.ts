@@ -78,7 +78,7 @@ it.each<[string, readonly string[]]>([
   expect(grantedTo(template, role)).toEqual([...new Set([...(needed.get(role) ?? []), ...besides])].sort())
 })
 
-it('grants kms:Decrypt to receive from an encrypted queue, and also kms:GenerateDataKey to send to it', () => {
+it('only senders to an encrypted queue are granted kms:GenerateDataKey', () => {
   const withKeys = synthesise((stack) => {
     const queueWith = (key: string) => new Queue(stack, `${key}Queue`, { encryptionMasterKey: new Key(stack, key) })
     const props = { handler: someFunction(stack), queue: queueWith('Live'), deadLetterQueue: queueWith('Dead') }

@@ -32,7 +32,7 @@ const READING = 'dynamodb:BatchGetItem, dynamodb:DescribeTable, dynamodb:GetItem
 const CONSUME = 'sqs:ChangeMessageVisibility, sqs:DeleteMessage, sqs:GetQueueAttributes, sqs:ReceiveMessage'
 
 describe('permissions', () => {
-  it('the relay and the sweeper can read and update rows, send events and write logs, but only the relay can read the stream', () => {
+  it('the relay and the sweeper get exactly the expected IAM statements', () => {
     const stream = [
       'Allow dynamodb:DescribeStream, dynamodb:GetRecords, dynamodb:GetShardIterator on OutboxTable.StreamArn',
       'Allow dynamodb:ListStreams on OutboxTable.Arn/stream/*',
@@ -47,14 +47,14 @@ describe('permissions', () => {
     )
   })
 
-  it("the schedule's role can only invoke the sweeper, and only EventBridge Scheduler in this account can assume it", () => {
+  it('the EventBridge Scheduler role can only invoke the sweeper', () => {
     expect(may('OutboxSweeperScheduleRole')).toEqual(['Allow lambda:InvokeFunction on OutboxSweeper.Arn'])
     const Condition = { StringEquals: { 'aws:SourceAccount': { Ref: 'AWS::AccountId' } } }
     const Statement = [{ Principal: { Service: 'scheduler.amazonaws.com' }, Condition }]
     template.hasResourceProperties('AWS::IAM::Role', { AssumeRolePolicyDocument: { Statement } })
   })
 
-  it('a consumer can access its queues and ledger, and the outbox table only if it emits events', () => {
+  it('only consumers with `emitsEvents` get access to the outbox table', () => {
     expect(may('OrdersHandlerServiceRole')).toEqual([
       `Allow ${LEDGER} on OutboxOrdersLedger.Arn`,
       'Allow dynamodb:ConditionCheckItem, dynamodb:GetItem, dynamodb:PutItem, dynamodb:Query, dynamodb:UpdateItem on OutboxTable.Arn',

@@ -93,20 +93,20 @@ it.each(
   if (plan.keys === 'own') expect(`${inline}${managed}`.match(/:key\//g)).toHaveLength(names.length)
 })
 
-it("leaves space in the verifier's inline policies for a new consumer whose stack is deployed before the outbox's", () => {
+it("the verifier's inline policies leave room for one more consumer", () => {
   const { estimated, managed } = synthesize({ apart: 23 })
   expect(managed).not.toEqual([])
   expect(estimated).toBeLessThanOrEqual(10_240 - 600)
 })
 
-it('warns if a role needs more than 10 managed policies, and attaches no policy to an immutable role', () => {
+it('synthesis warns when a role needs more than 10 managed policies', () => {
   const crowded = synthesize({ apart: 22, keys: 'own', role: 'imported' })
   expect(crowded.managed.length).toBeGreaterThan(10)
   expect(crowded.warnings).toEqual([expect.stringMatching(/needs \d+ managed policies.*Raise that quota/)])
   expect(synthesize({ apart: 1, near: 1, role: 'immutable' })).toMatchObject({ inline: '', managed: [], warnings: [] })
 })
 
-it("warns if a user's statements exceed a shared role's inline policy limit, even if they contain intrinsic functions", () => {
+it('synthesis warns when your own statements push a shared role over the inline policy limit', () => {
   const app = createApp()
   const stack = new Stack(app, 'shop', { env })
   Object.assign(new Construct(stack, 'Other'), { document: 'terms.pdf', roles: { admin: 'root' } })

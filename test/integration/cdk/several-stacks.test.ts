@@ -16,7 +16,7 @@ function createStacks() {
   return { app, shop, shipping, outbox: new TransactionalOutbox(shop, 'Outbox') }
 }
 
-it('a consumer in another stack supports `emitsEvents`, its own KMS key, a dashboard and grantOperate', () => {
+it("the outbox's stack does not depend on a consumer's separate stack", () => {
   const { shop, shipping, outbox } = createStacks()
   const [handler, encryptionKey] = [someFunction(shipping, 'Parcels'), new Key(shipping, 'Key')]
   const consumer = outbox.addConsumer('Parcels', {
@@ -46,7 +46,7 @@ it('a consumer in another stack supports `emitsEvents`, its own KMS key, a dashb
   here.resourceCountIs('AWS::CloudWatch::Dashboard', 1)
 })
 
-it("two stacks that each have an outbox can consume each other's events without depending on each other", () => {
+it("two stacks can consume each other's events without a stack dependency", () => {
   const { app, shop, shipping, outbox } = createStacks()
   const other = new TransactionalOutbox(shipping, 'Outbox')
   const [ship, close] = [someFunction(shipping), someFunction(shop)]
@@ -58,7 +58,7 @@ it("two stacks that each have an outbox can consume each other's events without 
   expect([shop.dependencies, shipping.dependencies]).toEqual([[], []])
 })
 
-it('throws an error that explains the fix for a circular stack dependency, or for a function in another account', () => {
+it('unsupported cross-stack wiring throws an error that explains the fix', () => {
   const { app, shipping, outbox } = createStacks()
   const { queue } = new OutboxConsumer(shipping, 'Consumer', { handler: someFunction(shipping), outbox })
   expect(() => outbox.addRoute({ to: new SqsDestination(queue) })).toThrow(/addConsumer, or set queueName/)

@@ -49,7 +49,7 @@ async function write(args: readonly string[], out?: string) {
   return { ...ran, target, resources, outputs: template.Outputs as Record<string, object> }
 }
 
-it('generates a full set of consumer resources for each input file, with routes derived from its handlers', async () => {
+it('`template` generates resources and routes for each consumer file', async () => {
   const { resources, outputs, err } = await write(SERVICES)
   expect(deployedRoutes(resources)).toEqual([
     { type: ['order.placed'], to: ['Payment'] },
@@ -86,7 +86,7 @@ it('generates a full set of consumer resources for each input file, with routes 
   expect(err).toMatch(/only from S3.*\n.*payment\.zip, .*shipping\.zip, .*mail\.zip\n$/)
 })
 
-it("for 25 consumers with 10 types each, puts the routes in a Lambda layer and keeps the operator policies within IAM's limits", async () => {
+it('a template with 25 consumers stays within Lambda, IAM and CloudFormation limits', async () => {
   const typesOf = (n: number): string[] =>
     upTo(10)
       .map((t) => `team-${n}.event-${t}`)
@@ -123,7 +123,7 @@ it("for 25 consumers with 10 types each, puts the routes in a Lambda layer and k
   for (const n of upTo(25)) expect(texts.join()).toContain(`OutboxTeam${n}Ledger`)
 })
 
-it("--keep preserves the existing consumer's queue and ledger when a second consumer is added to the template", async () => {
+it("`template --keep` preserves the first consumer's resources when a second consumer is added", async () => {
   const { target, resources: before } = await write([])
   const files = [
     await source('payment.mjs', `export default ${options('payment')}`),
@@ -148,14 +148,14 @@ it.each<[string, (json: string) => string | Buffer, RegExp]>([
   ],
   ['is in UTF-16', (json) => Buffer.from(`\uFEFF${json}`, 'utf16le'), /lacks .*ConsumerQueue.*lacks the verifier/s],
   ['is not JSON', () => 'Resources: {}', /was not compared with the new one/],
-])('warns before it replaces a template that %s', async (_, reformat, warning) => {
+])('`template` warns about overwriting an existing template that %s', async (_, reformat, warning) => {
   const { target } = await write(['--verify'])
   const path = join(target, 'template.json')
   await writeFile(path, reformat(await readFile(path, 'utf8')))
   expect((await write([await source('mail.mjs', `export default ${options('mail')}`)], target)).err).toMatch(warning)
 })
 
-it('ends even if the file has started a process that keeps its standard error open', async () => {
+it('`template` exits even if a consumer file leaves a child process running', async () => {
   const code = `import { spawn } from 'node:child_process'
     import { writeFileSync } from 'node:fs'
     const { pid } = spawn(process.execPath, ['-e', 'setInterval(() => {}, 1000)'], { stdio: 'inherit' })
@@ -166,12 +166,12 @@ it('ends even if the file has started a process that keeps its standard error op
   expect(deployedRoutes((await write([file])).resources)).toEqual([{ type: ['a'], to: ['Mail'] }])
 })
 
-it('reports the output path in the error if it is not writable', async () => {
+it('`template` names an unwritable --out path in the error message', async () => {
   const { err } = await runCommand(['template', '--out', await source('not-a-folder', '')])
   expect(err).toMatch(/EEXIST.*not-a-folder.*Check this path/)
 })
 
-it('warns about misconfigured consumers, and stops warning once the suggested fixes are applied', async () => {
+it('`template` suggests working fixes for misconfigured consumers', async () => {
   const linesOf = async (file: string, limits: readonly string[], more: object) => {
     const [mail, news] = limits.map((name) => ({ name: 'send', types: ['a'], rateLimit: { name } }))
     const code = `export const mail = ${options('mail', [], { handlers: [{ ...mail, emits: ['sent'] }], ledger: {}, ...more })}
@@ -186,7 +186,7 @@ it('warns about misconfigured consumers, and stops warning once the suggested fi
   expect(await linesOf('sound.mjs', ['mail', 'news'], { outbox: {}, ignore: ['sent'] })).toEqual([])
 })
 
-it('loads CommonJS and ESM files without AWS credentials, honors `ignore` and `decodeFirst`, and warns about wildcard types', async () => {
+it('`template` derives routes from both CommonJS and ESM consumer files', async () => {
   vi.stubEnv('AWS_SECRET_ACCESS_KEY', 'test')
   const files = [
     await source('old.cjs', `module.exports = { old: ${options('relay', ['parcel.*'], { ignore: ['b'] })} }`),
@@ -241,7 +241,7 @@ it.each<[string, string | Buffer | undefined, string, ...string[]]>([
       .join('\n'),
     'SSM allows 4096',
   ],
-])('rejects %s, and writes no files', async (title, code, message, ...flags) => {
+])('`template` rejects %s without writing any files', async (title, code, message, ...flags) => {
   const name = `${title.replace(/\W/g, '')}.mjs`
   const [file, out] = [code === undefined ? name : await source(name, code), join(folder, 'refused')]
   const ran = await runCommand(['template', file, '--out', out, ...flags])
@@ -249,7 +249,7 @@ it.each<[string, string | Buffer | undefined, string, ...string[]]>([
   expect(existsSync(out)).toBe(false)
 })
 
-it('--own-functions replaces the consumer functions with stack outputs, and keeps every table and queue', async () => {
+it('`template --own-functions` replaces the consumer functions with stack outputs', async () => {
   const declare = (name: string) => source(`${name}.mjs`, `export default ${options(name)}`)
   const files = await Promise.all(['shipping', 'mail', 'writer'].map(declare))
   const { target, resources: before } = await write(files)
@@ -279,7 +279,7 @@ it('--own-functions replaces the consumer functions with stack outputs, and keep
   expect((await write(files, target)).err).toContain('add --own-functions')
 })
 
-it('with --own-functions and --verify, a consumer\'s policy covers only its own queues and ledger, even if it is named "operator" or "outbox"', async () => {
+it('a consumer named "operator" or "outbox" gets no access to other consumers\' resources', async () => {
   const names = ['operator', 'outbox', 'verifier', ...upTo(22).map((n) => `team${n}`)]
   const file = await source('own.mjs', names.map((name, n) => `export const c${n} = ${options(name)}`).join('\n'))
   const { resources, outputs } = await write([file, '--own-functions', '--verify', '--keep', 'verifier'])
@@ -295,7 +295,7 @@ it('with --own-functions and --verify, a consumer\'s policy covers only its own 
   expect(JSON.stringify(AlarmDescription)).toMatch(/dynamodb-outbox status.*; dynamodb-outbox doctor/)
 })
 
-it("prints a stable content hash with --json, and warns if a handler's timeout is not shorter than its function's", async () => {
+it('`template --json` prints the same hash for the same input', async () => {
   const slow = JSON.stringify({ name: 'slow', handlers: [{ name: 'all', types: ['a'], timeoutSeconds: 30 }] })
   const file = await source('slow.mjs', `export default ${slow}`)
   const runs = []
@@ -309,7 +309,7 @@ it("prints a stable content hash with --json, and warns if a handler's timeout i
   expect(parameterOf(resources, 'OutboxSlow')).toMatchObject({ timeLimit: { handler: 'slow/all', seconds: 30 } })
 })
 
-it('--verify adds a verifier that can read every ledger, and regenerating without the flag prints a warning', async () => {
+it('`template --verify` adds a verifier function that can read every ledger table', async () => {
   const file = await source('two.mjs', `export const a = ${options('payment')}, b = ${options('mail')}`)
   const { resources, target } = await write([file, '--verify'])
   const policy = JSON.stringify(resourceNamed(resources, 'OutboxVerifierRoleDefaultPolicy'))

@@ -18,7 +18,7 @@ beforeAll(async () => {
 })
 afterAll(() => rm(parent, { recursive: true, force: true }))
 
-it('`template` writes a template and the code of its functions, and replaces them only with --yes', async () => {
+it('`template` overwrites previously generated files only with --yes', async () => {
   const out = join(parent, 'infra')
   const files = ['template.json', 'relay.zip', 'sweeper.zip'].map((file) => join(out, file))
   const written = { code: 0, out: `${files.join('\n')}\n`, err: '' }
@@ -39,7 +39,7 @@ it('`template` writes a template and the code of its functions, and replaces the
   expect(await runCommand(['template', '--out', out, '--yes'])).toEqual(written)
 })
 
-it('the documentation lists every environment variable of the functions, and its example routes are valid', async () => {
+it('the documented environment variables and example routes match the code', async () => {
   const rules = await readFile('docs/reference/deployment.md', 'utf8')
   for (const variable of Object.values(VARIABLES)) expect(rules).toContain(`\`${variable}\``)
   const OUTBOX_ROUTES = JSON.stringify((await readJson('docs/guides/without-cdk.md'))[0])

@@ -46,7 +46,7 @@ describe('TransactionalOutbox', () => {
   it.each([
     ['OutboxRelay', 120, 512],
     ['OutboxSweeper', 75, 1769],
-  ])('%s runs on Node 24 and arm64, has its own log, and reserves no concurrency', (name, Timeout, MemorySize) => {
+  ])('creates the function %s with the default runtime, log group and environment', (name, Timeout, MemorySize) => {
     const { Properties } = resourceOf(template, 'AWS::Lambda::Function', name)
     const code = { Runtime: 'nodejs24.x', Architectures: ['arm64'], Handler: 'index.handler' }
     expect(Properties).toMatchObject({ ...code, MemorySize, Timeout })
@@ -88,7 +88,7 @@ describe('TransactionalOutbox', () => {
     template.hasResourceProperties('AWS::Lambda::EventInvokeConfig', once)
   })
 
-  it('connects the relay to the stream from its start, with partial batch responses, bisection and limited retries', () => {
+  it("subscribes the relay to the table's stream, with limited retries", () => {
     const { Properties, DependsOn = [] } = mappingOf(template)
     expect(Properties).toMatchObject({
       StartingPosition: 'TRIM_HORIZON',
@@ -141,7 +141,7 @@ describe('TransactionalOutbox', () => {
     expect(environmentOf(set, 'OutboxRelay')).toMatchObject(variables)
   })
 
-  it('routes by source and type, to queues and event buses, and has no alarms or dashboard if you turn them off', () => {
+  it('passes the routes for queues and event buses to the relay in OUTBOX_ROUTES', () => {
     const routed = synthesise((stack) => {
       const queue = new SqsDestination(new Queue(stack, 'Queue', { fifo: true }))
       const bus = new EventBridgeDestination(new EventBus(stack, 'Bus') as IEventBus, { name: 'bus', detail: 'data' })

@@ -156,15 +156,11 @@ describe('OutboxConsumer rejects', () => {
     expect(() => construct(props(stack), stack)).toThrow(refused)
   })
 
-  it(
-    'a ledger retention that is shorter than the retention of the queue and the DLQ combined',
-    proves('ledger-retention'),
-    () => {
-      const short = { ledgerRetention: Duration.days(27) }
-      expect(() => construct(short)).toThrow(/is 27 days, but .* for 28 days/)
-      construct({ ledgerRetention: Duration.days(18), retentionPeriod: Duration.days(4) })
-    },
-  )
+  it('a ledger retention shorter than the queue and DLQ retention combined', proves('ledger-retention'), () => {
+    const short = { ledgerRetention: Duration.days(27) }
+    expect(() => construct(short)).toThrow(/is 27 days, but .* for 28 days/)
+    construct({ ledgerRetention: Duration.days(18), retentionPeriod: Duration.days(4) })
+  })
 
   it('a function that serves another consumer', () => {
     const stack = newStack()
@@ -239,7 +235,7 @@ describe('TransactionalOutbox rejects', () => {
     )
   })
 
-  it('nothing in a valid route to twelve imported queues', () => {
+  it('only invalid routes, not a route to twelve imported queues', () => {
     const stack = newStack()
     const to = Array.from({ length: 12 }, (_, n) => {
       const queueArn = Arn.format({ service: 'sqs', resource: `team-${n}.fifo` }, stack)
@@ -249,7 +245,7 @@ describe('TransactionalOutbox rejects', () => {
   })
 })
 
-it('an environment-agnostic stack can use `encryptionKey` if it supplies its own outbox and ledger tables', () => {
+it('an environment-agnostic stack can use `encryptionKey` with user-supplied tables', () => {
   const stack = new Stack(createApp(), 'Anywhere')
   const encryptionKey = new Key(stack, 'Key')
   const key = (name: string) => ({ name, type: AttributeType.STRING })

@@ -34,7 +34,7 @@ const template = withVerify(true)
 afterEach(() => vi.restoreAllMocks())
 
 describe('TransactionalOutbox with `verify: true`', () => {
-  it('adds a function, its schedule and three alarms, and changes no other resource', () => {
+  it('adds a scheduled verifier function and three alarms without changing other resources', () => {
     const [before, after] = [withVerify(false), template].map((one) => one.toJSON()['Resources'])
     expect(after).toMatchObject(before)
     const added = Object.keys(after).filter((id) => !(id in before))
@@ -56,7 +56,7 @@ describe('TransactionalOutbox with `verify: true`', () => {
     template.hasResourceProperties('AWS::CloudWatch::Alarm', late)
   })
 
-  it('makes each schedule depend on the resources that its first invocation needs', () => {
+  it('deploys the EventBridge schedules after the resources that the scheduled functions need', () => {
     const needs = (name: string): string => `${resourceOf(template, 'AWS::Scheduler::Schedule', name).DependsOn}`
     for (const name of ['Sweeper', 'Verifier'])
       for (const part of ['ScheduleRoleDefaultPolicy', 'EventInvokeConfig'])
@@ -72,7 +72,7 @@ describe('TransactionalOutbox with `verify: true`', () => {
     expect(create({ keepRelayed: Duration.days(1) })).not.toThrow()
   })
 
-  it("lets the verifier read its consumers' ledgers in any stack, without a dependency cycle", () => {
+  it('lets the verifier read the ledger tables of consumers in other stacks', () => {
     const app = createApp()
     const env = { account: '123456789012', region: 'eu-west-1' }
     const stackNamed = (id: string): Stack => new Stack(app, id, { env })
@@ -170,7 +170,7 @@ describe('the verifier Lambda function', () => {
     return { world, parameters, used, invoke }
   }
 
-  it('detects lost events with only its synthesized IAM permissions, and uses every one of them', async () => {
+  it('is granted exactly the IAM permissions needed to detect lost events', async () => {
     const { world, used, invoke } = await openFunction()
     expect(await invoke()).toBe('0')
     // Adds a redriven dead letter, the only case in which the verifier uses its permission to read individual outbox
@@ -190,30 +190,27 @@ describe('the verifier Lambda function', () => {
   it.each([
     ['outbox', 'Scan'],
     ['ledger', 'BatchGetItem'],
-  ])(
-    'uses at most a quarter of the read capacity of a provisioned %s table, and still detects a lost event',
-    async (kind, request) => {
-      const reads: { at: number; limit: unknown }[] = []
-      const { world, invoke } = await openFunction(async ({ name, input }, send) => {
-        const table = kind === 'outbox' ? world.system.outboxTable : world.ledger.tableName
-        const output = Object(await send())
-        if (!JSON.stringify(input).includes(`"${table}"`)) return output
-        if (name === 'DescribeTable') return { Table: { ProvisionedThroughput: { ReadCapacityUnits: 1 } } }
-        if (name !== request || input['ReturnConsumedCapacity'] !== 'TOTAL') return output
-        reads.push({ at: world.clock.now(), limit: input['Limit'] })
-        return { ...output, ConsumedCapacity: { CapacityUnits: 2 } }
-      })
-      for (const key of 'abcde') await world.deliver({ key })
-      await world.lose({ key: 'lost' })
-      world.skip(LATER)
-      expect(await invoke()).toBe('1')
-      expect(reads.length).toBeGreaterThan(2)
-      for (const [n, { at }] of reads.slice(1).entries()) expect(at - Number(reads[n]?.at)).toBeGreaterThanOrEqual(8000)
-      if (kind === 'outbox') expect(reads[0]?.limit).toBe(2)
-    },
-  )
+  ])("uses at most a quarter of a provisioned %s table's read capacity", async (kind, request) => {
+    const reads: { at: number; limit: unknown }[] = []
+    const { world, invoke } = await openFunction(async ({ name, input }, send) => {
+      const table = kind === 'outbox' ? world.system.outboxTable : world.ledger.tableName
+      const output = Object(await send())
+      if (!JSON.stringify(input).includes(`"${table}"`)) return output
+      if (name === 'DescribeTable') return { Table: { ProvisionedThroughput: { ReadCapacityUnits: 1 } } }
+      if (name !== request || input['ReturnConsumedCapacity'] !== 'TOTAL') return output
+      reads.push({ at: world.clock.now(), limit: input['Limit'] })
+      return { ...output, ConsumedCapacity: { CapacityUnits: 2 } }
+    })
+    for (const key of 'abcde') await world.deliver({ key })
+    await world.lose({ key: 'lost' })
+    world.skip(LATER)
+    expect(await invoke()).toBe('1')
+    expect(reads.length).toBeGreaterThan(2)
+    for (const [n, { at }] of reads.slice(1).entries()) expect(at - Number(reads[n]?.at)).toBeGreaterThanOrEqual(8000)
+    if (kind === 'outbox') expect(reads[0]?.limit).toBe(2)
+  })
 
-  it('stops emitting its metric after two days without a completed scan', async () => {
+  it('stops emitting the `Unverified` metric after two days without a completed scan', async () => {
     const { world, invoke } = await openFunction()
     expect(await invoke(1000)).toBe('0')
     world.skip(2 * DAY)
@@ -221,7 +218,7 @@ describe('the verifier Lambda function', () => {
     expect(await invoke()).toBe('0')
   })
 
-  it("reports an unreadable ledger in the `Unverified` metric, and throws if the outbox's SSM parameter is missing", async () => {
+  it('reports an unreadable ledger table in the `Unverified` metric', async () => {
     const { parameters, invoke } = await openFunction()
     Object.assign(parameters[1] ?? {}, { ledgerTable: 'not-granted' })
     expect(await invoke()).toBe('1')

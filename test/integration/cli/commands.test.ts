@@ -66,7 +66,7 @@ describe('commands that only read', () => {
     expect(await json('status', '--worker-source', 'test')).toMatchObject({ pending: { count: 1 }, dead: { count: 1 } })
   })
 
-  it('status --watch --json prints a document each time until it is stopped', async () => {
+  it('`status --watch --json` prints one JSON document per refresh', async () => {
     const end = new AbortController()
     const documents: string[] = []
     const out = (text: string) => void (documents.push(text) === 2 && end.abort())
@@ -88,7 +88,7 @@ describe('commands that only read', () => {
     expect(await json('dead-letters', '--handler', 'nobody/here')).toMatchObject({ total: 0 })
   })
 
-  it('show finds an event by a part of its id, or by source and key, and shows its data only if asked', async () => {
+  it('`show` finds an event by id prefix, or by source and key', async () => {
     const { code, out } = await run('show', idOf(1).slice(0, 8))
     expect(code).toBe(EXIT.ok)
     expect(out).toContain(idOf(1))
@@ -102,7 +102,7 @@ describe('commands that only read', () => {
     expect((await run('show', 'test', 'k4')).out).toMatch(/failure +InvalidMessageContents/)
   })
 
-  it('list shows the rows in a given state, requires --scan for relayed rows, and prints the table size before scanning', async () => {
+  it('`list --state` prints the outbox rows in the given state', async () => {
     expect((await run('list', '--state', 'pending')).out).toContain('1 row.')
     const refused = await run('list', '--state', 'relayed')
     expect(refused).toMatchObject({ code: EXIT.refused, err: expect.stringContaining('--scan') })
@@ -112,7 +112,7 @@ describe('commands that only read', () => {
     expect(await json('list', '--state', 'dead')).toMatchObject({ rows: [{ key: 'k4' }], more: false })
   })
 
-  it('finds dead letters given only --consumer with queue names, or only the environment variables of a consumer', async () => {
+  it('can be pointed at a consumer with --consumer or with environment variables', async () => {
     const { name, ledgerTable, queueUrl, deadLetterQueueUrl } = world.system.consumers[0] ?? expect.fail()
     const [queue, deadLetterQueue] = [queueUrl, deadLetterQueueUrl].map((url) => url.split('/').at(-1))
     const consumer = ['--consumer', `${name}=${ledgerTable},${queue},${deadLetterQueue}`]
@@ -130,7 +130,7 @@ describe('commands that only read', () => {
     )
   })
 
-  it('exits with code 130 when interrupted', async () => {
+  it('exit with code 130 when interrupted', async () => {
     expect(await runCommand(['dead-letters', ...where], {}, AbortSignal.abort())).toMatchObject({ code: 130 })
   })
 })
@@ -174,7 +174,7 @@ it('--version prints the version', async () => {
 })
 
 describe('commands that change something', () => {
-  it('redrive is a dry run without --yes, and redrive and discard change only the selected dead letters', async () => {
+  it('`redrive` and `discard` change only the selected dead letters', async () => {
     const dry = await run('redrive', '--handler', MAIL)
     expect(dry.out).toContain('2 dead letters would be redriven; 2 not selected. Add --yes to do it.')
     expect(world.depths().queue.visible).toBe(0)
@@ -188,7 +188,7 @@ describe('commands that change something', () => {
     expect(err).toContain(`If it is interrupted, run it again with: ${id}\n`)
   })
 
-  it('replay prints a cost estimate by default, counts events with --scan, sends them with --yes, and needs --again to repeat', async () => {
+  it('`replay` sends events only with --yes', async () => {
     const first = await run(...REPLAY)
     expect(first).toMatchObject({ code: EXIT.ok, err: '' })
     const estimate = /reads the whole table, .*: about\s\d+\srows?,\s\d+\sKB,\s.*\sread\s+units?, [^$]*\$0\.01/s
@@ -206,7 +206,7 @@ describe('commands that change something', () => {
     expect(await run(...REPLAY, '--yes')).toMatchObject(again)
   })
 
-  it('replay --group counts events without a table scan, and reports the erased events that it skips', async () => {
+  it('`replay --group` reports how many erased events were skipped', async () => {
     const group = 'Zoë Müller'
     await world.putRow(relayedRow(orderedRow(group, 1, { source: 'old' })))
     await world.putRow(

@@ -7,7 +7,7 @@ import { startLocalAws } from '../../../src/testing/index.ts'
 import { createAppTables } from '../../support/app-tables.ts'
 import { runCommand } from '../../support/command-line.ts'
 
-it("in a shell started by `dev`, the CLI accepts a consumer's file name as an alias, but prints its declared name", async () => {
+it("under `dev`, the CLI accepts a consumer's file name in place of the consumer name", async () => {
   await using aws = await startLocalAws()
   const { outboxTable, ledgerTable } = aws
   const queue = await aws.createQueue('MailConsumer', { deadLetter: true })

@@ -5,7 +5,7 @@ import { connectCommand, runCommand } from '../../support/command-line.ts'
 import { openDynamo } from '../../support/dynamo.ts'
 import { openOnCall } from '../../support/on-call.ts'
 
-it('discard reports skipped events with the flag that includes them, and redrive warns when an event will queue behind a deferred event', async () => {
+it('`discard` names the flag needed to include each kind of skipped event', async () => {
   const engine = await openDynamo()
   onTestFinished(engine.stop)
   const handle = ({ key }: { readonly key?: string }): void => {

@@ -30,7 +30,7 @@ async function findings({ alarm = {}, topic = {}, CompositeAlarms = [] as object
   )
 }
 
-describe('alarm checks', () => {
+describe('the alarm checks of `doctor`', () => {
   const silent = { AlarmActions: [] }
   const composite = (AlarmRule: string) => [
     { AlarmName: 'Outer', AlarmRule: 'ALARM(Inner)', AlarmActions: [TOPIC] },
@@ -68,7 +68,7 @@ describe('alarm checks', () => {
   })
 })
 
-it('--fix updates an event source mapping in one request, and reports "fixed" only if a second check confirms it', async () => {
+it('`doctor --fix` reports "fixed" only after a second check confirms the change', async () => {
   const check = (state: string) =>
     checkQueueMappings({
       name: 'c',

@@ -141,7 +141,7 @@ async function deploy(amount: number, others: Record<string, object> = {}) {
 
 const doctor = (...flags: readonly string[]) => runCommand(['doctor', ...flags])
 
-it('exits with 0 if all findings are advisory, but with 1 under --strict', async () => {
+it('advisory findings make `doctor` fail only with --strict', async () => {
   await deploy(1)
   const { code, out } = await doctor()
   expect([code, out.replaceAll(/\s+/g, ' ')]).toEqual([
@@ -186,37 +186,34 @@ it('prints each fix as a one-line command that keeps the --region flag', async (
   ])
 })
 
-it.each(['--profile', 'AWS_PROFILE'])(
-  'adds the profile from %s to each fix command, in text output, JSON and the console',
-  async (way) => {
-    await deploy(1)
-    await setQueue({ VisibilityTimeout: '20' })
-    const folder = mkdtempSync(join(tmpdir(), 'profile-'))
-    onTestFinished(() => rmSync(folder, { recursive: true }))
-    writeFileSync(join(folder, 'keys'), '[stage]\naws_access_key_id = test\naws_secret_access_key = test\n')
-    vi.stubEnv('AWS_SHARED_CREDENTIALS_FILE', join(folder, 'keys'))
-    const [flags, env] = way === '--profile' ? [[way, 'stage'], {}] : [[], { [way]: 'stage' }]
-    const kept = expect.stringMatching(/ --profile stage$/)
-    const lines = (await runCommand(['doctor', ...flags], env)).out.split('\n')
-    expect(lines.filter((line) => /\baws |dynamodb-outbox [a-z]/.test(line))).toEqual([kept, kept, kept])
+it.each(['--profile', 'AWS_PROFILE'])('`doctor` adds the profile from %s to every suggested command', async (way) => {
+  await deploy(1)
+  await setQueue({ VisibilityTimeout: '20' })
+  const folder = mkdtempSync(join(tmpdir(), 'profile-'))
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+  writeFileSync(join(folder, 'keys'), '[stage]\naws_access_key_id = test\naws_secret_access_key = test\n')
+  vi.stubEnv('AWS_SHARED_CREDENTIALS_FILE', join(folder, 'keys'))
+  const [flags, env] = way === '--profile' ? [[way, 'stage'], {}] : [[], { [way]: 'stage' }]
+  const kept = expect.stringMatching(/ --profile stage$/)
+  const lines = (await runCommand(['doctor', ...flags], env)).out.split('\n')
+  expect(lines.filter((line) => /\baws |dynamodb-outbox [a-z]/.test(line))).toEqual([kept, kept, kept])
 
-    const stop = new AbortController()
-    const printed = Promise.withResolvers<string>()
-    const io = { out: printed.resolve, err: () => {}, env, isTerminal: false, columns: 80, signal: stop.signal }
-    const ended = runCli(['console', '--port', '0', '--json', ...flags], io, '0')
-    onTestFinished(async () => void (await ended))
-    const { origin, hash } = new URL(JSON.parse(await printed.promise).url)
-    const answer = await fetch(`${origin}/api/findings`, { headers: { authorization: `Bearer ${hash.slice(1)}` } })
-      .then((response) => response.json())
-      .finally(() => stop.abort())
-    expect(answer).toMatchObject({ findings: [{ shell: kept }, { shell: kept }] })
+  const stop = new AbortController()
+  const printed = Promise.withResolvers<string>()
+  const io = { out: printed.resolve, err: () => {}, env, isTerminal: false, columns: 80, signal: stop.signal }
+  const ended = runCli(['console', '--port', '0', '--json', ...flags], io, '0')
+  onTestFinished(async () => void (await ended))
+  const { origin, hash } = new URL(JSON.parse(await printed.promise).url)
+  const answer = await fetch(`${origin}/api/findings`, { headers: { authorization: `Bearer ${hash.slice(1)}` } })
+    .then((response) => response.json())
+    .finally(() => stop.abort())
+  expect(answer).toMatchObject({ findings: [{ shell: kept }, { shell: kept }] })
 
-    const { fixes } = JSON.parse((await runCommand(['doctor', ...flags, '--fix', '--yes', '--json'], env)).out)
-    expect(fixes).toMatchObject([{ command: kept }])
-  },
-)
+  const { fixes } = JSON.parse((await runCommand(['doctor', ...flags, '--fix', '--yes', '--json'], env)).out)
+  expect(fixes).toMatchObject([{ command: kept }])
+})
 
-it('finds a separately deployed consumer function through its event source mapping, and reports when access to it is denied', async () => {
+it("`doctor` finds a separately deployed consumer function through the queue's event source mapping", async () => {
   const shop = world.system.consumers[0] ?? expect.fail()
   const timeLimit = { handler: 'own/ship', seconds: 3 }
   const { lambda } = await deploy(0, {
@@ -247,7 +244,7 @@ it('finds a separately deployed consumer function through its event source mappi
   expect([failed.code === EXIT.ok, failed.out.includes('you may not read it')]).toEqual([false, false])
 })
 
-it('--fix warns that the next deployment will undo a change to an event source mapping that another tool manages', async () => {
+it('--fix warns that redeploying will undo a fix to an externally managed event source mapping', async () => {
   const shop = world.system.consumers[0] ?? expect.fail()
   await deploy(0, { 'Shop/Own': { kind: 'consumer', ...shop, name: 'own', ...OWN_FUNCTION } })
   const { code, out } = await doctor('--fix', '--yes')
@@ -257,7 +254,7 @@ it('--fix warns that the next deployment will undo a change to an event source m
   ])
 })
 
-it('prints each alarm that notifies no one once, and lists all in the JSON field `resource`', async () => {
+it('`doctor` combines all alarms without actions into one finding', async () => {
   await deploy(1)
   const Dimensions = [{ Value: queueName(world.queue.deadLetterUrl ?? '') }]
   const MetricAlarms = ['First', 'Second'].map((name) => ({ AlarmName: name, MetricName: name, Dimensions }))
@@ -267,7 +264,7 @@ it('prints each alarm that notifies no one once, and lists all in the JSON field
   expect(findings).toContainEqual(expect.objectContaining({ resource: 'alarms First, Second' }))
 })
 
-it('recognizes a metric math alarm, and reports it once even if it uses several metrics', async () => {
+it('`doctor` reports a metric math alarm once, not once per metric', async () => {
   const { consumers } = await deploy(1)
   const Dimensions = [{ Value: queueName(consumers[0]?.deadLetterQueueUrl ?? '') }]
   const stat = (MetricName: string, of = Dimensions) => ({ MetricStat: { Metric: { MetricName, Dimensions: of } } })
@@ -283,7 +280,7 @@ it('recognizes a metric math alarm, and reports it once even if it uses several 
   expect([code, JSON.parse(out).findings]).toMatchObject([EXIT.ok, [{ resource: 'alarm New', advice: true }]])
 })
 
-it('exits with 1 for an error, and for a warning about a wrong setting, until they are fixed', async () => {
+it('`doctor` exits with 1 while a resource is misconfigured', async () => {
   const { lambda } = await deploy(1)
   lambda.disabled.add('function-0')
   expect((await doctor()).code).toBe(EXIT.incomplete)
@@ -295,7 +292,7 @@ it('exits with 1 for an error, and for a warning about a wrong setting, until th
   expect((await doctor()).code).toBe(EXIT.incomplete)
 })
 
-it('--fix leaves a consumer alone that may belong to another outbox', async () => {
+it('--fix skips a consumer that may belong to another outbox', async () => {
   const outbox = { kind: 'outbox', outboxTable: world.aws.outboxTable, relay: 'relay', sweeper: 'sweeper' }
   const { lambda } = await deploy(1, { 'Blue/Outbox': outbox, 'Green/Outbox': outbox })
   lambda.disabled.add('function-0')
@@ -305,7 +302,7 @@ it('--fix leaves a consumer alone that may belong to another outbox', async () =
   expect(lambda.disabled.size).toBe(0)
 })
 
-it('prints a note when a handled event type has no route, without changing the exit code', async () => {
+it("`doctor` prints a note when a handler's event type has no route", async () => {
   const { dynamo: client, sqs, outboxTable, ledgerTable, clock } = world.aws
   const { url: queueUrl } = world.queue
   const outbox = { kind: 'outbox', outboxTable, relay: 'relay', sweeper: 'sweeper', queues: [queueUrl] }
@@ -322,7 +319,7 @@ it('prints a note when a handled event type has no route, without changing the e
   expect(JSON.parse((await doctor('--json')).out).notes).toEqual([note])
 })
 
-it('shows the package version of each component, and notes a mismatch without changing the exit code', async () => {
+it('`doctor` prints a note when components run different package versions', async () => {
   const { dynamo: client, outboxTable, clock } = world.aws
   await deploy(1, { 'Shop/Outbox': { kind: 'outbox', outboxTable, relay: 'relay', sweeper: 'sweeper' } })
   const beat = async (more: Partial<Heartbeat>) => {
@@ -371,13 +368,13 @@ it("checks 25 consumers without exceeding the Lambda API's rate limit", async ()
   expect(JSON.parse(out).findings).toMatchObject([{ resource: expect.stringContaining('c24') }, { advice: true }])
 })
 
-it("stays under the Lambda API's rate limit when two reads of the deployment run concurrently", async () => {
+it("two concurrent readDeployment calls together stay under the Lambda API's rate limit", async () => {
   const { lambda, consumers } = await deploy(5)
   await Promise.all([1, 2].map(() => readDeployment(world.system, { name: 'consumers', consumers })))
   expect([lambda.refused, lambda.accepted.length]).toEqual([0, 20])
 })
 
-it('reads the duration of the last scheduled verify run, unless it ended more than two days ago', async () => {
+it("readDeployment reports the duration of the verifier's last scan only if the scan is recent", async () => {
   await deploy(0)
   const system = checkSystem('test', world.system)
   const read = () =>

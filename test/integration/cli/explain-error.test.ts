@@ -117,7 +117,7 @@ it.each<[string, unknown, RegExp]>([
   expect(explainError(error)).toMatch(text)
 })
 
-it('lists the deployed outboxes when there are several to choose from, or --system matches none', async () => {
+it('the error lists the deployed outboxes when the CLI cannot tell which to use', async () => {
   const of = (name: string) => ({
     Name: `${SYSTEMS_PATH}${name}`,
     Value: JSON.stringify({ kind: 'outbox', outboxTable: `${name}-table`, relay: 'relay', sweeper: 'sweeper' }),
@@ -131,7 +131,7 @@ it('lists the deployed outboxes when there are several to choose from, or --syst
   expect(await said('doctor', '--relay', 'relay')).toContain('Name the outbox table too')
 })
 
-it('status shows which queue it cannot read, and the missing permission', () => {
+it('`status` explains why a queue could not be read', () => {
   const depth = (name: string, unread: string) => {
     return { queueUrl: `https://sqs.eu-west-1.amazonaws.com/1/${name.repeat(9)}.fifo`, visible: 0, inFlight: 0, unread }
   }

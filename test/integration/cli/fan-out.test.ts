@@ -31,14 +31,14 @@ async function openBacklog() {
   }
 }
 
-it('list prints the error of a rate-limited retry before its wait, and estimates how many more events are still queued', async () => {
+it('`list` shows the last error of an event whose retry is rate-limited', async () => {
   const { code, words } = await (await openBacklog())('list --state retrying')
   expect(code).toBe(0)
   expect(words).toMatch(/shop\/send, failed: Error: no credit. Its retry is waiting .* 1 of them has failed/)
   expect(words).toMatch(/only queued.* about 3 more messages for shop.*--related/)
 })
 
-it('discard --related exits with 1 when a write is denied, and with 0 when rerun with permission', async () => {
+it('`discard --related` exits with 1 when a DynamoDB write is denied', async () => {
   const type = await openBacklog()
   let mayWrite = false
   const proxy = createServer(async (request, response) => {
@@ -67,7 +67,7 @@ it('discard --related exits with 1 when a write is denied, and with 0 when rerun
   expect(await type(line)).toEqual({ code: 0, words: expect.stringContaining('4 rows discarded') })
 })
 
-it('discard --related warns about scheduled events without a known handler, but still exits with 0', async () => {
+it('`discard --related` warns about scheduled events that have no known handler', async () => {
   const events = [{ source: 'mail', type: 'mail', data: {}, deliverAt: new Date(Date.now() + 60 * MINUTE) }]
   const handlers = [on('order.placed', 'fan-out', (_, ctx) => ctx.commit([], { events }))]
   const world = await openCommanded(engine.client, { shop: { handlers } })

@@ -14,7 +14,7 @@ beforeAll(async () => {
 })
 afterAll(() => engine.stop())
 
-it('forget --related points out a dead letter among many follow-up events, and prints counts by handler and state', async () => {
+it('`forget --related` points out a dead letter among many follow-up events', async () => {
   const effect = (type: string, key: string) => ({ source: 'shop', type, key, data: {} })
   const mails = Array.from({ length: 30 }, (_, n) => effect('mail', `mail-${n}`))
   const later = { ...effect('mail', 'reminder'), deliverAt: Date.now() + DAY }
@@ -68,7 +68,7 @@ async function openQueuedMails() {
   return { id, finish, type: async (line: string) => (await type(line)).replace(/\s+/g, ' ') }
 }
 
-it('forget warns that a queued event will still be handled, and a second run with --undelivered prevents that', async () => {
+it('`forget` stops a queued event from being handled only with --undelivered', async () => {
   const { id, type, finish } = await openQueuedMails()
   const warning = '! 1 event is sent, but not started. shop/send will still run'
   expect(JSON.parse(await type('forget mail a --json')).events).toMatchObject([
@@ -99,7 +99,7 @@ it('a dry run of forget --undelivered counts the queued events that would never 
   expect(await finish()).toEqual([])
 })
 
-it('forget of one event of a fan-out does not suggest erasing the shared parent event', async () => {
+it('`forget` does not suggest erasing a parent event that also caused other events', async () => {
   const { id, type } = await openQueuedMails()
   const plan = await type('forget mail a')
   expect(plan).toContain(`They are about others too, and are kept: ${id}`)
@@ -110,7 +110,7 @@ it('forget of one event of a fan-out does not suggest erasing the shared parent 
 it.each([
   ['its only effect', undefined, undefined],
   ['the only effect on its pages so far', 1, true],
-])('forget reports whether the parent event is shared when the erased event is %s', async (_, next, shared) => {
+])('`forget` reports whether a parent event may have other children, when erasing %s', async (_, next, shared) => {
   const fanOut = on('order.placed', 'fan-out', (_, ctx) =>
     ctx.cursor ? undefined : ctx.commit([], { events: [{ source: 'mail', type: 'mail', key: 'a', data: {} }], next }),
   )

@@ -16,7 +16,7 @@ describe('install', () => {
 })
 
 describe('demo', () => {
-  it('handles each event once and in order despite injected faults, and redrives the dead letter', async () => {
+  it('handles each event once and in order despite injected faults', async () => {
     const orders = volume(60, 30)
     const [events, unpaid] = [3 * orders, orders / 10]
     const { code, out, err } = await runCommand(['demo', '--orders', String(orders), '--seed', '2', '--json'])

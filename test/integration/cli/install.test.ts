@@ -25,20 +25,17 @@ it.each([
     'provisioned',
     { BillingMode: 'PROVISIONED', ProvisionedThroughput: { ReadCapacityUnits: 5, WriteCapacityUnits: 5 } },
   ],
-] as const)(
-  'adds the GSI to an existing %s ledger table and keeps its rows, even if two installs run concurrently',
-  async (_, billing) => {
-    const TableName = tableName('ledger')
-    await client.send(new CreateTableCommand({ ...createTableInput(TableName, withoutIndex), ...billing }))
-    const Item = { pk: { S: 'id' }, sk: { S: 'c/h' }, openShard: { S: 'd#0' }, openKey: { S: 'c/h' } }
-    await client.send(new PutItemCommand({ TableName, Item }))
-    const ready = { code: EXIT.ok, out: `The table ${TableName} is ready.\n` }
-    expect(await Promise.all([install(TableName), install(TableName)])).toMatchObject([ready, ready])
-    expect((await client.send(new ScanCommand({ TableName, IndexName: 'open' }))).Items).toEqual([Item])
-    expect(await install(TableName)).toEqual({ ...ready, err: '' })
-    await expect(client.send(new DescribeTableCommand({ TableName: 'outbox' }))).rejects.toThrow(/not found/)
-  },
-)
+] as const)('`install` adds the missing GSI to an existing %s ledger table', async (_, billing) => {
+  const TableName = tableName('ledger')
+  await client.send(new CreateTableCommand({ ...createTableInput(TableName, withoutIndex), ...billing }))
+  const Item = { pk: { S: 'id' }, sk: { S: 'c/h' }, openShard: { S: 'd#0' }, openKey: { S: 'c/h' } }
+  await client.send(new PutItemCommand({ TableName, Item }))
+  const ready = { code: EXIT.ok, out: `The table ${TableName} is ready.\n` }
+  expect(await Promise.all([install(TableName), install(TableName)])).toMatchObject([ready, ready])
+  expect((await client.send(new ScanCommand({ TableName, IndexName: 'open' }))).Items).toEqual([Item])
+  expect(await install(TableName)).toEqual({ ...ready, err: '' })
+  await expect(client.send(new DescribeTableCommand({ TableName: 'outbox' }))).rejects.toThrow(/not found/)
+})
 
 it("fails if the ledger table's GSI does not project all required attributes", async () => {
   const TableName = tableName('ledger')

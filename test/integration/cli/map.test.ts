@@ -51,7 +51,7 @@ async function openShop() {
   return { ...world, sweep }
 }
 
-it('map lists the handlers that receive each event type in a deployed system, and marks unknown receivers', async () => {
+it('`map` lists the handlers that receive each event type in a deployed system', async () => {
   const world = await openShop()
   await world.sweep()
   const system = { ...world.system, dynamo: world.dynamoWith((name) => expect(name).toMatch(/^(Query|Scan)$/)) }
@@ -104,7 +104,7 @@ it('map lists the handlers that receive each event type in a deployed system, an
   await expect(showMap(system, { types: 'a' as never })).rejects.toMatchObject({ code: 'INVALID_SETTING' })
 })
 
-it('map works without Scan permission, and reports routes as unknown if it cannot read them', async () => {
+it('`map` gives a partial result when DynamoDB permissions are missing', async () => {
   const world = await openShop()
   const refusing = (...denied: string[]) => ({
     ...world.system,
@@ -182,7 +182,7 @@ it('map does not call the handler of a file that creates no consumer', async () 
   expect(err).toContain('does not export the options of createConsumer')
 })
 
-it('map loads source files without AWS credentials, and rejects two consumers with the same name', async () => {
+it('`map` hides AWS credentials from the source files being loaded', async () => {
   const code = (type: string) => `exports.pay = { name: 'pay', handlers: [{ name: 'charge', types: [${type}] }] }`
   const withKey = file('key.cjs', code("process.env.AWS_ACCESS_KEY_ID ?? 'none'"))
   expect(process.env['AWS_ACCESS_KEY_ID']).toBeDefined()
@@ -191,7 +191,7 @@ it('map loads source files without AWS credentials, and rejects two consumers wi
   expect(twice).toMatchObject({ code: 2, err: expect.stringContaining('Two consumers have the name pay') })
 })
 
-it('map reports handling as unknown, without warnings, for a consumer that uses decodeFirst', () => {
+it('`map` does not guess which types a consumer with `decodeFirst` handles', () => {
   const outline = { name: 'old', handlers: [{ name: 'run', types: ['a'] }], ignore: [], decodeFirst: true } as const
   const map = whoGets(deriveMap([outlined(outline)]), { types: ['a', 'b'] })
   expect(map.types.map(({ handled }) => handled)).toEqual(['unknown', 'unknown'])

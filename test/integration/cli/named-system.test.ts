@@ -52,7 +52,7 @@ async function openAccount({ stages = ['Blue', 'Green'] } = {}) {
 }
 
 describe('two stages in one account', () => {
-  it('discard skips consumers that may belong to the other stage, unless --with-consumer includes them', async () => {
+  it('`discard` skips consumers that may belong to the other stage', async () => {
     const { dead, region } = await openAccount()
     const discard = `discard --all --reason test ${BLUE}`
     for (const yes of ['', ' --yes']) {
@@ -81,7 +81,7 @@ describe('two stages in one account', () => {
     expect(await dead()).toEqual(['green/run'])
   })
 
-  it('forget exits as incomplete until --with-consumer says which consumers belong to this stage', async () => {
+  it("`forget` exits with 1 until --with-consumer names this stage's consumers", async () => {
     const world = await openAccount()
     const forget = `forget ${world.id} --undelivered --yes ${BLUE}`
     expect((await type(forget)).code).toBe(EXIT.incomplete)
@@ -90,7 +90,7 @@ describe('two stages in one account', () => {
     expect(await world.dead()).toEqual(['green/run'])
   })
 
-  it('verify --repair exits as incomplete and lists the skipped consumer that may belong to the other stage', async () => {
+  it('`verify --repair` exits with 1 after skipping a consumer whose stage is unknown', async () => {
     await openAccount()
     const { code, out } = await type(`verify --repair ${BLUE} ${WITH_BLUE} --json`)
     expect([code, JSON.parse(out)]).toMatchObject([
@@ -109,7 +109,7 @@ describe('two stages in one account', () => {
     expect(out.replace(/\s+/g, ' ')).toContain(`verify --after-seconds 0 --repair ${BLUE}`)
   })
 
-  it('redrive, discard, replay, pause, resume and forget exit non-zero rather than change a consumer whose stage is unknown', async () => {
+  it('commands refuse to change a consumer whose stage is unknown', async () => {
     const world = await openAccount()
     const green = world.system.consumers[2] ?? expect.fail()
     await pause(world.system, { name: 'green', by: 'ann' })
@@ -132,7 +132,7 @@ describe('two stages in one account', () => {
     expect((await type(`pause green --yes ${BLUE} ${WITH_GREEN}`)).out).toContain(`green --yes ${BLUE} ${WITH_GREEN}`)
   })
 
-  it('--with-consumer accepts a stack name, and rejects a name that matches no consumer', async () => {
+  it("--with-consumer accepts the full name of a consumer's stack", async () => {
     const { dead } = await openAccount()
     const wrong = await type(`discard --all --reason test --yes ${BLUE} --with-consumer Blue`)
     expect(wrong).toMatchObject({ code: EXIT.refused, err: expect.stringContaining('one of: Blue-Audit/Consumer, Gr') })
@@ -170,7 +170,7 @@ describe('environment variables that select a system', () => {
     expect((await type(`dead-letters ${BLUE}`, { OUTBOX_TABLE: 'green-outbox' })).out).toContain('3 dead letters')
   })
 
-  it('are overridden by --system in the console and the commands that it suggests', async () => {
+  it('are overridden by --system in the commands that the web console suggests', async () => {
     const { system, region } = await openAccount()
     const flagsShown = async (flags: readonly string[]): Promise<string> => {
       const stop = new AbortController()
@@ -189,7 +189,7 @@ describe('environment variables that select a system', () => {
     expect(await flagsShown([])).toBe(`--region ${region} --outbox-table ${system.outboxTable}`)
   })
 
-  it('apply when --system is absent, and the CLI prints which variable it used', async () => {
+  it("are named in the CLI's output when used", async () => {
     const { system } = await openAccount()
     const { out, err } = await type('redrive --all --json', { OUTBOX_TABLE: system.outboxTable })
     expect(err).toMatch(/^OUTBOX_TABLE is set, so only table .* add --system/)
@@ -197,7 +197,7 @@ describe('environment variables that select a system', () => {
   })
 })
 
-it("pause and resume print the system, the Region and the handler's unfinished events", async () => {
+it('`pause` and `resume` print which outbox and Region are affected', async () => {
   const { region } = await openAccount({ stages: ['Blue'] })
   for (const line of ['pause shop', 'pause shop --yes', 'resume shop', 'resume shop --yes'])
     expect((await type(line)).out).toMatch(

@@ -5,7 +5,7 @@ import { connectCommand, runCommand } from '../../support/command-line.ts'
 import { openDynamo } from '../../support/dynamo.ts'
 import { openOnCall } from '../../support/on-call.ts'
 
-it('explains when a filter matches nothing, and keeps --system and --region in suggested commands', async () => {
+it('the CLI keeps --system and --region in suggested commands', async () => {
   const engine = await openDynamo()
   onTestFinished(engine.stop)
   const pay = on('order.placed', 'pay', ({ key }, { redriven }) => {

@@ -35,7 +35,7 @@ async function open() {
   }
 }
 
-it('list, show and the console report that no route matches a pending event, once the sweeper has stored the routes', async () => {
+it('`list`, `show` and the console report a pending event that matches no route', async () => {
   const { write, storeRoutes, type, notSent, system } = await open()
   const id = await write({ type: 'order.lost', key: 'lost', group: 'g' })
   const second = await write({ type: 'order.lost', key: 'lost too' })
@@ -54,14 +54,14 @@ it('list, show and the console report that no route matches a pending event, onc
   expect(await Promise.all(['behind', 'seen', 'later'].map(notSent))).toEqual([undefined, undefined, undefined])
 })
 
-it('reports a row as unrouted if no route matches its source, but not if it lacks a source or type', () => {
+it('lacksRoute flags an outbox row whose source matches no route', () => {
   const routes = [{ source: ['shop'], type: ['t'], to: [] }]
   const rows = [{ source: 'shop', type: 't' }, { source: 'other', type: 't' }, { source: 'shop' }, { type: 't' }]
   const lacking = rows.filter((row) => lacksRoute({ state: 'pending', ...row } as RowSummary, routes))
   expect(lacking).toEqual([{ source: 'other', type: 't' }])
 })
 
-it('does not report an erased event as unrouted, and list still works if reading the routes fails', async () => {
+it('an event erased by `forget` is not reported as missing a route', async () => {
   const { write, storeRoutes, type, notSent, system } = await open()
   await write({ type: 'order.lost', key: 'lost' })
   await write({ type: 'order.lost', key: 'forgotten' })
@@ -81,7 +81,7 @@ it('does not report an erased event as unrouted, and list still works if reading
 })
 
 it.for(['routes', 'consumer'])(
-  'show uses the stored record of the %s to report that an event was not sent because its type is ignored',
+  '`show` explains that an unsent event has an ignored type (according to the %s)',
   async (witness) => {
     const { write, relayPending, storeRoutes, run, type, notSent, system } = await open()
     await write({ type: 'order.seen', key: 'seen' })
@@ -95,7 +95,7 @@ it.for(['routes', 'consumer'])(
   },
 )
 
-it('show does not report an event as ignored if it was sent to a queue or replayed', async () => {
+it('`show` does not report a queued or replayed event as ignored', async () => {
   const { write, relayPending, storeRoutes, deploy, deployRoutes, run, type, notSent } = await open()
   await write({ type: 'order.seen', key: 'replayed' })
   await relayPending()
@@ -110,7 +110,7 @@ it('show does not report an event as ignored if it was sent to a queue or replay
   expect(await Promise.all(['replayed', 'queued'].map(notSent))).toEqual([undefined, undefined])
 })
 
-it('show does not report an event as ignored if a worker with an unknown ledger table handled it', async () => {
+it('`show` does not report an event handled by a worker as ignored', async () => {
   const { write, storeRoutes, run, notSent, system, clock } = await open()
   await write({ key: 'for the queue' })
   await storeRoutes()

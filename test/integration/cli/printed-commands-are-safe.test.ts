@@ -91,7 +91,7 @@ const NAMINGS: readonly [string, boolean, (mine: Mine) => Naming][] = [
 ]
 
 it.each(sweep(NAMINGS, 2))(
-  'running the suggested commands never changes a second outbox when the first was selected by %s',
+  'suggested commands affect only the outbox that was selected by %s',
   async (_, isListed, name) => {
     const { mine, stateOfOther } = await openAccount(isListed)
     const before = await stateOfOther()
@@ -131,7 +131,7 @@ it.each(sweep(NAMINGS, 2))(
   },
 )
 
-it('replay warns how many handled events will commit again, counting only types that the handler subscribes to', async () => {
+it('`replay` warns how many already handled events will run again', async () => {
   const runs: unknown[] = []
   const handlers = [on('order.placed', 'pay', ({ key }) => void runs.push(key)), on('order.paid', 'ship', () => {})]
   const shop = await openCommanded(engine.client, { shop: { handlers } })

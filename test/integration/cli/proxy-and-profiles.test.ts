@@ -124,7 +124,7 @@ describe('HTTPS_PROXY', () => {
     expect(proxy.tunnels.size).toBe(0)
   })
 
-  it('appears in the error message without its password when proxy authentication fails', async () => {
+  it('does not leak the proxy password into an authentication error', async () => {
     const [aws, proxy] = [await startAws('https'), await startProxy()]
     const { code, err } = await aws.status([], { HTTPS_PROXY: proxy.address.replace('p%40ss', 'SECRET') })
     expect([code, err]).toEqual([2, expect.stringMatching(/^error: The proxy 127[\d.:]+ wants another user name/)])
@@ -160,7 +160,7 @@ describe('HTTPS_PROXY', () => {
 })
 
 describe('an AWS profile', () => {
-  it('given with --profile supplies credentials and Region, overrides keys in the environment, and appears in suggested commands', async () => {
+  it('given with --profile supplies the credentials and the Region', async () => {
     const aws = await startAws('http')
     for (const name of ['AWS_REGION', 'AWS_DEFAULT_REGION']) vi.stubEnv(name, undefined)
     await aws.status(['--profile', 'base'], {})
@@ -168,7 +168,7 @@ describe('an AWS profile', () => {
     expect(systemFlagsOf({ profile: 'base' })).toBe(' --profile base')
   })
 
-  it('is read again after a failure, and before its credentials expire', async () => {
+  it('is reloaded shortly before the credentials expire', async () => {
     await startAws('http')
     const credentials = createCredentials({} as never, 'process', {})
     const keyAfter = async (AccessKeyId: string, minutes: number) => {
@@ -181,28 +181,25 @@ describe('an AWS profile', () => {
     expect([await keyAfter('A', 4), await keyAfter('B', 60), await keyAfter('C', 60)]).toEqual(['A', 'B', 'B'])
   })
 
-  it('that does not exist causes an error that includes its name', async () => {
+  it('that does not exist is named in the error message', async () => {
     const aws = await startAws('http')
     const { code, err } = await aws.status(['--profile', 'bsae'], {})
     expect([code, err, aws.signers.size]).toEqual([2, expect.stringContaining('There is no profile bsae'), 0])
   })
 
-  it.each(['--profile', 'AWS_PROFILE'])(
-    'with MFA prompts for the code once and calls STS through the proxy, when selected by %s',
-    async (way) => {
-      const [aws, proxy] = [await startAws('https'), await startProxy()]
-      const sts = await startAws('https')
-      vi.stubEnv('AWS_ENDPOINT_URL', `https://${aws.host}`)
-      vi.stubEnv('AWS_ENDPOINT_URL_STS', `https://${sts.host}`)
-      vi.stubEnv('AWS_ACCESS_KEY_ID', undefined)
-      if (way === 'AWS_PROFILE') vi.stubEnv(way, 'admin')
-      const ask = vi.fn(async () => '123 456')
-      await aws.status(way === '--profile' ? [way, 'admin'] : [], { HTTPS_PROXY: proxy.address }, ask)
-      expect(ask.mock.calls).toEqual([['MFA code for arn:aws:iam::000000000000:mfa/ann: ']])
-      expect([...aws.signers]).toEqual([expect.stringMatching(/^ROLE /)])
-      expect([...proxy.tunnels]).toEqual([sts.host, aws.host])
-    },
-  )
+  it.each(['--profile', 'AWS_PROFILE'])('selected by %s prompts for the MFA code only once', async (way) => {
+    const [aws, proxy] = [await startAws('https'), await startProxy()]
+    const sts = await startAws('https')
+    vi.stubEnv('AWS_ENDPOINT_URL', `https://${aws.host}`)
+    vi.stubEnv('AWS_ENDPOINT_URL_STS', `https://${sts.host}`)
+    vi.stubEnv('AWS_ACCESS_KEY_ID', undefined)
+    if (way === 'AWS_PROFILE') vi.stubEnv(way, 'admin')
+    const ask = vi.fn(async () => '123 456')
+    await aws.status(way === '--profile' ? [way, 'admin'] : [], { HTTPS_PROXY: proxy.address }, ask)
+    expect(ask.mock.calls).toEqual([['MFA code for arn:aws:iam::000000000000:mfa/ann: ']])
+    expect([...aws.signers]).toEqual([expect.stringMatching(/^ROLE /)])
+    expect([...proxy.tunnels]).toEqual([sts.host, aws.host])
+  })
 
   it.each([
     [undefined, 'needs an MFA code, and there is no terminal'],

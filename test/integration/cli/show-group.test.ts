@@ -47,7 +47,7 @@ it.each(['customer-9', "São Paulo/o'Neil \u202e 顧客", '--all'])(
   },
 )
 
-it('exits with 0 for an unknown group, and mentions that its rows may have expired', async () => {
+it('`show --group` explains that the events of an unknown group may have expired', async () => {
   const { code, out } = await (await openShop()).show('shop', '--group', 'a\u001b[2Jb')
   expect(code).toBe(0)
   expect(out).toMatch(/^Found no events of group \$'a\\x1B\[2Jb' of shop\..*rows have expired/s)
@@ -64,7 +64,7 @@ it('rejects invalid --after and --limit flags before printing any output', async
     expect(await shop.show(...line.split(' '))).toEqual({ code: 2, out: '', err: expect.stringContaining(text) })
 })
 
-it('exits with 0 and prints "Not checked" when a consumer\'s handlers are not known yet', async () => {
+it('`show` prints "Not checked" when a consumer\'s handlers are not known yet', async () => {
   const shop = await openShop()
   await shop.write({ key: 'order/1', group: 'g' })
   await shop.relayPending()

@@ -105,7 +105,7 @@ it("the console's API still returns the state values of earlier releases", async
   expect((await listTimers(system)).events).toMatchObject([{ state: 'waiting', stateName: 'scheduled' }])
 })
 
-it('list accepts `waiting` as a legacy alias of `scheduled`, and JSON output still uses `waiting`', async () => {
+it('`list --state` accepts `waiting` as a legacy alias of `scheduled`', async () => {
   const { system, type, ids } = await openStates()
   const [scheduled, waiting] = [await type('list --state scheduled'), await type('list --state waiting')]
   expect(scheduled).toEqual({ code: EXIT.ok, out: expect.stringContaining(ids.scheduled), err: '' })
@@ -117,7 +117,7 @@ it('list accepts `waiting` as a legacy alias of `scheduled`, and JSON output sti
   expect(JSON.parse((await type(`forget ${ids.scheduled} --json`)).out).target.counts.outbox).toEqual({ waiting: 1 })
 })
 
-it('list labels an erased row as forgotten, and points to dead-letters when given --state parked', async () => {
+it('`list` labels an event erased by `forget` as "forgotten"', async () => {
   const { type, ids } = await openStates()
   expect((await type('list --state relayed --scan')).out).not.toContain('state')
   await type(`forget ${ids.handled} --yes`)

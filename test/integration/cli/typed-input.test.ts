@@ -45,8 +45,8 @@ async function openShop(fail?: () => Error) {
 const refused = () => permanentError('refused')
 const REPLAY = 'replay --source shop --handler shop/one'
 
-describe('a filter flag with multiple values', () => {
-  it('makes replay match any of the values, regardless of their order', async () => {
+describe('a filter flag that accepts multiple values', () => {
+  it('makes `replay` match any of the values', async () => {
     const { type, json, run, ran, write } = await openShop()
     expect(await type(`${REPLAY} --type a --type b --yes`)).toMatchObject({ code: EXIT.ok })
     await run()
@@ -61,13 +61,13 @@ describe('a filter flag with multiple values', () => {
     expect((await type(`${REPLAY} --type a --type x --scan`)).said).toContain('Nothing matches --type x.')
   })
 
-  it('can be given a single value, and then matches a replay that the library started with that string', async () => {
+  it('treats a single value like a plain string passed to `replay()`', async () => {
     const { system, clock, json } = await openShop()
     await replay({ ...system, clock }, { source: 'shop', type: 'a', group: 'a', handlers: ['shop/one'], by: 'ann' })
     expect(await json(`${REPLAY} --type a --group a --yes`)).toHaveProperty('ended')
   })
 
-  it('makes dead-letters and redrive match any of the values, including with pagination', async () => {
+  it('makes `dead-letters` and `redrive` match any of the values', async () => {
     const { json, type } = await openShop(refused)
     const selection = '--handler shop/one --handler shop/two --group a --group b --failure refused --failure other'
     expect(await json(`dead-letters ${selection}`)).toMatchObject({ total: 4 })
@@ -93,7 +93,7 @@ describe('a filter flag with multiple values', () => {
     expect((await listRetries(system, { handler: ['shop', 'shop/one'] })).items).toHaveLength(12)
   })
 
-  it('is rejected by discard and forget, which change nothing', async () => {
+  it('is limited to one value in `discard` and `forget`', async () => {
     const { type, dead, system } = await openShop(refused)
     for (const line of [
       'discard --handler shop/one --handler shop/two',
@@ -113,7 +113,7 @@ describe('a filter flag with multiple values', () => {
     expect((await type('discard --group a --group a --reason test')).out).toContain('3 dead letters would be')
   })
 
-  it('is rejected by the library API if the array is empty', async () => {
+  it('cannot be an empty array in the library API', async () => {
     const { system } = await openShop()
     const invalid = { code: 'INVALID_SETTING' }
     await expect(redrive(system, { select: { handler: [] }, by: 'ann' })).rejects.toMatchObject(invalid)
@@ -172,7 +172,7 @@ describe('a comma in an argument', () => {
 describe('a pasted event id', () => {
   const pastings = (id: string) => [`${id}\r`, `\uFEFF"${id.toUpperCase()}",\r\n`]
 
-  it('is accepted by the CLI with quotes, whitespace or uppercase letters, and as a prefix', async () => {
+  it('is accepted by the CLI despite quotes, whitespace or uppercase letters', async () => {
     const { json, ids } = await openShop(refused)
     const [id = ''] = ids
     for (const text of [...pastings(id), ` ${id.slice(0, 8).toUpperCase()}\r`]) {
@@ -204,7 +204,7 @@ describe('a pasted event id', () => {
     expect(begun).toMatchObject({ planned: 0, missing: [expect.any(String)] })
   })
 
-  it('can be one line of a CRLF file of ids, whose blank lines select nothing', async () => {
+  it('can come from a file with CRLF line endings and blank lines', async () => {
     const { json, type, ids, dead, system } = await openShop(refused)
     const file = `\uFEFF${ids[0]}\r\n\r\n${ids[1]}\r\n`
     expect(await json('redrive', file)).toMatchObject({ planned: 6 })
@@ -220,7 +220,7 @@ describe('a pasted event id', () => {
     expect(await dead()).toBe(6)
   })
 
-  it('is not normalized if it exactly matches the id of an event from an external producer', async () => {
+  it("keeps uppercase letters and spaces that are part of a third-party event's id", async () => {
     const { json, send, run, ids } = await openShop(refused)
     const upper = (ids[0] ?? '').toUpperCase()
     for (const id of [upper, '17', '17 '])
@@ -237,7 +237,7 @@ describe('a pasted event id', () => {
   })
 })
 
-it('accepts ids from a UTF-16 file written by PowerShell, and suggests UTF-8 for an event key from such a file', async () => {
+it('the CLI accepts event ids from a UTF-16 file written by PowerShell', async () => {
   const { ids, json, type } = await openShop(refused)
   const cat = (text: string): string => Buffer.from(`\uFEFF${text}\r`, 'utf16le').toString().replaceAll('\0', '')
   expect(await json('redrive', cat(ids.slice(0, 3).join('\r\n')), '--yes')).toMatchObject({ done: 9 })

@@ -26,7 +26,7 @@ async function open() {
   return { ...world, id, runs, type }
 }
 
-it('reports a lost event, resends it only with --repair --yes, and exits with 0 once it is handled', async () => {
+it('`verify` resends a lost event only with --repair --yes', async () => {
   const { type, id, run, runs, where } = await open()
   const young = await runCommand(['verify', ...where])
   expect(young).toMatchObject({ code: 0, out: expect.stringMatching(/^Looked up 0 of 2 deliveries: 0 unaccounted.\n/) })
@@ -56,7 +56,7 @@ it('reports a lost event, resends it only with --repair --yes, and exits with 0 
   expect(await type()).toMatchObject({ code: 0, words: expect.stringContaining('Every event is accounted for.') })
 })
 
-it('keeps --after-seconds and --except in the commands that it suggests', async () => {
+it('`verify` keeps --after-seconds and --except in suggested commands', async () => {
   const { handler } = createRecorder()
   const services = { shop: { handlers: [handler('pay')] }, audit: { handlers: [handler('log')] } }
   const world = await openCommanded(engine.client, services)
@@ -71,7 +71,7 @@ it('keeps --after-seconds and --except in the commands that it suggests', async 
   expect(await type(`${same} --repair --yes`)).toContain(printed(''))
 })
 
-it('--repair resends events that were purged while the consumer was paused, and exits with 0', async () => {
+it("`verify --repair` resends events that were purged from a paused consumer's queue", async () => {
   const { handler, runs } = createRecorder()
   const world = await openCommanded(engine.client, { shop: { handlers: [handler('pay')] } })
   const type = (line: string) => runCommand([...line.split(' '), ...world.where])

@@ -75,7 +75,7 @@ it.each([
   expect((await ask('/api/events')).body.events).toEqual([])
 })
 
-it('returns data only with the token, and other sites cannot read or frame the page', async () => {
+it('the console does not expose data to other sites or to requests without the token', async () => {
   const refused = await ask('/api/status', { headers: { authorization: undefined } })
   expect(refused).toMatchObject({ status: 401, body: { error: expect.stringContaining('Open the address') } })
   const { status, headers } = await ask('/events/1', { headers: { authorization: undefined, origin: undefined } })
@@ -92,14 +92,14 @@ it.each([
   expect(answer).toMatchObject({ status, body: { error: expect.stringMatching(limit) } })
 })
 
-it('is read-only for a deployed system', async () => {
+it('the console is read-only for a deployed system', async () => {
   const to = consoles.deployed
   expect(await ask('/api/status', { to })).toMatchObject({ status: 200, body: { pending: { count: 0 } } })
   for (const action of ['send', 'retry', 'redrive', 'discard'])
     expect(await ask(`/api/${action}`, { to, body: { select: { all: true } } })).toMatchObject({ status: 404 })
 })
 
-it('shows an event, and its data only if asked', async () => {
+it("the console's API returns an event's payload only with `data=yes`", async () => {
   expect(await ask('/api/send', { body: EVENT })).toMatchObject({ status: 200 })
   const { events } = (await ask('/api/events?find=placed')).body
   expect(events).toMatchObject([
@@ -113,7 +113,7 @@ it('shows an event, and its data only if asked', async () => {
   expect(await ask('/api/event?source=shop&key=none')).toMatchObject({ status: 404 })
 })
 
-it('redrives dead letters selected by handler and error, supports a dry run, and returns 400 for an invalid request', async () => {
+it("the console's API redrives dead letters selected by handler and error message", async () => {
   const { groups } = (await ask('/api/dead-letters')).body
   expect(groups).toMatchObject([{ handler: 'shop/ship', failure: 'The truck is full', count: 1 }])
   const select = { handler: 'shop/ship', failure: 'The truck is full' }
@@ -134,7 +134,7 @@ it.each([
   [['package.json', '--table', 'shop'], '--table must be name=partitionKey'],
   [['package.json', '--table', 'shop=pk', 'npm', 'start'], 'Put -- between the tables and the command of your app'],
   [['package.json', '--port', '99999'], '--port must be a whole number'],
-])('dev %j reports an error before it starts anything', async (argv, message) => {
+])('`dev` rejects the invalid arguments %j', async (argv, message) => {
   expect(await runCommand(['dev', ...argv])).toMatchObject({
     code: EXIT.refused,
     err: expect.stringContaining(message),

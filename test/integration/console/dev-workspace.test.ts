@@ -39,7 +39,7 @@ async function start(file: string, command: readonly string[] = []) {
   return { dev, until }
 }
 
-it('dev reloads a changed workspace package, even after a build has deleted and recreated its dist folder', async () => {
+it('`dev` reloads a workspace package whose dist folder was deleted and rebuilt', async () => {
   const { folder, write } = openFolder()
   write('packages/rules/package.json', '{ "name": "rules", "type": "module", "exports": "./dist/index.js" }')
   write('packages/rules/dist/index.js', 'export const limit = }')
@@ -64,7 +64,7 @@ it.each([
   ['src/main.ts', true],
   ['dist/main.js', false],
 ])(
-  'with emitDecoratorMetadata, dev suggests using compiled output only for a TypeScript file (%s: %s)',
+  '`dev` advises compiling TypeScript that uses emitDecoratorMetadata (file: %s, advice shown: %s)',
   async (path, advises) => {
     const { write } = openFolder()
     write('tsconfig.base.json', '{ "compilerOptions": { "emitDecoratorMetadata": true } }')
@@ -74,7 +74,7 @@ it.each([
   },
 )
 
-it('dev handles 50 events concurrently in five processes, and attributes log output to the right event', async () => {
+it('`dev` attributes log output to the right event when handlers run concurrently', async () => {
   const { folder, write } = openFolder()
   const handler = `${IMPORTS}
     import { appendFileSync, readFileSync } from 'node:fs'

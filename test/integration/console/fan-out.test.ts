@@ -20,36 +20,33 @@ const PER_MINUTE = { runs: 1, perSeconds: 60 }
 test.each([
   ['a plain handler', 0, {}],
   ['a job that has written pages for minutes', 5, { rateLimit: PER_MINUTE }],
-])(
-  'shows the first failure of %s as the start of the problem, even after the event becomes a dead letter',
-  async (_, pages, options) => {
-    const failedAt: number[] = []
-    const job = on(
-      'order.placed',
-      'job',
-      async (_event, ctx) => {
-        const page: number = ctx.cursor?.page ?? 0
-        if (page < pages) return void (await ctx.commit([], { next: { page: page + 1 } }))
-        failedAt.push(shop.system.clock?.now() ?? 0)
-        throw new Error('refused')
-      },
-      { ...RETRIES, ...options },
-    )
-    const shop: WiredShop = openWiredShop({ handlers: [job] })
-    await shop.order(upTo(1))
-    const seen = new Set<string>()
-    for (const _minute of upTo(25)) {
-      await shop.run(MINUTE)
-      const line = (await healthOf(shop)).causes.find(({ failure }) => failure !== undefined)
-      if (line === undefined) continue
-      seen.add(line.text)
-      expect(Math.abs((line.since ?? 0) - (failedAt[0] ?? 0))).toBeLessThan(1000)
-    }
-    expect([...seen]).toEqual(expect.arrayContaining(['c/job: 1 retrying', 'c/job: 1 dead']))
-  },
-)
+])('the console dates a problem from the first failure of %s', async (_, pages, options) => {
+  const failedAt: number[] = []
+  const job = on(
+    'order.placed',
+    'job',
+    async (_event, ctx) => {
+      const page: number = ctx.cursor?.page ?? 0
+      if (page < pages) return void (await ctx.commit([], { next: { page: page + 1 } }))
+      failedAt.push(shop.system.clock?.now() ?? 0)
+      throw new Error('refused')
+    },
+    { ...RETRIES, ...options },
+  )
+  const shop: WiredShop = openWiredShop({ handlers: [job] })
+  await shop.order(upTo(1))
+  const seen = new Set<string>()
+  for (const _minute of upTo(25)) {
+    await shop.run(MINUTE)
+    const line = (await healthOf(shop)).causes.find(({ failure }) => failure !== undefined)
+    if (line === undefined) continue
+    seen.add(line.text)
+    expect(Math.abs((line.since ?? 0) - (failedAt[0] ?? 0))).toBeLessThan(1000)
+  }
+  expect([...seen]).toEqual(expect.arrayContaining(['c/job: 1 retrying', 'c/job: 1 dead']))
+})
 
-test('shows a paginated job between two pages as running with its page count, not as a retry', async () => {
+test('the console shows a paginated job as running, not retrying, between pages', async () => {
   const world = openFanOut()
   const id = await world.shop.write({ key: 'a' })
   const looks: unknown[] = []
@@ -70,7 +67,7 @@ test('shows a paginated job between two pages as running with its page count, no
   ])
 })
 
-test('does not list an event as retrying if it is handled between the GSI query and the row read', async () => {
+test('listRetries omits an event that succeeds while the list is being read', async () => {
   const { shop, start } = openFanOut({ pages: 1, perPage: 3, send: { rateLimit: PER_MINUTE } })
   await start()
   await shop.run(1000)
@@ -84,14 +81,14 @@ test('does not list an event as retrying if it is handled between the GSI query 
   expect((await listRetries({ ...shop.system, dynamo: slow })).items).toEqual([])
 })
 
-test('counts only events with a failed attempt as retries in a rate-limited backlog', async () => {
+test('the console does not count waiting for a rate limit as a retry', async () => {
   const shop = openWiredShop({ handler: { rateLimit: PER_MINUTE, maxAttempts: 10 } })
   await shop.order(upTo(30))
   await shop.run(2.5 * MINUTE)
   expect(retriesIn(await healthOf(shop))).toBe(3)
 })
 
-test("returns a fan-out's totals in a separate request, and marks only the parent event as a fan-out", async () => {
+test("the console counts an event's follow-up events in a separate request", async () => {
   const world = openFanOut()
   const id = await world.start()
   const system = systemOf(world.shop)
@@ -109,13 +106,13 @@ test("returns a fan-out's totals in a separate request, and marks only the paren
   })
 })
 
-test('isPaging is false for a rate-limited event, and for a paginated job whose current page has failed', () => {
+test('isPaging is true only for a paginated job whose current page has not failed', () => {
   const paging = { planned: true, pages: 2, attempts: 0 } as unknown as Retry
   const { pages: _, ...waiting } = paging
   expect([paging, waiting, { ...paging, attempts: 1 }].map(isPaging)).toEqual([true, false, false])
 })
 
-test('still lists retries and their age when BatchGetItem on the ledger is denied', async () => {
+test('the console still lists retries when BatchGetItem on the ledger is denied', async () => {
   const fails = on('order.placed', 'job', () => Promise.reject(new Error('refused')), { rateLimit: PER_MINUTE })
   const shop = openWiredShop({ handlers: [fails] })
   await shop.order(upTo(3))

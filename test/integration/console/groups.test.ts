@@ -26,7 +26,7 @@ it('the search finds a group by its name, with or without its source', async () 
   })
 })
 
-it('the group view and the event view list a handler that has not received the event as "not started"', async () => {
+it('the console shows "not started" for a handler that has not received the event', async () => {
   const shop = await openShop()
   const lost = await shop.lose({ ...GROUP, sequence: 2, data: 'zoe' })
   const pending = await shop.write({ ...GROUP, sequence: 3 })

@@ -43,14 +43,14 @@ const counts = (details: EventDetails | undefined) =>
   details?.summary?.kinds.map(({ count, type, stateName }) => `${count} ${type} ${stateName}`)
 const told = (details: EventDetails | undefined) => details?.timeline.map(({ type, depth }) => `${depth} ${type}`)
 
-it('dev collapses repeated follow-up events into counts, and shows the others in the timeline', async () => {
+it('the console collapses hundreds of similar follow-up events into counts', async () => {
   const details = await readEventDetails(system, { id, fold: 'yes' }, dev)
   expect(told(details)).toEqual(['0 campaign.started', '1 campaign.ended'])
   expect(counts(details)).toEqual(['1 mail.requested dead', '1 mail.bounced dead', '319 mail.requested handled'])
   expect(details?.summary).toMatchObject({ unread: 0, isCut: false })
 })
 
-it('reads only part of a long event chain in a deployed system, but still finds failures in the unread part', async () => {
+it('the console finds failures in an event chain that is too long to load fully', async () => {
   const details = await readEventDetails(system, { id, fold: 'yes' }, undefined)
   expect(counts(details)).toEqual([
     '1 mail.requested dead',
@@ -62,7 +62,7 @@ it('reads only part of a long event chain in a deployed system, but still finds 
   expect(details?.summary?.kinds[0]?.failures).toMatchObject([{ text: 'Error: No such mailbox' }])
 })
 
-it("warns that unread events may include failures when querying the ledger's GSI is denied", async () => {
+it("the console warns that failures may be hidden when the ledger's GSI cannot be queried", async () => {
   const dynamo = deny(system.dynamo, (input) => input.includes('"IndexName":"open"'))
   const details = await readEventDetails({ ...system, dynamo }, { id, fold: 'yes' }, undefined)
   expect(counts(details)).toEqual(['299 mail.requested handled', '21 mail.requested not read'])
@@ -76,7 +76,7 @@ it('shows the ancestors of a deeply nested follow-up event in its timeline', asy
   expect(details?.timeline[1]).toMatchObject({ writtenBy: 'mail/fan-out' })
 })
 
-it('returns the first 50 events of the chain and no summary when the `fold` parameter is absent', async () => {
+it('readEventDetails returns the first 50 events of a long chain by default', async () => {
   const details = await readEventDetails(system, { id }, undefined)
   expect([details?.timeline.length, details?.chain?.more, details?.summary]).toEqual([50, true, undefined])
 })
@@ -86,18 +86,18 @@ it('the event list shows at most 200 events, but its counts include all events',
   expect([events.length, kinds.reduce((sum, { count }) => sum + count, 0)]).toEqual([200, 323])
 })
 
-it('the map in dev includes events that a paginated handler wrote before its last page', async () => {
+it("the `dev` system map includes events from a paginated handler's earlier pages", async () => {
   const map = await readDevMap(system, [{ name: 'mail', file: 'mail.ts' }])
   expect(map.sources).toEqual([{ name: 'campaigns', types: ['campaign.started'] }])
   expect(map.links).toContainEqual({ kind: 'handler', from: 'mail/fan-out', to: 'mail/send' })
 })
 
-it('the map of a deployed system includes events that a paginated handler wrote before its last page', async () => {
+it("a deployed system's map includes events from a paginated handler's earlier pages", async () => {
   const { links } = await readMap(system, undefined)
   expect(links).toContainEqual({ kind: 'handler', from: 'mail/fan-out', to: 'mail/send' })
 })
 
-it("prefills the send form with the app's latest event rather than an event written by a handler", async () => {
+it("the console prefills the send form with the app's latest event", async () => {
   expect(await readLastEvent(system, '')).toEqual({
     type: 'campaign.started',
     source: 'campaigns',

@@ -31,7 +31,7 @@ async function openShop() {
 const arrows = ({ links }: Awaited<ReturnType<typeof readMap>>): readonly string[] =>
   links.map(({ from, to }) => `${from} > ${to}`).sort()
 
-it('the map shows routes, handlers and the events they emit, and flags a handled type that has no route', async () => {
+it('the map shows how events flow between sources and handlers', async () => {
   const world = await openShop()
   const { dynamo: client, sqs, outboxTable: tableName, consumers } = world.system
   const [payment, shipping, mail] = consumers.map(({ queueUrl }) => createSqsPublisher({ client: sqs, queueUrl }))
@@ -98,7 +98,7 @@ it('the map shows routes, handlers and the events they emit, and flags a handled
   ])
 })
 
-it("the map falls back to the relay's environment variables for routes, and reports what it cannot read", async () => {
+it("the map falls back to the routes in the relay's environment variables", async () => {
   const world = await openShop()
   const { system } = world
   const routes = [{ type: 'order.placed', to: [{ kind: 'sqs', name: 'Payment', queueUrl: world.queue.url }] }]
@@ -120,7 +120,7 @@ it("the map falls back to the relay's environment variables for routes, and repo
   expect(denied.unchecked).toContainEqual(expect.stringMatching(/^the routes: /))
 })
 
-it('the map gets the event types of a handler that has never run from the SSM parameter, if they fit into it', async () => {
+it('the map reads event types from SSM for a handler that has never run', async () => {
   const { system } = await openShop()
   const outline = (types: string[]) => ({ name: 'mail', handlers: [{ name: 'notify', types }], ignore: [] })
   const content = { ...system.consumers[2], kind: 'consumer', handler: 'f', handlers: ['mail/notify'] }
@@ -135,7 +135,7 @@ it('the map gets the event types of a handler that has never run from the SSM pa
   expect(declaredTypes(outline(Array.from({ length: 300 }, (_, n) => `order.step${n}`)))).toBeUndefined()
 })
 
-it('the map infers handlers from a sample of ledger rows if the consumer has not stored its handler list', async () => {
+it('the map infers handlers from ledger rows when no handler list is stored', async () => {
   const world = await openShop()
   const dynamo = {
     ...world.system.dynamo,

@@ -37,7 +37,7 @@ function withSlowScan(world: Awaited<ReturnType<typeof openWatched>>) {
   return { system: { ...world.system, dynamo }, requests, release }
 }
 
-it('the console of a deployed system runs verify only on request, one run at a time, and cannot repair or accept lost events', async () => {
+it('the console of a deployed system can find lost events, but cannot repair or accept them', async () => {
   const world = await openWatched()
   const id = await world.lose({ key: 'lost' })
   const { system, requests, release } = withSlowScan(world)
@@ -96,7 +96,7 @@ it('stopping the console server aborts a verify run in progress', async () => {
   expect(requests.at(-1)).toBe('Scan')
 })
 
-it('dev resends a lost event on repair, while a dry run only lists the group that would be out of order', async () => {
+it("the dev console's repair action resends a lost event, except in a dry run", async () => {
   const world = await openWatched()
   await world.lose({ key: 'lost', group: 'ann' })
   await world.deliver({ key: 'later', group: 'ann' })
@@ -126,7 +126,7 @@ it('the overview shows the lost events of the last verify run until a later run 
   expect((await ask('status')).body).toMatchObject({ concerns: [], causes: [] })
 })
 
-it('dev requires a reason to accept a lost event, and records "console" as the operator', async () => {
+it('the dev console requires a reason to accept an event as lost', async () => {
   const world = await openWatched()
   await world.lose({ key: 'lost' })
   const { ask, check } = pageOf({ system: world.system, ...DEV })
@@ -140,7 +140,7 @@ it('dev requires a reason to accept a lost event, and records "console" as the o
   expect([/console/, /by hand/, /mallory/].map((text) => text.test(stored))).toEqual([true, true, false])
 })
 
-it("the status includes the scheduled verifier's result, and lists a lost event as the first problem", async () => {
+it('the status lists a lost event found by the scheduled verifier as the first problem', async () => {
   const world = await openWatched()
   const id = await world.lose({ key: 'lost' })
   world.skip(LATER)

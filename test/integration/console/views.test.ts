@@ -24,13 +24,13 @@ it.each([
   ['a dead letter of another program', 'parcel', 'parcel.lost'],
   ['a handled event by names with spaces', 'Web Shop order 17', 'order.placed'],
   ['a handled event by its id', id, 'order.placed'],
-])("the search finds %s, and returns an id that opens the event's details", async (_, text, type) => {
+])("the console's search finds %s", async (_, text, type) => {
   const { events } = await findEvents(system, text, undefined)
   expect(events).toMatchObject([{ type }])
   expect(await readEventDetails(system, { id: events[0]?.id }, undefined)).toMatchObject({ event: { type } })
 })
 
-it("the timeline of a handled event shows a dead-lettered follow-up event, with the error's file and line", async () => {
+it("an event's timeline shows the error and stack trace of a dead-lettered follow-up event", async () => {
   const stack = [expect.stringMatching(/views\.test\.ts\S*:8:/)]
   expect((await readEventDetails(system, { id }, undefined))?.timeline).toMatchObject([
     { id, handled: 'done', stateName: 'handled' },

@@ -64,7 +64,7 @@ describe('processing an SQS batch', () => {
   })
 
   it(
-    'returns a failed message and the rest of its group to the queue, and finishes the other groups',
+    'returns only a failed message and the rest of its group to the queue',
     proves('one-failure-in-batch'),
     async () => {
       let broken = true
@@ -116,7 +116,7 @@ describe('processing an SQS batch', () => {
     expect(runs).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 9, 10])
   })
 
-  it('skips a message whose receipt handle SQS rejects, and reports it and the rest of its group as batch item failures', async () => {
+  it('skips a message and the rest of its group if SQS rejects the receipt handle', async () => {
     const { runs, ...kit } = consumerOf()
     await kit.send(...group('a', 2), { group: 'b', n: 9 })
     const setVisibility: ConsumerQueue['setVisibility'] = async (_, entries) =>
@@ -130,9 +130,9 @@ describe('processing an SQS batch', () => {
   })
 })
 
-describe('a consumer crash', () => {
+describe('when the consumer crashes', () => {
   it(
-    'during a handler leads to a retry within seconds after the lease expires',
+    'the interrupted event is retried within seconds after its lease expires',
     proves('timeout-mid-handler'),
     async () => {
       let hang = true
@@ -157,7 +157,7 @@ describe('a consumer crash', () => {
     },
   )
 
-  it('causes each interrupted event to be retried in isolation, highest receive count first', async () => {
+  it('each interrupted event is retried in a separate invocation, highest receive count first', async () => {
     let hang = true
     const { runs, ...kit } = consumerOf(() => (hang ? never : undefined))
     await kit.send({ group: 'a', n: 1 }, { group: 'b', n: 2 })
@@ -179,7 +179,7 @@ describe('a consumer crash', () => {
     expect([kit.counts.get('takenOver'), kit.counts.get('crashed')]).toEqual([2, undefined])
   })
 
-  it('does not let the interrupted event overtake an earlier message of its group', async () => {
+  it('the interrupted event does not overtake an earlier message of its group', async () => {
     const { runs, ...kit } = consumerOf(() => (runs.length === 1 ? never : undefined))
     await kit.send({ group: 'a', n: 2 })
     void kit.invoke()
@@ -197,7 +197,7 @@ describe('a consumer crash', () => {
     expect(runs).toEqual([2, 1, 2])
   })
 
-  it('during startup does not count as an attempt', proves('consumer-cannot-start'), async () => {
+  it('no attempt is counted if the crash happens during startup', proves('consumer-cannot-start'), async () => {
     const { runs, attempts, ...kit } = consumerOf()
     await kit.send({ n: 1 })
     for (let receives = 0; receives < 100; receives++) {
@@ -212,7 +212,7 @@ describe('a consumer crash', () => {
 
 describe('a running handler', () => {
   it(
-    'is awaited even after its signal aborts, and is not started again by a duplicate delivery',
+    'is not started a second time when SQS redelivers the message',
     proves('signal-ignored', 'handler-outlives-visibility', 'duplicate-while-running'),
     async () => {
       const gate = Promise.withResolvers<void>()
@@ -246,20 +246,16 @@ describe('a running handler', () => {
 })
 
 describe('a permanent error', () => {
-  it(
-    'sends the event to the DLQ without retries, and its error message is not logged',
-    proves('permanent-error'),
-    async () => {
-      const { runs, ...kit } = consumerOf(() => {
-        throw permanentError('unknown customer Jane Doe')
-      })
-      await kit.send({ group: 'a', n: 1 })
-      expect(await kit.invoke()).toMatchObject({ received: 1, kept: 0 })
-      expect(runs).toEqual([1])
-      const reason = 'unknown customer Jane Doe'
-      const rerun = { round: 1, handlers: ['shop/reserve'], attempts: 1, reason }
-      expect(kit.deadLetters()).toMatchObject([{ group: 'a', rerun }])
-      expect(JSON.stringify(kit.lines)).not.toContain('Jane')
-    },
-  )
+  it('sends the event to the DLQ without retries', proves('permanent-error'), async () => {
+    const { runs, ...kit } = consumerOf(() => {
+      throw permanentError('unknown customer Jane Doe')
+    })
+    await kit.send({ group: 'a', n: 1 })
+    expect(await kit.invoke()).toMatchObject({ received: 1, kept: 0 })
+    expect(runs).toEqual([1])
+    const reason = 'unknown customer Jane Doe'
+    const rerun = { round: 1, handlers: ['shop/reserve'], attempts: 1, reason }
+    expect(kit.deadLetters()).toMatchObject([{ group: 'a', rerun }])
+    expect(JSON.stringify(kit.lines)).not.toContain('Jane')
+  })
 })

@@ -56,13 +56,13 @@ describe('the first invocation of a consumer', () => {
     expect([connections.size, seen.atHandler]).toEqual([1, [1]])
   })
 
-  it('runs its handler even if writing the handler manifest to the ledger hangs', async () => {
+  it('runs the handler even if writing the list of handlers to the ledger hangs', async () => {
     const { invoke, seen } = await open(systemClock, (handled) => handled.then(() => 200))
     await invoke('a')
     expect(seen).toMatchObject({ manifests: 1, atHandler: { length: 1 } })
   })
 
-  it('waits for the handler manifest to be written, but later invocations do not', async () => {
+  it('is the only invocation that waits for the list of handlers to be stored', async () => {
     const { invoke, seen } = await open(patient, async (handled) =>
       seen.manifests === 1 ? 400 : handled.then(() => 200),
     )

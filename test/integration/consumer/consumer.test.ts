@@ -16,7 +16,7 @@ const setting = (path: RegExp) =>
   expect.objectContaining({ code: 'INVALID_SETTING', message: expect.stringMatching(path) })
 
 describe('on', () => {
-  it("passes the schema's output to the handler, with its type", async () => {
+  it("passes the schema's typed output to the handler", async () => {
     const seen: unknown[] = []
     const handler = on(OrderPlaced, 'reserve', ({ data, type }) => {
       expectTypeOf(data).toEqualTypeOf<{ n: string }>()

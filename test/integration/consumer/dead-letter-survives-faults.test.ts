@@ -15,7 +15,7 @@ const expiresInDays = (shop: WiredShop, id: string) =>
 describe.each<[string, (shop: WiredShop) => Trouble]>([
   ['fails', () => refused()],
   ['is throttled', () => refused('ThrottlingException')],
-  ['loses its answer', () => unanswered],
+  ['loses its response', () => unanswered],
   ['is the last of its process', (shop) => followedBy(shop.crash)],
 ])('when any single AWS request of the consumer %s', (_, trouble) => {
   const story = (open: () => Promise<WiredShop>, check: (shop: WiredShop, where: string) => Promise<void>) =>
@@ -31,7 +31,7 @@ describe.each<[string, (shop: WiredShop) => Trouble]>([
       },
     )
 
-  it('a failing event still reaches the ledger and the DLQ as a dead letter, and its group continues', () =>
+  it('an event whose handler keeps failing is still dead-lettered', () =>
     story(
       async () => {
         const shop = openWiredShop({ handler: { maxAttempts: 2 } })
@@ -52,7 +52,7 @@ describe.each<[string, (shop: WiredShop) => Trouble]>([
       },
     ))
 
-  it('a redriven event commits exactly once, and its stored message is removed from the ledger', () =>
+  it('a redriven event still commits exactly once', () =>
     story(
       async () => {
         const shop = openWiredShop()
@@ -79,7 +79,7 @@ describe.each<[string, (shop: WiredShop) => Trouble]>([
       },
     ))
 
-  it('a dead letter that had no handler is resolved by ignoring its type and redriving it in the AWS console', () =>
+  it('a redrive in the AWS console still clears a dead letter whose type is now ignored', () =>
     story(
       async () => {
         const shop = openWiredShop()
@@ -107,7 +107,7 @@ describe.each<[string, (shop: WiredShop) => Trouble]>([
 const keepingOneDay = ({ direct, clock }: WiredShop) =>
   createLedger({ client: direct.dynamo, tableName: 'ledger-c', clock, keepDays: 1 })
 
-it('extends the TTL of a ledger row beyond its `retryLater` delay', async () => {
+it("keeps an event's ledger row from expiring during a long `retryLater` delay", async () => {
   const shop = openWiredShop()
   shop.deploy({ ledger: keepingOneDay(shop) })
   shop.handle = () => Promise.reject(retryLater({ seconds: 10 * 86_400 }))
@@ -131,7 +131,7 @@ describe('the ledger row of a dead letter does not expire', () => {
   })
 })
 
-it('lists an event as retrying once another invocation takes it over after a crash', async () => {
+it('lists an event as retrying after its handler has crashed the process twice', async () => {
   const shop = openWiredShop({ handler: { maxAttempts: 8 } })
   shop.handle = shop.crash
   await shop.order([1])
@@ -142,7 +142,7 @@ it('lists an event as retrying once another invocation takes it over after a cra
 describe('follow-up events in a replay', () => {
   const REPLAY = { ...ANN, source: 'shop', group: 'g', consumer: 'c', handlers: ['c/pay'], again: true }
 
-  it('are not written again, even if the replayed event is dead-lettered and then redriven', async () => {
+  it('are not written again, even if the replayed event needs a redrive', async () => {
     const shop = openWiredShop({ handler: { maxAttempts: 2 } })
     shop.handle = followUp
     await shop.order([1], 'g')
@@ -208,7 +208,7 @@ describe('pausing a handler', () => {
     shop.handle = () => shop.runs.length > 1 || Promise.reject(retryLater({ seconds, all: true }))
   }
 
-  it('takes effect in a running process within 10 seconds, and uses up no attempt', async () => {
+  it('takes effect in a running process within 10 seconds', async () => {
     const shop = openWiredShop()
     shop.fix()
     await shop.order([1])
@@ -233,7 +233,7 @@ describe('pausing a handler', () => {
     expect(shop.done).toEqual(['pay 1', 'pay 2'])
   })
 
-  it('with `retryLater` ends after the requested delay, without waiting for the next poll of the ledger', async () => {
+  it('with `retryLater` ends as soon as the requested delay has passed', async () => {
     const shop = openWiredShop()
     waitOnce(shop, 2)
     await shop.order([1])
@@ -241,7 +241,7 @@ describe('pausing a handler', () => {
     expect(shop.done).toEqual(['pay 1'])
   })
 
-  it('lasts beyond the original delay if another process has extended the pause', async () => {
+  it('by hand overrides a shorter pause that was set with `retryLater`', async () => {
     const shop = openWiredShop()
     waitOnce(shop, 4)
     await shop.order([1])
@@ -283,7 +283,7 @@ describe('pausing a handler', () => {
   })
 })
 
-it('a stale read of the ledger does not cancel a pause that the handler set during the read', async () => {
+it("a stale read of the ledger does not cancel a handler's new pause", async () => {
   const { clock, consumer, direct } = openWiredShop()
   const { pauses } = createLedger({ client: consumer.tap(direct.dynamo), tableName: 'ledger-c', clock })
   const until = clock.now() + HOUR
@@ -295,7 +295,7 @@ it('a stale read of the ledger does not cancel a pause that the handler set duri
   expect(pauses?.until('c/pay')).toBe(until)
 })
 
-it('gives both ledger rows the same TTL when two sources use the same event id, even if any single request fails', () => {
+it('two events from different sources that share an id expire from the ledger together', () => {
   const body = (source: string) =>
     JSON.stringify({ specversion: '1.0', id: '9d1c4f0e-6a3b-4c57-8e21-0b7f5a2d9c34', source, type: 'order.placed' })
   return atEachRequest(
@@ -328,7 +328,7 @@ describe('an event is no longer listed as retrying', () => {
     expect(shop.rows.items().filter(({ openShard }) => openShard !== undefined)).toEqual([])
   })
 
-  it('when an older release has finished it without removing it from the GSI', async () => {
+  it('once its ledger row is marked done, even if the row is still in the GSI', async () => {
     const shop = openWiredShop({ handler: { maxAttempts: 2 } })
     const [id] = await shop.order([1])
     expect((await listRetries(shop.system)).items).toHaveLength(1)
@@ -337,7 +337,7 @@ describe('an event is no longer listed as retrying', () => {
   })
 })
 
-it('a stale DLQ copy does not resolve an event that has since been dead-lettered again', async () => {
+it('redriving an outdated DLQ message does not clear a newer dead letter of the same event', async () => {
   const shop = openWiredShop()
   await shop.write({ key: '1', type: 'order.paid' })
   await shop.run(HOUR)

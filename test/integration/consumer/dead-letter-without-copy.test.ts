@@ -42,7 +42,7 @@ describe('a dead letter that is stored in the ledger but cannot be sent to the D
     expect([shop.done.at(-1), await shop.listed(), alarms(shop)]).toEqual(['pay 1', [], 1])
   })
 
-  it('blocks its group for 5 minutes of an SQS outage, then raises the alarm and lets the group continue', async () => {
+  it('blocks its group for only 5 minutes of an SQS outage', async () => {
     const shop = await open('InternalError')
     await shop.run(4.9 * MINUTE)
     expect([shop.done, alarms(shop)]).toEqual([[], 0])
@@ -50,14 +50,14 @@ describe('a dead letter that is stored in the ledger but cannot be sent to the D
     expect([shop.done, alarms(shop)]).toEqual([['pay 2', 'pay 3'], 1])
   })
 
-  it('reaches the DLQ if the retry succeeds, without raising the fallback alarm', async () => {
+  it('reaches the DLQ on the next try once SQS accepts messages again', async () => {
     const shop = await open()
     shop.allow()
     await shop.run(MINUTE)
     expect([shop.deadLetters.depth().visible, alarms(shop)]).toEqual([1, 0])
   })
 
-  it('stays in the queue long enough to trigger the message age alarm if raising the fallback alarm is denied', async () => {
+  it('blocks its group for 30 minutes if IAM also denies raising the alarm', async () => {
     const shop = await open()
     shop.consumer.always(ALARM, refused('AccessDeniedException'))
     await shop.run(29 * MINUTE)
@@ -73,7 +73,7 @@ describe('a dead letter that is stored in the ledger but cannot be sent to the D
     expect(shop.done).toEqual(['pay 2', 'pay 3'])
   })
 
-  it('still parks later events under `onDeadLetter: hold`, and raises the alarm again after a week', async () => {
+  it('still holds back the later events of its group under `onDeadLetter: hold`', async () => {
     const shop = await open('AccessDenied', { handler: { onDeadLetter: 'hold' } })
     await shop.run(8 * DAY)
     await shop.order([4], 'g')
@@ -84,7 +84,7 @@ describe('a dead letter that is stored in the ledger but cannot be sent to the D
   })
 })
 
-it('a message stays in the queue if its dead letter can be written to neither the ledger nor the DLQ', async () => {
+it('a failing message stays in the queue if both the ledger and the DLQ reject writes', async () => {
   const shop = openWiredShop()
   shop.consumer.always(asks('SendMessage'), refused('AccessDenied'))
   shop.consumer.always(asks('TransactWriteItems'), refused('AccessDeniedException'))

@@ -41,7 +41,7 @@ describeOnBoth('failure tracking in the ledger', 'ledgerTable', (open) => {
     expect((await readPartition(kit.table, key.id))[0]).not.toHaveProperty('openShard')
   })
 
-  it('still has a dead letter after 60 days, and removes its stored message once it is handled', async () => {
+  it('lets a dead letter be redriven after 60 days', async () => {
     const { kit, state, key } = setup(await open())
     await kit.send(EVENT)
     await kit.drain()
@@ -68,7 +68,7 @@ describeOnBoth('failure tracking in the ledger', 'ledgerTable', (open) => {
     expect(await kit.letters(key)).toEqual([])
   })
 
-  it('stores neither the message nor the error of an event erased with `forget`, and sends nothing to the DLQ', async () => {
+  it('stores neither the message nor the error of an event erased with `forget`', async () => {
     const { kit, key } = setup(await open())
     await transact(kit.table, tombstone(key.id, kit.clock.now()))
     await kit.send(EVENT)
@@ -79,7 +79,7 @@ describeOnBoth('failure tracking in the ledger', 'ledgerTable', (open) => {
     expect(await kit.rowOf(key)).toMatchObject({ status: 'done', closed: 'forgotten' })
   })
 
-  it('lists dead letters in order within each group, filters by handler or group, and resumes from a cursor', async () => {
+  it('lists dead letters in sequence order, with filters and pagination', async () => {
     const fail = () => Promise.reject(permanentError('no'))
     const kit = createFailureKit(
       { handlers: ['pay', 'pay2'].map((name) => on('order.placed', name, fail)) },
@@ -98,7 +98,7 @@ describeOnBoth('failure tracking in the ledger', 'ledgerTable', (open) => {
 })
 
 describe('a dead letter', () => {
-  it('cannot be committed by a frozen final attempt that resumes after the event was sent to the DLQ', async () => {
+  it('cannot be committed by a frozen process that resumes late', async () => {
     const { kit, state, pay } = setup(undefined, 1)
     const wake = Promise.withResolvers<void>()
     pay.mockImplementation(async (_, ctx) => {
@@ -129,7 +129,7 @@ describe('a dead letter', () => {
     expect(state.effects).toBe(1)
   })
 
-  it('stays listed until redelivery if the process crashes right after committing the redriven event', async () => {
+  it('is cleared on redelivery if the process crashes right after committing the redriven event', async () => {
     const { kit, state, key } = setup()
     await kit.send(EVENT)
     await kit.drain()
@@ -179,7 +179,7 @@ describe('a dead letter', () => {
     expect([state.effects, await kit.list('dead')]).toEqual([1, []])
   })
 
-  it('that had no handler is skipped on redrive if a replay has already delivered it to a new handler', async () => {
+  it('does not run again on redrive after a replay to a newly added handler', async () => {
     const { kit } = setup()
     const event = { ...EVENT, type: 'order.paid' }
     await kit.send(event)

@@ -84,7 +84,7 @@ describe('a failing handler', () => {
     expect(kit.counts.get('failed')).toBeUndefined()
   })
 
-  it('is not retried on a schema violation, and the dead letter lists the invalid paths without their values', async () => {
+  it("is not retried if the event's data violates the schema", async () => {
     const validate = () => ({ issues: [{ message: 'got 4711', path: ['items', 0, 'total'] }] })
     const schema = { '~standard': { version: 1 as const, vendor: 'test', validate } }
     const kit = await drained(on({ type: 'order.placed', schema }, 'reserve', () => {}))
@@ -105,7 +105,7 @@ it.each([
 
 describe('dead-lettering', () => {
   it(
-    'resumes after a crash at any step, without rerunning the handler or duplicating the DLQ message',
+    'resumes after a crash at any step, without duplicating the DLQ message',
     proves('crash-while-dead-lettering'),
     async () => {
       for (const step of ['before-copy', 'after-copy', 'after-mark'] as const) {
@@ -251,18 +251,14 @@ describe('selecting the handlers for a message', () => {
     expect([shipped, kit.deadLetters()]).toEqual([1, []])
   })
 
-  it(
-    'a replay runs only the selected handler, even if that handler has already finished the event',
-    proves('replay-to-done-handler'),
-    async () => {
-      const [one, two] = [handler('one'), handler('two')]
-      const kit = await drained(one, two)
-      const replay = { ...EVENT, rerun: { round: START, handlers: ['shop/two'] } }
-      await kit.send(replay, replay)
-      await kit.drain()
-      expect([one.state.runs, two.state.runs]).toEqual([1, 2])
-    },
-  )
+  it('a replay reruns only the selected handler', proves('replay-to-done-handler'), async () => {
+    const [one, two] = [handler('one'), handler('two')]
+    const kit = await drained(one, two)
+    const replay = { ...EVENT, rerun: { round: START, handlers: ['shop/two'] } }
+    await kit.send(replay, replay)
+    await kit.drain()
+    expect([one.state.runs, two.state.runs]).toEqual([1, 2])
+  })
 
   it('a replay is ignored if it targets another consumer, or a handler of another event type', async () => {
     const [one, two] = [handler('one'), on('order.shipped', 'two', () => {})]
@@ -290,61 +286,61 @@ describe('selecting the handlers for a message', () => {
 })
 
 describe('one queue', () => {
-  it('can have messages in four formats, and each event is handled once', proves('own-format'), async () => {
-    const TopicArn = 'arn:aws:sns:eu-west-1:123456789012:payments'
-    const bodies = [
-      { kind: 'paid', number: 7 },
-      { id: 'e-1', source: 'aws.s3', 'detail-type': 'Object Created', detail: { key: 'a.jpg' } },
-      { Type: 'Notification', MessageId: 'n-1', TopicArn, Message: '{"paid":7}' },
-      { nobody: 'knows this' },
-    ].map((body) => JSON.stringify(body))
-    const handled: string[] = []
-    const types = ['order.placed', 'paid', 'Object Created', 'payments']
-    const kit = createConsumerKit({
-      sqs: { queueName: 'queue' },
-      handlers: types.map((type) => on(type, 'note', (event) => void handled.push(`${event.type} ${event.id}`))),
-      consumer: {
-        decode: (body) => {
-          const { kind, number, ...data } = JSON.parse(body)
-          return kind && { id: String(number), source: 'old-shop', type: kind, data }
-        },
-      },
-    })
-    for (const MessageBody of [...bodies, ...bodies, bodyOf(EVENT), bodyOf(EVENT)])
-      await kit.sqs.client.send(new SendMessageCommand({ QueueUrl: kit.sqs.queueUrl, MessageBody }))
-    await kit.drain()
-    const id = eventId(rowNames(EVENT))
-    expect(handled.toSorted()).toEqual(['Object Created e-1', `order.placed ${id}`, 'paid 7', 'payments n-1'])
-    const letters = kit.deadLetters()
-    expect([letters.length, letters[0]?.rerun?.reason]).toEqual([2, 'the body is not a CloudEvents 1.0 event'])
-  })
-})
-
-describe('ledger outages and lost claims', () => {
   it(
-    'during an outage, the message is retried with exponential backoff, without running the handler or counting an attempt',
-    proves('ledger-unreachable'),
+    'can mix CloudEvents, EventBridge, SNS and custom messages, with each event handled once',
+    proves('own-format'),
     async () => {
-      const sure = handler('sure')
-      const kit = createConsumerKit({ handlers: [sure] })
-      await kit.send(EVENT)
-      const delays: number[] = []
-      for (let tries = 0; tries < 10; tries++) {
-        kit.store.faults.push('outage')
-        expect(await kit.invoke()).toMatchObject({ received: 1, kept: 1 })
-        const delay = (kit.comesBackAt() ?? 0) - kit.clock.now()
-        delays.push(delay / 1000)
-        await kit.clock.advance(delay)
-      }
-      expect(delays).toEqual([5, 10, 20, 40, 80, 160, 300, 300, 300, 300])
-      expect([sure.state.runs, kit.store.all().length, kit.counts.get('ledgerUnavailable')]).toEqual([0, 0, 10])
-      await kit.invoke()
-      expect([sure.state.runs, kit.left()]).toEqual([1, 0])
-      expect(kit.row(EVENT, 'sure')).toMatchObject({ status: 'done', attempts: 0 })
+      const TopicArn = 'arn:aws:sns:eu-west-1:123456789012:payments'
+      const bodies = [
+        { kind: 'paid', number: 7 },
+        { id: 'e-1', source: 'aws.s3', 'detail-type': 'Object Created', detail: { key: 'a.jpg' } },
+        { Type: 'Notification', MessageId: 'n-1', TopicArn, Message: '{"paid":7}' },
+        { nobody: 'knows this' },
+      ].map((body) => JSON.stringify(body))
+      const handled: string[] = []
+      const types = ['order.placed', 'paid', 'Object Created', 'payments']
+      const kit = createConsumerKit({
+        sqs: { queueName: 'queue' },
+        handlers: types.map((type) => on(type, 'note', (event) => void handled.push(`${event.type} ${event.id}`))),
+        consumer: {
+          decode: (body) => {
+            const { kind, number, ...data } = JSON.parse(body)
+            return kind && { id: String(number), source: 'old-shop', type: kind, data }
+          },
+        },
+      })
+      for (const MessageBody of [...bodies, ...bodies, bodyOf(EVENT), bodyOf(EVENT)])
+        await kit.sqs.client.send(new SendMessageCommand({ QueueUrl: kit.sqs.queueUrl, MessageBody }))
+      await kit.drain()
+      const id = eventId(rowNames(EVENT))
+      expect(handled.toSorted()).toEqual(['Object Created e-1', `order.placed ${id}`, 'paid 7', 'payments n-1'])
+      const letters = kit.deadLetters()
+      expect([letters.length, letters[0]?.rerun?.reason]).toEqual([2, 'the body is not a CloudEvents 1.0 event'])
     },
   )
+})
 
-  it('if an outage starts while the handler runs, the result is stored once the ledger recovers', async () => {
+describe('a consumer', () => {
+  it('retries a message with exponential backoff while the ledger is down', proves('ledger-unreachable'), async () => {
+    const sure = handler('sure')
+    const kit = createConsumerKit({ handlers: [sure] })
+    await kit.send(EVENT)
+    const delays: number[] = []
+    for (let tries = 0; tries < 10; tries++) {
+      kit.store.faults.push('outage')
+      expect(await kit.invoke()).toMatchObject({ received: 1, kept: 1 })
+      const delay = (kit.comesBackAt() ?? 0) - kit.clock.now()
+      delays.push(delay / 1000)
+      await kit.clock.advance(delay)
+    }
+    expect(delays).toEqual([5, 10, 20, 40, 80, 160, 300, 300, 300, 300])
+    expect([sure.state.runs, kit.store.all().length, kit.counts.get('ledgerUnavailable')]).toEqual([0, 0, 10])
+    await kit.invoke()
+    expect([sure.state.runs, kit.left()]).toEqual([1, 0])
+    expect(kit.row(EVENT, 'sure')).toMatchObject({ status: 'done', attempts: 0 })
+  })
+
+  it("stores a handler's result once a short ledger outage has ended", async () => {
     const sure = handler('sure', () => void kit.store.faults.push('outage', 'outage', 'outage'))
     const kit = createConsumerKit({ handlers: [sure] })
     await kit.send(EVENT)
@@ -354,7 +350,7 @@ describe('ledger outages and lost claims', () => {
     expect(kit.row(EVENT, 'sure')).toMatchObject({ status: 'done', attempts: 0 })
   })
 
-  it('if the result cannot be stored before the Lambda timeout, the message is redelivered and the handler runs again', async () => {
+  it('runs a handler again if the result cannot be stored before the Lambda timeout', async () => {
     const sure = handler('sure', (_, run) => void kit.store.faults.push(...Array(run === 1 ? 99 : 0).fill('outage')))
     const kit = createConsumerKit({ handlers: [sure] })
     await kit.send(EVENT)
@@ -368,7 +364,7 @@ describe('ledger outages and lost claims', () => {
     expect(kit.row(EVENT, 'sure')).toMatchObject({ status: 'done', attempts: 0 })
   })
 
-  it('if the claim for an isolated retry times out, the claim is released without counting an attempt', async () => {
+  it('counts no attempt if the ledger request to claim an interrupted event times out', async () => {
     const sure = handler('sure', (_, run) => void kit.store.faults.push(...Array(run === 1 ? 99 : 0).fill('outage')))
     const kit = createConsumerKit({ handlers: [sure] })
     const unheard = kit.consumerWith({
@@ -398,7 +394,7 @@ describe('ledger outages and lost claims', () => {
   })
 
   it(
-    'a process that finishes after another has taken over its claim leaves the ledger row unchanged',
+    'does not overwrite the result of another process that has taken over the event',
     proves('late-worker'),
     async () => {
       for (const [second, kept] of [

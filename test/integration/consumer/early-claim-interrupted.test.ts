@@ -25,8 +25,8 @@ async function expectBothHandled(shop: OrderedGroup, withinMs: number): Promise<
   expect([shop.effects, secondRow(shop)?.['attempts']?.N]).toEqual([['pay 1', 'pay 2'], '0'])
 }
 
-describe('an event that was claimed early', () => {
-  it('does not start if its claim cannot be confirmed, and does not wait for the lease', async () => {
+describe('an event claimed early, while the previous event is still committing,', () => {
+  it('is postponed briefly if the request to confirm the claim fails', async () => {
     const shop = await openOrderedGroup(2)
     afterFirstCommit(shop, () => shop.skip(251))
     shop.consumer.once(asks('BatchExecuteStatement', 'UPDATE', shop.id(2)), refused())
@@ -35,7 +35,7 @@ describe('an event that was claimed early', () => {
     await expectBothHandled(shop, 30_000)
   })
 
-  it('does not start if it is forgotten and its tombstone cannot be read', async () => {
+  it('does not run after `forget`, even if the check for erased events fails', async () => {
     const shop = await openOrderedGroup(2)
     await forget(shop.direct, { source: 'shop', key: '2' }, { ...ANN, undelivered: true })
     shop.skip(MINUTE)
@@ -44,7 +44,7 @@ describe('an event that was claimed early', () => {
     expect(shop.runs).toEqual(['pay 1'])
   })
 
-  it('does not start if it was forgotten in a backlog, even after its claim is confirmed', async () => {
+  it('does not run if `forget` erased it while it was in the queue', async () => {
     const shop = await openOrderedGroup(2)
     await forget(shop.direct, { source: 'shop', key: '2' }, { ...ANN, undelivered: true })
     shop.skip(MINUTE)
@@ -53,7 +53,7 @@ describe('an event that was claimed early', () => {
     expect(shop.runs).toEqual(['pay 1'])
   })
 
-  it('waits for a pause that begins before its turn', async () => {
+  it('does not start if the consumer is paused in the meantime', async () => {
     const shop = await openOrderedGroup(2)
     afterFirstCommit(shop, () => pause(shop.direct, { ...ANN, name: 'c' }).then(() => shop.skip(11_000)))
     await shop.run(MINUTE)
@@ -62,7 +62,7 @@ describe('an event that was claimed early', () => {
     await expectBothHandled(shop, HOUR)
   })
 
-  it('runs in the next invocation at once if the time runs out before its turn', async () => {
+  it('runs in the next invocation if the current invocation runs out of time', async () => {
     const shop = await openOrderedGroup(2)
     afterFirstCommit(shop, () => shop.skip(30_000))
     await shop.deliver()
@@ -70,7 +70,7 @@ describe('an event that was claimed early', () => {
     await expectBothHandled(shop, 1000)
   })
 
-  it('stays handled when a frozen process wakes up after another one has taken over', async () => {
+  it('is not handled twice when a frozen process resumes after a takeover', async () => {
     const shop = await openOrderedGroup(2)
     afterFirstCommit(shop, () => {
       shop.deploy()
@@ -81,7 +81,7 @@ describe('an event that was claimed early', () => {
     await expectBothHandled(shop, HOUR)
   })
 
-  it('is claimed once, and runs last, if the handler before it commits again and then writes pages', async () => {
+  it("is claimed only once if the previous event's handler calls `ctx.commit` several times", async () => {
     const shop = await openOrderedGroup(2)
     shop.handle = async (run) => {
       if (shop.runs.length > 1) return shop.commit(run)
@@ -96,7 +96,7 @@ describe('an event that was claimed early', () => {
     expect(shop.consumer.requests.filter(claimOfSecond(shop))).toHaveLength(1)
   })
 
-  it('is parked after its withdrawal if a deployment makes its handler hold the group', async () => {
+  it('is parked behind a dead letter if a deployment adds `onDeadLetter: hold`', async () => {
     const shop = await openOrderedGroup(2, RETRIES)
     shop.handle = (run) => shop.commit(run, true)
     await shop.deliver()
@@ -109,7 +109,7 @@ describe('an event that was claimed early', () => {
   })
 })
 
-describe('a withdrawal', () => {
+describe('the request to release the claim on an event that never started', () => {
   async function openFailingOnce(): Promise<OrderedGroup> {
     const shop = await openOrderedGroup(2, RETRIES)
     shop.handle = (run) => shop.commit(run, shop.runs.length === 1)
@@ -125,7 +125,7 @@ describe('a withdrawal', () => {
     await expectBothHandled(shop, 6000)
   })
 
-  it('is logged and left to the lease if it keeps failing', async () => {
+  it('is abandoned and logged if it keeps failing', async () => {
     const shop = await openFailingOnce()
     const start = shop.clock.now()
     shop.consumer.always(WITHDRAWAL, refused())
@@ -136,14 +136,14 @@ describe('a withdrawal', () => {
   })
 })
 
-it('claims nothing early beside a page that is not the last', async () => {
+it('does not claim the next event while a paginated handler has pages left', async () => {
   const shop = await openOrderedGroup(2, RETRIES)
   shop.handle = ({ ctx }) => (shop.runs.length === 1 ? ctx.commit([], { next: 2 }) : Promise.reject(new Error('down')))
   await shop.deliver()
   expect([shop.runs, secondRow(shop)]).toEqual([['pay 1', 'pay 1'], undefined])
 })
 
-it('does not give an early claim to another handler if its own handler is skipped', async () => {
+it("does not reuse a paused handler's claim on an event for another handler", async () => {
   const shop = await openOrderedGroup(1, { names: ['pay', 'ship', 'mail'] })
   const pauseShip = () => pause(shop.direct, { ...ANN, name: 'c/ship' })
   const readPauses = async (): Promise<void> => {
@@ -159,7 +159,7 @@ it('does not give an early claim to another handler if its own handler is skippe
   expect(shop.effects.filter((effect) => effect.endsWith(' 1'))).toEqual(['pay 1', 'mail 1', 'ship 1'])
 })
 
-it('runs an event whose id an event of another source has used', async () => {
+it('handles both events when two sources use the same event id', async () => {
   const shop = await openOrderedGroup(2)
   const [first, second] = [shop.id(1), shop.id(2)]
   shop.queue.purge()
@@ -170,7 +170,7 @@ it('runs an event whose id an event of another source has used', async () => {
   expect(shop.effects).toEqual(['pay undefined', 'pay 1', 'pay 2'])
 })
 
-it('claims no event with a hashed id early, because its row may have another key', async () => {
+it('does not claim an event ahead of its turn if its id is a hash', async () => {
   const shop = await openOrderedGroup(0, { names: ['pay', 'ship'] })
   const event = { id: hashedId('shop', ''), source: 'shop', type: 'order.placed', life: '1', data: 1 }
   shop.send(JSON.stringify({ specversion: '1.0', ...event }))
@@ -180,7 +180,7 @@ it('claims no event with a hashed id early, because its row may have another key
   expect(shop.consumer.requests.filter(asks('BatchExecuteStatement', 'INSERT', 'UPDATE'))).toEqual([])
 })
 
-it('does not delay other groups for an early claim that a crash has left behind a failing event', async () => {
+it('an unused claim left by a crash does not delay other groups', async () => {
   const shop = await openOrderedGroup(2, RETRIES)
   shop.handle = (run) => shop.commit(run, run.event.key === '1')
   shop.consumer.once(WITHDRAWAL, shop.crash)

@@ -26,19 +26,22 @@ async function openBlocked(): Promise<OrderedGroup> {
   return shop
 }
 
-describe('the next job of a group', () => {
+describe('the next handler run in a group', () => {
   it.for([
     [3, ['pay']],
     [1, ['pay', 'ship', 'mail']],
-  ] as const)('is claimed in the request that finishes the last one, for %i events and %j', async ([count, names]) => {
-    const shop = await openOrderedGroup(count, { names })
-    shop.fix()
-    await shop.run()
-    expect(statements(shop)).toEqual(['INSERT', 'INSERT+UPDATE', 'INSERT+UPDATE', 'UPDATE'])
-    expect(shop.done).toHaveLength(3)
-  })
+  ] as const)(
+    'is claimed in the DynamoDB request that completes the previous run (events: %i, handlers: %j)',
+    async ([count, names]) => {
+      const shop = await openOrderedGroup(count, { names })
+      shop.fix()
+      await shop.run()
+      expect(statements(shop)).toEqual(['INSERT', 'INSERT+UPDATE', 'INSERT+UPDATE', 'UPDATE'])
+      expect(shop.done).toHaveLength(3)
+    },
+  )
 
-  it('is claimed beside a commit, and does not start while the outcome of that commit is unknown', async () => {
+  it('does not start while the outcome of the previous commit is unknown', async () => {
     const shop = await openOrderedGroup(2)
     shop.consumer.always(COMMIT, refused())
     await shop.deliver()
@@ -49,8 +52,8 @@ describe('the next job of a group', () => {
 describe.for([
   ['discarded', (shop: OrderedGroup) => discardRelated(shop.system, SECOND, WHY)],
   ['forgotten', (shop: OrderedGroup) => forget(shop.system, SECOND, { ...ANN, undelivered: true })],
-] as const)('an event that is %s does not run', ([, close]) => {
-  it('if its early claim is older than 250 ms', async () => {
+] as const)('an event claimed ahead of its turn and then %s does not run', ([, close]) => {
+  it('if the claim is older than 250 ms', async () => {
     const shop = await openOrderedGroup(3)
     shop.consumer.once(
       claimOf(shop, 2),
@@ -60,7 +63,7 @@ describe.for([
     expect(shop.runs).toEqual(['pay 1', 'pay 3'])
   })
 
-  it('if the response to its early claim was lost', async () => {
+  it('if the response to the claim request was lost', async () => {
     const shop = await openOrderedGroup(3)
     shop.consumer.once(claimOf(shop, 2), (send, request) =>
       unanswered(() => send().then((): unknown => close(shop)), request),
@@ -69,7 +72,7 @@ describe.for([
     expect(shop.runs).toEqual(['pay 1', 'pay 3'])
   })
 
-  it('if its early claim was withdrawn before', async () => {
+  it('if the consumer had already released the claim', async () => {
     const shop = await openBlocked()
     await shop.deliver()
     await close(shop)
@@ -78,7 +81,7 @@ describe.for([
     expect(shop.done).toEqual(['pay 1'])
   })
 
-  it('if its early claim is withdrawn between the read and the write of the operator', async () => {
+  it("if the consumer releases the claim during the operator's command", async () => {
     const shop = await openBlocked()
     const [isRead, isWithdrawn] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
     let closing: Promise<unknown> | undefined
@@ -105,7 +108,7 @@ describe.for([
   })
 })
 
-it('reads the tombstone with an early claim, so that a forgotten event in a backlog does not run', async () => {
+it('skips a queued event that was erased with `forget`', async () => {
   const shop = await openOrderedGroup(3)
   await forget(shop.direct, SECOND, { ...ANN, undelivered: true })
   shop.skip(MINUTE)
@@ -116,16 +119,16 @@ it('reads the tombstone with an early claim, so that a forgotten event in a back
 it.for([
   ['was applied', unanswered],
   ['was not applied', refused()],
-] as const)('continues in the same batch after an early claim without a response that %s', async ([, trouble]) => {
+] as const)('finishes the batch if the request to claim the next event fails and %s', async ([, trouble]) => {
   const shop = await openOrderedGroup(2)
   shop.consumer.once(claimOf(shop, 2), trouble)
   await shop.deliver()
   expect(shop.effects).toEqual(['pay 1', 'pay 2'])
 })
 
-describe('an early claim that is not used', () => {
+describe('an event that was claimed ahead of its turn but never started', () => {
   it.for(['arrived', 'was lost'])(
-    'does not make its group wait for the lease, if its response %s',
+    "runs without waiting for the lease to expire, if the claim's response %s",
     async (response) => {
       const shop = await openBlocked()
       if (response === 'was lost') shop.consumer.once(claimOf(shop, 2), unanswered)
@@ -143,7 +146,7 @@ describe('an early claim that is not used', () => {
     },
   )
 
-  it('expires at once and is not listed, so that discarding the retries spares its event', async () => {
+  it('is not affected by discarding all retrying events', async () => {
     const shop = await openBlocked()
     await shop.deliver()
     expect(Number(rowOf(shop, 2)?.['expires']?.N) * 1000).toBeLessThanOrEqual(shop.clock.now())
@@ -153,7 +156,7 @@ describe('an early claim that is not used', () => {
     expect(shop.effects).toEqual(['pay 2'])
   })
 
-  it('is no loss for verify after its handler was renamed', async () => {
+  it('is not reported as lost by `verify` after its handler is renamed', async () => {
     const shop = await openBlocked()
     await shop.deliver()
     await discard(shop.direct, { ...WHY, select: { all: true }, retrying: true })
@@ -167,7 +170,7 @@ describe('an early claim that is not used', () => {
     })
   })
 
-  it('counts as not started for show and forget', async () => {
+  it('is treated as not started by `show` and `forget`', async () => {
     const shop = await openBlocked()
     await shop.deliver()
     expect(await showEvent(shop.direct, SECOND)).toMatchObject({
@@ -179,7 +182,7 @@ describe('an early claim that is not used', () => {
     expect(shop.inTables('secret-2')).toEqual([])
   })
 
-  it('has its blocker in show, and is no loss for verify, if a crash has left it', async () => {
+  it('is reported as waiting, not lost, after the consumer crashes', async () => {
     const shop = await openBlocked()
     shop.consumer.once(WITHDRAWAL, shop.crash)
     await shop.run(7 * HOUR)
@@ -187,7 +190,7 @@ describe('an early claim that is not used', () => {
     expect(await verify(shop.direct, { onEstimate: () => true })).toMatchObject({ unaccounted: 0, waiting: 2 })
   })
 
-  it('keeps its row if an event of another source has the same id, so that this one is handled once', async () => {
+  it("does not break deduplication for another source's event with the same id", async () => {
     const shop = await openBlocked()
     const deliverOther = (): Promise<unknown> => {
       shop.deploy()
@@ -203,15 +206,15 @@ describe('an early claim that is not used', () => {
   })
 })
 
-describe('an event that may have a row', () => {
-  it('is not claimed early when its message is received again', async () => {
+describe('an event that is delivered again', () => {
+  it('is not claimed ahead of its turn', async () => {
     const shop = await openBlocked()
     await shop.run(MINUTE)
     expect(shop.runs.length).toBeGreaterThan(2)
     expect(shop.consumer.requests.filter(claimOf(shop, 2))).toHaveLength(1)
   })
 
-  it('keeps the row of its retry when a duplicate arrives', async () => {
+  it('keeps its retry state in the ledger', async () => {
     const shop = await openOrderedGroup(1, RETRIES)
     shop.handle = (run) => shop.commit(run, true)
     await shop.deliver()
@@ -225,7 +228,7 @@ describe('an event that may have a row', () => {
     expect([shop.runs, rowOf(shop, 1)]).toEqual([['pay 1', 'pay 2'], before])
   })
 
-  it('costs one write as a duplicate, and is not claimed beside its own commit', async () => {
+  it('costs only one ledger write if it was already handled', async () => {
     const shop = await openOrderedGroup(2)
     shop.duplicate(shop.id(1))
     const third = await shop.write({ key: '3', group: 'g' })
@@ -268,7 +271,7 @@ it.for<[string, (shop: OrderedGroup) => unknown]>([
       shop.handle = () => shop.skip(30_000)
     },
   ],
-])('claims nothing early %s', async ([, prepare]) => {
+])('does not claim the next event ahead of its turn %s', async ([, prepare]) => {
   const shop = await openOrderedGroup(2)
   shop.fix()
   await prepare(shop)
@@ -282,7 +285,7 @@ it.for<[string, (ledger: Ledger, own: Pick<Ledger, 'claim' | 'complete'>) => Led
   ['extended', (ledger, own) => Object.assign(Object.create(ledger), own)],
   ['proxied', (ledger, own) => new Proxy(ledger, { get: (_, name) => Reflect.get(name in own ? own : ledger, name) })],
   ['patched', (ledger, own) => Object.assign(ledger, own)],
-])('a ledger that a user has %s gets each claim after the last completion', async ([, wrap]) => {
+])("a ledger that the user has %s gets `complete` before the next event's `claim`", async ([, wrap]) => {
   const shop = await openOrderedGroup(2)
   const ledger = createLedger({ client: shop.direct.dynamo, tableName: shop.ledgerTable, clock: shop.clock })
   const { claim, complete } = ledger
@@ -298,5 +301,5 @@ it.for<[string, (ledger: Ledger, own: Pick<Ledger, 'claim' | 'complete'>) => Led
   expect(calls).toEqual(['claim', 'run', 'complete', 'claim', 'run', 'complete'])
 })
 
-it('keeps the order, commits once and uses up no attempt if the process is killed at any request', () =>
+it('commits each event once and in order if the process is killed at any request', () =>
   killAtEachRequest((shop) => shop.run(HOUR)))

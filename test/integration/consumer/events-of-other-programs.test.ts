@@ -55,13 +55,13 @@ describe("a JSON number that exceeds JavaScript's precision", () => {
     },
   )
 
-  it('causes no warning if a custom `decode` parses it, and neither does a long number that is exact', async () => {
+  it('causes no warning when parsed by a custom `decode`', async () => {
     const decode: Decode = (text) => ({ id: '1', source: 's', type: 'weighed', data: JSON.parse(text) })
     const { events, lines } = await handle([DATA, cloudEvent({}, '0.30000000000000004')], { decode })
     expect([events.map(({ data }) => data), lines]).toEqual([[{ kg: 2 / 3 }, 0.30000000000000004], []])
   })
 
-  it("causes the same warning in a worker, where a missing event time defaults to the row's creation time", async () => {
+  it("is passed to a worker's handler as a string, with a warning", async () => {
     const kit = openWiredWorkers()
     await kit.write({ key: 'a' }, { key: 'b' })
     const written = new Date(kit.clock.now()).toISOString()
@@ -81,7 +81,7 @@ describe('a custom `decode` function', () => {
   const parse: Decode = (text) => ({ source: 's', type: 'weighed', data: {}, ...JSON.parse(text) })
 
   it.each([false, true])(
-    'falls back to the built-in SNS format if it cannot parse a plain-text notification (decodeFirst: %s)',
+    'is bypassed for a plain-text SNS notification that it cannot parse (decodeFirst: %s)',
     async (decodeFirst) => {
       const { events } = await handle([fromSns('two kilos')], { decode: parse, decodeFirst })
       expect(events).toMatchObject([{ id: 'n-1', type: 'weighed', data: 'two kilos' }])
@@ -115,7 +115,7 @@ describe('a custom `decode` function', () => {
     expect((await handle([body], { decode: parse })).reasons).toEqual([expect.stringMatching(reason)])
   })
 
-  it('produces a dead letter saying that it must not be async, even if its promise rejects', async () => {
+  it('causes the message to be dead-lettered if the function is async', async () => {
     const decode = (async (text: string) => JSON.parse(text)) as never
     expect((await handle(['{'], { decode })).reasons).toEqual(['decode returned a promise; it must not be async'])
   })
@@ -171,7 +171,7 @@ describe('a follow-up event', () => {
     expect((await follow(sent, () => ({}))).headers).toEqual({})
   })
 
-  it('does not log the name of a dropped header if it may be data', async () => {
+  it('keeps header names that contain a phone number or email address out of the logs', async () => {
     const { lines } = await follow({ 'seen-15555550123': 'a', 'ann@example.com': 'a' }, copy)
     expect(lines).toMatchObject([{ fields: { headers: ['…', '…'] } }])
   })
@@ -186,7 +186,7 @@ describe('a follow-up event', () => {
     expect(JSON.stringify(lines)).not.toContain('secret')
   })
 
-  it('does not log the name of a dropped header if the name could contain personal data', async () => {
+  it('has an email address redacted from the warning about dropped headers', async () => {
     const { lines } = await follow({ 'ann@example.com': 'a' }, copy)
     expect(lines).toMatchObject([{ fields: { headers: ['…'] } }])
   })

@@ -22,7 +22,7 @@ const receipts = ({ outboxRows }: WiredShop): string[] =>
     .map(([, key = '']) => key)
 const letters = ({ rows }: WiredShop): number => rows.items().filter(({ data }) => data !== undefined).length
 
-describe('a consumer process that freezes before any AWS request and resumes after others have taken over', () => {
+describe('a frozen consumer process that resumes after a takeover', () => {
   const freeze = (
     open: () => Promise<WiredShop>,
     meanwhile: (shop: WiredShop) => Promise<unknown>,
@@ -106,7 +106,7 @@ describe('a consumer process that freezes before any AWS request and resumes aft
 })
 
 it.each([false, true])(
-  'does not send an event to the DLQ until the claim of its possibly frozen last attempt is revoked (ledger without stored messages: %s)',
+  "revokes a crashed attempt's claim before sending the event to the DLQ (ledger without stored messages: %s)",
   async (withoutLetters) => {
     const shop = openWiredShop({ withoutLetters })
     shop.handle = shop.crash

@@ -64,7 +64,7 @@ it('`keepAlive` starts a timer that keeps the Node.js event loop alive', async (
   await work
 })
 
-it('the timer does not overflow if a context reports more time than setTimeout accepts', async () => {
+it('`keepAlive` does not overflow on a duration beyond the `setTimeout` limit', async () => {
   void keepAlive(hang(), 2 ** 31)
   expect(await msUntilNoTimerIsLeft()).toBeGreaterThan(5_400_000)
 })

@@ -48,12 +48,12 @@ async function held(keys = [1, 2, 3], options: Parameters<typeof openWiredShop>[
 const TROUBLES: [string, (shop: WiredShop) => Trouble][] = [
   ['fails', () => refused()],
   ['is denied', () => refused('AccessDeniedException')],
-  ['loses its answer', () => unanswered],
+  ['loses its response', () => unanswered],
   ['is the last of its process', (shop) => followedBy(shop.crash)],
 ]
 
 describe.each(TROUBLES)('when any single AWS request of the consumer %s', (_, trouble) => {
-  it('a later event of the group is still parked behind the dead letter instead of overtaking it', () =>
+  it('a later event does not overtake the dead letter that blocks its group', () =>
     atEachRequest(
       async () => {
         const shop = openWiredShop({ handler: { onDeadLetter: 'hold', maxAttempts: 2 } })
@@ -91,7 +91,7 @@ describe.each(TROUBLES)('when any single AWS request of the consumer %s', (_, tr
     ))
 })
 
-it('continues with the remaining parked events in a later invocation when the first one runs out of time', async () => {
+it('runs the remaining parked events in a later invocation when time runs out', async () => {
   const shop = await held([1, 2, 3, 4])
   shop.handle = () => shop.skip(25_000)
   await redrive(shop.system, shop.head)
@@ -112,7 +112,7 @@ it('the ledger items of a held group and its parked events never expire', async 
   expect(shop.done).toEqual(['pay 1', 'pay 2', 'pay 3', 'pay 4'])
 })
 
-it('a duplicate of a parked event is not parked twice, even if it has a different MessageGroupId', async () => {
+it('a duplicate of a parked event is dropped, even under a different MessageGroupId', async () => {
   const shop = await held()
   const row = shop.outboxRows.items().find(({ id, body }) => id?.S === shop.ids[1] && body !== undefined)
   shop.duplicate(shop.ids[1])
@@ -155,7 +155,7 @@ describe('the DLQ copy of a dead letter that blocks its group', () => {
     expect(counts).toEqual([0, 1, 0, 1])
   })
 
-  it('is sent again when the next event arrives if SQS rejected the previous send', async () => {
+  it('is retried with the next incoming event after a failed send', async () => {
     const shop = await held([1])
     const end = shop.consumer.always(asks('SendMessage'), refused())
     expect(await copiesAfter(shop, 8 * DAY, 2)).toBe(0)
@@ -175,7 +175,7 @@ describe('discarding a dead letter that blocks its group', () => {
     expect(shop.done.sort()).toEqual(['pay a2', 'pay b2'])
   })
 
-  it('runs the third event if the second is discarded too', async () => {
+  it('skips a parked event that is discarded in the same command', async () => {
     const shop = await held()
     await discard(shop.system, { ...WHY, select: { ids: shop.ids.slice(0, 2) } })
     await shop.run()
@@ -185,7 +185,7 @@ describe('discarding a dead letter that blocks its group', () => {
   it.each([
     ['its entry', entriesRefused],
     ['the request', refused()],
-  ])('throws and leaves the next event parked if SQS rejects %s when that event is sent', async (_, trouble) => {
+  ])('throws if the next event cannot be queued because SQS rejects %s', async (_, trouble) => {
     const shop = await held()
     shop.operator.once(asks('SendMessage'), trouble)
     await expect(discard(shop.system, shop.head)).rejects.toThrow()

@@ -49,7 +49,7 @@ function setup(table?: Parameters<typeof createFailureKit>[1]) {
 }
 
 describeOnBoth('a group held behind a dead letter', 'ledgerTable', (open) => {
-  it('parks the rest of the batch and later events, until a redrive in the AWS console', async () => {
+  it('parks later events until the dead letter is redriven in the AWS console', async () => {
     const { kit, prices, deliver, fix, states } = setup(await open())
     await deliver(1, 2, 3)
     await deliver(4, 3)
@@ -59,7 +59,7 @@ describeOnBoth('a group held behind a dead letter', 'ledgerTable', (open) => {
     expect([prices, await states()]).toEqual([upTo(5), []])
   })
 
-  it('runs parked events in their original order, followed by the replays that arrived during the hold', async () => {
+  it('runs parked events and replays in arrival order after the redrive', async () => {
     const { prices, deliver, fix, replay, states } = setup(await open())
     await deliver(1, 2, 3)
     await replay(1, 2, 2, 3)
@@ -69,7 +69,7 @@ describeOnBoth('a group held behind a dead letter', 'ledgerTable', (open) => {
   })
 })
 
-describe('the replay of an event that is already dead or parked in a held group', () => {
+describe('the replay of a dead letter that blocks its group', () => {
   it('adds no second run if the event is the last one in the group', async () => {
     const { prices, deliver, fix, replay } = setup()
     await deliver(2)
@@ -87,7 +87,7 @@ describe('the replay of an event that is already dead or parked in a held group'
     expect([prices, await states()]).toEqual([[1, 1, 3], []])
   })
 
-  it('stays parked if stale stored messages are cleaned up after the original event has run', async () => {
+  it("stays parked when the ledger's stale messages are cleaned up", async () => {
     const { kit, prices, broken, deliver, replay, states, key } = setup()
     await deliver(1, 2)
     await replay(1, 2)
@@ -117,7 +117,7 @@ describe('a group held behind a dead letter', () => {
     expect([prices, mail.mock.calls.length]).toEqual([[7], 3])
   })
 
-  it('keeps its order while a parked event is retried, and is held again if another event becomes a dead letter', async () => {
+  it('is held again if a parked event also becomes a dead letter', async () => {
     const { kit, prices, broken, before, deliver, fix, states } = setup()
     broken.add(4)
     await deliver(...upTo(5))
@@ -136,7 +136,7 @@ describe('a group held behind a dead letter', () => {
     ).toEqual([])
   })
 
-  it('does not park a duplicate of a handled event, which would run again after its ledger row expires', async () => {
+  it('does not park a duplicate of an event that was already handled', async () => {
     const { kit, prices, broken, deliver, key } = setup()
     await deliver(1, 2, 1, 3)
     await kit.clock.advance(40 * DAY)
@@ -164,7 +164,7 @@ describe('a group held behind a dead letter', () => {
     expect(await states()).toEqual(['2 dead', '4 parked'])
   })
 
-  it('still lists its parked events after the dead letter is discarded, and resumes with the first of them', async () => {
+  it('resumes with the first parked event after the dead letter is discarded', async () => {
     const { kit, prices, deliver, states, key } = setup()
     await deliver(1, 2, 3, 4)
     const { hold = '' } = (await kit.rowOf(key(2))) ?? {}
@@ -177,7 +177,7 @@ describe('a group held behind a dead letter', () => {
     expect([prices, await states()]).toEqual([[1, 3, 4], []])
   })
 
-  it("waits for a redrive and keeps its order even if the dead letter's ledger row was deleted", async () => {
+  it("stays held even if the dead letter's ledger row is deleted", async () => {
     const { kit, prices, broken, deliver, fix, states, key } = setup()
     await deliver(2, 3)
     kit.fake.table('ledger').delete(key(2).id, key(2).name)
@@ -188,7 +188,7 @@ describe('a group held behind a dead letter', () => {
     expect(prices).toEqual([2, 3, 4])
   })
 
-  it('can be redriven after `onDeadLetter` is removed, and is not held again when the option is restored', async () => {
+  it('can still be redriven after the `onDeadLetter` option is removed', async () => {
     const { kit, prices, handle, deliver, fix, states, key } = setup()
     await deliver(2, 3)
     kit.deploy({ handlers: [on('order.placed', 'pay', handle)] })
@@ -214,7 +214,7 @@ describe('a group held behind a dead letter', () => {
     expect([kit.left(), await states()]).toEqual([0, ['3 dead', '4 parked']])
   })
 
-  it('restores the expired DLQ copy of its dead letter when the next event arrives, to raise the alarm again', async () => {
+  it('replaces the expired DLQ message when the next event arrives', async () => {
     const { kit, deliver } = setup()
     await deliver(2, 3)
     await kit.clock.advance(15 * DAY)
@@ -251,7 +251,7 @@ describe('a group held behind a dead letter', () => {
     }
   })
 
-  it('runs up to 5,000 parked events in order while new ones arrive, with a constant number of requests per event', {
+  it('drains up to 5,000 parked events with a constant number of requests per event', {
     timeout: 300_000,
   }, async () => {
     const requestsEach = async (parked: number) => {
@@ -276,7 +276,7 @@ describe('a group held behind a dead letter', () => {
 })
 
 describe("onDeadLetter: 'hold'", () => {
-  it('throws for an unknown value, for a ledger that cannot store messages, and if same-named handlers disagree on the option', () => {
+  it('throws if the option is invalid, inconsistent between handlers, or unsupported by the ledger', () => {
     const { kit, handle, handler } = setup()
     const { letters: _, ...ledger } = kit.newLedger()
     expect(() => on('a', 'b', handle, { onDeadLetter: 'park' as never })).toThrow('"continue" or "hold"')

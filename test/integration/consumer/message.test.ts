@@ -55,7 +55,7 @@ describe('reading a message', () => {
     expect(readMessage(sqsRecord({ body: odd })).content).toMatchObject({ event: { data: { 'detail-type': 'x' } } })
   })
 
-  it('groups the messages of a standard queue by event id, so that only duplicates share a group', () => {
+  it('uses the event id as the group on a standard queue', () => {
     const one = readMessage(sqsRecord({ body, messageId: 'm1' }))
     const two = readMessage(sqsRecord({ body, messageId: 'm2' }))
     const other = readMessage(sqsRecord({ body: bodyOf({ n: 9 }), messageId: 'm3' }))
@@ -123,7 +123,7 @@ describe('reading a message', () => {
     })
   })
 
-  it('passes unrecognized formats to `decode`, and returns the reason if decoding fails', () => {
+  it('passes unrecognized formats to `decode`', () => {
     const decode: Decode = (text, { messageId }) => {
       const { kind, ...data } = JSON.parse(text)
       return kind === undefined ? undefined : { id: messageId, source: 'old-shop', type: kind, data }

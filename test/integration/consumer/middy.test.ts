@@ -21,7 +21,7 @@ const inRequest =
 describe('instrumentConsumer', () => {
   const handlers = [on('order.placed', 'ship', (_, { logger }) => logger.info('shipped', {}))]
 
-  it('adds the Lambda request id to logs, emits CloudWatch metrics, and never logs the SQS batch', async () => {
+  it('emits CloudWatch metrics and adds the Lambda request id to logs', async () => {
     vi.stubEnv('POWERTOOLS_LOGGER_LOG_EVENT', 'true')
     const lines = listenToOutput()
     const kit = createConsumerKit({ handlers })
@@ -50,7 +50,7 @@ describe('instrumentConsumer', () => {
     expect(lines()).toMatchObject([{ Handled: 1 }])
   })
 
-  it('flushes metrics before the process exits because a handler ignored its timeout', async () => {
+  it('flushes metrics before a hung handler forces the process to exit', async () => {
     const lines = listenToOutput()
     const hang = on('order.placed', 'hang', () => new Promise(() => {}), { timeoutSeconds: 1 })
     const kit = createConsumerKit({ handlers: [hang] })
@@ -82,7 +82,7 @@ describe("a consumer behind middy's event normalizer", () => {
     ['other JSON from a topic', sns('{"a":1}'), { a: 1 }],
     ['text from a topic', sns('hello'), 'hello'],
     ['a list that decode reads', '[1,2]', '[1,2]'],
-  ])('passes %s to the handler, and dead-letters it with the original message body', async (_, MessageBody, data) => {
+  ])('keeps the original message body when dead-lettering %s', async (_, MessageBody, data) => {
     const seen: unknown[] = []
     const refuse = on('order.placed', 'refuse', (handled) => {
       seen.push(handled.data)
@@ -140,7 +140,7 @@ describe("the consumer under middy's early timeout", () => {
     expect((await timeOut()).steps.slice(0, 2)).toEqual(['handle 1', 'exit 1'])
   })
 
-  it('outside Lambda, logs the misconfiguration, aborts the running handler, and starts no further event', async () => {
+  it('aborts the running handler instead of exiting when not on Lambda', async () => {
     const { steps, kept, lines } = await timeOut()
     expect({ steps, kept }).toEqual({ steps: ['handle 1', 'answer'], kept: 1 })
     expect(lines[0]).toMatchObject({ level: 'error', message: expect.stringContaining('timeoutEarlyInMillis: 0') })

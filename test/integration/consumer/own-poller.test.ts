@@ -39,7 +39,7 @@ describe('a consumer called by a custom SQS poller', () => {
     expect(kit.counts.get('handled')).toBe(2)
   })
 
-  it('warns about concurrent batches, but not about sequential batches or those from an event source mapping', async () => {
+  it('warns if the poller runs several batches concurrently', async () => {
     const kit = setUp()
     await kit.send(...[1, 2, 3, 4, 5, 6, 7].map((n) => ({ n })))
     await kit.poll()
@@ -51,7 +51,7 @@ describe('a consumer called by a custom SQS poller', () => {
     expect(kit.counts.get('handled')).toBe(7)
   })
 
-  it('warns if it skips a redriven message because the poller passed no message attributes', async () => {
+  it('warns if the poller omits the message attributes of a redriven message', async () => {
     const kit = setUp(
       () => ({ messageAttributes: {} }),
       () => {

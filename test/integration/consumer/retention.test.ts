@@ -15,8 +15,8 @@ function hang(shop: WiredShop, ms = MINUTE - 1000): void {
 
 const deadCount = ({ rows }: WiredShop) => rows.items().filter((row) => row['status']?.S === 'dead').length
 
-describe("when two handlers depend on a service that hangs for longer than the queue's retention", () => {
-  it('both dead-letter every event of a group, even if each batch runs in a new process', async () => {
+describe("when a downstream service hangs for longer than the queue's retention period", () => {
+  it('every event is dead-lettered, even if each batch runs in a new process', async () => {
     const shop = openWiredShop({ names: ['pay', 'mail'] })
     hang(shop)
     const handle = shop.handle
@@ -31,7 +31,7 @@ describe("when two handlers depend on a service that hangs for longer than the q
     expect(await shop.listed()).toHaveLength(20)
   })
 
-  it('both dead-letter every event, even if the group is too long to try each event before it expires', async () => {
+  it('every event is dead-lettered, even if there is no time to try them all', async () => {
     const shop = openWiredShop({ names: ['pay', 'mail'], retentionSeconds: (4 * HOUR) / 1000 })
     hang(shop)
     await shop.order(upTo(40), 'g')
@@ -49,14 +49,14 @@ describe('an event that SQS is about to delete', () => {
     return shop
   }
 
-  it('is still handled if the previous event of its group threw `retryLater` without hanging', async () => {
+  it('still runs if the previous event of its group failed quickly', async () => {
     const shop = await expiring([1, 2, 3])
     shop.handle = ({ event }) => (event.key === '1' ? Promise.reject(retryLater()) : undefined)
     await shop.run(MINUTE)
     expect([shop.done, await shop.listed()]).toEqual([['pay 2', 'pay 3'], ['1 dead']])
   })
 
-  it('is dead-lettered without running if its handler has just hung, while a new event still runs', async () => {
+  it('is dead-lettered without running if the handler has just hung on another event', async () => {
     const shop = await expiring([1, 2])
     hang(shop, 5000)
     await shop.run()
@@ -78,7 +78,7 @@ describe('an event that SQS is about to delete', () => {
     expect(shop.done).toEqual(['pay 2'])
   })
 
-  it('is redelivered in time to be dead-lettered if a ledger outage ends one minute before it expires', async () => {
+  it('is still dead-lettered if a ledger outage ends at the last minute', async () => {
     const shop = openWiredShop()
     shop.handle = () => Promise.reject(retryLater())
     const end = shop.consumer.always(asks('Batch'), refused())
@@ -89,7 +89,7 @@ describe('an event that SQS is about to delete', () => {
     expect(await shop.listed()).toEqual(['1 dead'])
   })
 
-  it('becomes a dead letter if SQS deletes it during its run', async () => {
+  it('becomes a dead letter even if the message expires while the handler runs', async () => {
     const shop = openWiredShop({ retentionSeconds: 60 })
     await shop.write({ key: '1' })
     await shop.relayPending()
@@ -102,22 +102,19 @@ describe('an event that SQS is about to delete', () => {
   it.each([
     ['is retried in a new invocation', 600, ['pay 1', 'pay 2'], []],
     ['is dead-lettered if there is no time for a retry', 60, ['pay 1'], ['2 dead']],
-  ])(
-    '%s, after it timed out because an earlier event used part of the invocation',
-    async (_, secondsLeft, done, listed) => {
-      const shop = await expiring([1, 2])
-      shop.skip(0.1 * DAY - secondsLeft * 1000)
-      shop.handle = async ({ ctx }) => {
-        shop.skip(shop.runs.length === 2 ? 58_000 : 1000)
-        await new Promise((resolve) => setTimeout(resolve))
-        ctx.signal.throwIfAborted()
-      }
-      await shop.run(HOUR)
-      expect([shop.done, await shop.listed()]).toEqual([done, listed])
-    },
-  )
+  ])('%s (after a timeout in mid-batch)', async (_, secondsLeft, done, listed) => {
+    const shop = await expiring([1, 2])
+    shop.skip(0.1 * DAY - secondsLeft * 1000)
+    shop.handle = async ({ ctx }) => {
+      shop.skip(shop.runs.length === 2 ? 58_000 : 1000)
+      await new Promise((resolve) => setTimeout(resolve))
+      ctx.signal.throwIfAborted()
+    }
+    await shop.run(HOUR)
+    expect([shop.done, await shop.listed()]).toEqual([done, listed])
+  })
 
-  it('is redelivered before it expires when it was deferred so that a crashed event could run in isolation', async () => {
+  it("is still handled in time after waiting for a crashed event's retry", async () => {
     const shop = openWiredShop({ retentionSeconds: 600 })
     shop.handle = shop.crash
     await shop.order(['suspect'])

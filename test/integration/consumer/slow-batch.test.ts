@@ -39,7 +39,7 @@ function setUp(options: Omit<KitOptions, 'handlers'> = {}) {
 }
 
 describe('while one group of a batch is slow', () => {
-  it('a finished group can receive its next event after a second, and the slow group stays locked', async () => {
+  it('a finished group gets its next event without waiting for the batch to end', async () => {
     const kit = setUp()
     const batch = await kit.begin([SLOW, event('b', 1), event('c', 1)])
     await kit.send(event('a', 2), event('b', 2))
@@ -72,7 +72,7 @@ describe('while one group of a batch is slow', () => {
     },
   )
 
-  it("finished messages are also deleted early under the test kit's emulated Lambda function", async () => {
+  it("finished messages are also deleted early in the test kit's emulated Lambda", async () => {
     const kit = setUp()
     const invoke = await inProcess(kit.consumer, kit.clock).prepare()
     const batch = await kit.begin([SLOW, event('b', 1)], (event, { getRemainingTimeInMillis }) => {
@@ -83,7 +83,7 @@ describe('while one group of a batch is slow', () => {
     expect(kit.asked('DeleteMessageBatch')).toBe(1)
   })
 
-  it("a failure in another group is retried on schedule, ahead of that group's later events", async () => {
+  it('a failure in another group is retried on schedule', async () => {
     const kit = setUp()
     const batch = await kit.begin([SLOW, event('b', 1), event('b', 2, { fails: true }), event('b', 3)])
     await kit.send(event('b', 4))
@@ -110,7 +110,7 @@ describe('while one group of a batch is slow', () => {
   it.each([
     ['finished', {}, 'c2'],
     ['failed', { fails: true }, 'c1'],
-  ])('a group that has %s after the first early deletion is also unblocked early', async (_, script, next) => {
+  ])('another group that has %s after a few seconds is unblocked before the batch ends', async (_, script, next) => {
     const kit = setUp()
     const batch = await kit.begin([SLOW, event('b', 1), event('c', 1, { ms: 3000, ...script })])
     await kit.send(event('c', 2))
@@ -137,7 +137,7 @@ describe('while one group of a batch is slow', () => {
     expect(await batch.end()).toMatchObject({ kept: 0 })
   })
 
-  it('a failed message that could not be returned to the queue early is returned when the batch ends', async () => {
+  it('a visibility change that SQS rejects is retried when the batch ends', async () => {
     let isDown = false
     const kit = setUp({ sqs: { failRequest: () => (isDown ? fault('InternalError', 'try again', false) : undefined) } })
     const batch = await kit.begin([SLOW, event('b', 1, { fails: true })])
@@ -154,7 +154,7 @@ describe('while one group of a batch is slow', () => {
     ['never answers', { deleteMessages: () => new Promise<never>(() => {}) }],
     ['throws', { deleteMessages: () => Promise.reject(new Error('no')) }],
     ['cannot delete', {}],
-  ])('the batch still completes if, on early deletion, the queue %s', async (_, deleting) => {
+  ])('the batch still completes if the request to delete finished messages %s', async (_, deleting) => {
     const kit = setUp()
     const { setVisibility, deadLetter } = kit.options.queue
     const consumer = kit.consumerWith({ queue: { setVisibility, deadLetter, ...deleting } })
@@ -163,7 +163,7 @@ describe('while one group of a batch is slow', () => {
     expect(kit.left()).toBe(0)
   })
 
-  it("no message is deleted early once the invocation's deadline has passed", async () => {
+  it('the consumer stops deleting finished messages just before the Lambda timeout', async () => {
     const kit = setUp()
     const batch = await kit.begin([event('a', 1, { ms: 31_000 }), event('b', 1, { ms: 29_500 })])
     await kit.pass(30_500)
@@ -177,7 +177,7 @@ it.each<[string, TestEvent[], string?]>([
   ['slow groups that end together', [event('a', 1, { ms: 2000 }), event('b', 1, { ms: 2000 })]],
   ['events without a group', [event(undefined, 1, { ms: 20_000 }), event(undefined, 2)]],
   ['a standard queue', [SLOW, event('b', 1)], 'queue'],
-])('makes no extra SQS request to release messages early for %s', async (_, events, queueName = 'queue.fifo') => {
+])('makes no extra SQS request to unblock finished groups for %s', async (_, events, queueName = 'queue.fifo') => {
   const kit = setUp({ sqs: { queueName } })
   const batch = await kit.begin(events)
   await kit.pass(1000)

@@ -28,7 +28,7 @@ describe('when the ledger read that checks for paused handlers fails', () => {
     },
   )
 
-  it('events are deferred without being claimed, and run once the ledger recovers', async () => {
+  it('events stay in the queue until the ledger recovers', async () => {
     const shop = openWiredShop()
     shop.fix()
     const end = shop.consumer.always(PAUSES, refused())
@@ -73,7 +73,7 @@ describe('when the ledger read that checks for paused handlers fails', () => {
     expect(await once()).toEqual({ status: 'handled', result: 1 })
   })
 
-  it('a claimer returns no events', async () => {
+  it('the `claim` method of `createClaimer` returns no events', async () => {
     const shop = openWiredShop()
     const { clock, direct } = shop
     await createOutbox({ client: direct.dynamo, tableName: direct.outboxTable, clock, delivery: 'worker' }).transact({
@@ -90,7 +90,7 @@ describe('when the ledger read that checks for paused handlers fails', () => {
   })
 })
 
-it('checks again whether the handler is paused if claiming the event took more than 30 seconds', async () => {
+it('does not run a handler that was paused during a slow ledger write', async () => {
   const shop = openWiredShop()
   shop.consumer.once(
     asks('BatchExecuteStatement', 'INSERT'),
@@ -103,7 +103,7 @@ it('checks again whether the handler is paused if claiming the event took more t
   expect(shop.runs).toEqual([])
 })
 
-describe('when the ledger read that checks for a `forget` tombstone fails', () => {
+describe('when the consumer cannot check whether `forget` has erased an event', () => {
   /**
    * Leaves event `k` in the queue for a minute. For an event of that age, the consumer checks for a `forget` tombstone
    * before it runs the handler.
@@ -124,7 +124,7 @@ describe('when the ledger read that checks for a `forget` tombstone fails', () =
     expect([shop.runs, shop.search('secret')]).toEqual([[], []])
   })
 
-  it('the event is deferred without using up an attempt, and `listRetries` shows the reason', async () => {
+  it('the event is postponed without using up an attempt', async () => {
     const shop = await waited()
     shop.fix()
     const end = shop.consumer.always(TOMBSTONE, refused())
@@ -136,7 +136,7 @@ describe('when the ledger read that checks for a `forget` tombstone fails', () =
     expect(shop.done).toEqual(['pay k'])
   })
 
-  it("a failed handler's claim is released without storing the error message or counting an attempt", async () => {
+  it("the handler's error message is not stored", async () => {
     const shop = openWiredShop()
     shop.consumer.always(TOMBSTONE, refused())
     await shop.order(['k'])
@@ -153,7 +153,7 @@ describe('when the ledger read that checks for a `forget` tombstone fails', () =
     expect(shop.queue.nextVisibleAt(shop.clock.now())).toBeGreaterThanOrEqual(shop.clock.now() + 590_000)
   })
 
-  it('with AccessDenied, the handler still runs, and its failure is counted without storing the error message', async () => {
+  it('the handler still runs if the cause is a missing IAM permission', async () => {
     const shop = await waited()
     shop.consumer.always(TOMBSTONE, DENIED)
     await shop.run()
@@ -164,7 +164,7 @@ describe('when the ledger read that checks for a `forget` tombstone fails', () =
 it.each([
   ['pauses', PAUSES],
   ['tombstone', TOMBSTONE],
-])('an event becomes a dead letter before SQS deletes it, although the %s cannot be read', async (_, reads) => {
+])('dead-letters an event before SQS deletes it, even if reading the %s keeps failing', async (_, reads) => {
   const shop = openWiredShop()
   await shop.write({ key: 'k' })
   await shop.relayPending()
@@ -174,7 +174,7 @@ it.each([
   expect([shop.runs, await shop.listed()]).toEqual([[], ['k dead']])
 })
 
-it('reads the pause state only for the handlers that a batch needs, and for another handler when its first event arrives', async () => {
+it('reads the pause state only for the handlers that a batch needs', async () => {
   const ran: string[] = []
   const handlers = KEYS.map((n) => on(`type${n}`, `h${n}`, ({ type }) => void ran.push(type)))
   const shop = openWiredShop({ handlers })

@@ -26,7 +26,7 @@ describe.each(['queue.fifo', 'queue'])(
       return { kit, runs }
     }
 
-    it('loses no event and warns once if the event source mapping ignores partial batch responses', async () => {
+    it('loses no event if the event source mapping ignores partial batch responses', async () => {
       const { kit, runs } = await openKit()
       const consumer = createConsumer(kit.options)
       const ignoring: Consumer = (...given) => consumer(...given).then(() => ({ batchItemFailures: [] }))
@@ -38,7 +38,7 @@ describe.each(['queue.fifo', 'queue'])(
       expect(kit.lines.filter(({ message }) => message.includes('ReportBatchItemFailures'))).toHaveLength(1)
     })
 
-    it('still fails the invocation if it cannot delete the finished messages, and does not handle them again on redelivery', async () => {
+    it('does not handle finished messages again after failing to delete them', async () => {
       const { kit, runs } = await openKit()
       const queue = { ...kit.options.queue, deleteMessages: () => Promise.reject(new Error('down')) }
       await expect(kit.invoke(10, kit.consumerWith({ queue }))).rejects.toMatchObject({ code: 'INVALID_SETTING' })
@@ -81,7 +81,7 @@ it('OUTBOX_CONSUMER alone gives a consumer its ledger, its dead-letter queue and
   expect((await aws.events()).map(({ type }) => type).sort()).toEqual(['order.placed', 'order.shipped'])
 })
 
-it('OUTBOX_CONSUMER overrides LEDGER_TABLE but not OUTBOX_TABLE, and overrides neither when LOCAL_AWS is set', () => {
+it('OUTBOX_CONSUMER overrides LEDGER_TABLE but not OUTBOX_TABLE', () => {
   const own = { LEDGER_TABLE: 'accounts', OUTBOX_TABLE: 'other' }
   expect(expandSettings({ ...own, OUTBOX_CONSUMER })).toMatchObject({ ...SETTINGS, OUTBOX_TABLE: 'other' })
   expect(expandSettings({ ...own, OUTBOX_CONSUMER, LOCAL_AWS: '{"sqsEndpoint":""}' })).toMatchObject(own)

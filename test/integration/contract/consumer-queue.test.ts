@@ -188,7 +188,7 @@ describe("the consumer's SQS adapter, given only the DLQ URL,", () => {
 })
 
 describe("errors and edge cases in the consumer's SQS adapter", () => {
-  it('`setVisibility` returns `failed`, not `lost`, when the whole request fails', async () => {
+  it('`setVisibility` does not treat a failed request as an invalid receipt handle', async () => {
     const entries = [
       { receiptHandle: 'a', seconds: 1 },
       { receiptHandle: 'b', seconds: 1 },
@@ -199,7 +199,7 @@ describe("errors and edge cases in the consumer's SQS adapter", () => {
     }
   })
 
-  it('`setVisibility` returns `failed`, not `lost`, when the timeout exceeds the 12-hour SQS limit', async () => {
+  it('`setVisibility` returns `failed` when the timeout exceeds the 12-hour SQS limit', async () => {
     const clock = createManualClock()
     const sqs = createFakeSqs({ clock })
     const { queue } = subjectOf(sqs)

@@ -52,22 +52,18 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       return { ...tested, key, round, request, claimed: async () => claimOf(await tested.ledger.claim(request())) }
     }
 
-    it(
-      'grants only one of several concurrent claims, and defers the others until its lease expires',
-      proves('duplicate-while-running'),
-      async () => {
-        const { ledger, request, clock, key, read } = await setup()
-        const outcomes = await Promise.all(Array.from({ length: 8 }, () => ledger.claim(request())))
-        expect(outcomes.filter(({ status }) => status === 'claimed')).toHaveLength(1)
-        const until = clock.now() + LEASE_MS
-        expect(outcomes.filter(({ status }) => status !== 'claimed')).toEqual(
-          Array(7).fill({ status: 'deferred', until }),
-        )
-        expect(await read(key)).toMatchObject({ status: 'running', attempts: 0, lease: until })
-      },
-    )
+    it('grants only one of several concurrent claims on an event', proves('duplicate-while-running'), async () => {
+      const { ledger, request, clock, key, read } = await setup()
+      const outcomes = await Promise.all(Array.from({ length: 8 }, () => ledger.claim(request())))
+      expect(outcomes.filter(({ status }) => status === 'claimed')).toHaveLength(1)
+      const until = clock.now() + LEASE_MS
+      expect(outcomes.filter(({ status }) => status !== 'claimed')).toEqual(
+        Array(7).fill({ status: 'deferred', until }),
+      )
+      expect(await read(key)).toMatchObject({ status: 'running', attempts: 0, lease: until })
+    })
 
-    it('lets one of many claim a withdrawn row, and rejects further writes of its former owner', async () => {
+    it('lets exactly one caller claim an event after an unused claim is withdrawn', async () => {
       const { ledger, request, claimed } = await setup()
       const early = await claimed()
       const withdraw = () => earlyClaimWritesOf(ledger)?.withdraw(early)
@@ -80,7 +76,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       expect(await withdraw()).toMatchObject({ status: 'stale' })
     })
 
-    it('applies a write for a missing row to a withdrawn row, but not to a claimed one', async () => {
+    it('treats the row of a withdrawn claim as missing in conditional writes', async () => {
       const { ledger, claimed, clock, key } = await setup()
       const discardMissing = () => transact({ ...table, clock }, toClosed(key, { as: 'discarded', now: clock.now() }))
       const early = await claimed()
@@ -89,7 +85,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       expect([await discardMissing(), await discardMissing()]).toEqual([true, false])
     })
 
-    it('does not let a withdrawal expire the row that leads to an event of another source', async () => {
+    it("still deduplicates another source's event with the same id after a claim is withdrawn", async () => {
       const { ledger, request, key, read } = await setup()
       const claimFrom = (source: string) => ledger.claim(request({ about: { event: { source, type: 't' } } }))
       const early = claimOf(await claimFrom('shop'))
@@ -105,7 +101,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       expect((await read(key))?.expires).toBe(expires)
     })
 
-    it('grants only one of several concurrent claims on an expired row that TTL has not deleted yet', async () => {
+    it('grants only one of several concurrent claims on a row past its TTL', async () => {
       const { ledger, request, claimed, clock } = await setup()
       await ledger.complete(await claimed())
       clock.advance(KEEP_SECONDS * 1000)
@@ -114,7 +110,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       expect(claims).toMatchObject([{ claim: { status: 'running', attempts: 0 } }])
     })
 
-    it('records a failed attempt with its reason, and defers new claims until the retry is due', async () => {
+    it('grants no new claim after a failed attempt until the retry is due', async () => {
       const { ledger, request, claimed, clock, key, read } = await setup()
       const due = clock.now() + 5000
       expect(await ledger.fail(await claimed(), { attempts: 1, due, reason: 'no stock' })).toEqual({
@@ -161,7 +157,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       expect(outcomes.filter(({ status }) => status === 'claimed')).toHaveLength(1)
     })
 
-    it('returns the current row when it rejects a stale write, or undefined if the row was deleted', async () => {
+    it('returns the current row when it rejects a stale write', async () => {
       const { ledger, claimed, key, remove } = await setup()
       const claim = await claimed()
       await ledger.complete(claim)
@@ -173,7 +169,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       expect(await ledger.complete(claim)).toEqual({ status: 'stale', entry: undefined })
     })
 
-    it('accepts a repeated `complete`, and reports `done` to later claims', async () => {
+    it('accepts a repeated `complete` call for the same claim', async () => {
       const { ledger, request, claimed } = await setup()
       const claim = await claimed()
       for (let sent = 0; sent < 2; sent++) expect(await ledger.complete(claim)).toEqual({ status: 'written' })
@@ -181,7 +177,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
     })
 
     it(
-      'accepts a repeated `markDead`, but rejects it once a redrive has claimed the event',
+      'rejects a late `markDead` call once the event has been redriven',
       proves('crash-while-dead-lettering'),
       async () => {
         const { ledger, request, claimed, round } = await setup()

@@ -100,7 +100,7 @@ describe.each(subjects)('a publisher: %s', (_, create) => {
     expect((await arrived()).sort()).toEqual(messages.map(({ body }) => body).sort())
   })
 
-  it('accepts the same deduplication id again, and delivers it once if the destination removes duplicates', async () => {
+  it('accepts a message with a repeated deduplication id', async () => {
     const { publisher, arrived, deduplicates } = await create()
     expect(await publisher.publish([message(1)])).toEqual([{ status: 'accepted' }])
     expect(await publisher.publish([message(1)])).toEqual([{ status: 'accepted' }])
@@ -137,17 +137,13 @@ describe.each(subjects)('a publisher: %s', (_, create) => {
     expect(await publisher.publish(messages)).toEqual([{ status: 'accepted' }, { status: 'accepted' }])
   })
 
-  it(
-    "accepts the relay's long deduplication and group ids, and special characters in a JSON body",
-    proves('entry-ids', 'odd-characters'),
-    async () => {
-      const { publisher, arrived } = await create()
-      const body = JSON.stringify({ text: 'tab\t emoji 😀 é € \u2028 nul \u0000' })
-      const odd = message(1, { deduplicationId: `${'f'.repeat(64)}-r12`, groupId: `shop/${'#:/!'.repeat(30)}`, body })
-      expect(await publisher.publish([odd])).toEqual([{ status: 'accepted' }])
-      expect(await arrived()).toEqual([body])
-    },
-  )
+  it('accepts a message with long ids and special characters', proves('entry-ids', 'odd-characters'), async () => {
+    const { publisher, arrived } = await create()
+    const body = JSON.stringify({ text: 'tab\t emoji 😀 é € \u2028 nul \u0000' })
+    const odd = message(1, { deduplicationId: `${'f'.repeat(64)}-r12`, groupId: `shop/${'#:/!'.repeat(30)}`, body })
+    expect(await publisher.publish([odd])).toEqual([{ status: 'accepted' }])
+    expect(await arrived()).toEqual([body])
+  })
 })
 
 describe('the SQS publisher against an SQS emulator', () => {

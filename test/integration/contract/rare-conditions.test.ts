@@ -86,7 +86,7 @@ describe('on a DynamoDB emulator', () => {
     return { ...world, read }
   }
 
-  it('only the first of a redrive and a discard succeeds for a dead letter whose ledger row is missing', async () => {
+  it('a dead letter without a ledger row can be redriven or discarded, but not both', async () => {
     const { write, run, read, ledger, clock } = await open(() => Promise.reject(permanentError('no')))
     const id = await write({ key: 'a' })
     await run()
@@ -100,7 +100,7 @@ describe('on a DynamoDB emulator', () => {
     expect(written).toEqual([false, true, false, true, true, false])
   })
 
-  it('discarding a paginated event succeeds if it was retried since it was read, but not if it has finished', async () => {
+  it('a discard based on a stale read fails only if the paginated handler has finished', async () => {
     let isBroken = true
     const { write, run, read, ledger, clock } = await open(async ({ key }, { cursor, commit }) => {
       if (cursor === undefined) await commit([], { next: 2 })
@@ -117,7 +117,7 @@ describe('on a DynamoDB emulator', () => {
     expect(await Promise.all(discards)).toEqual([true, false])
   })
 
-  it('only one of two concurrent processes resets the reservation counter of an idle rate limit', async () => {
+  it('two processes racing for an idle rate limit get consecutive time slots', async () => {
     const [clock, tableName] = [testClock(), engine.tableName('ledger')]
     await createTables({ client: engine.client, ledgerTable: tableName })
     const rate = { name: 'mail', key: '', runs: 1, perSeconds: 10 }

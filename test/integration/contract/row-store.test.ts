@@ -55,16 +55,13 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
       expect(await get(keyOfRow(other))).toEqual(other)
     })
 
-    it.each(Object.entries(changes))(
-      '%s works on a row written by another program, even if its id is missing or not a string',
-      async (_, change) => {
-        for (const id of [undefined, { S: '' }, { S: 'größe 7' }, { N: '7' }, { NULL: true }]) {
-          const image = unorderedRow('a', { extra: { id, v: undefined } })
-          await put(image)
-          expect(await change(image)).toBe('written')
-        }
-      },
-    )
+    it.each(Object.entries(changes))('%s works on a row whose id is missing or malformed', async (_, change) => {
+      for (const id of [undefined, { S: '' }, { S: 'größe 7' }, { N: '7' }, { NULL: true }]) {
+        const image = unorderedRow('a', { extra: { id, v: undefined } })
+        await put(image)
+        expect(await change(image)).toBe('written')
+      }
+    })
   })
 
   describe('markRelayed', () => {
@@ -76,7 +73,7 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
       expect(await get(keyOfRow(image))).toEqual({ ...rest, expires: { N: '1800000000' } })
     })
 
-    it('returns `stale` for each row that is missing, already relayed, dead, or redriven since it was read', async () => {
+    it('returns `stale` for each row that was changed or deleted after being read', async () => {
       const images = [
         unorderedRow('pending'),
         unorderedRow('missing'),
@@ -121,7 +118,7 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
   })
 
   describe('addProgress', () => {
-    it('records the accepting destinations only while the row is pending and its redrive count matches', async () => {
+    it('records which destinations have accepted a pending row', async () => {
       const image = unorderedRow('a')
       await put(image)
       expect(await store.addProgress(guardOf(image, 0), { accepted: ['one'] }, signal)).toBe('written')
@@ -178,7 +175,7 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
       expect((await get(keyOfRow(redriven)))?.['failure']).toBeUndefined()
     })
 
-    it("does not store a failure reason if `forget` has erased the row's data in the meantime", async () => {
+    it('does not store a failure reason on a row erased with `forget`', async () => {
       const image = unorderedRow('a', { extra: { body: undefined, forgotten: { N: '1' } } })
       await put(image)
       expect(await store.deadLetter({ ...guardOf(image), hasData: true }, burial, signal)).toBe('stale')
@@ -191,7 +188,7 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
     })
   })
 
-  it('restores a row overwritten by replication, and returns `stale` for a second restore', async () => {
+  it('restores a row overwritten by global table replication only once', async () => {
     const replaced = { id: 'a', key: { pk: 'K#shop/a', sk: '-' }, image: orderedRow('g', 1, { accepted: ['q'] }) }
     expect(await store.restore(replaced, 5, signal)).toBe('written')
     expect(await store.restore(replaced, 6, signal)).toBe('stale')
@@ -203,7 +200,7 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
   })
 
   describe('scheduling a row', () => {
-    it('sets its `due`, but only while it is pending', async () => {
+    it('sets `due` only while the row is pending', async () => {
       const image = unorderedRow('a', { extra: { due: undefined } })
       const row = { ...keyOfRow(image), shard: image['shard']?.S ?? '' }
       await put(image)

@@ -76,7 +76,7 @@ describe.each(subjects)('SQS behavior of %s', (_, subject) => {
     return { client, QueueUrl, send, receive }
   }
 
-  it("delivers a group's messages in order, and withholds later ones until those in flight are deleted", async () => {
+  it("withholds a group's later messages until the messages in flight are deleted", async () => {
     const { client, QueueUrl, send, receive } = await start()
     await send(entry('1'), entry('2'), entry('3', 'other'), entry('4'))
     const first = await receive(2)
@@ -99,7 +99,7 @@ describe.each(subjects)('SQS behavior of %s', (_, subject) => {
     })
   })
 
-  it('accepts a repeated deduplication id but drops its message, even if the first one was deleted', async () => {
+  it('silently drops a duplicate, even after the original message was deleted', async () => {
     const { client, QueueUrl, send, receive } = await start()
     const first = await send(entry('1'))
     const [message] = await receive()
@@ -132,7 +132,7 @@ describe.each(subjects)('SQS behavior of %s', (_, subject) => {
     expect([Successful ?? [], Failed?.map(({ Id }) => Id)]).toEqual([[], ['1']])
   })
 
-  it('throws for a batch that violates the request limits, and for an invalid SendMessage body', async () => {
+  it('throws for a send request that violates SQS limits', async () => {
     const { client, QueueUrl, send, receive } = await start()
     const named = (name: string) => expect.objectContaining({ name })
     await expect(send(...Array.from({ length: 11 }, (_, n) => entry(String(n))))).rejects.toThrow(

@@ -28,7 +28,7 @@ it('`pull` does not claim the second row of a transaction until the first is vis
   expect(await puller.claim({ limit: 2 })).toMatchObject([{ event: { data: 1 } }])
 })
 
-it('pull recognizes its own claim and acknowledgment if the SDK sends them twice', async () => {
+it('`pull` still claims and acknowledges events if the SDK sends each request twice', async () => {
   const { client, outbox, puller } = startPulling()
   await outbox.transact({ events })
   client.middlewareStack.add((next) => (request) => next(request).then(() => next(request)), { step: 'initialize' })
@@ -39,7 +39,7 @@ it('pull recognizes its own claim and acknowledgment if the SDK sends them twice
   }
 })
 
-it('decodes `life` as an ordinary header unless the event has a legacy hashed id', () => {
+it('a user-defined header named `life` is not mistaken for the legacy field', () => {
   const body = { specversion: '1.0', id: 'a'.repeat(64), source: 'shop', subject: 'k', type: 't', life: '5' }
   const decoded = decodeBody(JSON.stringify(body))
   expect(decoded.ok && [decoded.event.headers, decoded.event.life, decoded.own]).toEqual([
@@ -49,7 +49,7 @@ it('decodes `life` as an ordinary header unless the event has a legacy hashed id
   ])
 })
 
-it('`doctor` accepts a legacy GSI that does not project `id`, and recommends the CDK context flag for it', () => {
+it('`doctor` accepts a legacy GSI that does not project `id`', () => {
   const table = (...includes: string[]) => ({
     name: 'outbox',
     keys: ['pk:S', 'sk:S'],
@@ -64,7 +64,7 @@ it('`doctor` accepts a legacy GSI that does not project `id`, and recommends the
   expect(upgradeAdvice(table('id', 'created', 'type'))).toBeUndefined()
 })
 
-it('maps the deprecated route fields `url` and `bus` to their new names, except in custom destinations', () => {
+it('maps the deprecated route fields `url` and `bus` to `queueUrl` and `busName`', () => {
   const to = [
     { kind: 'sqs', name: 'a', url: 'u' },
     { kind: 'event-bus', name: 'b', bus: 'b' },

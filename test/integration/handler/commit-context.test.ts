@@ -72,7 +72,7 @@ describe('ctx.commit', () => {
   })
 
   it(
-    'defers the event after a transient failure, even if the handler swallows the error',
+    'causes a retry after a transient failure, even if the handler swallows the error',
     proves('swallowed-commit-failure'),
     async () => {
       const script: CommitOutcome[] = [
@@ -119,19 +119,16 @@ describe('ctx.commit', () => {
     ['done by this very claim', (token) => ({ token, status: 'done' }), 0],
     ['done by another one', () => ({ token: 'another', status: 'done' }), 1],
     ['this claim’s, and not done', (token) => ({ token, status: 'failed' }), 1],
-  ])(
-    'counts a failed ledger condition as success only if its own claim finished the event: the row is %s (%#)',
-    async (_, item, kept) => {
-      const { invoke, committer, row } = await given(({ commit }) => {
-        committer.script.push({ status: 'guard-failed', index: 0, item: { ...item(row()?.token) } })
-        return commit([])
-      })
-      expect(await invoke()).toMatchObject({ kept })
-    },
-  )
+  ])('distinguishes its own earlier write from a lost claim when the ledger row is %s (%#)', async (_, item, kept) => {
+    const { invoke, committer, row } = await given(({ commit }) => {
+      committer.script.push({ status: 'guard-failed', index: 0, item: { ...item(row()?.token) } })
+      return commit([])
+    })
+    expect(await invoke()).toMatchObject({ kept })
+  })
 
   it(
-    'is final once written, even if the handler then throws or the response is lost',
+    'marks the event as handled even if an error follows the write',
     proves('commit-landed-handler-throws'),
     async () => {
       const throwing = await given(async ({ commit }) => {
@@ -153,7 +150,7 @@ describe('ctx.commit', () => {
     },
   )
 
-  it('can be retried after a rejection, and the handler may also just catch a failed condition', async () => {
+  it('can be called again after DynamoDB rejects the transaction', async () => {
     const condition: CommitOutcome = { status: 'condition-failed', index: 0, cause }
     const outage: CommitOutcome = { status: 'unavailable', reason: 'x', advice: '', cause }
     for (const [refused, commits] of [
@@ -178,7 +175,7 @@ describe('ctx.commit', () => {
   })
 
   it.each(['UNAVAILABLE', 'PERMANENT'] as const)(
-    'counts as an ordinary failed attempt if the committer throws %s and the handler swallows the error',
+    'fails the attempt on a thrown %s error, even if the handler swallows the error',
     async (code) => {
       const { invoke, row, committer } = await given(({ commit }) => {
         committer.script.push(Promise.reject(new OutboxError(code, 'refused')))
@@ -189,7 +186,7 @@ describe('ctx.commit', () => {
     },
   )
 
-  it('throws if called during another commit, after a successful commit, or after the handler has returned', async () => {
+  it('throws if called twice, or after the handler has returned', async () => {
     const refused: unknown[] = []
     const refuse = (commit: HandlerContext['commit']) => commit([]).catch((error) => refused.push(error))
     const ended = Promise.withResolvers<void>()
@@ -218,7 +215,7 @@ describe('ctx.commit', () => {
     expect(committer.requests).toHaveLength(1)
   })
 
-  it('is awaited, even if the handler did not await it', async () => {
+  it('is awaited by the consumer if the handler forgets to', async () => {
     const gate = Promise.withResolvers<void>()
     const { invoke, committer, counts } = await given(({ commit }) => void commit([]), gate.promise)
     const answer = invoke()

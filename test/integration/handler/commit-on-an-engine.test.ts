@@ -119,7 +119,7 @@ describe('ctx.commit', () => {
     ['with', () => ({ outbox })],
     ['without', () => ({})],
   ])(
-    'is final %s an outbox, even if the response is lost and the handler then throws',
+    "writes exactly once when DynamoDB's response is lost (%s an outbox)",
     proves('commit-landed-handler-throws'),
     async (_, parts) => {
       const event = newEvent()
@@ -135,7 +135,7 @@ describe('ctx.commit', () => {
     },
   )
 
-  it("reports the caller's own failed condition with the old item, and lets the handler commit again", async () => {
+  it("throws CONDITION_FAILED with the existing item when the handler's condition fails", async () => {
     const event = newEvent()
     const Key = { pk: `stock-item-${event.n}`, sk: '-' }
     await put({ ...Key, available: 0 })
@@ -162,7 +162,7 @@ describe('ctx.commit', () => {
   })
 })
 
-it('a batch of ten groups is claimed and completed in two ledger requests, and deduplicated in two more on redelivery', async () => {
+it('a batch of ten groups is claimed and completed in two ledger requests', async () => {
   const batch = Array.from({ length: 10 }, newEvent)
   const ended = Promise.withResolvers<void>()
   let running = 0

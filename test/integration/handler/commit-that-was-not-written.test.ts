@@ -30,7 +30,7 @@ it.each<[string, Unwritten, seconds: number]>([
   ['another worker’s lease is nearly over: in five seconds at the soonest', lost({ lease: NOW + 1 }), 5],
   ['it has failed elsewhere: when it is due', lost({ status: 'failed', lease: NOW + 90_000, due: NOW + 20_000 }), 20],
   ['its row is gone', { status: 'stale', entry: undefined }, 5],
-])('schedules the retry of an event whose result could not be stored, if %s', (_, outcome, seconds) => {
+])('retries an event whose result could not be stored (%s)', (_, outcome, seconds) => {
   const due = NOW + seconds * 1000
   const dependencies = {
     telemetry: silentTelemetry,

@@ -27,7 +27,7 @@ function setup(events: NewEvent[] = [NEXT]) {
 }
 
 describe('follow-up events written by `ctx.commit`', () => {
-  it("carry causation headers, and are listed in the handled event's ledger row, which stays under 1 KB", async () => {
+  it('are linked to the event that caused them', async () => {
     const { kit, written, deliver, key } = setup([
       { ...NEXT, group: 'customer-17' },
       { ...NEXT, key: 'unpaid/17', deliverAt: new Date(START + 60_000) },
@@ -47,7 +47,7 @@ describe('follow-up events written by `ctx.commit`', () => {
     expect(itemSize(kit.fake.table('ledger').get(key.id, key.name) ?? {})).toBeLessThan(1024)
   })
 
-  it('cause an error log once the chain is more than 100 deep, even if the handler copies the incoming headers', async () => {
+  it('cause an error log once a chain of events is more than 100 deep', async () => {
     const { kit, pay, written, loop, key } = setup()
     pay.mockImplementation(({ headers }, ctx) => ctx.commit([], { events: [{ ...NEXT, headers }] }))
     await loop(101)
@@ -55,7 +55,7 @@ describe('follow-up events written by `ctx.commit`', () => {
     expect(written.at(-1)).toMatchObject({ causationid: written.at(-2)?.id, correlationid: key.id })
   })
 
-  it('are dead-lettered when the chain exceeds `maxDepth`, but run after a redrive', async () => {
+  it('are dead-lettered when a chain of events exceeds `maxDepth`', async () => {
     const { kit, written, loop } = setup()
     kit.deploy({ maxDepth: 3 })
     await loop(10)
@@ -68,20 +68,17 @@ describe('follow-up events written by `ctx.commit`', () => {
   it.each([
     [{}, 1],
     [{ events: true }, 2],
-  ])(
-    'are written again by a failed and redriven replay only if it sets `events` (%o: %i in total)',
-    async (asked, total) => {
-      const { kit, pay, written, deliver } = setup()
-      await deliver()
-      pay.mockRejectedValueOnce(new Error('once')).mockRejectedValueOnce(permanentError('no'))
-      await deliver(START, asked)
-      await kit.redriveAll()
-      await kit.drain()
-      expect([kit.counts.get('handled'), written.length]).toEqual([2, total])
-    },
-  )
+  ])('are written again by a replay only on request (replay options: %o, total written: %i)', async (asked, total) => {
+    const { kit, pay, written, deliver } = setup()
+    await deliver()
+    pay.mockRejectedValueOnce(new Error('once')).mockRejectedValueOnce(permanentError('no'))
+    await deliver(START, asked)
+    await kit.redriveAll()
+    await kit.drain()
+    expect([kit.counts.get('handled'), written.length]).toEqual([2, total])
+  })
 
-  it('are written by the first replay of a discarded event, and not by the second', async () => {
+  it('are written only once when a discarded event is replayed twice', async () => {
     const { kit, pay, written, deliver, key } = setup()
     pay.mockRejectedValueOnce(permanentError('no'))
     await deliver()

@@ -61,7 +61,7 @@ describe.each(Object.entries(LOGGERS))('with %s as the logger', (_, create) => {
     return { lines, all: texts.join(''), row: kit.row(EVENT, 'ship') }
   }
 
-  it('a handler failure is logged with the event id, handler and error class, but without the payload', async () => {
+  it('a handler failure is logged with the event id but without the payload', async () => {
     const { lines, all, row } = await run(({ data }) => Promise.reject(new OutOfStock(JSON.stringify(data))))
     expect(lines).toMatchObject([{ text: 'handler failed', ...ABOUT, error: 'OutOfStock' }])
     expect(all).not.toContain('the payload')
@@ -98,7 +98,7 @@ describe.each(Object.entries(LOGGERS))('with %s as the logger', (_, create) => {
     expect(lines).toMatchObject([{ ...ABOUT, error: { message: 'down' }, response: { status: 503 } }])
   })
 
-  it("ctx.logger accepts a message alone, a string as second argument, and pino's fields-first argument order", async () => {
+  it('ctx.logger accepts both message-first and fields-first arguments', async () => {
     const { lines } = await run((_, { logger }) => {
       logger.info('alone')
       logger.info('text', 'abc')

@@ -11,7 +11,7 @@ it.each([
   ['first', 0],
   ['second', 1],
 ])(
-  'after two commits without a response, a retry returns the events of the one that was written (the %s)',
+  'a retried `ctx.commit` returns the stored event ids if the %s try succeeded without a response',
   async (_, written) => {
     const { client, outboxTable, ledgerTable, table } = createFakeDynamo()
     const faults = addFaults(client)

@@ -26,7 +26,7 @@ function setUp(runner: Runner = 'Lambda consumer', faults: readonly Fault[] = []
 }
 
 describe('the handler manifest that a consumer stores in its ledger', () => {
-  it('lists the handlers and queue of each deployed version, and new ledger rows refer to that version', async () => {
+  it('lists the handlers and queue of each deployed version', async () => {
     const { deliver, wiring, deployed, queue } = setUp()
     const first = await deliver()
     deployed.handlers = deployed.handlers.toReversed()
@@ -43,7 +43,7 @@ describe('the handler manifest that a consumer stores in its ledger', () => {
     expect(manifests.map(({ firstSeen, lastSeen }) => Math.round((lastSeen - firstSeen) / MINUTE))).toEqual([0, 1])
   })
 
-  it("records the handlers' `emits`, and keeps its version when only `emits` or `rateLimit` changes", async () => {
+  it('keeps its version when only `emits` or `rateLimit` changes', async () => {
     const { deliver, wiring, deployed, pass } = setUp()
     const before = await deliver()
     const rateLimit = { name: 'provider', runs: 5, perSeconds: 1 }
@@ -60,7 +60,7 @@ describe('the handler manifest that a consumer stores in its ledger', () => {
     expect([before('a')?.version, after('a')?.version]).toEqual([manifests[0]?.version, manifests[0]?.version])
   })
 
-  it("has its version recorded on parked rows, while a replay neither sets nor changes a row's version", async () => {
+  it("is referenced by an event's ledger row on first delivery, but not on replay", async () => {
     const { deliver, deployed, operate, pass } = setUp()
     const old = await deliver()
     const { version } = old('a') ?? {}
@@ -76,13 +76,13 @@ describe('the handler manifest that a consumer stores in its ledger', () => {
     expect(parked('a')).toMatchObject({ runs: 0, version: dead('a')?.version ?? 'none' })
   })
 
-  it('is listed under `others` by `readWiring` if a worker wrote it', async () => {
+  it('is listed separately from those of SQS consumers if a worker wrote it', async () => {
     const { deliver, wiring } = setUp('worker')
     await deliver()
     expect(await wiring()).toMatchObject({ consumers: [{ manifests: [] }], others: [{ name: 'c' }] })
   })
 
-  it('is still attributed to the consumer after its queue is replaced, unless another consumer now uses the old queue', async () => {
+  it('is still attributed to the consumer after the queue is replaced', async () => {
     const { deliver, wiring, queue } = setUp()
     await deliver()
     const moved = ({ consumers: [one] }: OutboxSystem) =>
@@ -106,7 +106,7 @@ describe('the handler manifest that a consumer stores in its ledger', () => {
     }
   })
 
-  it('is written once an hour per process, and a failed write is retried by the next invocation', async () => {
+  it('is written once an hour per process', async () => {
     const kit = createFailureKit({ handlers: [handler('pay', 'order.placed')] })
     const writes = async (n: number) => {
       kit.wire.requests.length = 0

@@ -42,7 +42,7 @@ describe('processOnce', () => {
     expect((await first).status).toBe('handled')
   })
 
-  it('returns `exhausted` until `markDead` is called', async () => {
+  it('returns `exhausted` after a permanent error until the caller calls `markDead`', async () => {
     const { run } = setup()
     const doomed = () => run(fail(permanentError('no such mailbox')))
     expect(await doomed()).toMatchObject({ status: 'exhausted', reason: 'no such mailbox', attempts: 1 })
@@ -52,7 +52,7 @@ describe('processOnce', () => {
     expect(await doomed()).toEqual({ status: 'dead' })
   })
 
-  it('returns `suspect` after a crash if called with `alone: false`, and otherwise retries the event', async () => {
+  it('retries an event after a crash, unless called with `alone: false`', async () => {
     const { run, clock, store } = setup()
     void run(() => new Promise(() => {}), { leaseSeconds: 1 })
     while (store.all().length === 0) await new Promise((resolve) => setImmediate(resolve))
@@ -67,7 +67,7 @@ describe('processOnce', () => {
     expect(await run(() => expect.unreachable())).toEqual({ status: 'later', due: START + 5000 })
   })
 
-  it('reruns a handled event for a higher `round`, and applies a custom `backoff` if that run fails', async () => {
+  it('reruns a handled event when called with a higher `round`', async () => {
     const { run, clock } = setup()
     expect((await run(() => 1)).status).toBe('handled')
     const later = { round: 1, backoff: { firstSeconds: 7 } }
@@ -76,7 +76,7 @@ describe('processOnce', () => {
     expect(await run(({ attempt }) => attempt, later)).toEqual({ status: 'handled', result: 2 })
   })
 
-  it('marks the event done through `commit`, with a deadline shortly before the lease expires', async () => {
+  it('gives `commit` a timeout that ends shortly before the lease expires', async () => {
     const { run, store, committer } = setup()
     for (const leaseSeconds of [60, 2])
       expect(await run(({ commit }) => commit([]), { eventId: `e${leaseSeconds}`, leaseSeconds })).toMatchObject({

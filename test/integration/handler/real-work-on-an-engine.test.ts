@@ -21,7 +21,7 @@ const data = {}
 it('the conditional writes for rate limits and pagination work on a DynamoDB emulator', () =>
   checkLimitsAndPages({ ...aws, client: aws.dynamo }))
 
-it("`restartLine` resets a rate limit's backlog reservations, keeps the limit enforced, and creates no item for an unused limit", async () => {
+it("`restartLine` clears a rate limit's reservations without allowing extra runs", async () => {
   const table = { client: aws.dynamo, tableName: aws.ledgerTable, clock: createManualClock() }
   const rate = { name: 'restarted', runs: 1, perSeconds: 3600, key: '' }
   const now = table.clock.now()
@@ -37,7 +37,7 @@ it("`restartLine` resets a rate limit's backlog reservations, keeps the limit en
 })
 
 describe('runHandler', () => {
-  it('runs all pages of a handler that uses LastEvaluatedKey as its cursor, without waiting for its rate limit', async () => {
+  it('runs all pages of a paginated handler without waiting for the rate limit', async () => {
     for (let n = 0; n < 7; n += 1)
       await aws.dynamo.send(
         new PutItemCommand({ TableName: 'people', Item: { list: { S: 'a' }, n: { N: String(n) } } }),
@@ -78,7 +78,7 @@ describe('runHandler', () => {
     })
   })
 
-  it('rejects with RetryLater if the handler throws `retryLater` when it times out', async () => {
+  it('rejects with RetryLater if the handler responds to a timeout with `retryLater`', async () => {
     const handler = on('t', 'call', (_, { signal }) => once(signal, 'abort').then(() => Promise.reject(retryLater())), {
       timeoutSeconds: 600,
     })
@@ -107,7 +107,7 @@ describe('runHandler', () => {
     expect(events.map((event) => event.data)).toEqual(numbers)
   })
 
-  it('returns `declined` if the `when` filter is false, and rejects if the filter throws', async () => {
+  it('returns `declined` if the `when` filter returns false', async () => {
     const when = ({ data }: { data: unknown }): boolean => (data as string[]).includes('critical')
     const handler = on('t', 'page', (_, { commit }) => commit([]), { when })
     const nothing = { items: [], events: [], cancels: [] }
@@ -138,21 +138,18 @@ it.each([
     [],
     many(60, (n) => ({ source: 'mail', type: 'one', data, timer: `t${n}`, deliverAt: Date.now() + 86_400_000 })),
   ],
-])(
-  'a commit with too many %s throws an error that suggests `next` and has the handler in its stack trace',
-  async (_, items, events) => {
-    const handler = on('t', 'fan', async function tooMuch(_, { commit }) {
-      await commit(items, { events })
-    })
-    await expect(aws.runHandler(handler, { data })).rejects.toMatchObject({
-      code: 'INVALID_TRANSACTION',
-      message: expect.stringContaining('`next`'),
-      stack: expect.stringMatching(/`next`.*tooMuch/s),
-    })
-  },
-)
+])('a commit with too many %s throws an error that suggests paginating with `next`', async (_, items, events) => {
+  const handler = on('t', 'fan', async function tooMuch(_, { commit }) {
+    await commit(items, { events })
+  })
+  await expect(aws.runHandler(handler, { data })).rejects.toMatchObject({
+    code: 'INVALID_TRANSACTION',
+    message: expect.stringContaining('`next`'),
+    stack: expect.stringMatching(/`next`.*tooMuch/s),
+  })
+})
 
-it('the consumer process exits if a handler ignores its timeout, and a new process handles the event', async () => {
+it('a new process retries the event after a handler ignores its timeout', async () => {
   const queue = await aws.createQueue('ignoring.fifo', { deadLetter: true })
   const module = new URL('../testing/fixtures/ignoring-consumer.ts', import.meta.url)
   aws.startConsumer({

@@ -22,7 +22,7 @@ function setup(options: HandlerOptions = {}, table?: Parameters<typeof createFai
   return { pay, kit: createFailureKit({ handlers: [on('order.placed', 'pay', pay, options)] }, table) }
 }
 
-describe('with `retryLater`, up to 1,000 events in 100 groups are handled once and in order', () => {
+describe('a handler that throws `retryLater` during a downstream outage', () => {
   const rideOut = async (ms: number, wait: RetryLaterOptions, groups = volume(100, 20)) => {
     const charged = new Map<unknown, unknown[]>()
     const later = retryLater(wait)
@@ -49,7 +49,7 @@ describe('with `retryLater`, up to 1,000 events in 100 groups are handled once a
     return { refused, lateMs: kit.clock.now() - START - ms }
   }
 
-  it('within 10 minutes after a 3-hour outage, and `all: true` avoids over 90 percent of the failed calls', async () => {
+  it('catches up within 10 minutes after a 3-hour outage', async () => {
     const each = await rideOut(3 * HOUR, { seconds: 300 })
     const all = await rideOut(3 * HOUR, { seconds: 300, all: true })
     expect(Math.max(each.lateMs, all.lateMs)).toBeLessThan(600_000)
@@ -57,7 +57,7 @@ describe('with `retryLater`, up to 1,000 events in 100 groups are handled once a
   })
 
   it.each([{ seconds: 60, all: true }, { seconds: 1800 }])(
-    'within an hour after a 3-day outage, with %o',
+    'catches up within an hour after a 3-day outage, with %o',
     async (wait) => {
       expect((await rideOut(3 * DAY, wait, runs(100).numRuns)).lateMs).toBeLessThan(HOUR)
     },
@@ -116,7 +116,7 @@ describe('retryLater', () => {
     },
   )
 
-  it('works in `processOnce`, where `all: true` also pauses the handler in other processes', async () => {
+  it('with `all: true` also pauses `processOnce` in other processes', async () => {
     const { kit } = setup()
     const { clock, logger } = kit.options
     const once = (eventId: string, run: () => unknown) =>
@@ -134,7 +134,7 @@ describe('retryLater', () => {
 })
 
 describeOnBoth('a pause set by an operator', 'ledgerTable', (open) => {
-  it('outlasts a pause set by the handler, and stays in effect while the ledger cannot be read', async () => {
+  it('stays in effect until the operator ends the pause', async () => {
     const { kit, pay } = setup({}, await open())
     const operator = { by: 'ada', since: START }
     await setPause(kit.table, 'shop/pay', operator)
@@ -152,7 +152,7 @@ describeOnBoth('a pause set by an operator', 'ledgerTable', (open) => {
   })
 })
 
-it('a successful event costs two ledger writes, and the pause state is read once every 10 seconds', async () => {
+it('a successful event costs two ledger writes', async () => {
   const { kit } = setup()
   for (let n = 1; n <= 20; n++) {
     await kit.send({ group: 'a', n })
@@ -188,19 +188,16 @@ describe('a retry', () => {
   it.each([
     [20, 'done'],
     [40, 'dead'],
-  ])(
-    'uses up no attempt if the event timed out after an earlier one used part of the invocation (a %i s handler ends up %s)',
-    async (seconds, status) => {
-      const { kit, pay } = setup({ maxAttempts: 1 })
-      pay.mockImplementation(async ({ sequence }, { signal }) => {
-        for (let n = 0; n < (sequence === 1 ? 10 : seconds); n++) {
-          await kit.clock.advance(1000)
-          signal.throwIfAborted()
-        }
-      })
-      await kit.send({ group: 'a', n: 1 }, { group: 'a', n: 2 })
-      await kit.drain()
-      expect(await kit.rowOf(kit.key({ group: 'a', n: 2 }))).toMatchObject({ status, runs: 2 })
-    },
-  )
+  ])('gets a whole invocation after a timeout in mid-batch (a %i s handler ends up %s)', async (seconds, status) => {
+    const { kit, pay } = setup({ maxAttempts: 1 })
+    pay.mockImplementation(async ({ sequence }, { signal }) => {
+      for (let n = 0; n < (sequence === 1 ? 10 : seconds); n++) {
+        await kit.clock.advance(1000)
+        signal.throwIfAborted()
+      }
+    })
+    await kit.send({ group: 'a', n: 1 }, { group: 'a', n: 2 })
+    await kit.drain()
+    expect(await kit.rowOf(kit.key({ group: 'a', n: 2 }))).toMatchObject({ status, runs: 2 })
+  })
 })

@@ -35,20 +35,17 @@ it.each([
     () => vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'Date', 'hrtime', 'performance'], now: START }),
     vi.advanceTimersByTime,
   ],
-])(
-  'advancing the fake timers of %s past `timeoutSeconds` in one step aborts the handler and counts an attempt',
-  async (_, enable, jump) => {
-    enable()
-    const { signals, invoked, attempts } = await startHanging(25)
-    jump(26_000)
-    await nextImmediate()
-    expect(signals.map(({ reason }) => reason?.name)).toEqual(['TimeoutError', 'TimeoutError'])
-    await invoked
-    expect(attempts()).toEqual([1, 1])
-  },
-)
+])('`timeoutSeconds` works with the fake timers of %s', async (_, enable, jump) => {
+  enable()
+  const { signals, invoked, attempts } = await startHanging(25)
+  jump(26_000)
+  await nextImmediate()
+  expect(signals.map(({ reason }) => reason?.name)).toEqual(['TimeoutError', 'TimeoutError'])
+  await invoked
+  expect(attempts()).toEqual([1, 1])
+})
 
-it('a timeout after the event loop was blocked uses up no attempt, and logs a warning that mentions `memorySize`', async () => {
+it('a handler timeout uses up no attempt if the event loop was blocked', async () => {
   const { invoked, attempts, lines } = await startHanging(1)
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 300)
   await invoked
@@ -56,7 +53,7 @@ it('a timeout after the event loop was blocked uses up no attempt, and logs a wa
   expect(lines).toContainEqual(expect.objectContaining({ message: expect.stringMatching(/blocked.*memorySize/) }))
 })
 
-it('`watchEventLoop` detects a blocked event loop even before its own overdue timer fires', () => {
+it('`watchEventLoop` reports a blocked event loop without waiting for the next tick', () => {
   const stop = new AbortController()
   const wasBlocked = watchEventLoop(systemClock, 100, stop.signal)
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 30)

@@ -32,13 +32,16 @@ const WAYS: Record<string, (result: () => unknown) => KitOptions> = {
 }
 
 describe.each(Object.entries(WAYS))('the return value of %s', (_, optionsOf) => {
-  it.each([later, () => [1, later()]])('defers the event if it is or contains `retryLater()` (%#)', async (result) => {
-    const kit = await consume(optionsOf(result))
-    expect(kit.row(EVENT, 'h')).toMatchObject({ status: 'failed', attempts: 0, due: START + 33_000 })
-    expect(kit.left()).toBe(1)
-  })
+  it.each([later, () => [1, later()]])(
+    'postpones the event if the value is or contains `retryLater()` (%#)',
+    async (result) => {
+      const kit = await consume(optionsOf(result))
+      expect(kit.row(EVENT, 'h')).toMatchObject({ status: 'failed', attempts: 0, due: START + 33_000 })
+      expect(kit.left()).toBe(1)
+    },
+  )
 
-  it('dead-letters the event if it is `permanentError()`', async () => {
+  it('dead-letters the event if the value is `permanentError()`', async () => {
     const kit = await consume(optionsOf(() => permanentError('no address')))
     expect(kit.row(EVENT, 'h')).toMatchObject({ status: 'dead', failure: expect.stringContaining('no address') })
   })
@@ -62,7 +65,7 @@ describe.each(Object.entries(WAYS))('the return value of %s', (_, optionsOf) => 
       (function* () {})(),
       retryLater,
     ].map((one): unknown[] => (Array.isArray(one) ? one : [one])),
-  )('causes a warning if it looks like a failure, but the event counts as handled (%#)', async (result) => {
+  )('only causes a warning if the value looks like a failure (%#)', async (result) => {
     const kit = await consume(optionsOf(() => result))
     expect([kit.row(EVENT, 'h')?.status, kit.lines]).toMatchObject(['done', [{ level: 'warn', message: WARNING }]])
     expect(JSON.stringify(kit.lines)).not.toContain('SECRET')
@@ -73,7 +76,7 @@ describe.each(Object.entries(WAYS))('the return value of %s', (_, optionsOf) => 
     [[{ subscribe() {}, pipe() {} }]],
     [{ [Symbol.for('effect/Effect')]: {} }],
     [{ '~effect/Effect': {} }],
-  ])('causes a warning if it is an Observable or an Effect, but the event counts as handled (%#)', async (result) => {
+  ])('only causes a warning if the value is an Observable or an Effect (%#)', async (result) => {
     const kit = await consume(optionsOf(() => result))
     expect(kit.row(EVENT, 'h')?.status).toBe('done')
     expect(kit.lines).toMatchObject([{ level: 'warn', message: expect.stringContaining('lastValueFrom') }])
@@ -104,7 +107,7 @@ it.each([
   ['retryLater', () => new Error('x', { cause: later() })],
   ['retryLater', () => new Error('x', { cause: new AggregateError([later()]) })],
   ['permanentError', () => new Error('x', { cause: permanentError('no') })],
-])('a %s wrapped in another error is retried like an ordinary failure, with one warning (%#)', async (name, error) => {
+])('a %s wrapped in another error is retried like an ordinary failure (%#)', async (name, error) => {
   const kit = await consume({ handlers: [on('order.placed', 'h', () => Promise.reject(error()), { maxAttempts: 3 })] })
   await kit.drain()
   expect(kit.row(EVENT, 'h')).toMatchObject({ status: 'dead', attempts: 3 })
@@ -167,7 +170,7 @@ describe('returning `retryLater()` has the same effect as throwing it', () => {
     expect(times).toEqual([expect.any(Number), expect.toSatisfy((at) => at >= (times[0] ?? 0) + 30_000)])
   })
 
-  it('in `processOnce`, which passes other return values through to its caller', async () => {
+  it('in `processOnce`', async () => {
     const { ledger, clock } = openWiredWorkers()
     const logger = { info: vi.fn(), warn: vi.fn(), error: vi.fn() }
     const once = (eventId: string, result: unknown) =>
@@ -209,7 +212,7 @@ it.each<[string, StandardSchema, StandardSchema]>([
   })
 })
 
-describe('two handlers get separate copies of an event from a custom `decode`', () => {
+describe('when two handlers receive an event from a custom `decode`', () => {
   class Cart {
     #count = 0
     add = (): number => ++this.#count
@@ -221,7 +224,7 @@ describe('two handlers get separate copies of an event from a custom `decode`', 
     }
   }
 
-  it.each([Cart, Tally])('and instances of %o keep their methods', async (Kind) => {
+  it.each([Cart, Tally])('each handler gets its own instance of %o', async (Kind) => {
     const counts: number[] = []
     const decode = () => ({ id: '1', source: 'old', type: 't', data: { cart: new Kind() } })
     const handlers = ['a', 'b'].map((name) => on('t', name, ({ data }) => counts.push(Object(data).cart.add())))
@@ -229,7 +232,7 @@ describe('two handlers get separate copies of an event from a custom `decode`', 
     expect(counts).toEqual([1, 1])
   })
 
-  it('with separate headers, even if calling `decode` again throws', async () => {
+  it('each handler gets its own headers, even if a second `decode` call throws', async () => {
     const decode = vi.fn((): never => expect.fail('no more'))
     decode.mockReturnValueOnce({ id: '1', source: 'old', type: 't', data: new Tally() } as never)
     const seen: unknown[] = []
@@ -243,7 +246,7 @@ describe('two handlers get separate copies of an event from a custom `decode`', 
     expect(seen).toEqual(Array(2).fill([true, []]))
   })
 
-  it('with only one `decode` call if the data can be cloned', async () => {
+  it('`decode` is called only once if the data can be cloned', async () => {
     const decode = vi.fn(() => ({ id: '1', source: 'old', type: 't', data: [new Date(0)] }))
     const lengths: number[] = []
     const handlers = ['a', 'b'].map((name) => on('t', name, ({ data }) => lengths.push(Object(data).push(1))))

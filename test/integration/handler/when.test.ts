@@ -27,7 +27,7 @@ const show = async (shop: WiredShop, id = '') => (await ops.showEvent(shop.syste
 const stateOf = async (shop: WiredShop, id = '') => (await show(shop, id)).handlers[0]
 
 describe('an event that the `when` filter skips', () => {
-  it('counts as handled in `verify`, while `show` and the console explain why it did not run', async () => {
+  it('is reported as handled by `verify`, `show` and the console', async () => {
     const shop = open(({ key }) => key === '2')
     const [id = '', other] = await shop.order([1, 2])
     shop.skip(2 * DAY)
@@ -41,7 +41,7 @@ describe('an event that the `when` filter skips', () => {
     ])
   })
 
-  it('is filtered again on each replay, and writes follow-up events only the first time the handler runs', async () => {
+  it('is checked against the filter again on each replay', async () => {
     let answer = false
     const shop = open(() => answer)
     shop.handle = ({ ctx }) => ctx.commit([], { events: [{ source: 'mail', type: 'follow', data: null }] })
@@ -60,7 +60,7 @@ describe('an event that the `when` filter skips', () => {
     ])
   })
 
-  it('is excluded from a replay with `missing`, with a warning', async () => {
+  it('is not resent by `replay --missing`', async () => {
     const shop = open(() => false)
     await shop.order([1, 2])
     shop.deploy({ handler: {} })
@@ -69,7 +69,7 @@ describe('an event that the `when` filter skips', () => {
     expect(summary.warnings).toEqual([expect.stringContaining('`when` was false: 2 events')])
   })
 
-  it('during a redrive is removed from the dead letters', async () => {
+  it('is removed from the dead letters when redriven', async () => {
     const shop = openWiredShop()
     await shop.order([1])
     shop.deploy({ handler: { when: () => false } })
@@ -90,7 +90,7 @@ describe('an event that the `when` filter skips', () => {
     expect(seen).toEqual([undefined, 'yes'])
   })
 
-  it('stays discarded if it was discarded while the filter was running', async () => {
+  it('stays discarded if an operator discards the event while the filter runs', async () => {
     const world = openFanOut({ pages: 1, perPage: 1 })
     const id = await world.start()
     const when = async (): Promise<boolean> => !(await world.stop(id))
@@ -102,7 +102,7 @@ describe('an event that the `when` filter skips', () => {
     expect((await world.totals(id))?.handlers).toEqual({ 'c/send': { discarded: 1 } })
   })
 
-  it("counts as handled in its parent event's totals, and is not discarded by `discardRelated`", async () => {
+  it("counts as handled in its parent event's fan-out totals", async () => {
     const send = { when: ({ key }: Event) => key !== 'a/0', rateLimit: { runs: 1, perSeconds: 600 } }
     const world = openFanOut({ pages: 1, send })
     const id = await world.start()
@@ -115,7 +115,7 @@ describe('an event that the `when` filter skips', () => {
     ])
   })
 
-  it('is still parked behind a dead letter, and is filtered only after the redrive', async () => {
+  it('still waits behind a dead letter that blocks its group', async () => {
     const asked: unknown[] = []
     const shop = open(({ key }) => asked.push(key) && key === '1', { onDeadLetter: 'hold' })
     shop.failOnly('pay 1')
@@ -166,7 +166,7 @@ describe('`when`', () => {
     expect((await stateOf(shop, id))?.failure).toContain('has returned undefined')
   })
 
-  it('gets a copy of the event, so its mutations do not reach the handler', async () => {
+  it('cannot mutate the event that the handler receives', async () => {
     const shop = open(({ data }) => (data as number[]).splice(0).length > 0)
     const seen: unknown[] = []
     shop.handle = ({ event }) => seen.push(event.data)
@@ -187,7 +187,7 @@ describe('`when`', () => {
     await expect(when?.({ type: 'raised', data: {} } as never)).rejects.toMatchObject({ code: 'PERMANENT' })
   })
 
-  it('is a type error unless it returns a boolean, and makes `on` throw unless it is a function', () => {
+  it('must be a function that returns a boolean', () => {
     // @ts-expect-error: a promise
     on('t', 'a', () => {}, { when: async () => true })
     // @ts-expect-error: no `return`

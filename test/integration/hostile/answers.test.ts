@@ -61,7 +61,7 @@ describe.each(NONSENSE)('when an AWS client responds with %s', (_, answer) => {
       expect(await statusesOf(createEventBridgePublisher({ client, busName: 'bus' }))).toEqual(FAILED)
   })
 
-  it("the consumer's SQS adapter reports no message as lost, and leaks no data", async () => {
+  it("the consumer's SQS adapter treats no receipt handle as invalid", async () => {
     const queue = createSqsQueue({ client: clientOf(answer), queueUrl, deadLetterQueueUrl })
     const outcomes = await queue.setVisibility(
       '',
@@ -86,7 +86,7 @@ describe.each(NONSENSE)('when an AWS client responds with %s', (_, answer) => {
     expect(textOf(outcomes)).not.toContain(SECRET)
   })
 
-  it('the relay and the sweeper terminate, and batch item failures refer only to records in the batch', async () => {
+  it('the relay and the sweeper neither hang nor throw an unexpected error', async () => {
     const images = [unorderedRow('k'), orderedRow('g', 1), unorderedRow('old', { created: 1 })]
     const Records = images.map((image, n) =>
       streamRecord({ newImage: image as never, sequence: n + 1, createdAt: testClock().now() }),

@@ -59,7 +59,7 @@ it.each<[title: string, value: unknown]>([
   ['is an Error', new Error(SECRET)],
   ['has a toJSON from toJSON', { toJSON: () => ({ toJSON: () => 1 }) }],
   ['has a BigInt from toJSON', { toJSON: () => 1n }],
-])('rejects data that %s, with a short error message that leaks no data', proves('not-json'), (_, value) => {
+])('throws INVALID_EVENT for event data that %s', proves('not-json'), (_, value) => {
   const message = expect.toSatisfy((text: string) => !text.includes(SECRET) && text.length < 600)
   expect(() => jsonText(value, 'data')).toThrow(expect.objectContaining({ code: 'INVALID_EVENT', message }))
 })

@@ -56,7 +56,7 @@ async function diesAlone(misbehave: Handle) {
 }
 
 describe('a handler', () => {
-  it.each(THROWN)('that throws %s, or rejects with it, affects only its own event', async (_, make) => {
+  it.each(THROWN)('that throws %s does not affect other events', async (_, make) => {
     const failing = () => {
       throw make()
     }
@@ -64,7 +64,7 @@ describe('a handler', () => {
     await diesAlone(async () => failing())
   })
 
-  it('that throws a plain object shaped like an OutboxError is treated according to its `code`', async () => {
+  it('can signal a permanent error with a plain object shaped like an OutboxError', async () => {
     const imitation = { name: 'OutboxError', code: 'PERMANENT', message: { toString: () => 'no' } }
     const { tries, notes } = await outcomeOf(() => Promise.reject(imitation))
     expect([tries, notes]).toMatchObject([1, [{ reason: 'no' }]])
@@ -136,7 +136,7 @@ describe('a schema', () => {
     ['finds issues that are null', () => ({ issues: [null] })],
     ['finds issues at odd paths', () => ({ issues: [{ message: SECRET, path: [null, Symbol('x'), { key: 1 }, ''] }] })],
     ['spoils the data and rejects', (value) => Promise.reject(Object.assign(value as object, { n: 0 }))],
-  ])('that %s dead-letters only its own event', async (_, validate) => {
+  ])('that %s does not affect other handlers or events', async (_, validate) => {
     const Strange = defineEvent({ type: 'strange', schema: broken(validate) })
     const handled: unknown[] = []
     const kit = createConsumerKit({

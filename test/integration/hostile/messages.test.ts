@@ -92,22 +92,18 @@ const recordOf = (parts: object, body = bodyOf({ n: 2 })) => ({
 })
 
 describe('a message', () => {
-  it.each(UNREADABLE)(
-    'whose body is %s is dead-lettered unchanged, without affecting the rest of the batch',
-    proves('poison-record'),
-    async (_, ...bodies) => {
-      for (const body of bodies) {
-        const { hand, handled, deadLetters, lines } = kit()
-        // The DLQ rejects a body that is empty, too large or invalid Unicode. Such a message becomes the only batch item
-        // failure instead.
-        const isKept = body === '' || body.length > 1_048_576 || !body.isWellFormed()
-        expect(await hand(recordOf({}, body))).toEqual(isKept ? ['odd'] : [])
-        expect(handled).toEqual([GOOD])
-        if (!isKept) expect(deadLetters()).toMatchObject([{ body, rerun: { handlers: ['shop/-'] } }])
-        expect(textOf(lines)).not.toContain('order.placed')
-      }
-    },
-  )
+  it.each(UNREADABLE)('is dead-lettered unchanged if its body is %s', proves('poison-record'), async (_, ...bodies) => {
+    for (const body of bodies) {
+      const { hand, handled, deadLetters, lines } = kit()
+      // The DLQ rejects a body that is empty, too large or invalid Unicode. Such a message becomes the only batch item
+      // failure instead.
+      const isKept = body === '' || body.length > 1_048_576 || !body.isWellFormed()
+      expect(await hand(recordOf({}, body))).toEqual(isKept ? ['odd'] : [])
+      expect(handled).toEqual([GOOD])
+      if (!isKept) expect(deadLetters()).toMatchObject([{ body, rerun: { handlers: ['shop/-'] } }])
+      expect(textOf(lines)).not.toContain('order.placed')
+    }
+  })
 
   it.each(ODD_PARTS)('with %s is handled like any other', async (_, ...odd) => {
     for (const parts of odd) {
@@ -118,18 +114,15 @@ describe('a message', () => {
     }
   })
 
-  it.each(ODD_NAMES)(
-    'whose redrive attribute lists %s goes to the DLQ once, without running a handler',
-    async (_, ...odd) => {
-      for (const handlers of odd) {
-        const { hand, handled, deadLetters, store } = kit()
-        expect(await hand(recordOf(rerun({ round: 1, handlers })))).toEqual([])
-        expect(handled).toEqual([GOOD])
-        expect(deadLetters()).toMatchObject([{ rerun: { handlers: ['shop/-'] } }])
-        expect(store.all().length).toBe(2)
-      }
-    },
-  )
+  it.each(ODD_NAMES)('goes to the DLQ if its redrive attribute lists %s', async (_, ...odd) => {
+    for (const handlers of odd) {
+      const { hand, handled, deadLetters, store } = kit()
+      expect(await hand(recordOf(rerun({ round: 1, handlers })))).toEqual([])
+      expect(handled).toEqual([GOOD])
+      expect(deadLetters()).toMatchObject([{ rerun: { handlers: ['shop/-'] } }])
+      expect(store.all().length).toBe(2)
+    }
+  })
 
   it('is sent to the DLQ without its malformed message attributes', async () => {
     const { hand, sqs } = kit()
@@ -140,7 +133,7 @@ describe('a message', () => {
     expect(Object.keys(letter?.attributes ?? {})).toEqual(['fine', RERUN_ATTRIBUTE])
   })
 
-  it('without a `messageId` is not handled, and makes Lambda retry the whole batch', async () => {
+  it('without a `messageId` makes Lambda retry the whole batch', async () => {
     for (const record of [null, undefined, 5, ...[undefined, '', 5].map((messageId) => recordOf({ messageId }))]) {
       const { hand, handled, store } = kit()
       expect(await hand(record)).toEqual([''])
@@ -192,7 +185,7 @@ describe('readMessage', () => {
   })
 })
 
-describe('an invocation', () => {
+describe('invoking the consumer', () => {
   it.each([undefined, null, 5, {}, { Records: null }, { Records: SECRET }])(
     'with the payload %j throws an error saying that an SQS event is expected',
     async (event) => {

@@ -40,22 +40,19 @@ const ACCEPTED = { status: 'accepted' }
 const all = (state: string) => Array(ROWS.length).fill(state)
 
 describe('a destination', () => {
-  it.each(UNCLEAR)(
-    'that %s leaves the rows pending, while other destinations still receive the events',
-    async (_, publish) => {
-      const { world, states } = await relayTo({ publish })
-      expect(world.queue.delivered).toHaveLength(ROWS.length)
-      expect(states).toEqual(all('pending'))
-      expect(textOf([...world.log, ...world.store.all()])).not.toContain(SECRET)
-    },
-  )
+  it.each(UNCLEAR)('that %s does not block other destinations', async (_, publish) => {
+    const { world, states } = await relayTo({ publish })
+    expect(world.queue.delivered).toHaveLength(ROWS.length)
+    expect(states).toEqual(all('pending'))
+    expect(textOf([...world.log, ...world.store.all()])).not.toContain(SECRET)
+  })
 
   it.each([
     ['no reason', undefined],
     ['a reason that is not text', { toString: fail }],
     ['an empty reason', ''],
     ['a reason of a megabyte and control characters', `\u0000\ud800${'x'.repeat(1_000_000)}`],
-  ])('that rejects events with %s causes dead letters with a sanitized reason', async (_, reason) => {
+  ])('that rejects events with %s still produces readable dead letters', async (_, reason) => {
     const { world, states } = await relayTo({ publish: each({ status: 'refused', reason }) })
     expect(states).toEqual(all('dead'))
     for (const { failure } of world.store.all()) {
@@ -76,7 +73,7 @@ describe('a destination', () => {
     }
   })
 
-  it('receives every event even if its batch limits are invalid or it returns too many outcomes', async () => {
+  it('with invalid batch limits or surplus results still receives every event', async () => {
     for (const limit of [0, Number.NaN]) {
       const odd = { maxEntries: limit, maxBytes: limit, publish: each(ACCEPTED) }
       expect((await relayTo(odd)).states).toEqual(all('relayed'))

@@ -51,7 +51,7 @@ const TAKEN: ReadonlyArray<[title: string, ...records: StreamRecord[]]> = [
 ]
 
 describe('a stream record', () => {
-  it.each(IGNORED)('%s is ignored, and does not delay others', proves('poison-record'), async (_, ...odd) => {
+  it.each(IGNORED)('%s is ignored by the relay', proves('poison-record'), async (_, ...odd) => {
     const world = createRelayWorld()
     world.store.put(GOOD)
     expect(await world.relayRecords([...(odd as StreamRecord[]), recordOf(GOOD)])).toEqual([])
@@ -59,7 +59,7 @@ describe('a stream record', () => {
     expect(stateOf(world.store.get(keyOfRow(GOOD)))).toBe('relayed')
   })
 
-  it.each(TAKEN)('%s leads to one delivery of its row', proves('hint-before-row'), async (_, ...odd) => {
+  it.each(TAKEN)('%s still gets its event sent exactly once', proves('hint-before-row'), async (_, ...odd) => {
     for (const record of odd) {
       const world = createRelayWorld()
       world.store.put(unorderedRow('odd'))
@@ -69,13 +69,13 @@ describe('a stream record', () => {
     }
   })
 
-  it('from a different outbox table causes no failure, and writes nothing to this table', async () => {
+  it("from a different outbox table causes no write to the relay's table", async () => {
     const world = createRelayWorld()
     expect(await world.relayRecords([recordOf(unorderedRow('not-here')), recordOf(orderedRow('g', 1))])).toEqual([])
     expect(world.store.all()).toEqual([])
   })
 
-  it('without a sequence number makes Lambda repeat the whole batch if it must be retried', async () => {
+  it('that fails and has no sequence number makes Lambda retry the whole batch', async () => {
     const world = createRelayWorld()
     world.store.fail('readGroup')
     const record = recordOf(orderedRow('g', 1))
@@ -98,7 +98,7 @@ describe('a stream record', () => {
   })
 })
 
-describe('an invocation', () => {
+describe('invoking the relay', () => {
   it.each([undefined, null, {}, { Records: {} }])(
     'with the non-stream payload %j throws INVALID_USE',
     async (event) => {

@@ -116,7 +116,7 @@ describe.each(['stream', 'sweeper'] as const)('an outbox row found through the %
     expect(statesIn(world, [image, GOOD])).toEqual(['relayed', 'relayed'])
   })
 
-  it('stays pending if it is from another Region or has a newer format, which the `newerRows` metric counts', async () => {
+  it('stays pending if it is from another Region or has a newer format', async () => {
     const newer = odd({ v: { N: '2' }, body: { M: {} } })
     const elsewhere = unorderedRow('elsewhere', { region: 'eu-west-1', extra: { body: undefined } })
     const world = await relayed(newer, elsewhere, GOOD)
@@ -153,7 +153,7 @@ it.each([
   ['before its first row', (n: number) => `0000000000000000${n}`],
   ['above all of its rows', (n: number) => `9${n}`],
   ['with keys of 16 characters', (n: number) => `00000000000000${n}x`.slice(-16)],
-])('sends all events of a group even if its partition has 60 rows from another program %s', async (_, sk) => {
+])('relays a group whose partition has 60 unrelated items %s', async (_, sk) => {
   const world = createRelayWorld()
   for (let n = 10; n < 70; n++) world.store.put(foreign('G#shop/g', sk(n)))
   const rows = [relayedRow(orderedRow('g', 1)), orderedRow('g', 2)]
@@ -165,23 +165,20 @@ it.each([
 })
 
 describe('a row that is missing from the GSI because it has no `due`', () => {
-  it.each(['its mark failed', 'no queue accepted it'])(
-    'gets a `due` if %s, so that a sweep finds it',
-    async (reason) => {
-      const world = createRelayWorld()
-      const image = foreign('a', 'b')
-      if (reason === 'its mark failed') world.store.disturbMarks('failed')
-      else world.queue.fails = ({ deduplicationId }) => (deduplicationId === GOOD_ID ? undefined : 'busy')
-      expect(await world.relay([image, GOOD])).toEqual([])
-      expect(statesIn(world, [image, GOOD])).toEqual(['pending', 'relayed'])
-      world.queue.fails = () => undefined
-      await sweepLater(world)
-      expect(statesIn(world, [image])).toEqual(['relayed'])
-      expect(world.counts.get('leftToSweeper')).toBe(1)
-    },
-  )
+  it.each(['its mark failed', 'no queue accepted it'])('is added to the GSI for the sweeper if %s', async (reason) => {
+    const world = createRelayWorld()
+    const image = foreign('a', 'b')
+    if (reason === 'its mark failed') world.store.disturbMarks('failed')
+    else world.queue.fails = ({ deduplicationId }) => (deduplicationId === GOOD_ID ? undefined : 'busy')
+    expect(await world.relay([image, GOOD])).toEqual([])
+    expect(statesIn(world, [image, GOOD])).toEqual(['pending', 'relayed'])
+    world.queue.fails = () => undefined
+    await sweepLater(world)
+    expect(statesIn(world, [image])).toEqual(['relayed'])
+    expect(world.counts.get('leftToSweeper')).toBe(1)
+  })
 
-  it('becomes a batch item failure if the relay can neither mark it as relayed nor set `due`', async () => {
+  it('becomes a batch item failure if the relay cannot update the row', async () => {
     const world = createRelayWorld()
     world.store.fail('markRelayed')
     world.store.fail('schedule')
@@ -192,7 +189,7 @@ describe('a row that is missing from the GSI because it has no `due`', () => {
 describe('readRow', () => {
   const regions = new Set([REGION])
 
-  it('never throws, and every pending row that it returns can be sent', () => {
+  it('never throws or returns an unsendable row, whatever the item contains', () => {
     const attribute = fc.oneof(
       json,
       fc.constant(undefined),
@@ -235,7 +232,7 @@ describe('readRow', () => {
     )
   })
 
-  it('recognizes dead, relayed and worker rows even if their other attributes are malformed', () => {
+  it('skips rows that need no relaying, even if their attributes are malformed', () => {
     const wrong = { body: undefined, v: { S: 'x' }, region: { N: '1' } }
     const others = unorderedRow('odd', { shard: 'w#shop#1', extra: wrong })
     const kinds = [deadRow(odd(wrong)), relayedRow(odd(wrong)), others].map((image) => readRow(image, regions).kind)

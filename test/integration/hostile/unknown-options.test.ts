@@ -215,7 +215,7 @@ describe('an unknown option', () => {
   })
 })
 
-it('`createPublisher` ignores unknown options, and warns once without logging their values', async () => {
+it('`createPublisher` warns once about unknown options without logging their values', async () => {
   const warn = vi.spyOn(console, 'warn').mockReturnValue()
   onTestFinished(() => warn.mockRestore())
   const config = { name: 'hook', password: 'secret', clock: 'UTC' }

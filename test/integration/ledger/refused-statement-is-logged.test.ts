@@ -46,7 +46,7 @@ it.for(['runWorker', 'createClaimer'])('%s logs why DynamoDB rejected a ledger s
   expect(logs).toContainEqual(expect.objectContaining(LOGGED))
 })
 
-it('redacts a statement parameter from the logged error even if DynamoDB does not quote it', async () => {
+it('redacts an unquoted PartiQL parameter from a logged DynamoDB error', async () => {
   const shop = openWiredShop()
   const refused = { Error: { Code: 'ValidationError', Message: 'Invalid value ann@example.com' } }
   shop.consumer.once(asks('BatchExecuteStatement'), async () => ({ Responses: [refused] }))

@@ -32,7 +32,7 @@ describe('the out-of-order warning of redrive', () => {
     expect(await warnings(shop)).toEqual([warning])
   })
 
-  it('is given if a renamed handler with onDeadLetter: hold has already handled a later event', async () => {
+  it('is given if the handler has handled a later event under its new name', async () => {
     const shop = openWiredShop(HOLD)
     await shop.order([1], 'g')
     shop.fix()
@@ -50,7 +50,7 @@ describe('the out-of-order warning of redrive', () => {
   })
 })
 
-it('rejects the replay of a group that is blocked by a dead letter until that dead letter is redriven', async () => {
+it('replay rejects a group while a dead letter blocks that group', async () => {
   const shop = openWiredShop(HOLD)
   shop.failOnly('pay 2')
   await shop.order([1, 2], 'g')
@@ -66,7 +66,7 @@ it('rejects the replay of a group that is blocked by a dead letter until that de
   expect(shop.done).toEqual(['pay 1', 'pay 2', 'pay 1', 'pay 2'])
 })
 
-it("handles a group's newest event last if a dead letter blocks the group during a replay", async () => {
+it('a replay keeps its order when a dead letter temporarily blocks the group', async () => {
   const shop = openWiredShop(HOLD)
   shop.failOnly('pay 2')
   await shop.order([1], 'g')
@@ -81,7 +81,7 @@ it("handles a group's newest event last if a dead letter blocks the group during
   expect((await listDeadLetters(shop.system)).items).toEqual([])
 })
 
-it("discard by id removes one handler's dead letter, and keeps the same event parked for another handler", async () => {
+it("discarding one handler's dead letter does not drop the event for another handler", async () => {
   const shop = openWiredShop({ ...HOLD, names: ['pay', 'mail'] })
   shop.failOnly('pay 1', 'mail 2')
   const [, id] = await shop.order([1, 2], 'g')
@@ -115,7 +115,7 @@ describe('an outbox row that a worker has dead-lettered', () => {
     return shop
   }
 
-  it('matches a filter for any handler that failed, but cannot be discarded for just one of them', async () => {
+  it('cannot be discarded for just one of two failed handlers', async () => {
     const { system } = await openWithDeadRow('pay', 'mail')
     for (const [handler, length] of Object.entries({ w: 1, 'w/pay': 1, 'w/mail': 1, 'w/ship': 0, c: 0 }))
       for (const page of [{}, { limit: 5 }])
@@ -133,7 +133,7 @@ describe('an outbox row that a worker has dead-lettered', () => {
   it.each([
     ['before', refused('Error')],
     ['after', unanswered],
-  ])('is discarded for all handlers by a rerun if discard fails %s any single request', async (_, trouble) => {
+  ])('is fully discarded by rerunning a discard that failed %s any single request', async (_, trouble) => {
     await atEachRequest(
       () => openWithDeadRow('pay', 'mail'),
       ({ operator }) => operator,
@@ -175,7 +175,7 @@ describe('an outbox row that a worker has dead-lettered', () => {
         operator.once(asks('TransactWriteItems'), precededBy(change))
       },
     ],
-  ])("is never discarded without its handlers' ledger rows, even if %s", async (_, handlers, prepare) => {
+  ])('is marked as discarded for every handler, even if %s', async (_, handlers, prepare) => {
     const shop = await openWithDeadRow('pay', 'mail')
     prepare(shop)
     shop.operator.always(({ action, text }) => /Update|Write/.test(action) && text.includes('K#shop/1'), unanswered)
@@ -208,7 +208,7 @@ describe('an outbox row that a worker has dead-lettered', () => {
 })
 
 describe('forget', () => {
-  it('with `undelivered`, prevents a queued event that was never received from running', async () => {
+  it('with `undelivered`, prevents a queued event from being handled', async () => {
     const shop = openWiredShop()
     shop.fix()
     await shop.write({ key: '1', data: 'secret' })
@@ -220,7 +220,7 @@ describe('forget', () => {
     expect(shop.search('secret')).toEqual([])
   })
 
-  it('adds one tombstone read per delayed batch in the consumer, in addition to the read for pauses', async () => {
+  it('costs the consumer one extra read for a batch of messages that arrives late', async () => {
     const shop = openWiredShop()
     shop.fix()
     for (const id of ['1', '2', '3']) shop.send(foreign('/a', id))
@@ -272,7 +272,7 @@ describe('forget', () => {
     expect(shop.search('secret')).toEqual([])
   })
 
-  it('erases a message that got a new id in a redrive, and warns if given the old id', async () => {
+  it('warns if a redrive has given the message a new id', async () => {
     const shop = openWiredShop({ decode: (body) => JSON.parse(body) })
     const idOfDead = async () => {
       await shop.run()

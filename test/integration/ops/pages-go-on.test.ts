@@ -32,7 +32,7 @@ async function outcomesOf(shop: WiredShop, options: Parameters<typeof redrive>[1
 }
 
 describe('a paginated handler', () => {
-  test('resumes from its cursor after a redrive 40 days later, as the dry run predicts', async () => {
+  test('resumes from its cursor after a redrive 40 days later', async () => {
     const { shop, written } = await openDeadCampaign()
     shop.skip(40 * DAY)
     const select = { all: true } as const
@@ -42,22 +42,19 @@ describe('a paginated handler', () => {
     expect(written).toEqual(ALL)
   })
 
-  test.each(['dead', 'discarded'])(
-    'resumes from its cursor when a %s event is replayed, as the dry run predicts',
-    async (state) => {
-      const { shop, written, id } = await openDeadCampaign()
-      if (state === 'discarded') await discard(shop.system, { ...WHY, select: { ids: [id] } })
-      shop.skip(MINUTE)
-      const options = { ...REPLAY, withDiscarded: true }
-      const dry = await replay(shop.system, { ...options, dryRun: true })
-      expect([dry.replayed, dry.resumed, dry.repeated]).toEqual([1, 1, undefined])
-      await replay(shop.system, options)
-      await shop.run(MINUTE)
-      expect(written).toEqual(ALL)
-    },
-  )
+  test.each(['dead', 'discarded'])('resumes from its cursor when a %s event is replayed', async (state) => {
+    const { shop, written, id } = await openDeadCampaign()
+    if (state === 'discarded') await discard(shop.system, { ...WHY, select: { ids: [id] } })
+    shop.skip(MINUTE)
+    const options = { ...REPLAY, withDiscarded: true }
+    const dry = await replay(shop.system, { ...options, dryRun: true })
+    expect([dry.replayed, dry.resumed, dry.repeated]).toEqual([1, 1, undefined])
+    await replay(shop.system, options)
+    await shop.run(MINUTE)
+    expect(written).toEqual(ALL)
+  })
 
-  test('restarts from the first page when a handled event is replayed, and replay counts it as repeated', async () => {
+  test('restarts from the first page when a handled event is replayed', async () => {
     const { shop, written } = openCampaign()
     await shop.order(['a'], 'g')
     shop.skip(MINUTE)
@@ -108,7 +105,7 @@ describe('redrive to a renamed paginated handler', () => {
   test.each([
     ['refused', refused()],
     ['unanswered', unanswered],
-  ])('writes each page once if any request is %s, and the command is repeated', async (_, trouble) => {
+  ])('writes each page once when rerun after any single request is %s', async (_, trouble) => {
     await atEachRequest(
       openRenamed,
       ({ shop }) => shop.operator,
@@ -139,7 +136,7 @@ describe('redrive to a renamed paginated handler', () => {
     expect(written).toEqual(RENAMED)
   })
 
-  test('copies the latest cursor if the old handler has made progress since a failed redrive', async () => {
+  test('copies the latest cursor when a failed redrive is repeated', async () => {
     const campaign = await openDeadCampaign()
     const { shop, written } = campaign
     shop.operator.once(asks('SendMessage'), entriesRefused)
@@ -181,30 +178,27 @@ describe('a message whose event id is its SQS message id', () => {
   test.each([
     ['a stored letter', false],
     ['only a copy', true],
-  ])(
-    'is skipped by redrive and its dry run once a paginated handler has saved a cursor (%s)',
-    async (_, withoutLetters) => {
-      const decode = (_: unknown, { messageId }: { messageId: string }) => ({
-        id: messageId,
-        source: 'old',
-        type: 'order.placed',
-        data: {},
-      })
-      const campaign = openCampaign({ decode: decode as never, withoutLetters, perPage: 0 })
-      const { shop, written } = campaign
-      campaign.failAt = 3
-      shop.send('a plain message')
-      await shop.run()
-      campaign.failAt = undefined
-      for (const dryRun of [true, false])
-        expect(await outcomesOf(shop, { ...ANN, select: { all: true }, dryRun })).toMatchObject([
-          { outcome: 'kept', note: expect.stringMatching(/no id of its own.*`show` and --data.*discard/) },
-        ])
-      await shop.run(HOUR)
-      expect(written).toEqual(pagesOf('fan', 1, 2))
-      expect(await shop.listed()).toHaveLength(1)
-    },
-  )
+  ])('is not redriven once a paginated handler has saved a cursor (%s)', async (_, withoutLetters) => {
+    const decode = (_: unknown, { messageId }: { messageId: string }) => ({
+      id: messageId,
+      source: 'old',
+      type: 'order.placed',
+      data: {},
+    })
+    const campaign = openCampaign({ decode: decode as never, withoutLetters, perPage: 0 })
+    const { shop, written } = campaign
+    campaign.failAt = 3
+    shop.send('a plain message')
+    await shop.run()
+    campaign.failAt = undefined
+    for (const dryRun of [true, false])
+      expect(await outcomesOf(shop, { ...ANN, select: { all: true }, dryRun })).toMatchObject([
+        { outcome: 'kept', note: expect.stringMatching(/no id of its own.*`show` and --data.*discard/) },
+      ])
+    await shop.run(HOUR)
+    expect(written).toEqual(pagesOf('fan', 1, 2))
+    expect(await shop.listed()).toHaveLength(1)
+  })
 })
 
 describe.each([
@@ -248,7 +242,7 @@ describe.each([
     return { ...campaign, row }
   }
 
-  test("stops the handler even if it commits another page before each of the command's writes", async () => {
+  test('stops a handler that keeps committing pages during the command', async () => {
     const { shop, written, row } = await race({ pages: 50 })
     expect(written).toEqual(pagesOf('fan', 1, 2, 3))
     expect(row).toMatchObject({ closed, pages: 3 })
@@ -262,7 +256,7 @@ describe.each([
     expect([row?.status, row?.closed]).toEqual(['done', undefined])
   })
 
-  test('deletes the stored message if the event becomes a dead letter first', async () => {
+  test('removes the dead letter if the handler fails during the command', async () => {
     const { shop, row } = await race({ pages: 50 }, 3)
     expect(row).toMatchObject({ closed })
     expect(row?.letter).toBeUndefined()
@@ -328,7 +322,7 @@ describe('follow-up events written by a paginated handler', () => {
     expect(remains.filter(({ text }) => text.includes('not in this outbox'))).toHaveLength(10)
   })
 
-  test('cause a warning in forget if one is still scheduled but the ledger no longer lists it', async () => {
+  test('make forget warn about a scheduled event that the ledger no longer lists', async () => {
     const { shop, id } = await openDeadCampaign({ perPage: 0 })
     const headers = { causationid: id, causationdepth: '1' }
     const timer = await shop.write({ key: 'late', headers, deliverAt: new Date(shop.clock.now() + 90 * DAY) } as never)
@@ -337,7 +331,7 @@ describe('follow-up events written by a paginated handler', () => {
     expect(unchecked?.join()).toContain(timer)
   })
 
-  test('are listed by show, which also links an event from a late page to its parent', async () => {
+  test('are listed by `show` together with their parent event', async () => {
     const { shop } = openCampaign({ pages: 60 })
     const [id] = await shop.order(['a'])
     const { chain } = (await showEvent(shop.system, { id }, { pageSize: 1000 })) ?? {}
@@ -347,7 +341,7 @@ describe('follow-up events written by a paginated handler', () => {
     expect(late?.chain?.events).toMatchObject([{ id }, { key: 'a/55/1', writtenBy: 'c/fan' }, { key: 'a/1/0' }, {}])
   })
 
-  test('are queried from the ledger only as far as the command needs them', async () => {
+  test('are read from the ledger only when a command needs them', async () => {
     const { shop } = openCampaign({ pages: 60 })
     const [id] = await shop.order(['a'])
     await showGroup(shop.system, { source: 'shop', group: 'g' })

@@ -33,7 +33,7 @@ async function openBacklog(events: number, options: Parameters<typeof openWiredS
 }
 
 describe('a backlog under a rate limit', () => {
-  test('appears in status as a note with the limit and estimated end time, not as a problem', async () => {
+  test('appears in `status` as a note with an estimated end time', async () => {
     const { shop } = await openBacklog(30)
     await shop.run(10 * MINUTE)
     const system = watched(shop, 10 * MINUTE)
@@ -56,7 +56,7 @@ describe('a backlog under a rate limit', () => {
     expect((await readStatus(system)).notes).toEqual([])
   })
 
-  test('has an estimated end time that includes events queued behind the first event of their group', async () => {
+  test('has an estimated end time that counts every queued event of a group', async () => {
     const { shop } = await openBacklog(30, {}, 'g')
     const { notes, concerns } = await readStatus(watched(shop))
     expect(concerns).toEqual([])
@@ -65,7 +65,7 @@ describe('a backlog under a rate limit', () => {
     )
   })
 
-  test('is reported as a problem once an event misses its scheduled time, unless the handler is paused', async () => {
+  test('is reported as a problem once an event misses its scheduled time', async () => {
     const { shop } = await openBacklog(10)
     shop.queue.purge()
     shop.skip(4 * MINUTE)
@@ -88,7 +88,7 @@ describe('a backlog under a rate limit', () => {
     expect((await readStatus(watched(shop, 13 * DAY))).concerns).toMatchObject([{ kind: 'queue', consumer: 'c' }])
   })
 
-  test('does not make status flag an event after one failed attempt, but status still flags it after three', async () => {
+  test('does not stop `status` from flagging an event that has failed three times', async () => {
     const { shop } = await openBacklog(5, {
       handler: { rateLimit: LIMIT, maxAttempts: 10, backoff: { firstSeconds: 20 } },
     })
@@ -113,7 +113,7 @@ describe('a backlog under a rate limit', () => {
     expect([planned, concerns.map(({ kind }) => kind)]).toEqual([undefined, ['retrying']])
   })
 
-  test("is read only up to 1,000 events per GSI shard, and status still finds another handler's retries", async () => {
+  test('is counted by `status` only up to 1,000 events per GSI shard', async () => {
     const { shop } = await openBacklog(2)
     const row = shop.rows.items().find((item) => item['turn'] !== undefined && item['openShard'] !== undefined)
     // Put all rows into one GSI shard. Filling the other seven would only repeat the same queries.
@@ -134,7 +134,7 @@ describe('a backlog under a rate limit', () => {
     expect(shop.operator.requests.filter(asks('BatchGetItem', '"c/pay"'))).toHaveLength(1)
   })
 
-  test("has each event's scheduled time displayed by show, show --group, list and the console", async () => {
+  test("appears with each event's scheduled time in the CLI and the console", async () => {
     const { shop, ids } = await openBacklog(3, {}, 'g')
     const [, id, behind] = ids
     const turn = { ...LIMIT, at: expect.closeTo(shop.clock.now() + 63_000, -4) }
@@ -161,7 +161,7 @@ describe('a backlog under a rate limit', () => {
     expect(handled && textOf(describeEvent(handled))).not.toContain('turn')
   })
 
-  test('lists a crashed event as waiting for the rate limit, even after its lease has expired', async () => {
+  test('includes an event that is waiting for its retry after a crash', async () => {
     const shop = openWiredShop({ handler: { rateLimit: { runs: 1, perSeconds: 86_400 }, maxAttempts: 5 } })
     shop.handle = () => shop.crash()
     const [id] = await shop.order([1])
@@ -224,7 +224,7 @@ describe('the status of an event in a paginated handler', () => {
     ])
   })
 
-  test('is "retrying" if a page fails, with the time until it is overdue measured from that failure', async () => {
+  test('is "retrying" after a page fails', async () => {
     const campaign = openCampaign({ pages: 9, perPage: 0, handler: { maxAttempts: 9 } })
     const { shop } = campaign
     campaign.before = (page) => (page < 8 ? shop.skip(20_000) : fail({ event: { data: 1 } } as never))

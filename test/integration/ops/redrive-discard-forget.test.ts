@@ -37,24 +37,20 @@ async function dieOfThreeCauses() {
 }
 
 describe('redrive', () => {
-  it(
-    'moves only the dead letters that match the handler and error, and records the operator and reason',
-    proves('operate-dead-letters'),
-    async () => {
-      await dieOfThreeCauses()
-      const select = { handler: 'shop/mail', failure: 'is full' }
-      const done: string[] = []
-      const onOutcome = ({ id, outcome }: { id: string; outcome: string }) => done.push(`${id} ${outcome}`)
-      const summary = await redrive(world.system, { select, by: 'ann', reason: 'quota raised', onOutcome })
-      expect(summary).toEqual({ ...NOTHING, done: 2, left: 2, counts: { 'shop/mail': { dead: 2 } } })
-      expect(done.toSorted()).toEqual([`${idOf(1)} done`, `${idOf(2)} done`].toSorted())
-      expect(world.depths()).toMatchObject({ queue: { visible: 2 }, deadLetters: { visible: 1, invisible: 0 } })
-      const act = { action: 'redrive', by: 'ann', reason: 'quota raised', at: expect.any(Number) }
-      expect(await world.entry({ n: 1 }, 'shop/mail')).toMatchObject({ status: 'dead', history: [act] })
-      expect(await world.entry({ n: 3 }, 'shop/stock')).not.toHaveProperty('history')
-      expect(await world.row(event4)).not.toHaveProperty('redrives')
-    },
-  )
+  it('moves only the dead letters that match the given handler and error', proves('operate-dead-letters'), async () => {
+    await dieOfThreeCauses()
+    const select = { handler: 'shop/mail', failure: 'is full' }
+    const done: string[] = []
+    const onOutcome = ({ id, outcome }: { id: string; outcome: string }) => done.push(`${id} ${outcome}`)
+    const summary = await redrive(world.system, { select, by: 'ann', reason: 'quota raised', onOutcome })
+    expect(summary).toEqual({ ...NOTHING, done: 2, left: 2, counts: { 'shop/mail': { dead: 2 } } })
+    expect(done.toSorted()).toEqual([`${idOf(1)} done`, `${idOf(2)} done`].toSorted())
+    expect(world.depths()).toMatchObject({ queue: { visible: 2 }, deadLetters: { visible: 1, invisible: 0 } })
+    const act = { action: 'redrive', by: 'ann', reason: 'quota raised', at: expect.any(Number) }
+    expect(await world.entry({ n: 1 }, 'shop/mail')).toMatchObject({ status: 'dead', history: [act] })
+    expect(await world.entry({ n: 3 }, 'shop/stock')).not.toHaveProperty('history')
+    expect(await world.row(event4)).not.toHaveProperty('redrives')
+  })
 
   it('makes dead rows pending again, in the order of their group', async () => {
     await world.putRow(deadAs(orderedRow('g', 2, { redrives: 1, accepted: ['one'] }), 'no'))
@@ -71,7 +67,7 @@ describe('redrive', () => {
     expect(await world.row(inGroup(3))).toMatchObject({ shard: expect.stringMatching(/^d#/) })
   })
 
-  it('selects rows and messages by their ids; a dry run changes nothing', async () => {
+  it('selects dead outbox rows and DLQ messages by id', async () => {
     await dieOfThreeCauses()
     const options = { select: { ids: [idOf(3), eventId(event4)] }, by: 'ann' }
     const before = world.depths()
@@ -88,7 +84,7 @@ describe('redrive', () => {
     expect(world.arrived()).toHaveLength(1)
   })
 
-  it('moves each row once if two operators do it at the same time', async () => {
+  it('moves each outbox row once when two operators redrive concurrently', async () => {
     const keys = Array.from({ length: 20 }, (_, n) => `k${n}`)
     for (const key of keys) await world.putRow(deadAs(unorderedRow(key), 'no'))
     const both = await Promise.all(['ann', 'bob'].map((by) => redrive(world.system, { select: { all: true }, by })))
@@ -96,7 +92,7 @@ describe('redrive', () => {
     for (const key of keys) expect(await world.row({ source: 'shop', key })).toMatchObject({ redrives: 1 })
   })
 
-  it('keeps only the last five operator actions in a ledger row, so that the row does not grow with each redrive', async () => {
+  it('keeps only the last five operator actions in a ledger row', async () => {
     await world.die({ n: 1 }, 'shop/mail', 'no')
     const { dynamo: client, ledgerTable: tableName, clock } = world.aws
     const act = (at: number) => ({ at, action: 'redrive', by: 'ann' }) as const
@@ -123,24 +119,20 @@ describe('redrive', () => {
 })
 
 describe('discard', () => {
-  it(
-    'sets a TTL on a dead outbox row without sending it, and records the reason',
-    proves('operate-dead-letters'),
-    async () => {
-      await dieOfThreeCauses()
-      const sqs = addFaults(world.system.sqs)
-      const options = { select: { handler: 'relay' }, by: 'ann', reason: 'test order' }
-      expect(await discard(world.system, options)).toEqual({ ...NOTHING, counts: { relay: { dead: 1 } }, done: 1 })
-      expect(sqs.calls, 'messages were not selected').toEqual([])
-      const row = await world.row(event4)
-      const history = [{ action: 'discard', by: 'ann', reason: 'test order' }]
-      expect(row).toMatchObject({ failure: 'InvalidMessageContents', expires: expect.any(Number), history })
-      expect(row).not.toHaveProperty('shard')
-      expect(row).not.toHaveProperty('due')
-    },
-  )
+  it('sets a TTL on a dead outbox row without sending the event', proves('operate-dead-letters'), async () => {
+    await dieOfThreeCauses()
+    const sqs = addFaults(world.system.sqs)
+    const options = { select: { handler: 'relay' }, by: 'ann', reason: 'test order' }
+    expect(await discard(world.system, options)).toEqual({ ...NOTHING, counts: { relay: { dead: 1 } }, done: 1 })
+    expect(sqs.calls, 'messages were not selected').toEqual([])
+    const row = await world.row(event4)
+    const history = [{ action: 'discard', by: 'ann', reason: 'test order' }]
+    expect(row).toMatchObject({ failure: 'InvalidMessageContents', expires: expect.any(Number), history })
+    expect(row).not.toHaveProperty('shard')
+    expect(row).not.toHaveProperty('due')
+  })
 
-  it('requires a reason, records it in the ledger, and deletes the DLQ message', async () => {
+  it('deletes the DLQ message and records the required reason in the ledger', async () => {
     await dieOfThreeCauses()
     const options = { select: { handler: 'shop/stock' }, by: 'ann' }
     await expect(discard(world.system, options)).rejects.toMatchObject({ code: 'INVALID_SETTING' })
@@ -175,7 +167,7 @@ describe('forget', () => {
     expect(await forget(world.system, event4, act)).toMatchObject({ row: 'forgotten', messages: 0 })
   })
 
-  it('keeps a dead event from being sent, and refuses a pending event unless `undelivered` is set', async () => {
+  it('needs `undelivered` for a pending outbox row, but not for a dead row', async () => {
     await world.putRow(deadAs(orderedRow('g', 1), 'secret'))
     await world.putRow(orderedRow('g', 2))
     const forgetEvent = (key: string, more = {}) =>
@@ -192,7 +184,7 @@ describe('forget', () => {
     expect(row).toHaveProperty('shard')
   })
 
-  it('finds a grouped event by its idempotency key, which still cannot be reused afterwards', async () => {
+  it('finds a grouped event by its idempotency key', async () => {
     const { dynamo: client, outboxTable: tableName } = world.aws
     const outbox = createOutbox({ client, tableName })
     const event = { source: 'shop', key: 'k', group: 'g', sequence: 1, type: 't', data: 'secret' }
@@ -205,7 +197,7 @@ describe('forget', () => {
     await expect(outbox.transact({ events: [event] })).rejects.toMatchObject({ code: 'EVENT_CONFLICT' })
   })
 
-  it('deletes the DLQ message of an event that another program wrote, given its id without the source prefix', async () => {
+  it('deletes the DLQ message of an event that another program wrote', async () => {
     const body = JSON.stringify({ specversion: '1.0', id: '7', source: '/old', type: 't', data: 'secret' })
     await world.putRow(relayedRow(row({ pk: 'mine', sk: '1' }, { body, extra: { v: undefined, id: { S: '7' } } })))
     const letter = { body, group: 'g', deduplicationId: 'd' }
@@ -223,7 +215,7 @@ describe('forget', () => {
     expect(faults.inputs('UpdateItemCommand').length).toBeGreaterThan(1)
   })
 
-  it("finds an event whose outbox row has expired through its dead letter or its idempotency key's row", async () => {
+  it('finds an event by key after its outbox row has expired', async () => {
     await world.die({ n: 4 }, 'shop/mail', 'secret')
     await world.die({ group: 'g', n: 9 }, 'shop/mail', 'secret')
     const kept = { group: { S: 'g' }, sequence: { N: '9' }, id: { S: idOf(9, 'g') }, hash: { S: 'secret' } }

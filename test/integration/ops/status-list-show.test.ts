@@ -45,7 +45,7 @@ describe('readStatus', () => {
     expect(status.sweepers[0]?.agoMs).toBeGreaterThanOrEqual(30_000)
   })
 
-  it('reports an unreadable queue, and omits row ages and sweeper heartbeats for an empty table', async () => {
+  it('reports a missing queue instead of throwing', async () => {
     const consumers = world.system.consumers.map((shop) => ({
       ...shop,
       deadLetterQueueUrl: shop.deadLetterQueueUrl.replace('.fifo', '-gone.fifo'),
@@ -59,7 +59,7 @@ describe('readStatus', () => {
 })
 
 describe('listRows', () => {
-  it('lists pending and dead rows from the index, the oldest first, without their data', async () => {
+  it('lists the outbox rows in a given state, oldest first and without their data', async () => {
     const now = world.aws.clock.now()
     await world.putRow(unorderedRow('late', { created: now - 1000 }))
     await world.putRow(orderedRow('g', 7, { created: now - 9000 }))
@@ -100,7 +100,7 @@ describe('listRows', () => {
 })
 
 describe('showEvent', () => {
-  it('shows the row, the handlers and the dead letters of an event, and its data only if you ask for it', async () => {
+  it("returns an event's outbox row, handlers and dead letters, with the payload only on request", async () => {
     await world.putRow(relayed4)
     await world.die({ n: 4 }, 'shop/mail', 'mailbox full')
     await world.die({ n: 5 }, 'shop/mail', 'mailbox full')
@@ -117,7 +117,7 @@ describe('showEvent', () => {
     expect(await showEvent(world.system, { id: id4 }), 'found by its dead letter').toMatchObject({ row: event4 })
   })
 
-  it('finds a dead row by its id or its key, and a relayed row by its id with a scan', async () => {
+  it('needs a table scan to find a relayed row by id, but not a dead row', async () => {
     await world.putRow(deadAs(orderedRow('g', 3), 'refused'))
     await world.putRow(relayed4)
     const id = eventId({ source: 'shop', group: 'g', sequence: 3 })

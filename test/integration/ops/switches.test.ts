@@ -16,7 +16,7 @@ const HARMLESS = ['dryRun', 'data', 'listEvents', 'scanLedgers']
 const OFF = ['false', '0', 'no', ' OFF\r', '--dry-run=false', '--retrying=0', '--no-retrying']
 
 it.each([...OFF, {}, 'null', 'undefined', '--dry-run'])(
-  'boolean options reject %j without changing anything if treating it as true could cause harm',
+  'destructive boolean options reject the value %j',
   async (value) => {
     const { system, rows } = await openRetrying()
     const before = JSON.stringify(rows.items())

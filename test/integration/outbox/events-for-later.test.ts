@@ -50,13 +50,13 @@ describeOnBoth('events scheduled with `deliverAt`', 'outboxTable', (open) => {
     return store.fire([{ ...key, shard: waitingShard(key) }], clock.now(), new AbortController().signal)
   }
 
-  it('are stored as scheduled, or as pending if they are already due', async () => {
+  it('are stored as `waiting`, or as `pending` if already due', async () => {
     await outbox.transact({ events: [timeout(), { ...order, deliverAt: new Date(clock.now()) }] })
     expect(await table.get(rowKey(ref))).toMatchObject({ due: { N: String(clock.now() + HOUR) } })
     expect([await stateAt(ref), await stateAt(order)]).toEqual(['waiting', 'pending'])
   })
 
-  it('can be canceled atomically with other writes, and stay canceled if they are written again', async () => {
+  it('stay canceled when written a second time', async () => {
     const [first] = (await write('order', { events: [timeout()] })).events
     expect(await write('payment', { cancels: [ref, ref] })).toMatchObject({ isWritten: true, tooLate: [] })
     expect(await stateAt(ref)).toBe('canceled')
@@ -71,7 +71,7 @@ describeOnBoth('events scheduled with `deliverAt`', 'outboxTable', (open) => {
     expect(await fire()).toEqual(['stale'])
   })
 
-  it('are reported in `tooLate` if canceled after they fire, and the rest of the transaction is still written', async () => {
+  it('are reported in `tooLate` if canceled after firing', async () => {
     await outbox.transact({ events: [timeout()] })
     expect(await fire()).toEqual(['written'])
     expect(await fire()).toEqual(['stale'])
@@ -87,14 +87,14 @@ describeOnBoth('events scheduled with `deliverAt`', 'outboxTable', (open) => {
     })
   })
 
-  it('can be canceled before they are written, and the rest of their transaction is still written once', async () => {
+  it('can be canceled before being written', async () => {
     expect(await outbox.transact({ cancels: [ref] })).toMatchObject({ tooLate: [] })
     expect(await write('order', { events: [timeout()] })).toMatchObject({ duplicate: false, isWritten: true })
     expect(await stateAt(ref)).toBe('canceled')
     expect(await write('order', { events: [timeout()] })).toMatchObject({ duplicate: true })
   })
 
-  it('differ from grouped events, which cannot be canceled before or after they are written', async () => {
+  it('differ from grouped events, which cannot be canceled', async () => {
     await outbox.transact({ events: [{ ...order, group: 'g' }] })
     expect(await outbox.transact({ cancels: [order] })).toMatchObject({ tooLate: [{ source: 'shop', key: 'order/1' }] })
     await outbox.transact({ cancels: [ref] })

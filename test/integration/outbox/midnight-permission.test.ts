@@ -36,7 +36,7 @@ it.each([NAMED, 'Access denied'])(
   },
 )
 
-it('the error does not mention midnight if IAM denied a different action', async () => {
+it('an AccessDenied error for PutItem does not suggest the ConditionCheckItem permission', async () => {
   const { outbox } = start('2027-01-15T23:58Z', NAMED.replace('ConditionCheckItem', 'PutItem'), 'Put')
   await expect(outbox.transact({ events })).rejects.toThrow(/outbox\. Allow dynamodb:PutItem\.$/)
 })

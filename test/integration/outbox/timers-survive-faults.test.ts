@@ -27,7 +27,7 @@ async function withTimer() {
 describe.each<[string, Trouble]>([
   ['fails', refused()],
   ['is denied', refused('AccessDeniedException')],
-  ['loses its answer', unanswered],
+  ['loses its response', unanswered],
 ])('when any single DynamoDB request %s', (_, trouble) => {
   it.each([
     ['moves', (shop: Awaited<ReturnType<typeof withTimer>>) => shop.writer.transact(shop.at(2)), [2]],
@@ -55,7 +55,7 @@ it('rescheduling a named timer uses only transactional reads and writes', async 
   expect(shop.operator.requests.filter((request) => !asks('Transact')(request))).toEqual([])
 })
 
-describe('a handler that reschedules the timer that triggered it', () => {
+describe('a handler that reschedules its own timer', () => {
   it.each([
     ['nothing', undefined, [5]],
     ['a clear', { cancels: [TIMER] }, []],

@@ -72,7 +72,7 @@ describeOnBoth('named timers and cancellation', 'outboxTable', (open) => {
     expect(await waiting()).toEqual([])
   })
 
-  it('canceling an unset timer returns `unknown`, and canceling a set timer is idempotent', async () => {
+  it('canceling a timer is idempotent', async () => {
     expect(await cancel()).toBe('unknown')
     await set(1)
     expect(await waiting()).toEqual([1])
@@ -80,7 +80,7 @@ describeOnBoth('named timers and cancellation', 'outboxTable', (open) => {
     expect(await waiting()).toEqual([])
   })
 
-  it('canceling a timer whose event row has expired returns `too-late`, and leaves a new event with the same key scheduled', async () => {
+  it('canceling an expired timer does not cancel a new event that reuses the event key', async () => {
     await set(1, 'a')
     await table.remove(rowKey({ source, key: 'a' }))
     await outbox.transact({ events: [keyed(3, 'a')] })
@@ -100,14 +100,14 @@ describeOnBoth('named timers and cancellation', 'outboxTable', (open) => {
     },
   )
 
-  it('`transact` rereads a timer that was rescheduled or fired between its read and its write', async () => {
+  it('`transact` retries if the timer is rescheduled or fires concurrently', async () => {
     await outbox.transact({ events: [timed(3, 'a')], send: sendAfter(() => set(2)) })
     expect(await waiting()).toEqual([3])
     const { cancels } = await outbox.transact({ cancels: [timer], send: sendAfter(() => relay('a')) })
     expect(cancels).toEqual([{ ...timer, status: 'too-late' }])
   })
 
-  it('a call whose response was lost does not undo a later reschedule, and never reports that it wrote nothing', async () => {
+  it("a retry after a lost response does not undo another caller's reschedule", async () => {
     const losing = (hours: number) => {
       let done: Promise<unknown> | undefined
       return async (input: TransactionInput) => {
@@ -123,7 +123,7 @@ describeOnBoth('named timers and cancellation', 'outboxTable', (open) => {
     expect(await waiting()).toEqual([3])
   })
 
-  it('a duplicate transaction returns the stored `deliverAt`, and reports its cancellations as `skipped`', async () => {
+  it('a duplicate transaction neither reschedules nor cancels any event', async () => {
     await outbox.transact({ events: [keyed(1, 'a'), keyed(2, 'b'), timed(3)] })
     expect(await outbox.transact({ events: [keyed(9, 'a')], cancels: [{ source, key: 'b' }, timer] })).toMatchObject({
       duplicate: true,
@@ -133,7 +133,7 @@ describeOnBoth('named timers and cancellation', 'outboxTable', (open) => {
     expect(await waiting()).toEqual([1, 2, 3])
   })
 
-  it('canceling by key returns `canceled` for a scheduled event, `too-late` for a relayed one, and `unknown` for a missing one', async () => {
+  it("canceling by key returns `canceled`, `too-late` or `unknown`, depending on the event's state", async () => {
     await outbox.transact({ events: [keyed(1, 'a'), keyed(1, 'b')] })
     await relay('b')
     expect([await cancel('a'), await cancel('a'), await cancel('b')]).toEqual(['canceled', 'canceled', 'too-late'])
@@ -141,7 +141,7 @@ describeOnBoth('named timers and cancellation', 'outboxTable', (open) => {
     expect([await cancel('b'), await cancel('b')]).toEqual(['unknown', 'unknown'])
   })
 
-  it('canceling a key in advance cancels a later event with that key only if the event has `deliverAt`', async () => {
+  it('canceling a key in advance affects only events that have `deliverAt`', async () => {
     await set(1)
     for (const key of ['a', 'b']) await cancel(key)
     const { events } = await outbox.transact({ events: [timed(2, 'a'), { ...keyed(0, 'b'), deliverAt: undefined }] })
@@ -149,7 +149,7 @@ describeOnBoth('named timers and cancellation', 'outboxTable', (open) => {
     expect(await waiting()).toEqual([1])
   })
 
-  it('rejects a timer without `deliverAt`, the same timer twice, and more than 33 timers in one transaction', async () => {
+  it('`transact` rejects incomplete, duplicate or too many timers', async () => {
     const many = (length: number) => Array.from({ length }, (_, n) => ({ ...timed(1), timer: `t${n}` }))
     await expect(outbox.transact({ events: [{ ...timed(1), deliverAt: undefined }] })).rejects.toThrow(
       'needs deliverAt',

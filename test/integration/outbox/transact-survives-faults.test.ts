@@ -82,17 +82,13 @@ describe('a transaction', () => {
     ['a later try is refused', [NEVER_ARRIVED, expired]],
     ['the token is known with other content', [NEVER_ARRIVED, refused('IdempotentParameterMismatchException')]],
     ['a condition fails then, and the rows cannot be read', [ANSWER_LOST, CONDITION_FAILED], DENIED],
-  ])(
-    'throws OUTCOME_UNKNOWN rather than a definite failure if %s',
-    proves('commit-reported-as-error'),
-    async (_, faults, reads) => {
-      shop.faults.next(WRITE, ...faults)
-      if (reads !== undefined) shop.faults.next(READ, reads)
-      await expect(place()).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN', retryable: true })
-    },
-  )
+  ])('throws OUTCOME_UNKNOWN if %s', proves('commit-reported-as-error'), async (_, faults, reads) => {
+    shop.faults.next(WRITE, ...faults)
+    if (reads !== undefined) shop.faults.next(READ, reads)
+    await expect(place()).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN', retryable: true })
+  })
 
-  it('checks whether it was written with a single TransactGetItems when no attempt gets a response', async () => {
+  it('checks its outcome with one TransactGetItems call when no attempt gets a response', async () => {
     shop.faults.next(WRITE, ...UNANSWERED)
     await expect(shop.outbox.transact({ events: [auto] })).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
     expect(shop.faults.inputs(READ)).toHaveLength(1)
@@ -112,16 +108,12 @@ describe('a transaction', () => {
     },
   )
 
-  it(
-    'throws EVENT_CONFLICT if another call has stored a different event under one of its keys',
-    proves('token-expired'),
-    async () => {
-      await shop.other.transact({ events: [{ ...event, data: 'other' }] })
-      const call = shop.outbox.transact({ events: [{ ...event, key: 'k-1' }, event], send: forgetfulSend(0) })
-      await expect(call).rejects.toMatchObject({ code: 'EVENT_CONFLICT' })
-      expect(await shop.rows()).toHaveLength(1)
-    },
-  )
+  it('throws EVENT_CONFLICT if a different event already has the same key', proves('token-expired'), async () => {
+    await shop.other.transact({ events: [{ ...event, data: 'other' }] })
+    const call = shop.outbox.transact({ events: [{ ...event, key: 'k-1' }, event], send: forgetfulSend(0) })
+    await expect(call).rejects.toMatchObject({ code: 'EVENT_CONFLICT' })
+    expect(await shop.rows()).toHaveLength(1)
+  })
 
   it('is a duplicate if another call has stored the event meanwhile', async () => {
     shop.faults.next(WRITE, otherWriter(event), ...UNANSWERED)
@@ -131,7 +123,7 @@ describe('a transaction', () => {
     expect(await shop.outbox.transact({ events: [event] })).toMatchObject({ duplicate: true })
   })
 
-  it('reports a definite failure after a network error if another producer has taken its sequence number', async () => {
+  it("throws UNAVAILABLE, not OUTCOME_UNKNOWN, once another producer has taken the event's sequence number", async () => {
     shop.faults.next(WRITE, NEVER_ARRIVED, otherWriter(auto), DENIED)
     await expect(shop.outbox.transact({ events: [auto] })).rejects.toMatchObject({ code: 'UNAVAILABLE' })
   })
@@ -181,7 +173,7 @@ describe('a transaction that conflicts or is throttled', () => {
     expect(tokens()).toEqual(times(faults.length + 1, tokens()[0]))
   })
 
-  it('keeps its ClientRequestToken after an SDK retry if the conflicting sequence number turns out to be free', async () => {
+  it('keeps its ClientRequestToken when a sequence number conflict follows an SDK retry', async () => {
     const CancellationReasons = [{ Code: 'ConditionalCheckFailed', Item: { call: { S: 'another call' } } }]
     shop.faults.next(WRITE, { before: Object.assign(transactionCanceled(), { CancellationReasons, $metadata }) })
     await shop.outbox.transact({ events: [auto] })
@@ -197,7 +189,7 @@ describe('a transaction that conflicts or is throttled', () => {
     expect(tokens().length).toBeGreaterThan(100)
   })
 
-  it("stops retrying near midnight, before other producers switch to the next day's sequence numbers", async () => {
+  it('stops retrying before the daily range of sequence numbers changes at midnight UTC', async () => {
     const now = shop.clock.now()
     shop.clock.advance(86_400_000 - (now % 86_400_000) - 360_000)
     await shop.other.transact({ events: [auto] })
@@ -222,7 +214,7 @@ describe("a failed condition on the caller's own write", () => {
     },
   )
 
-  it('throws CONDITION_FAILED if the event is new, and UNAVAILABLE if the duplicate check fails', async () => {
+  it('throws CONDITION_FAILED only after confirming that the event is not a duplicate', async () => {
     await shop.outbox.transact({ writes: [shop.newOrder('a')] })
     const details = { index: 0, item: { id: { S: 'a' } } }
     await expect(place()).rejects.toMatchObject({ code: 'CONDITION_FAILED', details })
@@ -234,7 +226,7 @@ describe("a failed condition on the caller's own write", () => {
 
 describe('assigning sequence numbers', () => {
   it(
-    'retries with the next free number and a new ClientRequestToken if another producer wins the race',
+    'retries with the next free number if another producer wins the race',
     proves('interleaved-in-group'),
     async () => {
       shop.faults.next(WRITE, otherWriter(auto, auto))
@@ -264,7 +256,7 @@ describe('assigning sequence numbers', () => {
     expect(tokens()).toEqual([])
   })
 
-  it('still skips an already stored event when it retries after a collision', async () => {
+  it('still skips a duplicate event when retrying after a number collision', async () => {
     await shop.other.transact({ events: [event] })
     shop.faults.next(WRITE, otherWriter(auto))
     const call = { writes: [shop.newOrder('a')], events: [event, auto], onExisting: 'commit' } as const

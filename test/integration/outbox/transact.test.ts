@@ -147,7 +147,7 @@ describe.each(['client', 'documentClient'] as const)('transact through %s', (kin
     expect(await shop.order('unrelated')).toBeUndefined()
   })
 
-  it('`collect` sends nested writes and events in one transaction, and sends nothing if its callback throws', async () => {
+  it("`collect` sends its callback's writes and events as one all-or-nothing transaction", async () => {
     shop.faults.reset()
     expect(await shop.outbox.collect(() => 7)).toEqual({ duplicate: false, tooLate: [], events: [], result: 7 })
     expect(shop.faults.calls).toEqual([])
@@ -243,25 +243,21 @@ describe('an event with both a group and a key', () => {
   })
   const event = { ...placed, key: 'order-7', group: 'customer-1' }
 
-  it(
-    'is written once, and a duplicate call returns its original sequence number',
-    proves('key-already-stored'),
-    async () => {
-      const { events } = await shop.outbox.transact({ events: [event] })
-      await shop.outbox.transact({ events: [{ ...event, key: 'order-8' }] })
-      shop.clock.advance(3_600_000)
-      const again = await shop.other.transact({ events: [event] })
-      expect(again).toEqual({
-        duplicate: true,
-        tooLate: [],
-        events: [{ ...events[0], inserted: false, state: 'stored' }],
-      })
-      expect((await shop.rows()).filter(({ pk }) => pk === 'G#shop/customer-1')).toHaveLength(2)
-      const keyRow = (await shop.rows()).find(({ pk }) => pk === 'K#shop/order-7')
-      expect(keyRow).toMatchObject({ id: events[0]?.id, sequence: events[0]?.sequence, group: 'customer-1' })
-      expect(keyRow).not.toHaveProperty('shard')
-    },
-  )
+  it('keeps its original sequence number when written a second time', proves('key-already-stored'), async () => {
+    const { events } = await shop.outbox.transact({ events: [event] })
+    await shop.outbox.transact({ events: [{ ...event, key: 'order-8' }] })
+    shop.clock.advance(3_600_000)
+    const again = await shop.other.transact({ events: [event] })
+    expect(again).toEqual({
+      duplicate: true,
+      tooLate: [],
+      events: [{ ...events[0], inserted: false, state: 'stored' }],
+    })
+    expect((await shop.rows()).filter(({ pk }) => pk === 'G#shop/customer-1')).toHaveLength(2)
+    const keyRow = (await shop.rows()).find(({ pk }) => pk === 'K#shop/order-7')
+    expect(keyRow).toMatchObject({ id: events[0]?.id, sequence: events[0]?.sequence, group: 'customer-1' })
+    expect(keyRow).not.toHaveProperty('shard')
+  })
 
   it('conflicts with an ungrouped event that has the same source and key', async () => {
     await shop.outbox.transact({ events: [{ ...placed, key: 'shared' }] })
@@ -289,7 +285,7 @@ describe('an event with both a group and a key', () => {
 
 describe('a document client', () => {
   it(
-    "applies its marshalling options to the caller's items and to returned old items, but not to outbox rows",
+    "applies its marshalling options to the caller's items, but not to outbox rows",
     proves('item-forms'),
     async () => {
       const translate = {

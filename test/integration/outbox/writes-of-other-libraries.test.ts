@@ -103,7 +103,7 @@ it('does not mistake a class instance with a `values` property for a set', async
   expect(await scan(orders)).toMatchObject([{ series: { values: [1, 1] } }])
 })
 
-it('ElectroDB params type-check as writes in variables and spreads, and mocks of `commit` still get typed items', async () => {
+it('ElectroDB params type-check as writes for `transact`, `collect` and `commit`', async () => {
   const Order = electroOrder()
   const ids = [{ orderId: 'o-1' }, { orderId: 'o-2' }]
   const puts = ids.map((id) => ({ Put: Order.create({ ...id, total: 1 }).params() }))

@@ -4,7 +4,7 @@ import { openPage, writePage } from './open-page.ts'
 
 const PAGE = 'docs/start/adopting.md'
 
-it('the sample places an order with an event, and its consumer reserves stock once', async () => {
+it('the sample consumer reserves stock once for a placed order', async () => {
   const { aws, open, read } = await openPage(PAGE, { orders: ['orderId'], reservations: ['orderId'] })
   await aws.deliverTo((await open('reserve-stock.ts')).handler)
   await (await open('place-order.ts')).placeOrder({ orderId: 'o-1', customerId: 'c-1' })

@@ -47,7 +47,7 @@ async function startSns(published: Record<string, string>[]): Promise<string> {
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
 }
 
-it('the sample SNS destination publishes events, and dead-letters one that exceeds the SNS size limit', async () => {
+it('the sample SNS destination publishes only events that fit the SNS size limit', async () => {
   const folder = await writePage(PAGE)
   const { snsDestination } = await import(join(folder, 'sns-destination.ts'))
   const app = createApp()
@@ -83,7 +83,7 @@ it('the sample SNS destination publishes events, and dead-letters one that excee
 
 const ARN = `arn:aws:events:eu-west-1:111111111111:event-busv2/shop/${'a'.repeat(25)}`
 
-it('an EventBridge v2 destination grants PutRawEvents, and deploys the relay and the sweeper from the v2 bundle', async () => {
+it('an EventBridge v2 destination gives the relay the code and permission to call PutRawEvents', async () => {
   const { addBus } = await import(join(await writePage(PAGE), 'bus.ts'))
   const template = synthesise((stack) => {
     stack.node.setContext('aws:cdk:enable-asset-metadata', true)

@@ -5,7 +5,7 @@ import { expectShop, synthesizeApp } from './synthesize-app.ts'
 
 const PAGE = 'docs/start/get-started.md'
 
-it('an order that is placed twice is shipped once, and the mail service is notified once', async () => {
+it('the sample app ships an order once even if the order is placed twice', async () => {
   const { aws, open, read } = await openPage(PAGE, { shop: ['pk'] })
   const log = vi.spyOn(console, 'log').mockReturnValue()
   await aws.deliverTo((await open('ship-order.ts')).handler, (await open('send-mail.ts')).handler)

@@ -51,7 +51,7 @@ it.each([
   [200, 1, 0],
   [500, 2, 1],
 ])(
-  'on HTTP %i, the saga sample calls the warehouse %i times and emits %i `reservation.failed` events',
+  'when its API returns HTTP %i, the saga sample makes %i calls and emits %i failure events',
   async (status, calls, failed) => {
     const { open, warehouse } = await prepareWarehouse(status)
     const shop = await open()
@@ -62,9 +62,9 @@ it.each([
 
 it.each<[string, (shop: WiredShop) => Trouble]>([
   ['fails', () => refused()],
-  ['loses its answer', () => unanswered],
+  ['loses its response', () => unanswered],
   ['is the last of its process', (shop) => followedBy(shop.crash)],
-])('the saga sample emits `reservation.failed` exactly once if any single request %s', async (_, trouble) => {
+])('the saga sample emits its failure event exactly once if any single AWS request %s', async (_, trouble) => {
   const { open } = await prepareWarehouse(500)
   await atEachRequest(
     open,
@@ -84,7 +84,7 @@ async function openWith(file: string, provider: (url: string, init: RequestInit)
   return import(join(await writePage(PAGE), file))
 }
 
-it('the charge sample honors Retry-After without using up an attempt, and reuses its idempotency key', async () => {
+it('the payment sample honors Retry-After without using up an attempt', async () => {
   const answers = [
     new Response('', { status: 429, headers: { 'Retry-After': '900' } }),
     new Response('', { status: 503 }),
@@ -132,23 +132,26 @@ it('the fan-out sample emits one event per recipient', async () => {
 it.each([
   ['hold', [1, 3]],
   ['continue', [3, 2]],
-])('with `onDeadLetter: %s`, the stored prices before and after a redrive are %j', async (onDeadLetter, expected) => {
-  const { updatePrice } = await import(join(await writePage(PAGE), 'update-price.ts'))
-  const kit = createConsumerKit({
-    handlers: [onDeadLetter === 'hold' ? updatePrice : { ...updatePrice, onDeadLetter }],
-    consumer: {
-      around: ({ data }, { redriven }, next) => (data === 2 && !redriven ? Promise.reject(new Error('no')) : next()),
-    },
-  })
-  await kit.send(...[1, 2, 3].map((n) => ({ group: 'tea', n, type: 'price.changed', data: n })))
-  for (const price of expected) {
-    await kit.drain()
-    expect(kit.committer.requests.at(-1)?.writes).toMatchObject([{ Put: { Item: { pk: 'tea', price } } }])
-    await kit.redriveAll()
-  }
-})
+])(
+  'with `onDeadLetter: %s`, the last updates applied before and after a redrive are %j',
+  async (onDeadLetter, expected) => {
+    const { updatePrice } = await import(join(await writePage(PAGE), 'update-price.ts'))
+    const kit = createConsumerKit({
+      handlers: [onDeadLetter === 'hold' ? updatePrice : { ...updatePrice, onDeadLetter }],
+      consumer: {
+        around: ({ data }, { redriven }, next) => (data === 2 && !redriven ? Promise.reject(new Error('no')) : next()),
+      },
+    })
+    await kit.send(...[1, 2, 3].map((n) => ({ group: 'tea', n, type: 'price.changed', data: n })))
+    for (const price of expected) {
+      await kit.drain()
+      expect(kit.committer.requests.at(-1)?.writes).toMatchObject([{ Put: { Item: { pk: 'tea', price } } }])
+      await kit.redriveAll()
+    }
+  },
+)
 
-it('a dead `order.placed` event also holds back `order.shipped` if both handlers have the same name', async () => {
+it('with `onDeadLetter: hold`, a dead letter blocks its group for all handlers of the same name', async () => {
   const track = (status: string) =>
     on(
       `order.${status}`,

@@ -20,7 +20,7 @@ function startTracing(): InMemorySpanExporter {
   return exporter
 }
 
-it("each handler attempt gets a span in the producer's trace, with a link to the Lambda invocation's span", async () => {
+it("each handler attempt gets a span in the producer's trace", async () => {
   const exporter = startTracing()
   const { around, traceparent } = await import(join(await writePage(PAGE), 'tracing.ts'))
   const writer = trace.getTracer('test').startSpan('place order')
@@ -45,7 +45,7 @@ it("each handler attempt gets a span in the producer's trace, with a link to the
   expect(within).toBe(spans[1]?.spanContext().spanId)
 })
 
-it.each([true, false])('one trace spans three services (their outboxes have traceparent: %s)', async (isTraced) => {
+it.each([true, false])('one trace spans a chain of three services (`traceparent` option set: %s)', async (isTraced) => {
   const exporter = startTracing()
   const { aws, open } = await openPage(PAGE)
   const { around, traceparent } = await open('tracing.ts')
@@ -83,7 +83,7 @@ it('the middy sample logs the Lambda request id, and emits the Handled metric', 
   ])
 })
 
-it("reports a handler's error to the error tracker, skips retryLater, and retries the event after both", async () => {
+it('the error-tracking sample reports handler errors, but not `retryLater`', async () => {
   const { reportErrors } = await import(join(await writePage(PAGE), 'report-errors.ts'))
   const error = new Error('no carrier')
   const ship = vi.fn().mockRejectedValueOnce(retryLater()).mockRejectedValueOnce(error)

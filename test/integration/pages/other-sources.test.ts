@@ -4,7 +4,7 @@ import { openPage } from './open-page.ts'
 
 const PAGE = 'docs/guides/other-sources.md'
 
-it('a consumer reads the messages of another program, and handles each order once', async () => {
+it('the sample consumer deduplicates messages that another program sent', async () => {
   const { aws, open } = await openPage(PAGE)
   const printed = vi.spyOn(console, 'info').mockReturnValue()
   const queue = await aws.createQueue('old', { fifo: false, deadLetter: true })

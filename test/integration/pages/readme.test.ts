@@ -5,7 +5,7 @@ import { expectShop, synthesizeApp } from './synthesize-app.ts'
 
 const PAGE = 'README.md'
 
-it('an order is saved and shipped', async () => {
+it('the README sample saves an order and delivers its event to the handler', async () => {
   const { aws, open, read } = await openPage(PAGE, { orders: ['id'] })
   const log = vi.spyOn(console, 'log').mockReturnValue()
   const { handler, placeOrder } = await open('shop.ts')
@@ -29,7 +29,7 @@ it('the sample saves a payment only after the provider accepts the charge', asyn
   expect(await read('payments')).toHaveLength(1)
 })
 
-it('the sample CDK app connects the producer to the consumer, and sends all alarms to one topic', async () => {
+it('the sample CDK app wires up the producer, the consumer and the alarm topic', async () => {
   const template = (await synthesizeApp(PAGE, 'app.ts'))('Shop')
   expectShop(template)
   const alarms = Object.values(resourcesOf(template, 'AWS::CloudWatch::Alarm'))

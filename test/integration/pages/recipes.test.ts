@@ -117,7 +117,7 @@ describe('the recipe that combines many events into one API call', () => {
     expect(calls.flat().toSorted((a, b) => a - b)).toEqual(upTo(21))
   })
 
-  it('retries events individually after a failed call, so that only the bad event is dead-lettered', async () => {
+  it('retries events individually after the combined call fails', async () => {
     const index: Index = async (documents) => new Response('', { status: documents.includes(3) ? 400 : 200 })
     const { shop, calls, change, sizes } = await openIndex(index)
     await change(upTo(10))
@@ -132,7 +132,7 @@ describe('the recipe that combines many events into one API call', () => {
     expect(calls).toEqual([[3], [11, 12]])
   })
 
-  it('uses up an attempt of each event if the shared call fails', async () => {
+  it('counts a failed combined call as one attempt for each event', async () => {
     const { shop, change } = await openIndex(async () => new Response('', { status: 400 }), { maxAttempts: 1 })
     await change(upTo(3))
     await shop.run(HOUR)
@@ -160,7 +160,7 @@ describe('the recipe that combines many events into one API call', () => {
     expect([sizes(), await shop.listed()]).toEqual([[3, 1, 1, 1, 2], []])
   })
 
-  it('makes a separate call for an invocation that starts while another call is in flight', async () => {
+  it('does not add events to a call that is already in flight', async () => {
     const slow = Promise.withResolvers<Response>()
     const called = Promise.withResolvers<void>()
     const { shop, calls, change } = await openIndex(async () => {
@@ -215,7 +215,7 @@ describe('the concurrency limit recipes', () => {
     return peaks
   }
 
-  it('MaximumConcurrency 5 limits handling to five concurrent events only with a batch size of 1', async () => {
+  it('MaximumConcurrency limits concurrent events only with a batch size of 1', async () => {
     const { addReports } = await load('add-reports.ts')
     const template = synthesise((stack) => {
       const outbox = new TransactionalOutbox(stack, 'Outbox', { alarms: false, dashboard: false })
@@ -236,7 +236,7 @@ describe('the concurrency limit recipes', () => {
     expect(await findPeaks(10, batchSize, reportRequested)).toEqual({ all: 6, a: 3, b: 3 })
   })
 
-  it('requesting the same reports again is detected as a duplicate', async () => {
+  it('the per-tenant recipe still detects duplicate events', async () => {
     const { reportRequested } = await load('request-report.ts')
     const { outbox } = openWiredShop()
     const request = () => outbox.transact({ events: upTo(9).map((n) => reportRequested('a', `r-${n}`)) })
@@ -261,7 +261,7 @@ describe('the recipe for large payloads in S3 (claim check)', () => {
     return s3
   }
 
-  it('the event refers to an S3 object that neither a repeated call nor `forget` changes', async () => {
+  it('never overwrites or deletes the S3 object that an event refers to', async () => {
     const { aws, open } = await openPage(PAGE)
     const s3 = await startS3()
     const { saveScan } = await open('save-scan.ts')
@@ -319,13 +319,13 @@ describe('an event type that has no handler yet', () => {
     expect(await stateAfter(2 * HOUR)).toEqual({ sent: ['page.viewed'], dead: 0 })
   })
 
-  it('blocks its group for an hour and is then dead-lettered if it is not listed in `ignore`', async () => {
+  it('blocks its group for an hour unless listed in `ignore`', async () => {
     const stateAfter = await relayWith({ ...(await load('statistics.ts')).statistics, ignore: [] })
     expect(await stateAfter(59 * MINUTE)).toEqual({ sent: [], dead: 0 })
     expect(await stateAfter(5 * MINUTE)).toEqual({ sent: ['page.viewed'], dead: 1 })
   })
 
-  it('does not block its group in the test kit, which warns unless the type is listed in `ignore`', async () => {
+  it('causes a warning in the test kit unless listed in `ignore`', async () => {
     const { aws, open } = await openPage(PAGE, { counters: ['pk'] })
     await aws.deliverTo((await open('statistics.ts')).handler)
     const events = ['page.printed', ...TYPES].map((type) => ({ source: 'shop', type, group: 'visitor', data: {} }))

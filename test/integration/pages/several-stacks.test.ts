@@ -30,7 +30,7 @@ function createStacks(shippingAccount: string) {
   return { shop, shipping: new Stack(app, 'Shipping', { env: { account: shippingAccount, region } }) }
 }
 
-it("a consumer in another stack receives events, and its alarms notify the outbox's topic", async () => {
+it('a consumer in another stack is connected to the outbox', async () => {
   const files = { 'src/place-order.ts': '', 'src/charge-order.ts': '' }
   const template = await synthesizeApp(PAGE, 'app.ts', files)
   const { QueueName } = resourceOf(template('Billing'), 'AWS::SQS::Queue', 'BillingQueue').Properties
@@ -40,7 +40,7 @@ it("a consumer in another stack receives events, and its alarms notify the outbo
   expect(environmentOf(template('Billing'), 'ChargeOrder')['OUTBOX_TABLE']).toContain('OutboxTable')
 })
 
-it("a consumer's stack can be deployed before the outbox's stack, and the consumer appears on the outbox dashboard", async () => {
+it("a consumer's stack can be deployed before the outbox's stack", async () => {
   const { connect } = await import(join(folder, 'two-stacks.ts'))
   const { shop, shipping } = createStacks(SHOP)
   connect(new TransactionalOutbox(shop, 'Outbox'), shipping, someFunction(shipping), new Topic(shipping, 'Alarms'))
@@ -73,7 +73,7 @@ it('a function in another app can write events', async () => {
   ])
 })
 
-it("the sample global table matches the outbox table's schema, and a Region's relay reads its stream", async () => {
+it('the sample global table can serve as the outbox table in a replica Region', async () => {
   const { createGlobalTable } = await import(join(folder, 'global-table.ts'))
   const { createOutbox } = await import(join(folder, 'frankfurt.ts'))
   const tableOf = (template: Template) => {

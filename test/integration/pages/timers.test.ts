@@ -2,7 +2,7 @@ import { expect, it, vi } from 'vitest'
 import { createConsumer, on } from '../../../src/consumer/index.ts'
 import { openPage } from './open-page.ts'
 
-it('timers are extended, canceled, debounced and repeated', async () => {
+it("the guide's samples can extend, cancel, debounce and repeat a timer", async () => {
   const { aws, open } = await openPage('docs/guides/timers.md', {
     orders: ['orderId'],
     payments: ['orderId'],

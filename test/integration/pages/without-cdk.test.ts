@@ -8,7 +8,7 @@ import { openPage } from './open-page.ts'
 
 const PAGE = 'docs/guides/without-cdk.md'
 
-it('an order that is placed is shipped', async () => {
+it('the sample consumer saves a shipment for a placed order', async () => {
   const { aws, open, read } = await openPage(PAGE, { shipments: ['id'] })
   vi.stubEnv('SHIPMENTS_TABLE', 'shipments')
   await aws.deliverTo((await open('src/ship-order.ts')).handler)

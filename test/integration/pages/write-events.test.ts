@@ -14,7 +14,7 @@ async function openNoting(tables: Readonly<Record<string, readonly string[]>>) {
   return { ...page, delivered }
 }
 
-it('the samples deliver one event per successful write, and none for a retry or a failed condition', async () => {
+it('the samples deliver exactly one event per successful write', async () => {
   const { aws, open, put, delivered } = await openNoting({ orders: ['orderId'], invoices: ['orderId'] })
   const { placeOrder } = await open('orders.ts')
   const { cancelOrder } = await open('cancel-order.ts')
@@ -38,7 +38,7 @@ it('the samples deliver one event per successful write, and none for a retry or 
   ])
 })
 
-it('a strict Zod schema restores a Date, a BigInt and a Buffer for the handler, and rejects unknown fields', async () => {
+it('a Zod schema restores Date, BigInt and Buffer values for the handler', async () => {
   const { aws, open } = await openPage('docs/guides/write-events.md', {})
   const schema = z.strictObject({
     at: z.coerce.date(),

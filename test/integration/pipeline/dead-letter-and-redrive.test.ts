@@ -50,7 +50,7 @@ function startConsumer(source: string, maxAttempts: number) {
 }
 
 it(
-  'an event whose handler keeps failing goes to the dead-letter queue, and a redrive delivers it unchanged',
+  'a redrive delivers an event unchanged after repeated failures moved it to the DLQ',
   proves('every-field-survives', 'ids-on-every-path', 'no-message-delay', 'two-handlers-one-fails'),
   async () => {
     const { aws, queue, write, row, entry, deadLetters } = pipeline
@@ -85,7 +85,7 @@ it(
 )
 
 it.each(['tool', 'console'])(
-  'a redrive through the %s reruns only the failed handler, even repeatedly within the SQS deduplication window',
+  'repeated redrives through the %s rerun only the failed handler',
   proves('console-redrive', 'redrive-within-dedup'),
   async (source) => {
     const { aws, write, entry, deadLetters } = pipeline

@@ -8,7 +8,7 @@ import { LOCAL_REGION } from '../../../src/testing/lambda-events.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
 import { silent } from '../../support/pipeline.ts'
 
-it('delivers outbox rows written by other programs, through the sweeper if their stream records are lost', async () => {
+it('the relay and the sweeper both deliver outbox rows that another program wrote', async () => {
   await using aws = await startLocalAws({ speed: 5 })
   const queue = await aws.createQueue('orders', { deadLetter: true })
   const handled: unknown[] = []

@@ -61,7 +61,7 @@ describe('the bundled Lambda functions', () => {
     )
   })
 
-  it('the relay delivers a burst through its hand-over queue, and a timer through its wake-up queue', async () => {
+  it('the relay delivers a burst of 30 events and a scheduled event without the sweeper', async () => {
     const urls = await createHintQueues(aws, 'bundled')
     const handler = bundled('relay', {
       [VARIABLES.handOverQueueUrl]: urls.handOverQueueUrl,
@@ -98,7 +98,7 @@ describe('the bundled Lambda functions', () => {
     aws.queue(orders.url).purge()
   })
 
-  it('orders are placed, relayed, confirmed, and handled in order', async () => {
+  it('the example shop confirms orders and reserves stock in the sequence the orders were placed', async () => {
     const tables = { OUTBOX_TABLE: aws.outboxTable, SHOP_TABLE: 'shop' }
     for (const [name, value] of Object.entries({ ...aws.env, ...QUIET, ...tables })) vi.stubEnv(name, value)
     await shop.stockUp('tea', 3)
@@ -130,7 +130,7 @@ describe('the bundled Lambda functions', () => {
     expect(followUps.toSorted()).toEqual(['K#shop/stock:o-1 stock.reserved', 'K#shop/stock:o-2 stock.rejected'])
   })
 
-  it('shipping prepares one parcel for an event that the bus delivers twice', async () => {
+  it('the example shipping consumer handles a duplicated EventBridge event only once', async () => {
     const queue = await aws.createQueue('shipping', { fifo: false, deadLetter: true })
     const event = { source: 'shop', type: 'stock.reserved', key: 'stock:o-9', data: { orderId: 'o-9', sku: 'tea' } }
     const outbox = createOutbox({ client: aws.dynamo, tableName: aws.outboxTable })

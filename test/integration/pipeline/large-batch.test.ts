@@ -50,7 +50,7 @@ it('relays a 6 MB stream batch with less than 256 MB of memory', async () => {
   expect(megabytes).toBeLessThan(256)
 })
 
-it('uses less than 256 MB of memory when each group in the batch has six earlier rows of 95 KB', async () => {
+it('the relay uses under 256 MB of memory for groups with many 95 KB events', async () => {
   const rows: RowImage[] = []
   for (let group = 0; group < (TRIES_ALL ? 60 : 10); group += 1) {
     const row = (n: number) => orderedRow(`large${group}`, n, options(95_000, n))
@@ -63,7 +63,7 @@ it('uses less than 256 MB of memory when each group in the batch has six earlier
   expect(megabytes).toBeLessThan(256)
 })
 
-it('uses less than 256 MB of memory for small rows that decompress to 1 MB each', async () => {
+it('the relay uses under 256 MB of memory for rows that decompress to 1 MB each', async () => {
   const body = { B: packBody(JSON.stringify('x'.repeat(1_000_000)), 0) as Uint8Array }
   const rows = Array.from({ length: TRIES_ALL ? 120 : 20 }, (_, n) =>
     unorderedRow(`packed${n}`, { ...options(0, n), extra: { body } }),

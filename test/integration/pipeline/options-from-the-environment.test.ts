@@ -66,7 +66,7 @@ it('factory functions reject invalid options immediately, even if environment va
   expect(() => createConsumer({ name: 'a/b', handlers: [] })).toThrow('name must be')
 })
 
-it('a missing environment variable fails a consumer, a worker or `processOnce` before any handler runs', async () => {
+it('no handler runs if a required environment variable is missing', async () => {
   await using aws = await startLocalAws()
   const handle = vi.fn()
   const options = { name: 'shop', handlers: [on('order.placed', 'ship', handle)] }
@@ -96,7 +96,7 @@ it('a missing environment variable fails a consumer, a worker or `processOnce` b
   expect(handle).not.toHaveBeenCalled()
 })
 
-it('picks up environment variables that are set after the outbox and consumers are created, even after a failed call', async () => {
+it('an existing outbox or consumer picks up environment variables that are set later', async () => {
   const outbox = createOutbox()
   const paid: unknown[] = []
   const place = on('order.placed', 'place', (_, ctx) =>

@@ -78,7 +78,7 @@ it('sources, keys and groups with spaces, slashes or Unicode work in routes, han
   expect((await json('list', '--state', 'relayed', '--scan')).rows).toHaveLength(NAMES.length)
 })
 
-it('a worker handles keys with special characters, and an event with too deeply nested data does not block its group', async () => {
+it('a worker handles keys with special characters, even after an undecodable event', async () => {
   const { aws, handled, consumer } = await open()
   const events = NAMES.map((event) => ({ ...event, source: 'https://example.org/my shop#1' }))
   const first = { source: events[0]?.source ?? '', type: 't', group: 'São Paulo', data: 0 }
@@ -103,7 +103,7 @@ it('a worker handles keys with special characters, and an event with too deeply 
   expect(inOrder(handled)).toMatchObject(events)
 })
 
-it('handles events with the same id from two sources once each, and exposes their EventBridge envelope', async () => {
+it('a consumer treats the same event id from two sources as two distinct events', async () => {
   const seen = new Map<string, unknown>()
   const { aws, handled, consumer } = await open((_, ctx) =>
     seen.set(ctx.idempotencyKey, ctx.envelope?.eventBridge?.account),
@@ -133,7 +133,7 @@ it('handles events with the same id from two sources once each, and exposes thei
   expect([...seen.values()]).toEqual(Array(4).fill('42'))
 })
 
-it('delivers an event without `deliverAt` even if its key was canceled earlier, and its handler can commit AttributeValues', async () => {
+it('canceling a key does not prevent a later immediate event with that key', async () => {
   const Item = { pk: { S: 'a' }, total: { N: '9007199254740993' } }
   const items: TransactWriteItem[] = [{ Put: { TableName: 'shop', Item } }]
   const { aws, outbox, consumer } = await open((_, ctx) => ctx.commit(items))
@@ -145,7 +145,7 @@ it('delivers an event without `deliverAt` even if its key was canceled earlier, 
   expect((await aws.dynamo.send(new GetItemCommand({ TableName: 'shop', Key: { pk: Item.pk } }))).Item).toEqual(Item)
 })
 
-it('logs a warning that suggests `timer` if a handler schedules an event with the key of the event being handled', async () => {
+it("the consumer warns when a handler schedules an event that reuses the current event's key", async () => {
   const event = { source: 'shop', type: 't', key: 'k', data: 1 }
   const { aws, outbox, consumer, logger } = await open((_, ctx) =>
     ctx.commit([], { events: [{ ...event, deliverAt: Date.now() + HOUR }] }),

@@ -54,7 +54,7 @@ const step = (source: string, sequence: number) => ({ source, type: 'step', grou
 
 describe('end-to-end delivery', () => {
   it(
-    'an event arrives once and unchanged, and its key can be reused after its row expires',
+    "an event key is deduplicated until the event's outbox row expires",
     proves('key-again-after-expiry'),
     async () => {
       const { aws, write, row, entry, outbox } = pipeline
@@ -101,7 +101,7 @@ describe('failures during delivery', () => {
   })
 
   it(
-    'a destination queue that does not exist yet receives the event once it is created',
+    'an event for a nonexistent queue is delivered once the queue is created',
     proves('one-destination-down'),
     async () => {
       const { aws, queue, write, row } = pipeline
@@ -164,7 +164,7 @@ describe('failures during delivery', () => {
     },
   )
 
-  it('a long SQS outage uses up no attempt and causes no dead letters', proves('sqs-down-for-an-hour'), async () => {
+  it('a long SQS outage delays events without causing dead letters', proves('sqs-down-for-an-hour'), async () => {
     const { aws, write, row, deadLetters } = pipeline
     const handled: unknown[] = []
     const attempts = new Set<number>()

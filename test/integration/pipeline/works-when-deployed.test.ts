@@ -118,7 +118,7 @@ async function expectShipped({ aws, write, lines }: Awaited<ReturnType<typeof de
   expect([lines, (await aws.events()).map(({ type }) => type)]).toEqual([[], ['placed', 'shipped']])
 }
 
-it('a handler that commits an event needs `emits`', async () => {
+it('a deployed handler can commit events only after declaring `emits`', async () => {
   expect(await linesOfKit([shipping()], 'placed', 'placed')).toEqual([
     holds("shipping/ship commits 'shipped'", 'dead letter', 'unless', "`emits: ['shipped']`"),
   ])
@@ -150,7 +150,7 @@ it('a consumer with a custom `ledger` also needs `outbox` to commit events', asy
   await expectShipped(await deploy((add) => add(fixed)))
 })
 
-it('an event type without a handler blocks its group, unless a consumer lists it in `ignore`', async () => {
+it('an unhandled event type blocks its group unless the type is listed in `ignore`', async () => {
   const ran: string[] = []
   const orders =
     (ignore: string[]): Program =>
@@ -237,7 +237,7 @@ const taking =
     handlers: [on(type, 'send', handle, options)],
   })
 
-it("without the `consumer` prop, each of two consumers also receives the other's event types", async () => {
+it('`addConsumer` routes every event type to the queue if the `consumer` prop is omitted', async () => {
   const both = [taking('mail', 'placed'), taking('news', 'paid')]
   const before = await deploy((add) => both.map((program) => add(program, {})))
   expect(before.lines).toEqual([

@@ -35,7 +35,7 @@ async function given(tableName: string, images: readonly RowImage[]) {
 const old = () => ({ region: LOCAL_REGION, created: Date.now() - 3_600_000 })
 const numbers = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, n) => from + n)
 
-it('sends missed and redriven rows, and dead-letters a row that SQS rejects', async () => {
+it('the sweeper sends overdue pending events, dead-lettering any that SQS rejects', async () => {
   const TableName = 'missed'
   const { sweep } = await given(TableName, [
     ...numbers(41, 43).map((n) => orderedRow('g', n, old())),
@@ -52,19 +52,23 @@ it('sends missed and redriven rows, and dead-letters a row that SQS rejects', as
   expect(await sweep()).toMatchObject({ pending: 0, oldestPendingMs: 0, relayed: 0 })
 })
 
-it('reads only pending rows, not those that were relayed', proves('sweep-reads-pending-only'), async () => {
-  const relayed = numbers(1, volume(1000, 200)).map((n) =>
-    n % 10 === 0 ? orderedRow(`g${n % 50}`, n) : unorderedRow(`r${n}`),
-  )
-  const { put, sweep } = await given('costs', relayed.map(relayedRow))
-  const used = meterDynamo(aws.dynamo)
-  await sweep()
-  // An empty sweep queries 80 shards (64 pending, 8 dead, 8 scheduled) at half a read unit each, and reads the
-  // heartbeat item.
-  expect(used().readUnits).toBeLessThanOrEqual(41)
-  const body = JSON.stringify({ data: 'x'.repeat(800) })
-  await put(numbers(1, 10).map((n) => unorderedRow(`p${n}`, { ...old(), body })))
-  used()
-  expect(await sweep()).toMatchObject({ pending: 10, relayed: 10 })
-  expect(used().readUnits).toBeLessThanOrEqual(45)
-})
+it(
+  'the read cost of a sweep does not grow with the number of relayed rows',
+  proves('sweep-reads-pending-only'),
+  async () => {
+    const relayed = numbers(1, volume(1000, 200)).map((n) =>
+      n % 10 === 0 ? orderedRow(`g${n % 50}`, n) : unorderedRow(`r${n}`),
+    )
+    const { put, sweep } = await given('costs', relayed.map(relayedRow))
+    const used = meterDynamo(aws.dynamo)
+    await sweep()
+    // An empty sweep queries 80 shards (64 pending, 8 dead, 8 scheduled) at half a read unit each, and reads the
+    // heartbeat item.
+    expect(used().readUnits).toBeLessThanOrEqual(41)
+    const body = JSON.stringify({ data: 'x'.repeat(800) })
+    await put(numbers(1, 10).map((n) => unorderedRow(`p${n}`, { ...old(), body })))
+    used()
+    expect(await sweep()).toMatchObject({ pending: 10, relayed: 10 })
+    expect(used().readUnits).toBeLessThanOrEqual(45)
+  },
+)

@@ -28,29 +28,33 @@ function given() {
   const client = dynamo.newClient()
   return { faults: addFaults(client), options: { client, outboxTable: dynamo.tableName('outbox'), clock: testClock() } }
 }
-it('creates both tables, and is safe to call concurrently or repeatedly', proves('ttl-unit'), async () => {
-  const [outboxTable, ledgerTable] = [dynamo.tableName('outbox'), dynamo.tableName('ledger')]
-  const run = () => createTables({ client: dynamo.newClient(), outboxTable, ledgerTable })
-  await Promise.all([run(), run(), run()])
-  await run()
-  expect(await describeTable(outboxTable)).toMatchObject({
-    KeySchema: [
-      { AttributeName: 'pk', KeyType: 'HASH' },
-      { AttributeName: 'sk', KeyType: 'RANGE' },
-    ],
-    StreamSpecification: { StreamEnabled: true, StreamViewType: 'NEW_IMAGE' },
-    GlobalSecondaryIndexes: [
-      {
-        IndexName: 'pending',
-        Projection: { ProjectionType: 'INCLUDE', NonKeyAttributes: ['id', 'created', 'type'] },
-      },
-    ],
-  })
-  expect((await describeTable(ledgerTable))?.GlobalSecondaryIndexes).toMatchObject([{ IndexName: 'open' }])
-  expect([await expiryOf(outboxTable), await expiryOf(ledgerTable)]).toEqual(['expires', 'expires'])
-})
+it(
+  'createTables creates the outbox and ledger tables, even when called concurrently or repeatedly',
+  proves('ttl-unit'),
+  async () => {
+    const [outboxTable, ledgerTable] = [dynamo.tableName('outbox'), dynamo.tableName('ledger')]
+    const run = () => createTables({ client: dynamo.newClient(), outboxTable, ledgerTable })
+    await Promise.all([run(), run(), run()])
+    await run()
+    expect(await describeTable(outboxTable)).toMatchObject({
+      KeySchema: [
+        { AttributeName: 'pk', KeyType: 'HASH' },
+        { AttributeName: 'sk', KeyType: 'RANGE' },
+      ],
+      StreamSpecification: { StreamEnabled: true, StreamViewType: 'NEW_IMAGE' },
+      GlobalSecondaryIndexes: [
+        {
+          IndexName: 'pending',
+          Projection: { ProjectionType: 'INCLUDE', NonKeyAttributes: ['id', 'created', 'type'] },
+        },
+      ],
+    })
+    expect((await describeTable(ledgerTable))?.GlobalSecondaryIndexes).toMatchObject([{ IndexName: 'open' }])
+    expect([await expiryOf(outboxTable), await expiryOf(ledgerTable)]).toEqual(['expires', 'expires'])
+  },
+)
 
-it('succeeds if another process enables TTL at the same time', async () => {
+it('createTables succeeds if another process enables TTL at the same time', async () => {
   const { faults, options } = given()
   const TimeToLiveSpecification = { Enabled: true, AttributeName: 'expires' }
   const enable = new UpdateTimeToLiveCommand({ TableName: options.outboxTable, TimeToLiveSpecification })
@@ -61,7 +65,7 @@ it('succeeds if another process enables TTL at the same time', async () => {
   expect(faults.inputs('UpdateTimeToLiveCommand')).toHaveLength(1)
 })
 
-it('rejects an existing table that has no stream, and leaves it unchanged', async () => {
+it('createTables rejects an existing outbox table that has no stream', async () => {
   const outboxTable = dynamo.tableName('outbox')
   const { stream: _, ...withoutStream } = OUTBOX_TABLE
   await dynamo.client.send(new CreateTableCommand(createTableInput(outboxTable, withoutStream)))

@@ -23,7 +23,7 @@ async function start(options: LocalAwsOptions = {}) {
 
 const event = (type: string) => ({ source: 'shop', type, data: { order: 17 } })
 
-it('deliverTo routes each event type to its consumer, even one wrapped in middy, and reports unhandled types', async () => {
+it("deliverTo routes each event to the consumer that handles the event's type", async () => {
   const { aws, outbox, consumer } = await start()
   const warn = vi.spyOn(console, 'warn').mockImplementation(() => {})
   onTestFinished(() => warn.mockRestore())
@@ -53,7 +53,7 @@ it('deliverTo sends every event to a plain SQS handler function', async () => {
   expect(types.sort()).toEqual(['paid', 'placed'])
 })
 
-it('runHandler returns the committed items and events, and writes to a table with a numeric key and a GSI', async () => {
+it('runHandler writes and returns the items and events that the handler commits', async () => {
   const { aws } = await start({
     tables: { bills: { keys: ['order:N'], indexes: { byCustomer: ['customer', 'order'] } } },
   })
@@ -92,7 +92,7 @@ it.each([
   await expect(startLocalAws({ tables: { shop } })).rejects.toThrow(message)
 })
 
-it("deliverTo accepts consumer options, and runs that consumer on the test kit's accelerated clock", async () => {
+it('deliverTo applies the `speed` option to a consumer passed as an options object', async () => {
   const { aws, outbox } = await start({ speed: 30 })
   const fail = vi.fn(() => Promise.reject(new Error('no')))
   const handlers = [on('placed', 'ship', fail, { maxAttempts: 2, backoff: { firstSeconds: 20 } })]

@@ -34,7 +34,7 @@ describe('the DynamoDB emulator', () => {
     await rm(project, { recursive: true })
   })
 
-  it('is reported as missing with installation instructions if it is not installed', () => {
+  it('fails with installation instructions if its package is not installed', () => {
     const find = () => findEngine([tmpdir()])
     expect(find).toThrow(expect.objectContaining({ code: 'ENGINE_MISSING' }))
     expect(find).toThrow('npm install --save-dev dynoxide')

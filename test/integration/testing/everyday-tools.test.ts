@@ -19,8 +19,8 @@ afterEach(() => {
 const order = (data: unknown, more: object = {}) => ({ source: 'shop', type: 'order.placed', data, ...more })
 const outboxOf = (aws: LocalAws) => createOutbox({ client: aws.dynamo, tableName: aws.outboxTable })
 
-describe('under fake timers', () => {
-  it('runHandler does not hang, and the handler sees the fake time', async () => {
+describe('the test kit under fake timers', () => {
+  it('lets a handler run by runHandler see the fake time', async () => {
     vi.useFakeTimers({ now: Date.UTC(2031, 0) })
     await using aws = await startLocalAws({ tables: { days: ['day'] } })
     const ship = on('order.placed', 'ship', async (_, { commit }) => {
@@ -38,7 +38,7 @@ describe('under fake timers', () => {
     ).rejects.toThrow(RangeError)
   })
 
-  it('events are delivered, `idle` still times out, and advancing the timers triggers a retry', async () => {
+  it('retries a failed handler once the test advances the timers', async () => {
     await using aws = await startLocalAws()
     const queue = await aws.createQueue('shop', { deadLetter: true })
     vi.useFakeTimers()
@@ -60,7 +60,7 @@ describe('under fake timers', () => {
 it.each([
   ['fake timers', () => vi.useFakeTimers()],
   ['a fetch that answers everything', () => vi.stubGlobal('fetch', async () => Response.json({}))],
-])('delivers events with %s installed before or after startLocalAws', async (_, replace) => {
+])('the test kit still delivers events when a test installs %s', async (_, replace) => {
   for (const isEarly of [true, false]) {
     if (isEarly) replace()
     await using aws = await startLocalAws()
@@ -77,7 +77,7 @@ it.each([
   }
 })
 
-it('creates local secondary indexes that support consistent reads, and rejects invalid ones', async () => {
+it('startLocalAws creates local secondary indexes that support consistent reads', async () => {
   const orders = { keys: ['customer', 'id'], localIndexes: { byTotal: ['total:N'], byDay: ['customer', 'day'] } }
   await using aws = await startLocalAws({ tables: { orders } })
   const put = (id: string, total: string) => ({
@@ -135,7 +135,7 @@ it.each(['client', 'documentClient'] as const)(
   },
 )
 
-describe('an external DynamoDB emulator', () => {
+describe('the test kit with an external DynamoDB emulator', () => {
   /**
    * Starts the test kit behind a proxy to a DynamoDB emulator. If `answer` is set, the proxy returns it for all PartiQL
    * requests.
@@ -164,7 +164,7 @@ describe('an external DynamoDB emulator', () => {
   it.each([
     ['fails with an HTML page, as moto 5.2 does', [500, '<!doctype html>']],
     ['lets a second INSERT succeed', [200, '{"Responses":[{}]}']],
-  ] as const)('causes a warning, but still works for producers, if its PartiQL %s', async (_, answer) => {
+  ] as const)("warns at startup if the emulator's PartiQL %s", async (_, answer) => {
     const { aws, warn } = await startBehind(answer)
     const lack = expect.stringMatching(/lacks the PartiQL.*moto.*Use dynoxide/)
     expect(warn.mock.calls).toEqual([[lack]])
@@ -173,14 +173,14 @@ describe('an external DynamoDB emulator', () => {
     expect(await aws.events()).toMatchObject([{ data: 1 }])
   })
 
-  it('is logged as the likely cause when a ledger request gets an HTML error page', async () => {
+  it('logs missing PartiQL support as the likely cause of an HTML error response', async () => {
     const { aws, warn } = await startBehind([500, '<!doctype html>'])
     const ledger = createLedger({ client: aws.dynamo, tableName: aws.ledgerTable })
     await processOnce(ledger, { consumer: 'shop', handler: 'ship', eventId: 'e-1' }, () => {})
     expect(warn).toHaveBeenLastCalledWith(expect.stringMatching(/ledger unavailable.*moto.*PartiQL/))
   })
 
-  it('causes no warning if it supports PartiQL', async () => {
+  it('does not warn if the emulator supports PartiQL', async () => {
     const { aws, warn } = await startBehind()
     await aws.runHandler(ship, { data: {} })
     expect(warn).not.toHaveBeenCalled()

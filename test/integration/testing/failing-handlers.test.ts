@@ -4,7 +4,7 @@ import { createOutbox } from '../../../src/index.ts'
 import { startLocalAws, waitFor } from '../../../src/testing/index.ts'
 import { silent } from '../../support/pipeline.ts'
 
-it('the timeout error of `idle` shows the failing handler, its error and its stack frame, and the error is logged too', async () => {
+it('the timeout error of `aws.idle()` shows which handler failed, why and where', async () => {
   const aws = await startLocalAws()
   onTestFinished(() => aws.stop())
   const ship = on('order.placed', 'ship', ({ data }) => Object(data).address.zip, { backoff: { firstSeconds: 3600 } })
@@ -23,7 +23,7 @@ it('the timeout error of `idle` shows the failing handler, its error and its sta
   expect(JSON.stringify(warn.mock.calls)).toContain("'zip'")
 })
 
-it('the timeout error of `idle` omits `runHandler` failures, and explains that `speed` does not affect a plain function', async () => {
+it('the timeout error of `aws.idle()` explains that `speed` does not apply to plain handler functions', async () => {
   const aws = await startLocalAws({ speed: 2 })
   onTestFinished(() => aws.stop())
   const ship = on('order.placed', 'ship', () => Promise.reject(new Error('no')), { backoff: { firstSeconds: 3600 } })

@@ -24,7 +24,7 @@ describe('the fake SQS', () => {
     expect(fake.queue.depth().visible).toBe(2)
   })
 
-  it('can fail a whole request, and still records it', async () => {
+  it('records a request that was made to fail with `failRequest`', async () => {
     const fake = createFakeSqs({ failRequest: () => fault('KmsAccessDenied', 'no key') })
     await expect(sendBatch(fake, entry('0'), entry('1'))).rejects.toMatchObject({ name: 'KmsAccessDenied' })
     expect(fake.requests).toEqual([{ action: 'SendMessageBatch', entries: 2 }])

@@ -23,7 +23,7 @@ async function start() {
 
 const event = (type: string) => ({ source: 'shop', type, data: {} })
 
-it('runHandler warns once if a handler without `emits` sets or cancels a timer, or writes events while paginating', async () => {
+it('runHandler warns about a handler that writes or cancels events without declaring `emits`', async () => {
   const { aws, said } = await start()
   const timer = { ...event('due'), timer: 't', deliverAt: Date.now() + 60_000 }
   const handlers = (options: (...emits: string[]) => HandlerOptions) => [
@@ -49,7 +49,7 @@ it('runHandler warns once if a handler without `emits` sets or cancels a timer, 
   expect(said()).toEqual([])
 })
 
-it("writes an event whose type is missing from `emits`, and warns once on the console instead of the consumer's logger", async () => {
+it('the test kit warns once about a committed event type that is missing from `emits`', async () => {
   const { aws, said, write } = await start()
   const logger = { info: vi.fn(), warn: vi.fn(), error: vi.fn() }
   const ship = on('placed', 'ship', (_, ctx) => ctx.commit([], { events: [event('b')] }), { emits: ['a'] })
@@ -62,7 +62,7 @@ it("writes an event whose type is missing from `emits`, and warns once on the co
   expect([(await aws.events()).length, logger.warn.mock.calls]).toEqual([3, []])
 })
 
-it("warns about a missing `emits` even if the commit's condition failed", async () => {
+it("runHandler warns about a missing `emits` option even if the handler's commit fails", async () => {
   const { aws, said } = await start()
   const ConditionCheck = { TableName: 'loans', Key: { id: '1' }, ConditionExpression: 'attribute_exists(id)' }
   const lend = on('a', 'lend', (_, ctx) =>
@@ -72,7 +72,7 @@ it("warns about a missing `emits` even if the commit's condition failed", async 
   expect(said()).toEqual([expect.stringMatching(/^lend commits 'lent' /)])
 })
 
-it('warns once about a rate limit shared by several consumers, but not about one shared within a consumer', async () => {
+it('deliverTo warns when several consumers use the same rate limit name', async () => {
   const { aws, said } = await start()
   const send = (name: string, limit: string) =>
     on('a', name, () => {}, { rateLimit: { name: limit, runs: 1, perSeconds: 1 } })
@@ -93,7 +93,7 @@ it('warns if handlers configure different rates for the same rate limit', async 
   )
 })
 
-it('deliverTo runs a consumer without warnings if its custom ledger and outbox both use a low-level client', async () => {
+it('deliverTo does not warn about a custom `ledger` if the consumer also sets `outbox`', async () => {
   const { aws, said, write } = await start()
   const client = aws.dynamo
   const ship = on('placed', 'ship', (_, ctx) => ctx.commit([], { events: [event('b')] }), { emits: ['b'] })

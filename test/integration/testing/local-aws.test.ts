@@ -31,7 +31,7 @@ const failing = () => {
 }
 
 describe('the local AWS emulation', () => {
-  it('delivers rows to a consumer, and is idle when all follow-up work is done', async () => {
+  it('resolves `idle()` only after rows written by handlers have been delivered too', async () => {
     const queue = await aws.createQueue('flow')
     const received: string[] = []
     await aws.connectStream({
@@ -54,7 +54,7 @@ describe('the local AWS emulation', () => {
     expect(received.toSorted()).toEqual(['flow-1', 'flow-1x', 'flow-2', 'flow-2x'])
   })
 
-  it('moves a message to the DLQ after `maxReceiveCount`, and is not idle until then', async () => {
+  it('moves a failing message to the DLQ after `maxReceiveCount` receives', async () => {
     const options = { deadLetter: true, visibilityTimeoutSeconds: 60, maxReceiveCount: 3 }
     const queue = await aws.createQueue('retries', options)
     const consumer = aws.connectQueue({ queue, handler: failing })
@@ -71,7 +71,7 @@ describe('the local AWS emulation', () => {
     expect(Messages).toMatchObject([{ Body: 'x', Attributes: { DeadLetterQueueSourceArn: queue.arn } }])
   })
 
-  it('returns 503 during a simulated SQS outage, and neither accepts nor delivers messages', async () => {
+  it('neither accepts nor delivers messages during a simulated SQS outage', async () => {
     const queue = await aws.createQueue('outage')
     const received: string[] = []
     await send(queue, 'before')
@@ -184,7 +184,7 @@ describe('the relay and a consumer on the local AWS emulation', () => {
 describe('instances of the local AWS emulation', () => {
   const answers = (endpoint: string) => fetch(endpoint).then(Boolean, () => false)
 
-  it('are isolated from each other, and close their ports when they stop', async () => {
+  it('use separate ports and queues', async () => {
     const [first, second] = [await startLocalAws({ dynamoEndpoint: '' }), await startLocalAws({ dynamoEndpoint: '' })]
     const endpoints = [first, second].flatMap(({ address }) => [address.dynamoEndpoint, address.sqsEndpoint])
     expect(new Set(endpoints).size).toBe(4)
@@ -195,7 +195,7 @@ describe('instances of the local AWS emulation', () => {
     expect(await Promise.all(endpoints.map(answers))).toEqual([false, false, false, false])
   })
 
-  it('can share one DynamoDB emulator, and each deletes its own tables when it stops', async () => {
+  it('use separate tables when sharing one DynamoDB emulator', async () => {
     const engine = await startDynamoEngine('')
     const options = { dynamoEndpoint: engine.endpoint }
     const [first, second] = [await startLocalAws(options), await startLocalAws(options)]

@@ -20,7 +20,7 @@ beforeAll(async () => {
 afterEach(() => vi.unstubAllEnvs())
 afterAll(() => database.stop())
 
-it('`dev` fails if a requested table already exists at DYNAMODB_ENDPOINT, and leaves the database unchanged', async () => {
+it('the `dev` command fails if a requested table already exists at DYNAMODB_ENDPOINT', async () => {
   vi.stubEnv('DYNAMODB_ENDPOINT', dynamoEndpoint)
   const { code, err } = await runCommand(['dev', 'src/base/pool.ts', '--table', 'fresh=pk', 'shop=pk'])
   expect([code, err]).toEqual([EXIT.refused, expect.stringContaining('DYNAMODB_ENDPOINT already has the table shop.')])
@@ -40,7 +40,7 @@ it.each([
   expect(await listTables()).toEqual(before)
 })
 
-it("a program can catch the SDK's error for an existing table, and start without that table", async () => {
+it('startLocalAws throws ResourceInUseException if a requested table already exists', async () => {
   const error = await startLocalAws({ dynamoEndpoint, tables: { shop: ['pk'] } }).catch((thrown) => thrown)
   expect(error).toBeInstanceOf(ResourceInUseException)
   expect(error.stack).toMatch(/^ResourceInUseException: .* already has the table shop/)
@@ -48,14 +48,14 @@ it("a program can catch the SDK's error for an existing table, and start without
   expect(await listTables()).toEqual(before)
 })
 
-it('stop succeeds after a test has deleted one of its tables', async () => {
+it('`aws.stop()` succeeds even if a test has already deleted a table', async () => {
   const aws = await startLocalAws({ dynamoEndpoint, tables: { fresh: ['pk'] } })
   await aws.dynamo.send(new DeleteTableCommand({ TableName: 'fresh' }))
   await aws.stop()
   expect(await listTables()).toEqual(before)
 })
 
-it("`dev` deletes each consumer's ledger table when it stops", async () => {
+it("stopping the `dev` command deletes each consumer's ledger table", async () => {
   vi.stubEnv('DYNAMODB_ENDPOINT', dynamoEndpoint)
   const files = ['src/base/pool.ts', 'src/base/chunks.ts']
   const options = { port: 0, command: [], print: () => {}, page: new URL('file:///'), explain: String }

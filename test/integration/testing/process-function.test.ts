@@ -66,14 +66,14 @@ describe('processFunction', () => {
     expect(one.pid).not.toBe(other.pid)
   })
 
-  it('reports the error of a handler, and a missing export', async () => {
+  it('reports an error if the handler throws or is not exported', async () => {
     const error = { name: 'RangeError', message: 'not today' }
     expect(await start('fail').target.invoke({})).toMatchObject({ status: 'error', error })
     const missing = { name: 'TypeError', message: expect.stringContaining('such as: export const nothing =') }
     expect(await start('nothing').target.invoke({})).toMatchObject({ status: 'error', error: missing })
   })
 
-  it('reports an error if the process exits, and starts a new one for the next invocation', async () => {
+  it('reports an error for each invocation whose process exits', async () => {
     const { target } = start('exit')
     const error = { code: 'UNAVAILABLE', details: { reason: 'exit code 3' } }
     for (let times = 0; times < 2; times += 1) expect(await target.invoke({})).toMatchObject({ status: 'error', error })

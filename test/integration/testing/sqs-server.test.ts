@@ -69,7 +69,7 @@ describe('the local SQS', () => {
     await expect(find()).rejects.toMatchObject({ name: 'QueueDoesNotExist', Code })
   })
 
-  it('treats an identical CreateQueue as a no-op, and rejects the same name with different attributes', async () => {
+  it('accepts a repeated CreateQueue only if the attributes are identical', async () => {
     const url = await create('twice', { DelaySeconds: '1' })
     expect(await create('twice', { DelaySeconds: '1' })).toBe(url)
     await expect(create('twice', { DelaySeconds: '2' })).rejects.toMatchObject({ name: 'QueueNameExists' })
@@ -123,7 +123,7 @@ describe('the local SQS', () => {
     expect((await client.send(new ListQueuesCommand({ QueueNamePrefix: 'list' }))).QueueUrls).toEqual([QueueUrl])
   })
 
-  it('rejects an unsupported action with an error that includes its name', async () => {
+  it('names the action in the error for an unsupported action', async () => {
     await expect(client.send(new ListQueueTagsCommand({ QueueUrl: undefined }))).rejects.toThrow(
       'does not support ListQueueTags',
     )

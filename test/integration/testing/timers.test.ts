@@ -26,7 +26,7 @@ afterEach(async () => {
   await aws.stop()
 })
 
-it('a handler that reschedules its timer relative to Date.now() runs once per `skipToNextEvent`', async () => {
+it('a self-rescheduling timer fires once per `skipToNextEvent` call', async () => {
   await createOutbox().transact({ events: [inAnHour(1)] })
   for (const expected of [[1], [1, 2], [1, 2, 3]]) {
     await aws.skipToNextEvent()
@@ -43,7 +43,7 @@ it('repeated runHandler calls leave only one scheduled event for a named timer',
   expect(await aws.skipToNextEvent()).toBe(false)
 })
 
-it('deliverTo needs no sweeper to deliver an immediate event whose key was canceled earlier', async () => {
+it('deliverTo delivers an immediate event that reuses a canceled key', async () => {
   const names = { source: 'shop', key: 'k' }
   await createOutbox().transact({ cancels: [names] })
   await createOutbox().transact({ events: [Check.create({ ...names, data: 1 })] })

@@ -5,7 +5,7 @@ import { createOutbox } from '../../../src/index.ts'
 import { verify } from '../../../src/ops/index.ts'
 import { startLocalAws } from '../../../src/testing/index.ts'
 
-it('`verify` checks each event only against the consumers that `deliverTo` routed it to', async () => {
+it('`verify` expects each consumer to have handled only the events routed to that consumer', async () => {
   await using aws = await startLocalAws()
   for (const [name, value] of Object.entries(aws.env)) vi.stubEnv(name, value)
   const warn = vi.spyOn(console, 'warn').mockImplementation(() => {})

@@ -47,7 +47,7 @@ describe('The DynamoDB emulator counts', () => {
     expect(used()).toEqual({ requests: 1, writeUnits: 5 + 3, readUnits: 0 })
   })
 
-  it('one write unit for marking a row as relayed, and one for removing its index entry', async () => {
+  it('two write units for an update that removes a row from a GSI', async () => {
     await transact(put('d'), put('e'))
     used()
     const Statement = `UPDATE "${outbox}" SET "expires" = 1 REMOVE "shard" WHERE "pk" = ? AND "sk" = ?`
@@ -64,7 +64,7 @@ describe('The DynamoDB emulator counts', () => {
     expect(units).toEqual([1, 1, 3, 4])
   })
 
-  it('half a read unit per 4 KB, one for a strongly consistent read, and two in a transaction', async () => {
+  it('read units by read type: 0.5 eventually consistent, 1 strongly consistent, 2 transactional', async () => {
     await transact(put('j', 3000), put('k', 3000))
     used()
     const keys = ['j', 'k'].map((pk) => ({ pk: { S: pk }, sk: { S: '-' } }))

@@ -3,7 +3,7 @@ import { holds, renderLine, renderTable } from './figure.ts'
 import { compare, interleave, median } from './rounds.ts'
 
 describe('Benchmark rounds', () => {
-  it('alternate the order of the compared implementations, and exclude the warm-up from the samples', async () => {
+  it('alternate the order in which the compared implementations run', async () => {
     const ran: string[] = []
     const side = (name: string) => ({ prepare: () => async () => void ran.push(name) })
     const samples = await interleave([side('a'), side('b')], { rounds: 3, warmUp: 1 })
@@ -27,13 +27,13 @@ describe('Benchmark rounds', () => {
 describe('A benchmark result', () => {
   const figure = { key: 'x', label: 'x', value: 0.6 }
 
-  it('passes if it equals its limit, and fails if it is beyond the limit or NaN', () => {
+  it('fails only if the value is beyond the limit or NaN', () => {
     const bounds = [{ atLeast: 0.6 }, { atMost: 0.6 }, { atLeast: 0.61 }, { atMost: 0.59 }]
     expect(bounds.map((bound) => holds({ ...figure, bound }))).toEqual([true, true, false, false])
     expect([holds(figure), holds({ ...figure, value: Number.NaN })]).toEqual([true, false])
   })
 
-  it('is printed with both compared values, and is listed as failed if it exceeds its limit', () => {
+  it('is printed with the compared values and any exceeded limit', () => {
     const figures = [
       { ...figure, sides: { unit: 'ms', ours: 3, peer: 48_213.4 }, spread: 0.1 },
       { key: 'y', label: 'why', value: 7.1264, bound: { atMost: 2 } },

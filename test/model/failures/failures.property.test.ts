@@ -8,12 +8,12 @@ import { checkEnd, checkListing, watch } from './rules.ts'
 import { openWorld, type World } from './world.ts'
 
 it.for(RUNNERS)(
-  'a %s never loses, duplicates or revives an event while operators run redrive, discard, forget and pause',
+  'a %s never loses or duplicates an event while operators run random commands',
   { timeout: 600_000 },
   (runner) => holds(plansFor(runner), runner === 'worker' ? 40 : 160, play),
 )
 
-it('a group held behind a dead letter resumes in order when operators run commands on its first two events', {
+it('a group blocked by a dead letter keeps its order under random operator commands', {
   timeout: 600_000,
 }, () => {
   const held = plansFor('Lambda consumer').map(

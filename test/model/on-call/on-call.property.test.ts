@@ -4,10 +4,8 @@ import { holds } from '../stage/holds.ts'
 import { type Command, plans, type Step } from './plan.ts'
 import { play } from './play.ts'
 
-it(
-  'an operator command drops only the events that the operator selected and that its dry run reported',
-  { timeout: 600_000 },
-  () => holds(plans, 160, play),
+it('an operator command never drops an event that the operator did not select', { timeout: 600_000 }, () =>
+  holds(plans, 160, play),
 )
 
 const wait: Step = { do: 'wait', seconds: 60 }

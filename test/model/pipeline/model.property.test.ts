@@ -6,8 +6,7 @@ import { FOCI } from './foci.ts'
 import { play } from './play.ts'
 
 describe('simulation of the whole pipeline with random faults', { timeout: 600_000 }, () => {
-  it('each transaction is atomic, and the result that the producer gets matches what was written', () =>
-    holds(planOf(FOCI.writers), 120, play))
+  it('the result of each transaction matches what was actually written', () => holds(planOf(FOCI.writers), 120, play))
 
   it(
     'relay and sweepers keep each group in order if a queue fails',
@@ -23,19 +22,18 @@ describe('simulation of the whole pipeline with random faults', { timeout: 600_0
 
   it('dead outbox rows are sent again after a redrive', () => holds(planOf(FOCI.rounds), 200, play))
 
-  it('a stale stream record from before a redrive does not change the state of the redriven row', () =>
+  it('a stale stream record does not change the state of a redriven outbox row', () =>
     holds(planOf(FOCI.returns), 120, play))
 
-  it("a group's first row is sent first, even if clock skew makes the index list a later row first", () =>
-    holds(planOf(FOCI.clocks), 50, play))
+  it('a group is sent in order despite clock skew', () => holds(planOf(FOCI.clocks), 50, play))
 
   it(
-    'a row that a queue rejects is marked as dead only after the earlier rows of its group are relayed or dead',
+    'a rejected event is not dead-lettered while earlier events of the group are pending',
     proves('refused-for-content'),
     () => holds(planOf(FOCI.graves), 170, play),
   )
 
-  it('a group routed to two queues is marked as relayed only up to the first row that a queue has not accepted', () =>
+  it('with two queues, a group is marked as relayed only as far as both have accepted', () =>
     holds(planOf(FOCI.wide), 16, play))
 
   it('an outage of one queue does not delay the events for a healthy queue', () =>
@@ -46,7 +44,7 @@ describe('simulation of the whole pipeline with random faults', { timeout: 600_0
   it('a relay invocation finishes even if a producer writes faster than the relay can send', () =>
     holds(planOf(FOCI.pace), 10, play))
 
-  it("a handler's commit is applied exactly once, even if the handler fails or DynamoDB's response is lost", () =>
+  it("a handler's commit is applied exactly once despite failures and lost responses", () =>
     holds(planOf(FOCI.commits), 130, play))
 
   it(
@@ -55,7 +53,7 @@ describe('simulation of the whole pipeline with random faults', { timeout: 600_0
     () => holds(planOf(FOCI.crashes), 150, play),
   )
 
-  it('the successful writes of a ledger batch are honored, even if the follow-up read of its other rows fails', () =>
+  it('a failed ledger read does not invalidate the successful writes of the same batch', () =>
     holds(planOf(FOCI.rereads), 60, play))
 
   it('a consumer does not change the visibility of a message that another process has since received', () =>
@@ -86,8 +84,7 @@ describe('simulation of the whole pipeline with random faults', { timeout: 600_0
     expect(breaches).toEqual([])
   })
 
-  it('an event that is written again after its outbox row has expired is treated as a new event', () =>
-    holds(planOf(FOCI.expiry), 90, play))
+  it('an event written again after its outbox row expired counts as new', () => holds(planOf(FOCI.expiry), 90, play))
 
   it('delivery finishes and every guarantee holds when all kinds of fault are combined', () =>
     holds(planOf(FOCI.all), 70, play))

@@ -4,8 +4,7 @@ import { FOCI, planOf } from './plan.ts'
 import { play } from './play.ts'
 
 describe('a redrive that can crash at any point', { timeout: 600_000 }, () => {
-  it('never loses, duplicates or reorders dead letters, and reports those that it has not sent', () =>
-    holds(planOf(FOCI.any), 350, play))
+  it('never loses, duplicates or reorders dead letters', () => holds(planOf(FOCI.any), 350, play))
 
   it('keeps each group in order', () => holds(planOf(FOCI.order), 250, play))
 

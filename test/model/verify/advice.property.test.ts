@@ -108,7 +108,7 @@ async function play(steps: readonly AdviceStep[], isSlow: boolean): Promise<read
   return [[...world.record.values()].some(({ wasPurged }) => wasPurged), groups.length > 0]
 }
 
-it('running the commands that the CLI suggests gets every event handled exactly once, with a warning for each reordered group', {
+it('running the recovery commands that the CLI suggests gets every event handled exactly once', {
   timeout: 600_000,
 }, async () => {
   const played: (readonly [boolean, boolean])[] = []

@@ -4,7 +4,7 @@ import { runs } from '../runs.ts'
 import { plans } from './plan.ts'
 import { play } from './play.ts'
 
-it('verify reports exactly the lost events, and its repair never reruns a handler that has finished', {
+it('`verify` reports every lost event and no others', {
   timeout: 600_000,
 }, async () => {
   const losses: number[] = []

@@ -32,7 +32,7 @@ function engine(codeFor: (text: string) => string | undefined = () => undefined)
   return { run, sent }
 }
 
-it('builds PartiQL in the syntax that DynamoDB accepts, and can convert it to the syntax for local emulators', () => {
+it('a PartiQL UPDATE can be built in both DynamoDB syntax and local emulator syntax', () => {
   const set = { a: { N: '1' }, b: { NULL: true }, c: { S: 'x' } }
   const { Statement = '', Parameters } = asStatement('t', { pk: { S: 'k' } }, { set, remove: ['d'] })
   expect(Statement).toBe('UPDATE "t" SET "a" = ? SET "b" = NULL SET "c" = ? REMOVE "d" WHERE "pk" = ?')
@@ -42,13 +42,13 @@ it('builds PartiQL in the syntax that DynamoDB accepts, and can convert it to th
   expect(mark('a').Statement).toMatch(/ AND attribute_not_exists\("redrives"\)$/)
 })
 
-it('sends a single request if the PartiQL syntax is accepted, even if a condition fails', async () => {
+it('executeStatements does not retry a statement whose condition failed', async () => {
   const { run, sent } = engine()
   expect(await run(mark('a'), mark('missing'))).toEqual(['applied', 'ConditionalCheckFailed'])
   expect(sent()).toEqual(['known,known'])
 })
 
-it('retries only unparsable statements in the emulator syntax, and uses that syntax from then on', async () => {
+it("executeStatements falls back to the local emulator's PartiQL syntax after a ValidationError", async () => {
   const { run, sent } = engine((text) => (text.includes('attribute_not_exists') ? 'ValidationError' : undefined))
   expect(await run(fire('a'), mark('missing'), mark('b'))).toEqual(['applied', 'ConditionalCheckFailed', 'applied'])
   expect(await run(mark('c'))).toEqual(['applied'])
@@ -58,13 +58,13 @@ it('retries only unparsable statements in the emulator syntax, and uses that syn
 it.each([
   ['ValidationError', ['known,known', 'local', 'known', 'local']],
   ['AccessDenied', ['known,known', 'known']],
-])('keeps the default PartiQL syntax if statements fail with %s regardless of syntax', async (code, expected) => {
+])('executeStatements keeps the default PartiQL syntax if every statement fails with %s', async (code, expected) => {
   const { run, sent } = engine(() => code)
   expect([await run(mark('a'), fire('b')), await run(mark('c'))]).toEqual([[code, code], [code]])
   expect(sent()).toEqual(expected)
 })
 
-it('switches back to the default PartiQL syntax if the emulator syntax is later rejected', async () => {
+it('executeStatements returns to the default PartiQL syntax once the fallback syntax is rejected', async () => {
   let refused = 'attribute_not_exists'
   const { run, sent } = engine((text) => (text.includes(refused) ? 'ValidationError' : undefined))
   await run(mark('a'))

@@ -15,7 +15,7 @@ describe('a DynamoDB item', () => {
     [{ BS: [bytes] }, new Set([bytes])],
     [{ L: [{ S: 'y' }] }, ['y']],
     [{ M: { k: { N: '2' } } }, { k: 2 }],
-  ])('with %j gives the same plain value whether or not it is marshalled', (attribute, value) => {
+  ])('with the attribute %j is converted to plain JavaScript values', (attribute, value) => {
     expect(plainItem({ a: attribute })).toEqual({ a: value })
     expect(plainItem({ a: value })).toEqual({ a: value })
     expect([isAttributeItem({ a: attribute }), isAttributeItem({ a: value })]).toEqual([true, false])

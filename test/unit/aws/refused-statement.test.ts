@@ -24,7 +24,7 @@ it.each([
   expect(reasonFor(message)).toBe(`ValidationError: ${shown}`)
 })
 
-it('formats the error as one line of at most 512 characters, and tolerates a missing code or message', () => {
+it('formats a DynamoDB statement error as one line of at most 512 characters', () => {
   expect(refusalReason({ Code: 'AccessDenied' })).toBe('AccessDenied')
   expect(refusalReason({})).toBe('Error')
   expect(reasonFor('line\n'.repeat(500))).toMatch(/^[^\n]{500,512}$/)

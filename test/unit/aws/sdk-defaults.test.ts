@@ -46,20 +46,20 @@ describe('an SDK client on Lambda', () => {
   })
 
   it.each(['AWS_CONFIG_FILE', 'AWS_SHARED_CREDENTIALS_FILE', 'AWS_DISABLE_CLOCK_SKEW_CORRECTION'])(
-    'lets the SDK resolve its own settings if %s is set',
+    'gets no preconfigured defaults if %s is set',
     (variable) => {
       vi.stubEnv(variable, 'set')
       expect(sdkDefaults()).toEqual({})
     },
   )
 
-  it('lets the SDK resolve its own settings if ~/.aws exists', () => {
+  it('gets no preconfigured defaults if ~/.aws exists', () => {
     mkdirSync(join(home, '.aws'))
     expect(sdkDefaults()).toEqual({})
   })
 })
 
-it('outside Lambda, a client honors an environment variable that is set after its creation', async () => {
+it('outside Lambda, an existing SDK client honors an environment variable that is set later', async () => {
   vi.stubEnv('AWS_LAMBDA_FUNCTION_NAME', undefined)
   const client = createDynamoClient()
   vi.stubEnv('AWS_USE_FIPS_ENDPOINT', 'true')

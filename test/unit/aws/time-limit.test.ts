@@ -45,7 +45,7 @@ describe('The abort signal of a request with a timeout', () => {
     expect([hung.signal.aborted, (await complete()).aborted]).toEqual([true, false])
   })
 
-  it('has no listeners left from an earlier request, even if the SDK never removes them', async () => {
+  it('has no listeners left over from an earlier request', async () => {
     const found: number[] = []
     const { complete } = clientOf((signal) => {
       found.push(getEventListeners(signal, 'abort').length)
@@ -55,7 +55,7 @@ describe('The abort signal of a request with a timeout', () => {
     expect(found).toEqual([0, 0, 0])
   })
 
-  it("does not have to be Node's AbortSignal class, which jsdom replaces", async () => {
+  it('can come from a replaced global AbortController, as under jsdom', async () => {
     vi.stubGlobal(
       'AbortController',
       class {

@@ -5,7 +5,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { startTimer, systemClock } from '../../../src/base/clock.ts'
 
 describe('systemClock.sleep', () => {
-  it('rejects immediately with the abort reason when aborted, and clears its timer', async () => {
+  it('rejects with the abort reason as soon as the signal is aborted', async () => {
     const timers = () => process.getActiveResourcesInfo().filter((name) => name === 'Timeout').length
     const before = timers()
     const reason = new Error('enough')
@@ -30,14 +30,14 @@ describe('systemClock.sleep', () => {
 it.for([
   ['the machine', systemClock],
   ['a test', { ...systemClock, sleep: (ms: number, signal?: AbortSignal) => systemClock.sleep(ms, signal) }],
-] as const)("startTimer fires unless it is canceled, using %s's clock", async ([, clock]) => {
+] as const)('startTimer does not fire a canceled timer (on the clock of %s)', async ([, clock]) => {
   const stopped = vi.fn()
   startTimer(clock, 1, stopped)()
   await new Promise<void>((resolve) => startTimer(clock, 2, resolve))
   expect(stopped).not.toHaveBeenCalled()
 })
 
-it("generates UUIDs without Node's entropy cache, which a process snapshot would duplicate", () => {
+it("systemClock.id generates UUIDs with Node's entropy cache disabled", () => {
   const random = vi.spyOn(crypto, 'randomUUID')
   syncBuiltinESMExports()
   onTestFinished(() => {

@@ -3,7 +3,7 @@ import { nextImmediate } from '../../../src/base/clock.ts'
 
 afterEach(() => void vi.unstubAllGlobals())
 
-it('nextImmediate uses a stubbed global setImmediate, so that simulations control when it resolves', async () => {
+it('nextImmediate honors a stubbed global setImmediate', async () => {
   const turns: (() => void)[] = []
   vi.stubGlobal('setImmediate', (turn: () => void) => turns.push(turn))
   const turn = nextImmediate().then(() => 'turn')

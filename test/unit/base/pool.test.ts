@@ -40,7 +40,7 @@ describe('createPool', () => {
     expect(seen.begun).toEqual([2])
   })
 
-  it("frees a failed task's slot, and rejects idle() with the error of a background task", async () => {
+  it('keeps running tasks after a task fails', async () => {
     const pool = createPool(1)
     await expect(pool.run(async () => Promise.reject(new Error('one')))).rejects.toThrow('one')
     await pool.start(async () => Promise.reject(new Error('two')))

@@ -5,7 +5,7 @@ import { createManualClock } from '../../../src/testing/clocks.ts'
 const never = () => new Promise<never>(() => {})
 
 describe('createTimeBudget', () => {
-  it('expires five seconds before the deadline, or after three quarters of a short budget', async () => {
+  it('expires early, leaving a safety margin of up to five seconds', async () => {
     const clock = createManualClock()
     const [long, short] = [createTimeBudget(clock, 60_000), createTimeBudget(clock, 4_000)]
     await clock.advance(2_999)
@@ -37,7 +37,7 @@ describe('createTimeBudget', () => {
     await last
   })
 
-  it("passes on a call's result or error, and clears its timer", async () => {
+  it('leaves no timer running after a call resolves or rejects', async () => {
     const clock = createManualClock()
     const budget = createTimeBudget(clock, 60_000)
     expect(await budget.call(async () => 5)).toBe(5)
@@ -45,7 +45,7 @@ describe('createTimeBudget', () => {
     expect(clock.sleepers()).toBe(0)
   })
 
-  it('gives each concurrent call its own deadline, using one shared timer', async () => {
+  it('times out concurrent calls independently', async () => {
     const clock = createManualClock()
     const budget = createTimeBudget(clock, 60_000)
     const ends: string[] = []
@@ -62,7 +62,7 @@ describe('createTimeBudget', () => {
     expect(clock.sleepers()).toBe(0)
   })
 
-  it('times out a call that starts after all earlier calls have finished', async () => {
+  it('still times out a call after an idle period', async () => {
     const clock = createManualClock()
     const budget = createTimeBudget(clock, 60_000)
     expect(await budget.call(async () => 'answer')).toBe('answer')

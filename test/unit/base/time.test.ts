@@ -28,7 +28,7 @@ describe('a time argument of the CLI', () => {
     expect(read(text)).toBe(`${minute}:00.000Z`)
   })
 
-  it('accepts "in 10 min" and rejects "2h ago" if the option expects a future time', () => {
+  it('cannot use "ago" if the option expects a future time', () => {
     expect(read('in 10 min', 'future')).toBe('2027-03-10T12:10:00.000Z')
     expect(() => read('2h ago', 'future')).toThrow('how long from now')
   })

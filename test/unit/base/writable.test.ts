@@ -14,7 +14,7 @@ function logged(fields: Record<string, unknown>, logger?: Logger) {
 }
 
 it.each([undefined, OWN])(
-  'logs a circular HTTP response without losing other fields or leaking credentials: %#',
+  'the logger serializes a circular HTTP response without leaking credentials: %#',
   (logger) => {
     const request = Object.assign(new PassThrough(), { path: '/mail', _header: 'Authorization: SECRET' })
     const shared = { n: 1n, at: new Date(0) }
@@ -37,7 +37,7 @@ it.each([undefined, OWN])(
   },
 )
 
-it('logs [unreadable] for a getter or toJSON that throws, and keeps the other fields', () => {
+it('the logger prints [unreadable] for a field whose getter or toJSON throws', () => {
   const fail = () => BigInt(0.5)
   const order = Object.defineProperty({ id: 1, odd: { toJSON: fail } }, 'total', { get: fail, enumerable: true })
   expect(JSON.parse(logged({ order })).order).toEqual({ id: 1, odd: '[unreadable]', total: '[unreadable]' })

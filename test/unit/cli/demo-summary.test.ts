@@ -39,7 +39,7 @@ Timing, in real time
 `)
 })
 
-it('prints the lines that README quotes, apart from the numbers', () => {
+it('the demo summary matches the excerpt in the README, apart from the numbers', () => {
   const readme = readFileSync(new URL('../../../README.md', import.meta.url), 'utf8')
   const [excerpt = 'README has no excerpt'] = /^Faults injected[^`]+/m.exec(readme) ?? []
   const withoutNumbers = (text: string) => text.replace(/\d[\d,]*/g, 'N').replace(/\s+/g, ' ')

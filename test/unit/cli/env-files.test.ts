@@ -34,17 +34,17 @@ it.each([
   ['UTF-8 with a comment in Latin-1', [Buffer.from('# für\n', 'latin1'), Buffer.from(FIRST + SECOND)], 'Windows-1252'],
   ['UTF-8 to which PowerShell has appended', [Buffer.from(FIRST), utf16(SECOND)], 'UTF-16'],
   ['UTF-32', [utf16((BOM + FIRST + SECOND).replace(/./gs, '$&\0'))], 'UTF-32'],
-])('reads an env file in %s, and warns that it has guessed the encoding', (_, parts, encoding) => {
+])('warns about the guessed encoding when reading an env file in %s', (_, parts, encoding) => {
   expect(load([Buffer.concat(parts)])).toEqual({ env, warnings: [expect.stringContaining(encoding)] })
 })
 
-it('warns about unexpanded variable references by name, without printing the values', () => {
+it('warns that references such as $HOST in an env file are not expanded', () => {
   const { env, warnings } = load([`A=desk@\${DOMAIN}\nB=$HOST/desk\nC=\${PORT:-80}\nHASH=$2b$10$Abc\nPRICE=$5`])
   expect(env['A']).toBe(`desk@\${DOMAIN}`)
   expect(warnings).toEqual([expect.stringContaining('references in A, B, C are not expanded')])
   expect(warnings.join()).not.toContain('desk@')
 })
 
-it('does not warn about a variable reference in a value that the shell or a later file overrides', () => {
+it('does not warn about an unexpanded $HOST in a value that is overridden', () => {
   expect(load(['A=$HOST\nB=$HOST', '', 'B=later'], { A: '' })).toEqual({ env: { A: '', B: 'later' }, warnings: [] })
 })

@@ -27,7 +27,7 @@ it.each([undefined, 5000, 120_000])(
   },
 )
 
-it('status prints the hint about a bad deployment for overdue messages, and always includes it in JSON', () => {
+it('`status` suggests a bad deployment as a possible cause of old SQS messages', () => {
   expect(render(describeStatus(busy(600_000), undefined), LAYOUT)).toMatch(/! a message of shop.*bad\sdeployment/s)
   expect(asResult(busy(undefined)).notes).toEqual([expect.stringContaining('bad deployment')])
 })
@@ -48,7 +48,7 @@ it('merges "Not checked" lines that differ only in the consumer or table name', 
   ])
 })
 
-it('redrive prints its ordering advice once, and suggests a replay only if a consumer definitely handled later events', () => {
+it('`redrive` suggests a replay only for groups known to be out of order', () => {
   const outcomes = [
     { id: '1', source: 'shop', group: 'sure', handler: 'shop/pay', overtaken: 'yes' },
     { id: '2', source: 'shop', group: 'unsure', handler: 'shop/pay', overtaken: 'unknown' },
@@ -62,7 +62,7 @@ it('redrive prints its ordering advice once, and suggests a replay only if a con
   expect(print(outcomes.slice(1))).not.toContain('replay')
 })
 
-it.each(['/', '\\'])('shortens a long stack frame at the path separator %s, and keeps the function name', (slash) => {
+it.each(['/', '\\'])('a long stack frame is shortened at the path separator %s', (slash) => {
   for (let length = 150; length < 200; length++) {
     const path = `/${'home/'.repeat(30)}node_modules/${'x'.repeat(length - 30)}/index.js:1:2`.replaceAll('/', slash)
     const stack = `Error: no\n    at async Mailer.send (${path})\n    at ${path}`
@@ -75,26 +75,23 @@ it.each(['/', '\\'])('shortens a long stack frame at the path separator %s, and 
   }
 })
 
-it.each([80, 120])(
-  'never splits a name at a width of %i columns, and exceeds the width only for a single long name',
-  (width) => {
-    for (const length of [20, 30, 45, 70, 129]) {
-      const [id, handler] = ['3fa9c1d2-5b0e-4c47-9a53-0d1f6c2e8b74', `shop/${'h'.repeat(length - 5)}`]
-      const cells = [id, handler, 'redriven']
-      const outputs = [
-        renderEntries(['event', 'handler', 'outcome'], [{ cells, text: `it failed in ${handler} again` }], width),
-        renderTable([{ head: 'event' }, { head: 'handler', wide: true }, { head: 'outcome' }], [cells], width),
-        renderFields([['owed by', cells.join(' ')]], width),
-        wrap(cells.join(' '), width),
-      ]
-      for (const out of outputs) {
-        expect(out.split(/\s+/)).toEqual(expect.arrayContaining(cells))
-        for (const line of out.split('\n').filter((one) => one.length > width))
-          expect(line.replace(/^\w*\s*/, '').replace(/^\//, 'shop/')).toBe(handler)
-      }
+it.each([80, 120])('CLI output wrapped to %i columns never splits an id or handler name', (width) => {
+  for (const length of [20, 30, 45, 70, 129]) {
+    const [id, handler] = ['3fa9c1d2-5b0e-4c47-9a53-0d1f6c2e8b74', `shop/${'h'.repeat(length - 5)}`]
+    const cells = [id, handler, 'redriven']
+    const outputs = [
+      renderEntries(['event', 'handler', 'outcome'], [{ cells, text: `it failed in ${handler} again` }], width),
+      renderTable([{ head: 'event' }, { head: 'handler', wide: true }, { head: 'outcome' }], [cells], width),
+      renderFields([['owed by', cells.join(' ')]], width),
+      wrap(cells.join(' '), width),
+    ]
+    for (const out of outputs) {
+      expect(out.split(/\s+/)).toEqual(expect.arrayContaining(cells))
+      for (const line of out.split('\n').filter((one) => one.length > width))
+        expect(line.replace(/^\w*\s*/, '').replace(/^\//, 'shop/')).toBe(handler)
     }
-  },
-)
+  }
+})
 
 const SHOWN_IN = {
   '--with-consumer': 'verify redrive discard pause resume replay forget doctor',
@@ -104,18 +101,13 @@ const SHOWN_IN = {
 }
 const ALL = 'status dead-letters show list map verify redrive discard pause resume replay forget doctor console'
 
-it.each(Object.entries(SHOWN_IN))(
-  'all operator commands accept %s, but only those that use it list it in --help',
-  async (flag, names) => {
-    const offering: string[] = []
-    for (const name of ALL.split(' ')) {
-      if ((await runCommand([name, '--help'])).out.includes(`  ${flag} <`)) offering.push(name)
-      const needed = { replay: ['--source', 'a', '--handler', 'a/b'], list: ['--state', 'dead'] }[name] ?? []
-      // Commander reports the first unknown option, so an error about --nonsense proves that `flag` was accepted.
-      expect((await runCommand([name, ...needed, flag, 'x', '--nonsense'])).err).toContain(
-        "unknown option '--nonsense'",
-      )
-    }
-    expect(offering.join(' ')).toBe(names)
-  },
-)
+it.each(Object.entries(SHOWN_IN))('--help lists %s only for the commands that use the flag', async (flag, names) => {
+  const offering: string[] = []
+  for (const name of ALL.split(' ')) {
+    if ((await runCommand([name, '--help'])).out.includes(`  ${flag} <`)) offering.push(name)
+    const needed = { replay: ['--source', 'a', '--handler', 'a/b'], list: ['--state', 'dead'] }[name] ?? []
+    // Commander reports the first unknown option, so an error about --nonsense proves that `flag` was accepted.
+    expect((await runCommand([name, ...needed, flag, 'x', '--nonsense'])).err).toContain("unknown option '--nonsense'")
+  }
+  expect(offering.join(' ')).toBe(names)
+})

@@ -42,7 +42,7 @@ it('collapses rate-limited follow-up events even if their retry times differ', (
   expect(shown(several().map(({ id }, n) => event(id, waiting(n))))).toBe('e-0 5')
 })
 
-it('collapses similar events only if that hides at least four', () => {
+it('collapses similar events into a count only if there are at least five', () => {
   expect(shown(several({}, 4))).toBe('e-0 e-1 e-2 e-3')
   expect(shown(several({}, 5))).toBe('e-0 4')
 })
@@ -61,7 +61,7 @@ it.each([
   expect(shown(several(more))).toBe(ALL)
 })
 
-it('never collapses the requested event, or an event that may have follow-up events', () => {
+it('never collapses the requested event or a possible parent of other events', () => {
   expect(shown(several(), { own: 'e-5' })).toBe('e-0 4 e-5')
   expect(shown([...several(), event('e-6', { depth: 2, cause: 'e-5' })])).toBe('e-0 4 e-5 e-6')
   expect(shown(several(), { more: true })).toBe('e-0 4 e-5')

@@ -32,7 +32,7 @@ it('wraps only the wide column if a table does not fit', () => {
   expect(text.match(/x/g)).toHaveLength(1)
 })
 
-it('prints a shared message once, below the entries that it applies to', () => {
+it('prints a message only once for consecutive table rows with the same message', () => {
   const entries = [1, 2, 3].map((n) => ({ cells: [`event-${n}`, 'shop/mail'], text: n < 3 ? 'full' : 'gone' }))
   const lines = renderEntries(['event', 'handler'], entries, 80).match(/[\w-]+[\w/ │-]*\w/g)
   expect(lines?.map((line) => line.replaceAll(/[ │]+/g, ' '))).toEqual([
@@ -52,7 +52,7 @@ it('wraps long messages, but never splits a long name', () => {
   expect(widthOf(text.replace(cells[1] ?? '', ''))).toBeLessThanOrEqual(80)
 })
 
-it('prints each outbox row on one line, and moves type, source and key below it if they do not fit', () => {
+it("moves an event's type, source and key to a separate line in a narrow terminal", () => {
   const row = (key: string, type = 'order.placed') => {
     const stored = { pk: `K#shop/${key}`, sk: '-', state: 'pending', created: 0, redrives: 0 } as const
     return { ...stored, id: 'a'.repeat(36), source: 'shop', key, type, accepted: [], history: [] }
@@ -80,7 +80,7 @@ it('prints each row of a long table', () => {
   )
 })
 
-it('escapes right-to-left overrides and isolates, and keeps the columns aligned', () => {
+it('escapes Unicode bidirectional control characters in table cells', () => {
   const cells = ['a\u202egpj.exe', '\u2067שלום']
   const table = renderTable([{ head: 'key' }, { head: 'group' }], [cells], 80)
   for (const text of [table, renderEntries(['key', 'group'], [{ cells, text: 'no \u202d' }], 80)]) {

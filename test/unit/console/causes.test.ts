@@ -48,7 +48,7 @@ it('reports no problems for a healthy system', () => {
   expect(causesOf({ verified: VERIFIED })).toEqual([])
 })
 
-it('reports an outage of 25 consumers and their queue backlogs as one problem', () => {
+it('reports 25 consumers failing with similar errors as one problem', () => {
   const names = Array.from({ length: 25 }, (_, n) => `c${n}`)
   const handlers = names.map((name, n) =>
     handler(`${name}/run`, { retrying: 2, overdue: 2, failure: `Error: request ${n} timed out` }),
@@ -97,7 +97,7 @@ it("reports a handler's dead letters and retries separately if their errors diff
   ])
 })
 
-it('attributes waiting events and old messages to a pause, but reports dead letters separately', () => {
+it('reports a paused consumer and the resulting backlog as one problem', () => {
   const handlers = [handler('shop/pay', { waiting: 5, overdue: 5, dead: 1 })]
   const [dead, paused, ...rest] = causesOf({ handlers, pauses: [pause('shop')] }, ['shop'])
   expect(dead?.text).toBe('shop/pay: 1 dead')
@@ -109,7 +109,7 @@ it('attributes waiting events and old messages to a pause, but reports dead lett
   expect(rest).toEqual([])
 })
 
-it('reports a self-paused handler once, and merges operator pauses that have the same reason', () => {
+it('reports operator pauses with the same reason as one problem', () => {
   const own = { name: 'mail/send', ledgerTable: 'ledger', until: at + HOUR }
   const pauses = [own, pause('a'), pause('b'), pause('c', 'other')]
   expect(causesOf({ handlers: [handler('mail/send', { waiting: 1 })], pauses })).toMatchObject([
@@ -120,7 +120,7 @@ it('reports a self-paused handler once, and merges operator pauses that have the
   expect(causesOf({ pauses: [own] })).toMatchObject([{ text: expect.stringContaining('has paused itself') }])
 })
 
-it('attributes overdue events to a stopped sweeper, unless workers process them', () => {
+it('reports a stopped sweeper as the cause of overdue pending events', () => {
   const overdue = { count: 1, capped: false, overdueMs: HOUR }
   expect(causesOf({ sweepers: STOPPED, pending: overdue, workers: [{ source: 'jobs', ...overdue }] })).toMatchObject([
     {
@@ -132,7 +132,7 @@ it('attributes overdue events to a stopped sweeper, unless workers process them'
   ])
 })
 
-it('sorts simultaneous problems by severity, and suggests a next step for each', () => {
+it('sorts problems by severity', () => {
   const stuck: Concern = { kind: 'stuck', consumer: 'stock', text: 'stock is stuck', command: 'doctor' }
   const facts = {
     sweepers: STOPPED,

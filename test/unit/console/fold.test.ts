@@ -63,7 +63,7 @@ describe("collapsing repeated steps in an event's history", () => {
   })
 })
 
-it('collapses a long run of identical lines into a count, and leaves other lines unchanged', () => {
+it('foldLines collapses a long run of identical lines into a count', () => {
   expect(foldLines(`a\na\n${'<b>\n'.repeat(1200)}a\n`)).toEqual(['a', 'a', '<b>  (1,200 times)', 'a'])
 })
 
@@ -73,7 +73,7 @@ it('a truncated list keeps its first items, plus a limited number of urgent item
   expect(firstAndUrgent(all, 2, (n) => n >= 500)).toEqual([0, 1, 500, 501])
 })
 
-it('counts events by type and state, and lists the problem states first', () => {
+it('the event summary lists dead and retrying events before handled events', () => {
   const errors = ['no mailbox 1@example.org', 'no mailbox 2@example.org', 'full', 'down', 'slow', 'late']
   const kinds = countKinds([
     ...times(10_000, (n) => ({ id: `h${n}`, type: 'mail', stateName: 'handled' })),
@@ -104,7 +104,7 @@ it('lists a single retrying event before hundreds of rate-limited events', () =>
 })
 
 describe('the form for sending an event', () => {
-  it('is prefilled from an earlier event, and otherwise uses the current or default source', () => {
+  it('is prefilled from an earlier event if there is one', () => {
     expect(draftOf('a', { source: 'crm', data: null })).toEqual({ type: 'a', source: 'crm', group: '', data: 'null' })
     expect(draftOf('a', {}, 'crm')).toMatchObject({ source: 'crm', data: '{}' })
     expect(draftOf('a', {})).toMatchObject({ source: 'app' })

@@ -26,7 +26,7 @@ it.each<[object, object, string[]?]>([
   [{ target: 'es2020' }, { target: 'es2022' }],
   [DECORATORS, DECORATORS],
   [DECORATORS, {}, ['web']],
-])("keeps the root's tsconfig with %j for a package with %j", (ofRoot, ofPackage, include) => {
+])('no merge is needed for the root options %j and the package options %j', (ofRoot, ofPackage, include) => {
   expect(merge(ofRoot, ofPackage, include).merged).toBeUndefined()
 })
 
@@ -36,11 +36,11 @@ it.each<[object, object, object, string[]?]>([
   [{ target: 'esnext' }, { target: 'ES2021' }, { useDefineForClassFields: false }],
   [{ verbatimModuleSyntax: true }, DECORATORS, { verbatimModuleSyntax: false }],
   [DECORATORS, DECORATORS, DECORATORS, ['web']],
-])("merges the root's %j with a package's %j", (ofRoot, ofPackage, expected, include) => {
+])('merges the root compiler options %j with the package options %j', (ofRoot, ofPackage, expected, include) => {
   expect(merge(ofRoot, ofPackage, include).merged?.config.compilerOptions).toMatchObject(expected)
 })
 
-it("keeps the root's aliases, and the files that it includes", () => {
+it("the merged tsconfig keeps the root's path aliases and included files", () => {
   const paths = { '~/*': [`\${configDir}/lib/*`], db: ['./db.ts'] }
   const { folder, merged } = merge({ paths }, DECORATORS, ['.generated/*', '../shared'])
   const tsconfig = merged as TsconfigResult

@@ -49,16 +49,13 @@ describe('a payload from a third-party producer', () => {
     ['0.10000000000000001', 0.1, 0.1],
     ['19.990000000000000000', 19.99, 19.99],
     ['1.5e+300', 1.5e300, 1.5e300],
-  ])(
-    'with the number %s is parsed according to `largeNumbers`, by default without losing precision',
-    (text, standard, asBigint) => {
-      for (const body of waysOf(`{"ids": [${text}]}`)) {
-        expect(dataOf(body)).toEqual({ ids: [standard] })
-        expect(dataOf(body, { largeNumbers: 'bigint' })).toEqual({ ids: [asBigint] })
-        expect(dataOf(body, { largeNumbers: 'round' })).toEqual({ ids: [Number(text)] })
-      }
-    },
-  )
+  ])('has the number %s parsed according to the `largeNumbers` option', (text, standard, asBigint) => {
+    for (const body of waysOf(`{"ids": [${text}]}`)) {
+      expect(dataOf(body)).toEqual({ ids: [standard] })
+      expect(dataOf(body, { largeNumbers: 'bigint' })).toEqual({ ids: [asBigint] })
+      expect(dataOf(body, { largeNumbers: 'round' })).toEqual({ ids: [Number(text)] })
+    }
+  })
 
   it('becomes a dead letter if it is nested more than 1,000 levels deep', () => {
     const nested = (levels: number) => `${'{"a":'.repeat(levels)}9007199254740993${'}'.repeat(levels)}`
@@ -116,7 +113,7 @@ describe('an incoming SQS message', () => {
     expect(dataOf(fromBus('"{}"', 'aws.scheduler'))).toEqual({})
   })
 
-  it('from S3 gets the URL-decoded object key, and a distinct id for each change to the object', () => {
+  it('from an S3 notification becomes an event keyed by the URL-decoded object key', () => {
     const upload = (sequencer: string) => {
       const s3 = { bucket: { name: 'b' }, object: { key: 'scans/Zo%C3%AB+1%2B1.pdf', sequencer } }
       return read(JSON.stringify({ Records: [{ eventSource: 'aws:s3', eventName: 'ObjectCreated:Put', s3 }] }))
@@ -128,13 +125,13 @@ describe('an incoming SQS message', () => {
 })
 
 describe('a custom decode function', () => {
-  it('turns an SNS message into a dead letter if it throws, with its error as the reason', () => {
+  it('that throws turns the SNS message into a dead letter', () => {
     expect(dataOf(fromTopic('<xml/>'), { decode: (text) => new URL(text) as never })).toMatch(
       /^dead: decode failed: TypeError/,
     )
   })
 
-  it('is called for built-in formats only with decodeFirst, and can return undefined to use the default decoding', () => {
+  it('overrides the built-in message formats only if `decodeFirst` is set', () => {
     for (const body of [cloudEvent('1'), fromBus('1'), fromTopic(cloudEvent('1'))]) {
       const decode = vi.fn(() => ({ id: '1', source: 's', type: 't', data: 'mine' }))
       expect([dataOf(body, { decode }), dataOf(body, { decode, decodeFirst: true })]).toEqual([1, 'mine'])

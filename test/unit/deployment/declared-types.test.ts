@@ -7,7 +7,7 @@ function optionalFields(length: number) {
   return [declaredDecodeFirst(outline), declaredHash(outline)]
 }
 
-it('omits the optional fields of an SSM parameter that the handler names nearly fill', () => {
+it("a consumer's SSM parameter omits optional fields when close to the size limit", () => {
   expect(optionalFields(100)).toEqual([true, expect.any(String)])
   expect(optionalFields(140)).toEqual([undefined, undefined])
 })

@@ -21,13 +21,13 @@ describe('readDeployedOutboxes', () => {
     readDeployedOutboxes(parameters).map(({ name, consumers }) => [name, consumers.map((one) => one.name)])
   const other = parameter('Elsewhere/Other', consumer('other'))
 
-  it('finds every consumer of the account, whichever stack it is in', () => {
+  it('finds consumers that are deployed in other stacks', () => {
     expect(consumersOf(parameter('Shop/Outbox', outbox('orders')), other)).toEqual([['Shop/Outbox', ['other']]])
     const { kind: _, ...names } = JSON.parse(consumer('other'))
     expect(readDeployedOutboxes([other])).toEqual([{ name: 'consumers', consumers: [names] }])
   })
 
-  it('assigns each consumer to an outbox by its queue, or else by the table it writes events to or its stack', () => {
+  it('matches consumers to outboxes by queue URL, outbox table or stack', () => {
     const bills = JSON.parse(outbox('bills'))
     const queues = ['https://sqs/1/mail.fifo']
     const systems = consumersOf(
@@ -45,7 +45,7 @@ describe('readDeployedOutboxes', () => {
     ])
   })
 
-  it('sets `untied` on a consumer that could belong to several outboxes, if none sends to its queue', () => {
+  it('flags a consumer whose outbox is ambiguous', () => {
     const sender = (table: string) =>
       JSON.stringify({ ...JSON.parse(outbox(table)), queues: ['https://sqs/1/both.fifo'] })
     const [first] = readDeployedOutboxes([

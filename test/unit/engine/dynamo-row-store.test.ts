@@ -35,7 +35,7 @@ const key = keyOfRow(row)
 const guard = { ...key, shard: 'p#00' }
 const mark: Mark = { ...guard, expires: 9 } as Mark
 
-describe('row reads', () => {
+describe('reads from the outbox table', () => {
   it('retry UnprocessedKeys with backoff, and return all rows', async () => {
     const other = unorderedRow('b')
     const Keys = [{ pk: other['pk'], sk: other['sk'] }]
@@ -72,7 +72,7 @@ describe('row reads', () => {
     expect(await store.countShard('d#0', signal)).toBe(0)
   })
 
-  it('report whether there is another page, and skip index entries that lack `sk` or `due`', async () => {
+  it('return the valid entries of a page, and whether another page follows', async () => {
     const pk = { S: 'K#s/k' }
     const sk = { S: '-' }
     const Items = [
@@ -106,7 +106,7 @@ describe('row reads', () => {
   })
 })
 
-describe('row writes', () => {
+describe('writes to the outbox table', () => {
   it('return "stale" if their condition fails, and rethrow other errors', async () => {
     const change = async (answer: unknown) => {
       const { store, signal } = scripted(answer)
@@ -127,12 +127,12 @@ describe('row writes', () => {
     [{ Error: { Code: 'InternalServerError' } }, 'busy'],
     [{ Error: { Code: 'AccessDenied' } }, 'failed'],
     [{ Error: {} }, 'failed'],
-  ])('classify the PartiQL response %j as %s when marking a row as relayed', async (response, expected) => {
+  ])('classify the PartiQL response %j as "%s"', async (response, expected) => {
     const { store, signal } = scripted({ Responses: [response] })
     expect(await store.markRelayed([mark], signal)).toEqual([expected])
   })
 
-  it('treat a missing PartiQL response as a failure when marking a row as relayed', async () => {
+  it('count as failed if the PartiQL batch response has no entry for the row', async () => {
     for (const answer of [{}, { Responses: [] }, { Responses: [{}] }]) {
       const { store, signal } = scripted(answer)
       expect((await store.markRelayed([mark, mark], signal)).at(-1)).toBe('failed')
@@ -140,7 +140,7 @@ describe('row writes', () => {
   })
 })
 
-it('passes the abort signal to every DynamoDB request', async () => {
+it('the row store passes the abort signal to every DynamoDB request', async () => {
   const { store, sent, signal } = scripted()
   await store.readRows([key], signal)
   await store.readGroup({ pk: 'G#s/g', limit: 1 }, signal)

@@ -40,8 +40,8 @@ function pending(image: Parameters<typeof readRow>[0]): PendingRow {
   return reading.row
 }
 
-describe('createMarker', () => {
-  it('marks rows as relayed in batches of 25, and writes the remainder on flush', async () => {
+describe('marking outbox rows as relayed', () => {
+  it('writes batches of 25 rows, and the remainder on flush', async () => {
     const { store, marker, put, flush, counts, clock } = setUp()
     for (let n = 0; n < 60; n += 1) marker.mark(put(`k${n}`))
     await clock.advance(0)
@@ -59,7 +59,7 @@ describe('createMarker', () => {
     expect(store.get(row)?.['expires']).toEqual({ N: String(Math.floor(clock.now() / 1000) + 100) })
   })
 
-  it('puts a row into a request only once, even if it is marked several times', async () => {
+  it('writes a row only once if the row is submitted twice', async () => {
     const { marker, put, flush, counts } = setUp()
     const row = put('k')
     marker.mark(row)
@@ -68,7 +68,7 @@ describe('createMarker', () => {
     expect(counts.get('relayed')).toBe(1)
   })
 
-  it('counts neither a success nor a failure if another process has already marked the row as relayed', async () => {
+  it('records no metric for a row that another process has already marked', async () => {
     const { store, marker, flush, counts } = setUp()
     const image = unorderedRow('k')
     store.put(relayedRow(image))

@@ -6,7 +6,7 @@ const reason = 'AccessDenied: not authorized for …#…/…'
 const warning = (fields: object) => ({ level: 'warn', message: 'rows could not be marked as relayed', fields })
 
 describe('a PartiQL statement that fails within an HTTP 200 batch response', () => {
-  it('is logged once per request, with the reason and with the row key redacted', async () => {
+  it('is logged once per request, with the row key redacted', async () => {
     const world = createRelayWorld()
     world.store.answerMarks(() => 'denied')
     await world.relay([unorderedRow('secret'), unorderedRow('secret-2')])
@@ -24,7 +24,7 @@ describe('a PartiQL statement that fails within an HTTP 200 batch response', () 
     expect(world.log).toEqual([warning({ marks: 1, reason: 'TransactionConflict' })])
   })
 
-  it('is logged for a timer that cannot be fired', async () => {
+  it('is logged if the sweeper was firing a timer', async () => {
     const world = createRelayWorld()
     world.store.put(unorderedRow('secret', { due: world.clock.now() - 5000, shard: 't#3' }))
     // The read of the row consumes the 'ok', so the write that fires the timer is denied.

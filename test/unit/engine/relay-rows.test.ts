@@ -8,7 +8,7 @@ import { createRelayWorld, numbered, records } from '../../support/relay-world.t
 const HOUR = 3_600_000
 
 describe('the relay, for rows without a group,', () => {
-  it('sends 1,000 rows in 100 batches, ten at a time, and marks them as relayed in 40 requests', async () => {
+  it('sends 1,000 rows in 100 full batches, ten batches at a time', async () => {
     const world = createRelayWorld()
     const rows = Array.from({ length: 1000 }, (_, n) => unorderedRow(`order-${n}`))
     expect(await world.relay(rows)).toEqual([])
@@ -21,30 +21,26 @@ describe('the relay, for rows without a group,', () => {
     expect(world.counts.get('sent')).toBe(1000)
   })
 
-  it(
-    'ignores MODIFY and REMOVE records, and inserts of items that it does not have to deliver',
-    proves('not-an-insert'),
-    async () => {
-      const world = createRelayWorld()
-      const image = unorderedRow('a') as never
-      const relayed = relayedRow(unorderedRow('b')) as never
-      const dead = deadRow(unorderedRow('c')) as never
-      const others = unorderedRow('d', { shard: 'w#shop#0' }) as never
-      const failures = await world.relayRecords([
-        streamRecord({ eventName: 'MODIFY', newImage: image }),
-        streamRecord({ eventName: 'REMOVE', oldImage: image }),
-        streamRecord({ eventName: 'REMOVE', oldImage: image, ttl: true }),
-        streamRecord({ eventName: 'MODIFY', newImage: image, oldImage: image }),
-        streamRecord({ newImage: relayed }),
-        streamRecord({ newImage: dead }),
-        streamRecord({ newImage: others }),
-        streamRecord({ newImage: { pk: { S: 'H#sweeper' }, sk: { S: 'us-east-1' }, at: { N: '1' } } }),
-        streamRecord({ newImage: { pk: { S: 'x' }, sk: { S: 'y' }, data: { B: 'AAAA' } } }),
-      ] as never)
-      expect(failures).toEqual([])
-      expect(world.queue.requests).toEqual([])
-    },
-  )
+  it('ignores every stream record except the INSERT of a pending row', proves('not-an-insert'), async () => {
+    const world = createRelayWorld()
+    const image = unorderedRow('a') as never
+    const relayed = relayedRow(unorderedRow('b')) as never
+    const dead = deadRow(unorderedRow('c')) as never
+    const others = unorderedRow('d', { shard: 'w#shop#0' }) as never
+    const failures = await world.relayRecords([
+      streamRecord({ eventName: 'MODIFY', newImage: image }),
+      streamRecord({ eventName: 'REMOVE', oldImage: image }),
+      streamRecord({ eventName: 'REMOVE', oldImage: image, ttl: true }),
+      streamRecord({ eventName: 'MODIFY', newImage: image, oldImage: image }),
+      streamRecord({ newImage: relayed }),
+      streamRecord({ newImage: dead }),
+      streamRecord({ newImage: others }),
+      streamRecord({ newImage: { pk: { S: 'H#sweeper' }, sk: { S: 'us-east-1' }, at: { N: '1' } } }),
+      streamRecord({ newImage: { pk: { S: 'x' }, sk: { S: 'y' }, data: { B: 'AAAA' } } }),
+    ] as never)
+    expect(failures).toEqual([])
+    expect(world.queue.requests).toEqual([])
+  })
 
   it("sends another Region's rows only if configured to take over that Region", async () => {
     const world = createRelayWorld()
@@ -56,7 +52,7 @@ describe('the relay, for rows without a group,', () => {
   })
 
   it(
-    'rereads the rows of old stream records, and sends only those that are still pending, once',
+    'sends only rows that are still pending when old stream records are replayed',
     proves('stream-from-the-start', 'records-dropped-or-doubled'),
     async () => {
       const world = createRelayWorld()
@@ -72,7 +68,7 @@ describe('the relay, for rows without a group,', () => {
     },
   )
 
-  it("does not resend the row of an old stream record, even if the producer's clock was ahead", async () => {
+  it("does not resend a relayed row, even if the producer's clock was ahead", async () => {
     const world = createRelayWorld()
     const row = unorderedRow('a', { created: world.clock.now() + HOUR })
     world.store.put(relayedRow(row))
@@ -80,7 +76,7 @@ describe('the relay, for rows without a group,', () => {
     expect(world.queue.requests).toEqual([])
   })
 
-  it('sends a redriven row with a new deduplication id, and marks it as relayed', async () => {
+  it('sends a redriven row with a new deduplication id', async () => {
     const world = createRelayWorld()
     const old = world.clock.now() - HOUR
     const row = unorderedRow('a', { created: old })
@@ -93,7 +89,7 @@ describe('the relay, for rows without a group,', () => {
 
 describe('the relay, when something fails,', () => {
   it(
-    'dead-letters a row immediately if the queue rejects its content, and sends the others',
+    'dead-letters only the row whose content the queue rejects',
     proves('refused-for-content', 'entry-refused-in-200'),
     async () => {
       const world = createRelayWorld()
@@ -109,23 +105,19 @@ describe('the relay, when something fails,', () => {
     },
   )
 
-  it(
-    'marks the sent rows as relayed if a later request throws, and leaves the rest to the sweeper',
-    proves('later-chunk-throws'),
-    async () => {
-      const world = createRelayWorld()
-      const rows = Array.from({ length: 30 }, (_, n) => unorderedRow(`k${n}`))
-      world.queue.before = async (messages) => {
-        if (messages.some(({ body }) => body.includes('k25'))) throw new Error('socket hang up')
-      }
-      expect(await world.relay(rows)).toEqual([])
-      expect(world.queue.requests.length).toBeGreaterThanOrEqual(5)
-      const states = rows.map((row) => stateOf(world.store.get(keyOfRow(row))))
-      expect(states.slice(0, 20)).toEqual(Array(20).fill('relayed'))
-      expect(states[25]).toBe('pending')
-      expect(world.counts.get('leftToSweeper')).toBe(10)
-    },
-  )
+  it('marks the sent rows as relayed even if a later send throws', proves('later-chunk-throws'), async () => {
+    const world = createRelayWorld()
+    const rows = Array.from({ length: 30 }, (_, n) => unorderedRow(`k${n}`))
+    world.queue.before = async (messages) => {
+      if (messages.some(({ body }) => body.includes('k25'))) throw new Error('socket hang up')
+    }
+    expect(await world.relay(rows)).toEqual([])
+    expect(world.queue.requests.length).toBeGreaterThanOrEqual(5)
+    const states = rows.map((row) => stateOf(world.store.get(keyOfRow(row))))
+    expect(states.slice(0, 20)).toEqual(Array(20).fill('relayed'))
+    expect(states[25]).toBe('pending')
+    expect(world.counts.get('leftToSweeper')).toBe(10)
+  })
 
   it('lets Lambda retry every stream record if all destinations are down', proves('outage-of-permission'), async () => {
     const world = createRelayWorld()
@@ -137,7 +129,7 @@ describe('the relay, when something fails,', () => {
     expect(world.store.calls.get('deadLetter')).toBeUndefined()
   })
 
-  it('lets Lambda retry old stream records if reading their rows fails, but not if a row no longer exists', async () => {
+  it('lets Lambda retry old stream records if the outbox table cannot be read', async () => {
     const world = createRelayWorld()
     const old = unorderedRow('old', { created: world.clock.now() - 600_000 })
     const gone = unorderedRow('gone', { created: world.clock.now() - 600_000 })
@@ -153,7 +145,7 @@ describe('the relay, when something fails,', () => {
     expect(world.counts.get('leftToSweeper')).toBe(1)
   })
 
-  it('leaves old stream records to the sweeper without reading their rows if the deadline has passed', async () => {
+  it('leaves old stream records to the sweeper if the invocation has no time left', async () => {
     const world = createRelayWorld()
     const old = unorderedRow('old', { created: world.clock.now() - 600_000 })
     expect(await world.relay([old], { remainingMs: 0 })).toEqual([])
@@ -161,7 +153,7 @@ describe('the relay, when something fails,', () => {
     expect(world.counts.get('leftToSweeper')).toBe(1)
   })
 
-  it('starts no new requests near the Lambda timeout, and leaves the remaining rows to the sweeper', async () => {
+  it('leaves the remaining rows to the sweeper near the Lambda timeout', async () => {
     const world = createRelayWorld()
     world.queue.before = () => world.clock.sleep(1000)
     const rows = Array.from({ length: 1000 }, (_, n) => unorderedRow(`k${n}`))

@@ -61,7 +61,7 @@ describe('while DynamoDB throttles the writes that mark rows as relayed', () => 
   }
 
   it.each([0, 3])(
-    'the four lowest-traffic groups bypass the hand-over queue, even with %i relayed and eight pending rows',
+    'a stream invocation still sends a low-traffic group with %i relayed and eight pending rows',
     async (relayed) => {
       const world = setUp()
       for (const row of group(1, relayed)) world.store.put(relayedRow(row))
@@ -72,7 +72,7 @@ describe('while DynamoDB throttles the writes that mark rows as relayed', () => 
     },
   )
 
-  it('a low-traffic group bypasses the hand-over queue even after a burst of seven rows', async () => {
+  it('a stream invocation still sends a low-traffic group after a burst of seven rows', async () => {
     const world = setUp()
     for (const row of group(1, 12)) world.store.put(relayedRow(row))
     for (const n of range(13, 19)) world.store.put(orderedRow('g', n, { created: world.clock.now() + 9000 }))
@@ -87,7 +87,7 @@ describe('while DynamoDB throttles the writes that mark rows as relayed', () => 
     expect(await relayInCrowd(world, 20)).toEqual(['e', 'g'])
   })
 
-  it('the relay hands over all backlogged groups if the read that estimates their traffic fails', async () => {
+  it('the relay delegates all backlogged groups to other invocations if estimating traffic fails', async () => {
     const world = setUp()
     const { readRows } = world.store
     let reads = 0
@@ -102,7 +102,7 @@ describe('while DynamoDB throttles the writes that mark rows as relayed', () => 
     expect([arrivals(world.queue, 'shop/g'), world.pending()]).toEqual([[1, 2], 0])
   })
 
-  it('among new groups, the four with the fewest rows bypass the hand-over queue', async () => {
+  it('the relay delegates all but the four smallest new groups to other invocations', async () => {
     const world = setUp()
     await meetThrottling(world)
     const earlier = Object.entries({ a: 6, b: 5, c: 4, d: 3, e: 2, f: 1 })
@@ -115,7 +115,7 @@ describe('while DynamoDB throttles the writes that mark rows as relayed', () => 
   it.each([
     ['nine pending rows', range(1, 9), 10],
     ['pending rows whose numbers lie apart', [5, 19], 20],
-  ])('the relay hands a low-traffic group over to another invocation if it has %s', async (_, pending, next) => {
+  ])('the relay delegates a low-traffic group with %s to another invocation', async (_, pending, next) => {
     const world = setUp()
     for (const n of pending) world.store.put(orderedRow('g', n))
     expect(await relayInCrowd(world, next)).toEqual(['d', 'e', 'g'])
@@ -125,16 +125,13 @@ describe('while DynamoDB throttles the writes that mark rows as relayed', () => 
   it.each([
     [59_000, 2],
     [60_000, 6],
-  ])(
-    '%i ms after the last throttled write, the relay hands over %i of six backlogged groups',
-    async (calmMs, count) => {
-      const world = setUp()
-      world.store.put(orderedRow('g', 1))
-      expect(await relayInCrowd(world, 2, {}, calmMs)).toHaveLength(count)
-    },
-  )
+  ])('%i ms after the last throttle, other invocations take %i of six backlogged groups', async (calmMs, count) => {
+    const world = setUp()
+    world.store.put(orderedRow('g', 1))
+    expect(await relayInCrowd(world, 2, {}, calmMs)).toHaveLength(count)
+  })
 
-  it('the relay hands over all backlogged groups until it has seen a throttled write', async () => {
+  it('a relay that was not throttled yet delegates all backlogged groups to other invocations', async () => {
     const world = setUp()
     const names = ['a', 'b', 'c', 'd', 'e', 'f']
     await world.relay(singles(1))
@@ -143,7 +140,7 @@ describe('while DynamoDB throttles the writes that mark rows as relayed', () => 
     expect([world.hints.length, world.store.calls.get('readGroup')]).toEqual([6, undefined])
   })
 
-  it('each throttled write restarts the minute in which low-traffic groups bypass the hand-over queue', async () => {
+  it('the relay prioritizes low-traffic groups for a minute after the latest throttled write', async () => {
     const world = setUp()
     world.throttle(1000)
     await world.relay([unorderedRow('earlier')])
@@ -152,7 +149,7 @@ describe('while DynamoDB throttles the writes that mark rows as relayed', () => 
     expect(await relayInCrowd(world, 2, {}, 59_000)).toHaveLength(2)
   })
 
-  it('four groups bypass the hand-over queue even if only a queue-triggered invocation of the process was throttled', async () => {
+  it('throttling in an SQS-triggered invocation also makes stream invocations prioritize low-traffic groups', async () => {
     const world = setUp()
     await world.relay(group(1, 30))
     world.throttle(1000)
@@ -163,13 +160,13 @@ describe('while DynamoDB throttles the writes that mark rows as relayed', () => 
     expect(world.hints).toHaveLength(2)
   })
 
-  it('no group bypasses the hand-over queue while a destination is catching up', async () => {
+  it('the relay delegates all backlogged groups to other invocations if a destination is catching up', async () => {
     const world = setUp()
     world.store.put(orderedRow('g', 1))
     expect(await relayInCrowd(world, 2, { extra: { ahead: { SS: ['other'] } } })).toHaveLength(6)
   })
 
-  it("the relay hands over a batch's only backlogged group without querying its rows", async () => {
+  it('the relay delegates a single backlogged group to another invocation without a query', async () => {
     const world = setUp()
     world.throttle(60_000)
     await world.relay(group(1, 2))
@@ -177,7 +174,7 @@ describe('while DynamoDB throttles the writes that mark rows as relayed', () => 
     expect([world.hints.length, world.store.calls.get('readGroup')]).toEqual([1, undefined])
   })
 
-  it('an invocation from the hand-over queue keeps retrying, so that the next one sends no duplicates', async () => {
+  it('an SQS-triggered relay invocation keeps retrying the writes, so no event is sent twice', async () => {
     const world = setUp()
     await world.relay(group(1, 30))
     await world.relay(group(31, 32))
@@ -187,7 +184,7 @@ describe('while DynamoDB throttles the writes that mark rows as relayed', () => 
     expect([world.queue.accepted.length, world.pending(), world.counts.get('markFailed')]).toEqual([32, 0, undefined])
   })
 
-  it('a retried write calculates the TTL from the current time, so that the sweeper sees the group as active', async () => {
+  it('a retried write calculates the TTL from the time of the retry', async () => {
     const world = setUp()
     await world.relay(group(1, 30))
     world.throttle(10_000)
@@ -216,7 +213,7 @@ describe('while DynamoDB throttles the writes that mark rows as relayed', () => 
     expect([world.queue.delivered.length, world.pending()]).toEqual([rows.length, 0])
   })
 
-  it('the sweeper sends a row that was left pending, even if a later row is marked as relayed', async () => {
+  it('the sweeper sends a pending row that lies between two relayed rows', async () => {
     const world = setUp()
     await world.backlog(group(1, 4).map((row, n) => (n % 2 === 0 ? relayedRow(row) : row)))
     await world.sweep()
@@ -232,7 +229,7 @@ describe('while DynamoDB throttles the writes that mark rows as relayed', () => 
     expect(world.queue.accepted).toHaveLength(40)
   })
 
-  it('the sweeper also retries if the whole batch request is throttled, and logs it once', async () => {
+  it('the sweeper retries a batch request that is throttled as a whole', async () => {
     const world = setUp()
     await world.backlog(singles(3))
     world.store.fail('markRelayed', named('ThrottlingException'))

@@ -105,7 +105,7 @@ describe('the warning about payload properties that the schema strips', () => {
     ['Zod with a transform', user.transform(({ id, cards }) => ({ userId: id, count: cards.length }))],
     ['Valibot', v.object({ id: v.string(), cards: v.array(v.object({ last: v.number() })) })],
     ['ArkType', type({ '+': 'delete', id: 'string', cards: type({ '+': 'delete', last: 'number' }).array() })],
-  ])('is logged once and without values, and the properties are still stored: %s', async (_, schema) => {
+  ])('is logged once, without the property values: %s', async (_, schema) => {
     for (const way of WAYS)
       expect(await write([typed(schema, data)], way)).toEqual({
         stored: data,
@@ -113,7 +113,7 @@ describe('the warning about payload properties that the schema strips', () => {
       })
   })
 
-  it('is logged per event type, even after a clean event, and redacts record keys', async () => {
+  it('is logged once per event type', async () => {
     const schema = z.record(z.string(), z.object({ id: z.number() }))
     const events = [
       typed(schema, {}),
@@ -181,7 +181,7 @@ describe('a schema that rejects the payload after JSON serialization', () => {
   })
 })
 
-it('the write succeeds even if the schema throws during the check for stripped properties', async () => {
+it('an event is written even if the check for schema-stripped properties throws', async () => {
   const transform = vi.fn((): object => expect.fail('only once')).mockReturnValueOnce({})
   const event = typed(z.object({ id: z.number() }).transform(transform), { id: 1 })
   const outbox = createOutbox({ tableName: 'outbox', region: 'eu-west-1' })

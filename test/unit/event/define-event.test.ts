@@ -28,7 +28,7 @@ describe('defineEvent', () => {
     expect(validation.value.at).toEqual(new Date('2026-01-31'))
   })
 
-  it('attaches the schema to events so that it survives object spread, but is not serialized', () => {
+  it('attaches the schema to events as a hidden property that survives object spread', () => {
     const event = OrderPlaced.create({
       source: 'shop',
       group: 'o',
@@ -40,7 +40,7 @@ describe('defineEvent', () => {
     expect(schemaOf({ source: 'shop' })).toBeUndefined()
   })
 
-  it('stores the schema under a global symbol, so that another copy of the package can read it', () => {
+  it("exposes an event's schema to other copies of the package through a global symbol", () => {
     const event = OrderPlaced.create({ source: 'shop', key: 'o', data: { total: 1, items: [], at: '' } })
     expect(Reflect.get(event, Symbol.for('dynamodb-outbox.schema'))).toBe(OrderPlaced.schema)
   })

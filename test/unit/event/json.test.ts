@@ -27,7 +27,7 @@ class Money {
   readonly amount = 1
 }
 
-describe('jsonText', () => {
+describe('serializing a payload to JSON', () => {
   it.each([
     ['undefined members', { a: undefined, b: 1 }],
     ['undefined and holes in arrays', [undefined, 1]],
@@ -78,7 +78,7 @@ describe('jsonText', () => {
     expect(refusal(value)).toEqual({ path, message: `${path} is ${got}, which JSON does not support. Use ${allowed}.` })
   })
 
-  it('accepts the same object twice if that is not a cycle', () => {
+  it('accepts two non-circular references to the same object', () => {
     const twice = { a: 1 }
     expect(jsonText([twice, twice], 'data')).toBe('[{"a":1},{"a":1}]')
   })
@@ -116,7 +116,7 @@ describe('jsonText', () => {
     expect(jsonText({ toJSON: 'no function' }, 'data')).toBe('{"toJSON":"no function"}')
   })
 
-  it('accepts plain objects from another realm, but rejects a Map or Set regardless of its prototype', () => {
+  it('tells plain objects from Maps and Sets regardless of realm or prototype', () => {
     expect(jsonText(runInNewContext('({ a: [1] })'), 'data')).toBe('{"a":[1]}')
     expect(refusal(runInNewContext('new Map()')).message).toMatch(/is a (Map|Set)/)
     for (const odd of [new Map(), new Set()]) {

@@ -9,13 +9,13 @@ describe('the metadata of a redrive or replay', () => {
     expect(decodeRerun(encodeRerun(rerun))).toEqual(rerun)
   })
 
-  it('is decoded without `attempts` and `reason` if they are missing or invalid', () => {
+  it('loses an invalid `attempts` or `reason` when decoded', () => {
     const plain = { round: 0, handlers: ['a/b'] }
     expect(Object.keys(decodeRerun(JSON.stringify(plain)) ?? {})).toEqual(['round', 'handlers'])
     expect(decodeRerun(JSON.stringify({ ...plain, attempts: 'many', reason: 7 }))).toStrictEqual(plain)
   })
 
-  it('may list up to 100 handlers, whose names must be valid ledger keys', () => {
+  it('may list at most 100 well-formed handler names', () => {
     const naming = (...handlers: readonly string[]) => isValidRerun({ round: 0, handlers })
     const hundred = Array.from({ length: 100 }, (_, n) => `shop/${n}`)
     expect(naming(...hundred)).toBe(true)

@@ -21,7 +21,7 @@ function refusal(event: unknown): string | undefined {
 }
 
 describe('an event', () => {
-  it('is valid with a 128-character type, punctuation in its source and key, or no key or group', () => {
+  it('is valid with field values at the edge of the allowed ranges', () => {
     const punctuation = '!"#$%&\'()*+,-./:;<=>?@[\\]^_`{|}~'
     const names = { key: punctuation, type: 'x'.repeat(128), source: punctuation.replace('/', '') }
     expect(refusal({ ...good, ...names })).toBeUndefined()
@@ -84,8 +84,8 @@ describe('an event', () => {
   })
 })
 
-describe('headers', () => {
-  it('may have 20-character names, and are omitted if their value is undefined', () => {
+describe('event headers', () => {
+  it('are omitted if their value is undefined', () => {
     const name = 'x'.repeat(20)
     expect(validateEvent({ ...good, headers: { [name]: 'é', a: undefined } }, 'e').headers).toEqual({ [name]: 'é' })
     expect(validateEvent(good, 'e')).toEqual({ ...good, headers: {} })

@@ -46,7 +46,7 @@ function open() {
 }
 
 describe('a rate-limited handler attempt', () => {
-  it('does not count DynamoDB latency against its two-second sleep budget', async () => {
+  it('may wait two seconds for the rate limit, not counting DynamoDB latency', async () => {
     const { clock, gate, attempt } = open()
     const begun = clock.now()
     const takeSlot = gate({ afterMs: 3000, inMs: -100 }, { afterMs: 3000, inMs: 1500 })
@@ -54,7 +54,7 @@ describe('a rate-limited handler attempt', () => {
     expect(takeSlot.mock.calls.map(([, latest]) => latest - begun)).toEqual([2000, 5000])
   })
 
-  it('is postponed instead of reserving another start time once it has slept for two seconds', async () => {
+  it('is postponed after waiting two seconds for the rate limit', async () => {
     const { clock, gate, attempt } = open()
     const takeSlot = gate({ afterMs: 0, inMs: 1900 })
     vi.spyOn(clock, 'sleep').mockImplementationOnce(async (ms) => clock.advance(ms + 200))
@@ -65,7 +65,7 @@ describe('a rate-limited handler attempt', () => {
     [14_000, 1],
     [15_000, 0],
   ] as const)(
-    'needs half of its 30 s left to start: after a %d ms reservation, the handler runs %d time(s)',
+    'after spending %d ms of 30 s on the rate limiter, runs the handler %d time(s)',
     async ([afterMs, runs]) => {
       const { gate, run, attempt } = open()
       gate({ afterMs, inMs: 500 })
@@ -74,7 +74,7 @@ describe('a rate-limited handler attempt', () => {
     },
   )
 
-  it('is postponed if a busy event loop makes it miss its reserved start time', async () => {
+  it('is postponed if a busy event loop delays the start', async () => {
     const { clock, ledger, run, attempt } = open()
     vi.spyOn(ledger.limits, 'takeSlot').mockImplementation(async () => {
       // The pause check runs just before the handler starts, so advancing the clock there makes the handler miss its
@@ -85,7 +85,7 @@ describe('a rate-limited handler attempt', () => {
     expect([await attempt(), run.mock.calls]).toEqual([{ status: 'retry', due: clock.now(), because: 'stored' }, []])
   })
 
-  it('is retried after its lease expires if its redelivery time cannot be stored', async () => {
+  it('is retried after the lease expires if the ledger cannot store the postponement', async () => {
     const { clock, ledger, attempt } = open()
     const lease = clock.now() + 32_000
     vi.spyOn(ledger.limits, 'takeTurn').mockResolvedValue(clock.now() + 5000)
@@ -117,15 +117,12 @@ it.for([
   ['a stored result', 5],
   ['a stored turn', 5],
   ['a result that is not stored', 300],
-] as const)(
-  'only a successful ledger write resets the outage backoff: after %s, the next delay is %d s',
-  async ([end, seconds]) => {
-    const { clock, ledger, dependencies, attempt } = open()
-    dueAfterOutage(dependencies, 50)
-    if (end === 'a stored turn') vi.spyOn(ledger.limits, 'takeTurn').mockResolvedValue(clock.now() + 5000)
-    if (end === 'a result that is not stored') vi.spyOn(ledger, 'complete').mockResolvedValue(NO_ANSWER)
-    await attempt()
-    clock.advance(600_000)
-    expect(dueAfterOutage(dependencies, 50) - clock.now()).toBe(seconds * 1000)
-  },
-)
+] as const)('the backoff for ledger outages resets only on a successful write (%s: %d s)', async ([end, seconds]) => {
+  const { clock, ledger, dependencies, attempt } = open()
+  dueAfterOutage(dependencies, 50)
+  if (end === 'a stored turn') vi.spyOn(ledger.limits, 'takeTurn').mockResolvedValue(clock.now() + 5000)
+  if (end === 'a result that is not stored') vi.spyOn(ledger, 'complete').mockResolvedValue(NO_ANSWER)
+  await attempt()
+  clock.advance(600_000)
+  expect(dueAfterOutage(dependencies, 50) - clock.now()).toBe(seconds * 1000)
+})

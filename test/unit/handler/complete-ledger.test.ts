@@ -4,12 +4,12 @@ import type { Claim } from '../../../src/ledger/decide-claim.ts'
 import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
 import type { Ledger } from '../../../src/ledger/ledger.ts'
 
-it('returns a ledger from createLedger unchanged', () => {
+it('completeLedger returns the built-in ledger unchanged', () => {
   const ledger = createLedger({ tableName: 'ledger' })
   expect(completeLedger(ledger)).toBe(ledger)
 })
 
-it('adds defaults for the methods that a custom ledger lacks, without breaking its private fields', async () => {
+it('completeLedger adds defaults for the methods that a custom ledger lacks', async () => {
   class Own {
     readonly #status = 'written'
     readonly pauses = Object.freeze({ until: () => 7 })

@@ -49,7 +49,7 @@ describe('defining a handler with on()', () => {
     expect(declared).toEqual([['sent', 'read'], [], undefined])
   })
 
-  it('passes the validated event to `rateLimit.key`, and types `cursor` for use as ExclusiveStartKey', async () => {
+  it('passes the validated event to `rateLimit.key`', async () => {
     const Sent = defineEvent({ type: 'sent', schema: z.object({ tenant: z.string().toLowerCase() }) })
     const shared: RateLimit = { ...limit, key: ({ source }) => source }
     on(Sent, 'a', (_, { cursor }) => ({ TableName: 't', ExclusiveStartKey: cursor }) satisfies QueryCommandInput, {
@@ -102,7 +102,7 @@ describe('the pagination cursor `next`', () => {
   })
 
   it.each(['0', '-1.5', '9007199254740993', '1e+30', '0.12345678901234567890123', '-123456789012345678901234567890.5'])(
-    'preserves the NumberValue %s exactly when it is marshalled or stored again',
+    "preserves DynamoDB's NumberValue %s without losing precision",
     (N) => {
       const stored = text({ at: NumberValue.from(N) }) ?? ''
       const cursor = parseCursor(stored) as Record<string, unknown>
@@ -115,14 +115,11 @@ describe('the pagination cursor `next`', () => {
     [{ rows: [{ at: new URL('https://example.com') }] }, ['URL', 'next[…][…][…]']],
     [{ 'ann@example.com': new Date(0) }, ['Date', 'next[…]']],
     [{ bytes: Buffer.from('a'), at: NumberValue.from('1'), text: 'a' }, []],
-  ])(
-    'reports the class and path of a value, such as a Date, that serialization turns into a string (%#)',
-    (next, expected) => {
-      const named: string[] = []
-      cursorText(next, {} as Claim, (...both) => named.push(...both))
-      expect(named).toEqual(expected)
-    },
-  )
+  ])('is checked for class instances, such as Dates, that serialize to strings (%#)', (next, expected) => {
+    const named: string[] = []
+    cursorText(next, {} as Claim, (...both) => named.push(...both))
+    expect(named).toEqual(expected)
+  })
 
   it('rejects an object that resembles a NumberValue but contains no number', () => {
     expect(() => text({ at: { toAttributeValue: () => ({}) } })).toThrow('must be JSON or a key of DynamoDB')

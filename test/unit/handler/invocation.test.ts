@@ -18,18 +18,18 @@ describe('a Lambda invocation', () => {
     ['30 s and a longer lease', 30_000, 60, { lease: 60_000, deadline: 29_000 }],
     ['30 s and a shorter lease', 30_000, 10, { lease: 32_000, deadline: 29_000 }],
     ['1 s', 1000, undefined, { lease: 3000, deadline: 800 }],
-  ])('with %s sets the handler deadline before its timeout, and the lease expiry after it', (_, left, lease, times) => {
+  ])('with %s gives handlers a deadline before the timeout and a lease beyond the timeout', (_, left, lease, times) => {
     expect(begin(left, lease).invocation).toMatchObject(times)
   })
 
-  it('clears its deadline timer when it ends, without aborting its signal', () => {
+  it('leaves no timer running after ending', () => {
     const { clock, invocation } = begin(30_000)
     expect(clock.sleepers()).toBe(1)
     invocation.end()
     expect([clock.sleepers(), invocation.signal.aborted]).toEqual([0, false])
   })
 
-  it('has no time for another handler if earlier durations suggest that it would miss the deadline', async () => {
+  it('starts no further handler if past durations suggest that time would run out', async () => {
     const { clock, invocation } = begin(30_000)
     await clock.advance(4000)
     invocation.noteRun(4000)
@@ -49,7 +49,7 @@ describe('the visibility timeout of an SQS batch', () => {
     deadLetter: async () => ({ status: 'sent' }),
   })
 
-  it('is extended past the lease in requests of ten, and lost receipt handles are reported', async () => {
+  it("is extended past the handler's lease, ten messages per request", async () => {
     const requests: (readonly unknown[])[] = []
     const queue = queueOf(async (arn, entries) => {
       expect(arn).toBe(messages[0]?.queueArn)
@@ -65,7 +65,7 @@ describe('the visibility timeout of an SQS batch', () => {
     ['answers nothing', async () => []],
     ['answers undefined', async () => undefined as never],
     ['rejects', () => Promise.reject(new Error('down'))],
-  ])('is best effort: if the queue %s, only a message without an id is skipped', async (_, setVisibility) => {
+  ])('is best effort, so valid messages are still processed if the queue %s', async (_, setVisibility) => {
     const nameless = readMessage(sqsRecord({ body: '{}', messageId: '', receiptHandle: 'h' }))
     expect([...(await hideUntilLeaseEnds(queueOf(setVisibility), [...messages, nameless], 1000))]).toEqual([nameless])
   })
@@ -85,7 +85,7 @@ describe('the visibility timeout of an SQS batch', () => {
     expect([secondsUntil(1001, 0), secondsUntil(1000, 0), secondsUntil(86_400_000, 0)]).toEqual([2, 1, 37_200])
   })
 
-  it('is set again for the entries that SQS failed, until the deadline', async () => {
+  it('is set again only for the messages whose update failed', async () => {
     const clock = testClock(0)
     const tried: number[] = []
     const failing = (times: number) =>

@@ -9,14 +9,14 @@ function open() {
   return { clock, process, secondsAt: (receive: number) => (dueAfterOutage(process, receive) - clock.now()) / 1000 }
 }
 
-it('the retry delay is 5 s plus the duration of the ledger outage, up to 300 s, and resets on recovery', () => {
+it('the retry delay grows from 5 s to 300 s as a ledger outage continues', () => {
   const { clock, process, secondsAt } = open()
   const waits = [0, 5000, 10_000, 600_000].map((ms) => clock.advance(ms) ?? secondsAt(50))
   endOutage(process)
   expect([...waits, secondsAt(50)]).toEqual([5, 10, 20, 300, 5])
 })
 
-it('the SQS receive count caps the outage retry delay, and forces the maximum from the 100th receive', () => {
+it('the retry delay during a ledger outage depends on the SQS receive count', () => {
   const { clock, secondsAt } = open()
   expect(secondsAt(100)).toBe(300)
   clock.advance(600_000)

@@ -56,13 +56,13 @@ describe('request coalescing', () => {
     expect(requests.map((jobs) => jobs.length)).toEqual([25, 25, 10])
   })
 
-  it('never sends two jobs with the same key together, and keeps their order', async () => {
+  it('sends jobs with the same key in separate requests, in order', async () => {
     const { call, requests } = setup()
     await Promise.all([call(job(1, 'a')), call(job(2, 'a')), call(job(3, 'b')), call(job(4, 'a'))])
     expect(requests.map((jobs) => jobs.map(({ n }) => n))).toEqual([[1, 3], [2], [4]])
   })
 
-  it('rejects each job of a request that fails, and continues with the next request', async () => {
+  it('rejects only the jobs of the request that failed', async () => {
     let failing = true
     const { call } = setup(async (jobs) => {
       if (failing) throw new Error('down')

@@ -34,7 +34,7 @@ const request = (fields: Partial<ClaimRequest> = {}): ClaimRequest => ({
 
 const ANEW = { status: 'free', state: { status: 'running', attempts: 0, round: LIFE, runs: 2 } }
 
-describe('decideClaim', () => {
+describe('deciding whether a handler may claim an event', () => {
   it('allows the claim if the event has no ledger row', () => {
     expect(decideClaim(undefined, request(), NOW)).toEqual({ ...ANEW, state: { ...ANEW.state, runs: 1 } })
   })
@@ -51,13 +51,13 @@ describe('decideClaim', () => {
     expect(decideClaim(entry({ status: 'dead' }), request(), NOW)).toEqual({ status: 'dead' })
   })
 
-  it('skips a stale message if a later redrive or replay has been handled or dead-lettered', () => {
+  it('skips a message that predates a finished redrive or replay', () => {
     const old = request({ round: LIFE - 1 })
     expect(decideClaim(entry({ status: 'done' }), old, NOW)).toEqual({ status: 'done' })
     expect(decideClaim(entry({ status: 'dead' }), old, NOW)).toEqual({ status: 'dead' })
   })
 
-  it('restarts a handled, dead or exhausted event with fresh attempts on a redrive or replay', () => {
+  it('resets the attempt count on a redrive or replay', () => {
     const later = request({ round: LIFE + 1 })
     const anew = { status: 'free', state: { status: 'running', attempts: 0, round: LIFE + 1, runs: 2 } }
     expect(decideClaim(entry({ status: 'done', attempts: 3 }), later, NOW)).toEqual(anew)
@@ -76,7 +76,7 @@ describe('decideClaim', () => {
     }
   })
 
-  it('takes over an expired lease only for a retry in isolation, without counting an attempt', () => {
+  it('takes over an expired lease only if the event is retried in isolation', () => {
     const lapsed = entry({ status: 'running', lease: NOW, attempts: 2 })
     expect(decideClaim(lapsed, request(), NOW)).toEqual({ status: 'suspect' })
     expect(decideClaim(lapsed, request({ alone: true }), NOW)).toEqual({
@@ -86,12 +86,12 @@ describe('decideClaim', () => {
     })
   })
 
-  it('starts the backoff for a crashed isolated run exactly when its lease expires', () => {
+  it('starts the backoff after a crash at the moment the lease expires', () => {
     const lapsed = entry({ status: 'alone', lease: NOW })
     expect(decideClaim(lapsed, request({ alone: true }), NOW)).toEqual({ status: 'deferred', until: NOW + 5000 })
   })
 
-  it('counts a crash during an isolated run as a failed attempt, with the normal backoff', () => {
+  it('counts a crash as a failed attempt if the event was running in isolation', () => {
     const crashed = entry({ status: 'alone', lease: NOW - 4999, attempts: 0 })
     expect(decideClaim(crashed, request({ alone: true }), NOW)).toEqual({ status: 'deferred', until: NOW + 1 })
     expect(decideClaim(crashed, request({ alone: true }), NOW + 1)).toEqual({
@@ -119,13 +119,13 @@ describe('decideClaim', () => {
     })
   })
 
-  it("never lowers a row's redrive round number", () => {
+  it('keeps the number of the latest redrive when an older message arrives', () => {
     const failed = entry({ status: 'failed', round: LIFE + 9 })
     expect(decideClaim(failed, request(), NOW)).toMatchObject({ state: { round: LIFE + 9 } })
     expect(decideClaim(failed, request({ round: LIFE + 10 }), NOW)).toMatchObject({ state: { round: LIFE + 10 } })
   })
 
-  it('resumes dead-lettering an event that has no attempts left, instead of running the handler again', () => {
+  it('does not run the handler again for an event with no attempts left', () => {
     const { failure, ...silent } = entry({ status: 'failed', attempts: 1, due: NEVER, failure: 'no stock' })
     expect(decideClaim({ ...silent, failure: 'no stock' }, request(), NOW)).toMatchObject({
       status: 'exhausted',
@@ -134,7 +134,7 @@ describe('decideClaim', () => {
     expect(decideClaim(silent, request(), NOW)).toMatchObject({ exhausted: { failure: 'no reason stored' } })
   })
 
-  it('ignores a lease or retry time written by a clock that is more than ten minutes ahead', () => {
+  it('ignores timestamps written by a clock more than ten minutes ahead', () => {
     const ahead = { lease: NOW + 86_400_000, due: NOW + 86_400_000, changed: NOW + 600_001 }
     const inTime = { ...ahead, changed: NOW + 600_000 }
     for (const status of ['running', 'alone', 'failed'] as const) {

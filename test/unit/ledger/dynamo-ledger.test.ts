@@ -51,7 +51,7 @@ const numbers = { attempts: 0, runs: 1, changed: 0, due: 0, round: 1, expires: 9
 const stored = { ...item, ...marshall(numbers) }
 
 describe("the ledger's PartiQL statements", () => {
-  it('INSERT a new row with all attributes, and UPDATE a row only if its token and status match', async () => {
+  it('use INSERT for a new row and a conditional UPDATE for an existing row', async () => {
     const { client, inputs } = scripted(responses({}, {}))
     const store = createDynamoStore({ client, tableName: 'my.ledger-1', clock: testClock() })
     expect(await Promise.all([store.write(insert('e2')), store.write(update)])).toEqual([
@@ -84,13 +84,13 @@ describe('a ledger write', () => {
     return { answer, requests: inputs.length, inputs }
   }
 
-  it("that fails its condition uses the row in DynamoDB's error, without an extra read", async () => {
+  it("takes the conflicting row from DynamoDB's error, without an extra read", async () => {
     const { answer, requests } = await write(responses({ Error: { Code: 'DuplicateItem', Message: '', Item: stored } }))
     expect(answer).toMatchObject({ status: 'refused', entry: { status: 'done', token: 't9' } })
     expect(requests).toBe(1)
   })
 
-  it("that fails its condition makes one consistent read if DynamoDB's error lacks the row", async () => {
+  it("fetches the conflicting row with a consistent read if DynamoDB's error omits the row", async () => {
     const read: Partial<BatchGetItemCommandOutput> = { Responses: { ledger: [stored] } }
     const { answer, inputs } = await write(responses(refused('DuplicateItem')), read)
     expect(answer).toMatchObject({ status: 'refused', entry: { token: 't9' } })
@@ -99,12 +99,12 @@ describe('a ledger write', () => {
     })
   })
 
-  it('that fails its condition returns no row if the row has since been deleted', async () => {
+  it('reports a conflict without a row if the conflicting row has been deleted', async () => {
     const { answer } = await write(responses(refused('ConditionalCheckFailed')), { Responses: { ledger: [] } })
     expect(answer).toEqual({ status: 'refused', entry: undefined })
   })
 
-  it('that fails its condition tries up to four times to read a row left in UnprocessedKeys', async () => {
+  it('tries up to four times to read a conflicting row left in UnprocessedKeys', async () => {
     const Keys = [{ pk: { S: 'e1' }, sk: { S: 'c/h' } }]
     const unprocessed = { Responses: {}, UnprocessedKeys: { ledger: { Keys, ConsistentRead: true } } }
     const found = await write(responses(refused('DuplicateItem')), unprocessed, { Responses: { ledger: [stored] } })
@@ -142,7 +142,7 @@ describe('a ledger write', () => {
     expect((await write({})).answer).toEqual(unanswered)
   })
 
-  it('is still reported as applied if the follow-up read for another write in its batch fails', async () => {
+  it('succeeds even if another write in the same batch fails', async () => {
     const { client } = scripted(responses({}, refused('DuplicateItem')), awsError('ThrottlingException'))
     const store = createDynamoStore({ client, tableName: 'ledger', clock: testClock() })
     const answers = await Promise.all([store.write(insert('e2')), store.write(insert('e1'))])
@@ -161,19 +161,15 @@ describe('a ledger write', () => {
   })
 })
 
-it(
-  'a claim whose response is lost returns "unavailable", and defers the event until its lease expires',
-  proves('ledger-unreachable'),
-  async () => {
-    const clock = testClock()
-    const { client, ledgerTable: tableName } = createFakeDynamo({ clock })
-    const ledger = createClaims({ store: createDynamoStore({ client, tableName, clock }), clock, keepSeconds: 86_400 })
-    const key = { id: 'lost', name: 'c/h' }
-    const lease = clock.now() + 60_000
-    const request = { ...key, round: 1, lease, alone: false, maxAttempts: 8, backoff: DEFAULT_BACKOFF }
-    addFaults(client).next('BatchExecuteStatementCommand', { after: networkError() })
-    const claim = expect.objectContaining({ ...key, status: 'running' })
-    expect(await ledger.claim(request)).toEqual({ status: 'unavailable', reason: 'TimeoutError', claim })
-    expect(await ledger.claim(request)).toEqual({ status: 'deferred', until: lease })
-  },
-)
+it('a lost response to a claim delays the event until the lease expires', proves('ledger-unreachable'), async () => {
+  const clock = testClock()
+  const { client, ledgerTable: tableName } = createFakeDynamo({ clock })
+  const ledger = createClaims({ store: createDynamoStore({ client, tableName, clock }), clock, keepSeconds: 86_400 })
+  const key = { id: 'lost', name: 'c/h' }
+  const lease = clock.now() + 60_000
+  const request = { ...key, round: 1, lease, alone: false, maxAttempts: 8, backoff: DEFAULT_BACKOFF }
+  addFaults(client).next('BatchExecuteStatementCommand', { after: networkError() })
+  const claim = expect.objectContaining({ ...key, status: 'running' })
+  expect(await ledger.claim(request)).toEqual({ status: 'unavailable', reason: 'TimeoutError', claim })
+  expect(await ledger.claim(request)).toEqual({ status: 'deferred', until: lease })
+})

@@ -23,7 +23,7 @@ it.for([
   [[400, 200], 600],
   [[200, 9000], 5000],
 ] as const)(
-  'after DynamoDB latencies of %j ms, reserves a start time %d ms in the future',
+  'after DynamoDB latencies of %j ms, the rate limiter schedules a handler %d ms ahead',
   async ([roundTrips, lead]) => {
     const { clock, limits, faults } = open()
     for (const ms of roundTrips) {
@@ -34,7 +34,7 @@ it.for([
   },
 )
 
-it('includes a failed conditional write in the latency estimate', async () => {
+it('the rate limiter includes failed conditional writes when estimating DynamoDB latency', async () => {
   const { clock, start, limits, faults } = open()
   await start().takeSlot(rateOf(1, 60), clock.now())
   faults.next('UpdateItemCommand', { meanwhile: async () => clock.advance(400) })
@@ -42,7 +42,7 @@ it('includes a failed conditional write in the latency estimate', async () => {
   expect(await limits.takeSlot({ ...rateOf(1, 60), key: 'other' }, clock.now())).toBe(clock.now() + 400)
 })
 
-it("reports the rate of a shared limit's last user only to a handler with a lower rate", async () => {
+it('the rate limiter detects another handler using the same limit at a higher rate', async () => {
   const { clock, start } = open()
   const fasterThan = async (rate: ReturnType<typeof rateOf>) => {
     const limits = start()
@@ -70,19 +70,19 @@ async function openIdleLine() {
   return { ...opened, wait: async () => (await opened.limits.takeTurn(rate)) - opened.clock.now(), rate }
 }
 
-it('resets an abandoned rate-limit backlog, ignoring a start time reserved by a clock that is a day ahead', async () => {
+it("the rate limiter drops unused reservations, even if another process's clock is a day ahead", async () => {
   const { clock, start, rate, wait } = await openIdleLine()
   await start(DAY).takeSlot(rate, clock.now() + DAY)
   expect(await wait()).toBe(0)
 })
 
-it('keeps an idle rate-limit backlog if the time of the last handler start cannot be read', async () => {
+it('the rate limiter keeps reservations if the check for recent handler activity fails', async () => {
   const { faults, wait } = await openIdleLine()
   faults.next('BatchGetItemCommand', ...Array(10).fill({ before: networkError() }))
   expect(await wait()).toBe(110_000)
 })
 
-it('resets a rate-limit backlog created by a clock that is a day ahead, even while the limit is in use', async () => {
+it('the rate limiter drops reservations made by a clock that is a day ahead', async () => {
   const { clock, start, limits } = open()
   const rate = rateOf(1, 10)
   await start(DAY).takeTurn(rate)

@@ -18,7 +18,7 @@ function open() {
   }
 }
 
-it("reads a handler's pause state even if its consumer and another handler are already cached", async () => {
+it("a handler's pause state is read even if a sibling handler's state is cached", async () => {
   const { pauses, pause } = open()
   await pause('c/b')
   await pauses.refresh(['c/a'])
@@ -26,7 +26,7 @@ it("reads a handler's pause state even if its consumer and another handler are a
   expect([pauses.until('c/a'), pauses.until('c/b')]).toEqual([0, NEVER])
 })
 
-it('shares one read among concurrent refreshes, and reads again only when the cache expires', async () => {
+it('refreshes of the pause state share one read until the cache expires', async () => {
   const { clock, faults, pauses, pause } = open()
   const reads = (): number => faults.inputs('BatchGetItemCommand').length
   await pause('c')
@@ -41,7 +41,7 @@ it('shares one read among concurrent refreshes, and reads again only when the ca
   expect(reads()).toBe(2)
 })
 
-it('a refresh waits for the read in flight, even if the handler has paused itself in the meantime', async () => {
+it("a handler that pauses itself during a refresh still sees an operator's pause", async () => {
   const { clock, faults, pauses, pause } = open()
   await pauses.refresh(['c/a'])
   await pause('c/a')

@@ -41,7 +41,7 @@ const disturbed = (store: LedgerStore, disturb: (write: number) => void): Ledger
 }
 
 describe('a claim on a ledger row', () => {
-  it('is deferred by a second after five attempts if other processes keep changing the row', async () => {
+  it('backs off for a second after five conflicts with other processes', async () => {
     const { clock, rows, request, claims } = setup()
     await claims.claim(request())
     const store = disturbed(rows, (n) => {
@@ -54,7 +54,7 @@ describe('a claim on a ledger row', () => {
     expect(rows.row(key)).toMatchObject({ status: 'failed', token: 'other-5' })
   })
 
-  it('reports whether it took over from an expired lease or from a crashed isolated run', async () => {
+  it('reports whether the previous owner crashed or only let the lease expire', async () => {
     const { clock, request, claims } = setup()
     expect(await claims.claim(request())).not.toHaveProperty('takenOver')
     clock.advance(60_000)
@@ -78,7 +78,7 @@ describe('a write to a claimed ledger row', () => {
     return { ...parts, claim: outcome.claim }
   }
 
-  it('is attempted up to five times with exponential backoff if it is throttled', async () => {
+  it('is attempted up to five times with exponential backoff when throttled', async () => {
     const { clock, rows, claims, claim } = await claimed()
     rows.faults.push('throttle', 'throttle', 'throttle', 'throttle')
     expect(await claims.complete(claim)).toEqual({ status: 'written' })
@@ -99,7 +99,7 @@ describe('a write to a claimed ledger row', () => {
     expect(rows.row(key)).toMatchObject({ status: 'running' })
   })
 
-  it('succeeds if its response was lost and the retry finds it already applied', async () => {
+  it("succeeds even if DynamoDB's first response was lost", async () => {
     const ends: ((claims: ReturnType<typeof createClaims>, claim: Claim) => Promise<unknown>)[] = [
       (claims, claim) => claims.complete(claim),
       (claims, claim) => claims.release(claim, WAIT),

@@ -5,7 +5,7 @@ import { operatorSpans, ownSpans, type Span, timeOutside, withOwnPause } from '.
 const [MINUTE, HOUR] = [60_000, 3_600_000]
 const START = Date.UTC(2026, 0)
 
-it('merges the pauses of a five-day outage into one interval, even as the gaps between them grow', () => {
+it("a handler's repeated pauses during a five-day outage are recorded as one interval", () => {
   let [spans, now]: [readonly Span[], number] = [[], START]
   for (let receives = 1; now < START + 120 * HOUR; receives++) {
     const seconds = Math.max(1, waitSeconds(receives) / 10)
@@ -15,18 +15,15 @@ it('merges the pauses of a five-day outage into one interval, even as the gaps b
   expect(spans).toEqual([[START, expect.any(Number)]])
 })
 
-it.for([10 * MINUTE, HOUR, 4 * HOUR])(
-  'does not merge one-second pauses that are %i ms apart, or let them evict an earlier long pause',
-  (gap) => {
-    const end = START + 48 * HOUR
-    let spans: readonly Span[] = [[START, end]]
-    for (let n = 1; n <= 30; n++) spans = withOwnPause(spans, end + n * gap, end + n * gap + 1000)
-    expect([spans.length, spans[0]]).toEqual([8, [START, end]])
-    expect(timeOutside(spans, START, end + 30 * gap)).toBe(30 * gap - 6000)
-  },
-)
+it.for([10 * MINUTE, HOUR, 4 * HOUR])('short pauses %i ms apart do not evict a long pause from the history', (gap) => {
+  const end = START + 48 * HOUR
+  let spans: readonly Span[] = [[START, end]]
+  for (let n = 1; n <= 30; n++) spans = withOwnPause(spans, end + n * gap, end + n * gap + 1000)
+  expect([spans.length, spans[0]]).toEqual([8, [START, end]])
+  expect(timeOutside(spans, START, end + 30 * gap)).toBe(30 * gap - 6000)
+})
 
-it('assumes a start time of 0 for a pause that an older release set, extended or ended', () => {
+it('a pause recorded by an older release is assumed to start at time 0', () => {
   expect(ownSpans({ until: 9 })).toEqual([[0, 9]])
   expect(ownSpans({ until: 9, spans: [[3, 5]] }).at(-1)).toEqual([0, 9])
   expect(operatorSpans({ resumed: 9, operatorSpans: [[3, 5]] })).toEqual([[0, 9]])
@@ -37,7 +34,7 @@ it("`resume` ends a handler's self-imposed pause early", () => {
   expect([ownSpans(item), operatorSpans(item)]).toEqual([[[3, 4]], []])
 })
 
-it('counts the overlap of two pauses only once', () => {
+it('the overlap of two pauses counts only once as paused time', () => {
   const spans: Span[] = [
     [40, 60],
     [0, 20],

@@ -35,7 +35,7 @@ const ROWS: readonly (readonly [State, Pick<LedgerRow, 'status'> & Partial<Ledge
   ['moved', { status: 'done', closed: 'moved' }, 'done'],
 ]
 
-test.for(ROWS)('derives the state %s from the stored attributes %j', ([state, stored, listed, next]) => {
+test.for(ROWS)('a ledger row has the state "%s" if its attributes are %j', ([state, stored, listed, next]) => {
   const row = { ...base, ...stored }
   expect([stateOf(row), openState(row), nextTry(row)]).toEqual([state, listed, next])
 })
@@ -44,7 +44,7 @@ test('a missing row has the state "none"', () => {
   expect(stateOf(undefined)).toBe('none')
 })
 
-test('the attributes projected into the GSI are enough to derive the state of any unfinished row', () => {
+test("an unfinished ledger row's state can be derived from the GSI projection alone", () => {
   for (const [state, stored] of ROWS.filter(([, { status }]) => status !== 'done')) {
     const kept = Object.entries({ ...base, ...stored }).filter(([name]) => LEDGER_TABLE.index?.include?.includes(name))
     expect(stateOf(Object.fromEntries(kept) as LedgerRow)).toBe(state)

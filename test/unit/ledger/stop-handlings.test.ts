@@ -22,14 +22,14 @@ function open(ids: readonly string[], shop = openWiredShop(), { inMs = 0, keepDa
   }
 }
 
-it('writes discarded ledger rows in transactions of 25', async () => {
+it('discarding events updates the ledger in transactions of 25 rows', async () => {
   const { stop, read, transactions } = open(Array.from({ length: 60 }, (_, n) => `event-${n}`))
   expect((await stop()).filter(({ isClosed }) => isClosed)).toHaveLength(60)
   expect((await read()).map((row) => stateOf(row))).toEqual(Array(60).fill('discarded'))
   expect(transactions()).toBe(3)
 })
 
-it('skips an event that was handled in the meantime, and still discards the others', async () => {
+it('discarding skips an event that was handled in the meantime', async () => {
   const shop = openWiredShop()
   shop.fix()
   const [handled] = await shop.order([1])
@@ -41,7 +41,7 @@ it('skips an event that was handled in the meantime, and still discards the othe
   expect((await read()).map((row) => stateOf(row))).toEqual(['handled', 'discarded'])
 })
 
-it("skips a concurrently changed row that no longer matches the caller's predicate", async () => {
+it("discarding skips a ledger row that no longer matches the caller's filter", async () => {
   const shop = openWiredShop()
   const [dead] = await shop.order([1])
   const { stop, read } = open([dead], shop, { takes: false })
@@ -49,7 +49,7 @@ it("skips a concurrently changed row that no longer matches the caller's predica
   expect((await read()).map((row) => stateOf(row))).toEqual(['dead'])
 })
 
-it('falls back to individual writes if the transaction is too large', async () => {
+it('discarding falls back to individual writes if the transaction is too large', async () => {
   const shop = openWiredShop()
   shop.operator.once(asks('TransactWrite'), refused('ValidationException'))
   const { stop, read } = open(['a', 'b'], shop)
@@ -57,7 +57,7 @@ it('falls back to individual writes if the transaction is too large', async () =
   expect((await read()).map((row) => stateOf(row))).toEqual(['discarded', 'discarded'])
 })
 
-it('rethrows AccessDeniedException only after its concurrent writes have finished', async () => {
+it('discarding waits for writes in flight before rethrowing AccessDeniedException', async () => {
   const shop = openWiredShop()
   shop.operator.once(asks('TransactWrite'), refused('AccessDeniedException'))
   let isLateWriteSent = false
@@ -75,7 +75,7 @@ it.each([
   [7, 30],
   [90, 90],
 ])(
-  'with a ledger retention of %i days, a discarded row expires %i days after its event is due',
+  'a ledger with %i-day retention remembers a discarded event %i days past the delivery time',
   async (keepDays, days) => {
     const { stop, read, now } = open(['later'], undefined, { inMs: 200 * DAY, keepDays })
     await stop()

@@ -43,7 +43,7 @@ it.each<[string, readonly string[], Throw]>([
   ['a long query with a cause', SQL, (why, name) => wrapped(`Failed query: ${QUERY} ${name}`, `${why} "${name}"`)],
   ['a long query with values', SQL, (why, name) => wrapped(`update t set a = '${name}', ${'b = c, '.repeat(90)}`, why)],
   ['a long message in another script', SQL, (why) => wrapped('注文'.repeat(200), why)],
-])('groups dead letters by their cause if the error is %s', async (_, causes, errorOf) => {
+])('listDeadLetters groups dead letters by cause if the error message is %s', async (_, causes, errorOf) => {
   const { direct } = await openDead(causes, errorOf)
   const { groups, items } = await listDeadLetters(direct)
   expect(
@@ -54,14 +54,14 @@ it.each<[string, readonly string[], Throw]>([
     expect(await redrive(direct, { select: { failure }, ...ANN })).toMatchObject({ done: 3 })
 })
 
-it('redrive still accepts the error pattern that earlier releases printed as a filter', async () => {
+it('redrive can select dead letters by an error pattern from an earlier release', async () => {
   const { direct } = await openDead(CARD, (code, name) => json({ code, name }))
   const failure = failureKind('Error: {"code":"card_expired","name":"ann"}')
   expect(failure).toBe('Error: {…:…,…:…}')
   expect(await redrive(direct, { select: { failure }, ...ANN })).toMatchObject({ done: 6 })
 })
 
-it('keeps the cause in the dead row of a worker, whatever the length of the query', () => {
+it("truncating a worker's long error message keeps the error's cause", () => {
   for (let length = 400; length < 600; length += 1) {
     const answer = gaveUp('accounting/store-invoice', thrownReason(wrapped('q'.repeat(length), 'deadlock detected')))
     expect('reason' in answer && failureReason(answer.reason)).toMatch(

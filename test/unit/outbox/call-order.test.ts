@@ -56,7 +56,7 @@ describe('concurrent transact calls for the same group', () => {
   )
 
   it.each([{}, { deadline: NOON + 60_000 }])(
-    'all commit without a retry storm after DynamoDB stalls, with the options %o',
+    'all commit with few retries after DynamoDB stalls (options: %o)',
     async (more) => {
       const clock = { ...createManualClock(NOON), random: () => 0.5 }
       const dynamo = createFakeDynamo()
@@ -81,11 +81,11 @@ describe('concurrent transact calls for the same group', () => {
     },
   )
 
-  it('do not delay other groups, or deadlock if they span two groups', async () => {
+  it('do not deadlock if each call also writes to a second group', async () => {
     expect(await starts([['a', 'b'], 200], [['c'], 200], [['b', 'a'], 200], [['a'], 200])).toEqual([0, 0, 200, 400])
   })
 
-  it('wait at most one second per hanging call, three seconds in total, and never past their deadline', async () => {
+  it('wait at most three seconds for earlier calls that hang', async () => {
     const hangs: [string[], number] = [['a'], 60_000]
     expect(await starts(hangs, [['a'], 100], [['a'], 100])).toEqual([0, 1000, 1100])
     expect(await starts(...Array(6).fill(hangs))).toEqual([0, 1000, 2000, 3000, 3000, 3000])

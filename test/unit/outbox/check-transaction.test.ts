@@ -99,7 +99,7 @@ describe("the check of DynamoDB's transaction limits", () => {
 })
 
 describe('itemSize', () => {
-  it('counts strings in UTF-8 bytes, numbers by significant digits, and the overhead of lists and maps', () => {
+  it("follows DynamoDB's size rules for each attribute type", () => {
     const sizes: [AttributeItem, number][] = [
       [{ ä: { S: '😀' } }, 2 + 4],
       [{ n: { N: '0' } }, 1 + 1],
@@ -120,7 +120,7 @@ describe('itemSize', () => {
   })
 })
 
-describe('two transaction actions on the same item', () => {
+describe('the check for two transaction actions on the same item', () => {
   const key = { pk: { S: 'a' }, sk: { N: '1' } }
 
   const a = (text: string) => put({ ...key, a: { S: text } })
@@ -134,7 +134,7 @@ describe('two transaction actions on the same item', () => {
     ['two puts, told by the key of a third', [a('1'), a('2'), update({ ...key, pk: { S: 'b' } })]],
     ['two equal puts', [a('1'), a('1')]],
     ['a table by name and by ARN', [update(key), update(key, 'arn:aws:dynamodb:eu-central-1:1:table/orders')]],
-  ])('are rejected: %s', proves('two-actions-one-item'), (_, writes) => {
+  ])('rejects the transaction: %s', proves('two-actions-one-item'), (_, writes) => {
     expect(refusal({ writes })).toBe(
       'Not sent: writes[0] and writes[1] are for the same item. DynamoDB allows one action for each item. Combine them.',
     )
@@ -145,11 +145,11 @@ describe('two transaction actions on the same item', () => {
     ['text and number', [update(key), update({ ...key, sk: { S: '1' } })]],
     ['large numbers that a double cannot tell apart', [n('9007199254740993'), n('9007199254740992')]],
     ['one key in two tables', [update(key), update(key, 'invoices')]],
-  ])('are not reported if the items may be different: %s', (_, writes) => {
+  ])('accepts actions on items that may be different: %s', (_, writes) => {
     expect(refusal({ writes })).toBe('taken')
   })
 
-  it('are identified in the error by their index in writes, guards or events', () => {
+  it('names the positions of both actions in the error', () => {
     const row = { pk: { S: 'K#s/k' }, sk: { S: '-' } }
     const guard = update(row, 'outbox')
     expect(refusal({ writes: [update(key)], guards: [guard], rows: [rowOf({ ...row, v: { N: '1' } })] })).toContain(
@@ -160,7 +160,7 @@ describe('two transaction actions on the same item', () => {
     )
   })
 
-  it('are detected if the key is binary', () => {
+  it('compares binary keys by content', () => {
     const bytes = (...values: number[]) => update({ pk: { B: new Uint8Array(values) } })
     expect(refusal({ writes: [bytes(1, 2), bytes(1, 3)] })).toBe('taken')
     expect(refusal({ writes: [bytes(1, 2), bytes(1, 2)] })).toContain('the same item')

@@ -168,7 +168,7 @@ describe('a transaction', () => {
     ['another event', (row) => ({ ...another(row), hash: { S: 'another' } }), conflict],
     ['no answer of the table', () => expect.unreachable(), unknown],
   ])(
-    'reads its rows back to determine the outcome after a lost response or token mismatch, and finds %s',
+    'with an unknown outcome is checked by reading the outbox table, finding %s',
     async (_, found = () => undefined, outcome, onExisting = 'cancel') => {
       for (const answers of [unanswered, [awsError('IdempotentParameterMismatchException')]]) {
         const call = open({ answers, found }).outbox.transact({ events: [event], onExisting })
@@ -204,7 +204,7 @@ describe('a transaction', () => {
   it.each([
     ['has an unknown outcome if an answer was lost', [networkError()], 'OUTCOME_UNKNOWN'],
     ['was not written if each try was answered', [], 'UNAVAILABLE'],
-  ])('that is canceled, and whose rows cannot be read, %s', async (_, before, code) => {
+  ])('canceled by DynamoDB while the outbox table is unreadable %s', async (_, before, code) => {
     const found = (): never => {
       throw awsError('AccessDeniedException')
     }
@@ -212,7 +212,7 @@ describe('a transaction', () => {
     await expect(outbox.transact({ events: [event] })).rejects.toMatchObject({ code })
   })
 
-  it('is retried for two minutes at most, even if its deadline is later', async () => {
+  it('is retried for two minutes at most, even with a later `deadline`', async () => {
     const { outbox, clock } = open({ answers: Array(1000).fill(transactionCanceled('TransactionConflict')) })
     const begun = clock.now()
     const outcome = await outbox.commit({
@@ -224,7 +224,7 @@ describe('a transaction', () => {
     expect([outcome.status, Math.ceil((clock.now() - begun) / 1000)]).toEqual(['busy', 120])
   })
 
-  it('is retried with exponential backoff, counting throttling and lost responses separately', async () => {
+  it('uses separate exponential backoffs for throttling and for lost responses', async () => {
     const pauses = async (...answers: readonly Error[]) => {
       const { outbox, clock } = open({ answers })
       await expect(outbox.transact({ writes: [write] })).rejects.toThrow()
@@ -241,23 +241,19 @@ describe('a transaction', () => {
 })
 
 describe('events in a transaction', () => {
-  it(
-    'with the same key are written once, or fail with EVENT_CONFLICT if they differ',
-    proves('two-actions-one-item'),
-    async () => {
-      const { outbox, sent } = open()
-      const twins = [
-        { ...event, data: { x: 1, y: 2 } },
-        { ...event, data: { y: 2, x: 1 } },
-      ]
-      expect((await outbox.transact({ events: twins })).events.map(({ inserted }) => inserted)).toEqual([true, false])
-      for (const other of [{ data: 2 }, { type: 'other' }, { group: 'g' }])
-        await expect(outbox.transact({ events: [event, { ...event, ...other }] })).rejects.toMatchObject({
-          code: 'EVENT_CONFLICT',
-        })
-      expect(sent).toHaveLength(1)
-    },
-  )
+  it('may share a key only if their content is identical', proves('two-actions-one-item'), async () => {
+    const { outbox, sent } = open()
+    const twins = [
+      { ...event, data: { x: 1, y: 2 } },
+      { ...event, data: { y: 2, x: 1 } },
+    ]
+    expect((await outbox.transact({ events: twins })).events.map(({ inserted }) => inserted)).toEqual([true, false])
+    for (const other of [{ data: 2 }, { type: 'other' }, { group: 'g' }])
+      await expect(outbox.transact({ events: [event, { ...event, ...other }] })).rejects.toMatchObject({
+        code: 'EVENT_CONFLICT',
+      })
+    expect(sent).toHaveLength(1)
+  })
 
   it('must not mix explicit and automatic sequence numbers within a group', async () => {
     const given = { ...auto, sequence: 1 }
@@ -273,7 +269,7 @@ describe('events in a transaction', () => {
     expect(await open().stored(given, { ...given, sequence: 2 }, other, { ...auto, source: 'store' })).toHaveLength(4)
   })
 
-  it('get the current traceparent, unless it is invalid or they have their own', async () => {
+  it('get the current valid traceparent as a default header', async () => {
     const traces = async (traceparent: unknown) => {
       const own = { ...event, key: 'own', headers: { traceparent: 'mine' } }
       const stored = await open({ traceparent: () => traceparent as string }).stored(event, own)
@@ -310,7 +306,7 @@ describe('automatic sequence numbers', () => {
   const numbersOf = async (pages: readonly (readonly object[])[], ...events: readonly NewEvent[]) =>
     (await open({ pages }).outbox.transact({ events })).events.map(({ sequence }) => sequence)
 
-  it("continue from each group's highest number, and store their predecessor in `prev`", async () => {
+  it("continue from each group's highest stored number", async () => {
     const other = { ...auto, group: 'h' }
     const { outbox, sent } = open({ pages: [[row(9e15)], [row(8e15)]] })
     const { events } = await outbox.transact({ events: [auto, other, event, auto] })
@@ -323,7 +319,7 @@ describe('automatic sequence numbers', () => {
     ])
   })
 
-  it('skip over items that other programs wrote to the partition, but fail after 20 queries', async () => {
+  it("ignore a limited number of unrelated items in the group's partition", async () => {
     expect(await numbersOf([[foreign], [foreign, foreign], [{}, row(9e15)]], auto)).toEqual([9e15 + 1])
     const { outbox, queries } = open({ pages: Array(30).fill([foreign]) })
     await expect(outbox.transact({ events: [auto] })).rejects.toMatchObject({

@@ -64,7 +64,7 @@ describe('a transaction action', () => {
     expect(refusal(write, 'documentClient')).toBe(`Not sent: ${says}.`)
   })
 
-  it('is accepted if exactly one of its operations is not undefined', () => {
+  it('may have unused operations set to undefined', () => {
     expect(refusal({ Delete: undefined, ...native }, 'documentClient')).toBe('taken')
     const check = { TableName, Key: { pk: 'a' }, ConditionExpression: 'x' }
     expect(refusal({ ConditionCheck: check }, 'documentClient')).toBe('taken')

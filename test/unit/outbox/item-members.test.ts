@@ -10,7 +10,7 @@ test('an attribute named __proto__ is copied and stored like any other', () => {
   )
 })
 
-test('snapshot copies an object in both places if an item references it twice', () => {
+test('copying an item also copies a nested object that is referenced twice', () => {
   const address = { city: 'Bern' }
   const copy = snapshot({ billing: address, shipping: [address] })
   address.city = 'Basel'
@@ -25,6 +25,6 @@ test.each([
   ['-120.50', 4],
   ['1.5E+125', 2],
   ['1e-130', 2],
-])('the number %s takes %i bytes', (N, bytes) => {
+])("the number %s adds %i bytes to a DynamoDB item's size", (N, bytes) => {
   expect(itemSize({ n: { N } })).toBe(1 + bytes)
 })

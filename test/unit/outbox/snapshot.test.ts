@@ -16,7 +16,7 @@ function open() {
   return { outbox, body, item: () => dynamo.table('ledger').get('o', '-') }
 }
 
-it('collect copies events and writes when they are added, so that later mutations have no effect', async () => {
+it('collect ignores mutations made after an event or write was added', async () => {
   const { outbox, body, item } = open()
   await outbox.collect((tx) => {
     const [data, headers, time] = [new Order(), { step: '1' }, new Date(0)]
@@ -37,7 +37,7 @@ it('collect copies events and writes when they are added, so that later mutation
   expect(item()?.['bytes']?.B?.[0]).toBe(1)
 })
 
-it('stores a NumberValue-like object as a number, using its toString()', async () => {
+it('transact stores a NumberValue-like object as a DynamoDB number', async () => {
   const { outbox, item } = open()
   const total = Object.defineProperties({}, { toAttributeValue: { value: () => {} }, toString: { value: () => '12' } })
   await outbox.transact({
@@ -47,12 +47,12 @@ it('stores a NumberValue-like object as a number, using its toString()', async (
   expect(item()?.['total']).toEqual({ N: '12' })
 })
 
-it('collect still checks the schema of a copied event', async () => {
+it("collect validates an enqueued event against the event's schema", async () => {
   const call = open().outbox.collect((tx) => tx.enqueue(Changed.create({ source: 's', data: {} as never })))
   await expect(call).rejects.toMatchObject({ details: { path: 'events[0].data.status' } })
 })
 
-it('transact ignores mutations of its arguments while it is in flight', async () => {
+it('transact ignores mutations of the arguments made after the call', async () => {
   const { outbox, body, item } = open()
   const data = { pk: 'o', sk: '-', status: 'placed' }
   const events = ['a', 'b'].map((key) => Changed.create({ source: 's', key, data }))

@@ -4,8 +4,8 @@ import { createFakeQueue } from '../../support/fake-queue.ts'
 
 const queue = (name: string) => createFakeQueue(name, { now: () => 0 })
 
-describe('compileRoutes', () => {
-  it('sends a row once to each destination of all routes that match it', () => {
+describe('event routing', () => {
+  it('selects each destination once, even if several routes match', () => {
     const [one, two, three] = [queue('one'), queue('two'), queue('three')]
     const { publishers, destinationsOf } = compileRoutes([
       { source: 'shop', to: one },
@@ -20,7 +20,7 @@ describe('compileRoutes', () => {
     expect(destinationsOf({ source: 'Shop', type: 'a' })).toBeUndefined()
   })
 
-  it('matches a row that lacks a source or type only to routes that do not filter on that field', () => {
+  it('skips routes that filter on a field that the event lacks', () => {
     expect(compileRoutes([{ to: queue('q') }]).destinationsOf({})).toEqual(['q'])
     expect(compileRoutes([{ source: 's', to: queue('q') }]).destinationsOf({ type: 't' })).toBeUndefined()
     expect(compileRoutes([{ type: 't', to: queue('q') }]).destinationsOf({ source: 's' })).toBeUndefined()

@@ -20,7 +20,7 @@ function withHints(refuses = false) {
 }
 
 describe('a group with a burst of events', () => {
-  it('is handed over to other invocations until it catches up, and each sends only its assigned rows', async () => {
+  it('is delegated to other relay invocations until the backlog is cleared', async () => {
     const world = withHints()
     await world.relay(rows(1, 25))
     await world.relay([...rows(26, 51), unorderedRow('other')])
@@ -38,7 +38,7 @@ describe('a group with a burst of events', () => {
     ])
   })
 
-  it('is delivered in order even with a long non-ASCII name and gaps in its sequence numbers', async () => {
+  it('is delivered in order even with a long non-ASCII group name', async () => {
     const world = withHints()
     const row = (n: number) => orderedRow('客 "7"'.repeat(60), n * 10)
     await world.relay(range(1, 30).map(row))
@@ -48,7 +48,7 @@ describe('a group with a burst of events', () => {
     expect(world.queue.accepted.map(({ body }) => body)).toEqual(range(1, 31).map((n) => row(n)['body']?.S))
   })
 
-  it('is sent by the sweeper if the message that hands it to another invocation is lost', async () => {
+  it("is sent by the sweeper if the relay's internal SQS message is lost", async () => {
     const world = withHints()
     await world.relay(rows(1, 40))
     await world.clock.advance(121_000)
@@ -56,7 +56,7 @@ describe('a group with a burst of events', () => {
     expect(arrivals(world.queue, 'shop/g')).toEqual(range(1, 40))
   })
 
-  it('is sent directly if the hand-over queue denies access, and the next batch skips that queue', async () => {
+  it("is sent by the stream invocation if the relay's internal queue denies access", async () => {
     const world = withHints(true)
     await world.relay(rows(1, 40))
     await world.relay(rows(41, 80))
@@ -65,20 +65,20 @@ describe('a group with a burst of events', () => {
     expect(world.log.map(({ fields }) => fields)).toEqual([{ hint: 'hand-over', reason: 'AccessDenied' }])
   })
 
-  it('is sent directly, starting with its earlier pending rows, if the hand-over queue denies access', async () => {
+  it("is still sent oldest first if the relay's internal queue denies access", async () => {
     const world = withHints(true)
     for (const row of rows(1, 2)) world.store.put(row)
     await world.relay(rows(3, 4))
     expect([world.sent.length, arrivals(world.queue, 'shop/g')]).toEqual([1, range(1, 4)])
   })
 
-  it('is sent directly if its rows lack `due`, because the sweeper could not recover them', async () => {
+  it("is sent by the stream invocation if the rows are missing from the sweeper's GSI", async () => {
     const world = withHints()
     await world.relay(rows(1, 40, { extra: { due: undefined, v: undefined } }))
     expect([world.queue.accepted.length, world.sent.length]).toEqual([40, 0])
   })
 
-  it('is skipped by the sweeper for five seconds after another invocation last relayed one of its rows', async () => {
+  it('is skipped by the sweeper for five seconds after a relay invocation made progress', async () => {
     const world = withHints()
     await world.relay(rows(1, 30, { due: 1 }))
     await world.relay(rows(31, 60, { due: 1 }))
@@ -101,7 +101,7 @@ describe('a group with a burst of events', () => {
 })
 
 describe('a timer', () => {
-  it('that is due soon gets a delayed wake-up message, shared with timers due in the same second', async () => {
+  it('shares one delayed SQS message with other timers due in the same second', async () => {
     const world = withHints()
     const { timer } = world
     await world.relay([
@@ -117,7 +117,7 @@ describe('a timer', () => {
     expect([world.counts.get('relayed'), world.sent.length]).toEqual([2, 1])
   })
 
-  it('gets a delayed wake-up message from the sweeper, which returns without waiting', async () => {
+  it('that is due soon is scheduled by the sweeper as a delayed SQS message', async () => {
     const world = withHints()
     for (const n of range(1, 250)) world.store.put(world.timer(`k${n}`, 40_000))
     const begun = world.clock.now()
@@ -129,13 +129,13 @@ describe('a timer', () => {
     expect(world.store.calls.get('fire')).toBeLessThanOrEqual(15)
   })
 
-  it('is fired by the sweeper itself if the wake-up queue denies access', async () => {
+  it('is fired by the sweeper if sending the delayed SQS message is denied', async () => {
     const world = withHints(true)
     world.store.put(world.timer('a', 40_000))
     expect(await world.sweep()).toMatchObject({ relayed: 1 })
   })
 
-  it('never fires early, or after it is canceled', async () => {
+  it('never fires early or after cancellation', async () => {
     const world = withHints()
     const [soon, canceled] = [world.timer('soon', 800), world.timer('canceled', 0)]
     await world.relay([soon, canceled, world.timer('later', 30_000)])
@@ -148,7 +148,7 @@ describe('a timer', () => {
   })
 
   it.each(['fire', 'readRows'] as const)(
-    'that is overdue is reported in the metrics while %s fails',
+    'is reported as overdue while the table operation `%s` fails',
     async (method) => {
       const world = withHints()
       world.store.put(world.timer('a', -3_600_000))
@@ -172,7 +172,7 @@ describe('a timer', () => {
   })
 })
 
-it("drops malformed messages from the relay's internal queues without logging their bodies", async () => {
+it('the relay drops malformed internal SQS messages without logging the bodies', async () => {
   const world = withHints()
   const bodies = [
     'secret',

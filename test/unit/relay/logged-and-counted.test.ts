@@ -105,7 +105,7 @@ describe("the relay's metrics and logs", () => {
     })
   })
 
-  it('count each row that cannot be marked as relayed once, and log every attempt', async () => {
+  it('report rows that cannot be marked as relayed', async () => {
     const world = failing(['markRelayed'])
     await world.relay([unorderedRow('a'), unorderedRow('b')])
     expect(told(world)).toEqual({
@@ -135,7 +135,7 @@ describe("the relay's metrics and logs", () => {
     })
   })
 
-  it('report a failed table read, while Lambda retries only the affected records', async () => {
+  it('report a failed read of the outbox table', async () => {
     const world = failing(['readRows', 'readGroup'])
     expect(await world.relay([orderedRow('g', 1), unorderedRow('a'), orderedRow('g', 2)])).toEqual([1, 3].map(numbered))
     expect(told(world)).toEqual({
@@ -144,7 +144,7 @@ describe("the relay's metrics and logs", () => {
     })
   })
 
-  it('report stream records without a key, which are not retried', async () => {
+  it('report stream records that have no key', async () => {
     const world = createRelayWorld()
     const odd = { newImage: { a: { S: 'x' } } as never, sequence: 1 }
     expect(await world.relayRecords([streamRecord(odd), streamRecord(odd)] as never)).toEqual([])
@@ -156,7 +156,7 @@ describe("the relay's metrics and logs", () => {
 })
 
 describe('the sweeper', () => {
-  it('logs failed reads of rows and groups, and throws without writing a heartbeat', async () => {
+  it('throws without writing a heartbeat if pending rows cannot be read', async () => {
     const world = failing(['readRows', 'readGroup'])
     world.store.put(unorderedRow('a', { created: 0 }))
     world.store.put(orderedRow('g', 1, { created: 0 }))
@@ -185,7 +185,7 @@ describe('the sweeper', () => {
     expect(world.store.calls.get('writeHeartbeat')).toBeUndefined()
   })
 
-  it('logs a failed heartbeat write, and still emits its metrics', async () => {
+  it('still emits metrics if the heartbeat write fails', async () => {
     const world = createRelayWorld()
     world.store.fail('writeHeartbeat')
     world.store.put(deadRow(unorderedRow('d')))

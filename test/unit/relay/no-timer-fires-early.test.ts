@@ -21,14 +21,14 @@ function withTimers(delays: readonly number[], hasQueue: boolean) {
 }
 
 describe.each([[[100, 500, 900]], [[900, 100]], [[-5000, 1, 999]]])('timers that are due in %j ms', (delays) => {
-  it('do not fire early if their wake-up message arrives without its delay', async () => {
+  it('do not fire early if the delayed SQS message arrives too soon', async () => {
     const world = withTimers(delays, true)
     await world.relay(world.timers)
     await world.relayRecords(world.sent)
     expect([world.early, world.queue.accepted.length]).toEqual([[], delays.length])
   })
 
-  it('do not fire early if the sweeper fires them without a wake-up queue', async () => {
+  it('are not fired early by the sweeper', async () => {
     const world = withTimers(delays, false)
     for (const timer of world.timers) world.store.put(timer)
     await world.sweep()

@@ -37,25 +37,22 @@ describe('while one destination is down,', () => {
     ['many events', volume(1500, 300), () => 'both'],
     ['every 130th event', 260, (n: number) => (n % 130 === 0 ? 'healthy' : 'down')],
     ['every other event', 150, (n: number) => (n % 2 === 0 ? 'healthy' : 'down')],
-  ])(
-    'the relay delivers %s of a group to the healthy destination, with few reads per event',
-    async (_, count, typeOf) => {
-      const world = oneDown()
-      for (const n of range(1, count)) await world.relay([world.row(n, typeOf(n))])
-      const healthy = range(1, count).filter((n) => typeOf(n) !== 'down')
-      expect(arrivals(world.queue, 'shop/g')).toEqual(healthy)
-      expect(world.reads() / count).toBeLessThan(14)
+  ])('the healthy destination still receives %s of a group', async (_, count, typeOf) => {
+    const world = oneDown()
+    for (const n of range(1, count)) await world.relay([world.row(n, typeOf(n))])
+    const healthy = range(1, count).filter((n) => typeOf(n) !== 'down')
+    expect(arrivals(world.queue, 'shop/g')).toEqual(healthy)
+    expect(world.reads() / count).toBeLessThan(14)
 
-      const before = world.reads()
-      await world.sweepLater()
-      expect(world.reads() - before).toBeLessThan(40)
+    const before = world.reads()
+    await world.sweepLater()
+    expect(world.reads() - before).toBeLessThan(40)
 
-      world.down.outage = undefined
-      expect(await world.sweepLater()).toMatchObject({ relayed: count })
-      expect(arrivals(world.down, 'shop/g')).toEqual(range(1, count).filter((n) => typeOf(n) !== 'healthy'))
-      expect(world.queue.accepted).toHaveLength(healthy.length)
-    },
-  )
+    world.down.outage = undefined
+    expect(await world.sweepLater()).toMatchObject({ relayed: count })
+    expect(arrivals(world.down, 'shop/g')).toEqual(range(1, count).filter((n) => typeOf(n) !== 'healthy'))
+    expect(world.queue.accepted).toHaveLength(healthy.length)
+  })
 
   it('another destination that fails briefly catches up without the sweeper', async () => {
     const world = oneDown()
@@ -67,7 +64,7 @@ describe('while one destination is down,', () => {
     expect(arrivals(world.third, 'shop/g')).toEqual(range(1, 160))
   })
 
-  it('the healthy destination continues past rejected or malformed rows, which become dead letters after the outage', async () => {
+  it('rejected or malformed rows do not block the healthy destination', async () => {
     const world = oneDown()
     world.queue.refuses = ({ body }) => (/000[14]"/.test(body) ? 'InvalidMessageContents' : undefined)
     const rows = range(1, 6).map((n) => world.row(n, 'both', n === 3 ? { body: '' } : {}))
@@ -86,7 +83,7 @@ describe('while one destination is down,', () => {
     expect(stored[0]).not.toHaveProperty('refused')
   })
 
-  it('the healthy destination gets no later events if its rejection of a row cannot be recorded', async () => {
+  it('the relay stops sending a group if a rejected event cannot be recorded', async () => {
     const world = oneDown()
     world.queue.refuses = ({ body }) => (body.includes('0001"') ? 'InvalidMessageContents' : undefined)
     world.store.fail('addProgress')
@@ -101,7 +98,7 @@ describe('while one destination is down,', () => {
     expect(world.store.calls.get('readRows')).toBeLessThanOrEqual(6)
   })
 
-  it('the sweeper finds a row for the healthy destination behind 600 blocked rows of its group', async () => {
+  it('the sweeper finds a deliverable row behind 600 blocked rows of the same group', async () => {
     const world = oneDown()
     for (const n of range(1, 601)) world.store.put(world.row(n, n === 601 ? 'healthy' : 'down', { due: n }))
     await world.relay(range(1, 30).map((n) => unorderedRow(`k${n}`, { type: 'down' })))
@@ -109,7 +106,7 @@ describe('while one destination is down,', () => {
     expect(arrivals(world.queue, 'shop/g')).toEqual([601])
   })
 
-  it('the sweeper sends the healthy destination a redriven row that is older than the backlog', async () => {
+  it('the sweeper still delivers an old redriven row to the healthy destination', async () => {
     const world = oneDown()
     for (const n of range(1, 60)) world.store.put(relayedRow(world.row(n)))
     await world.relay(range(61, 120).map((n) => world.row(n)))
@@ -119,7 +116,7 @@ describe('while one destination is down,', () => {
   })
 })
 
-describe('a relay invocation that takes over a backlogged group', () => {
+describe('the relay, catching up on a group after a destination outage,', () => {
   function receiving() {
     const sent: { body: string }[] = []
     const world = oneDown({ handOver: async (message) => sent.push(message) })
@@ -136,7 +133,7 @@ describe('a relay invocation that takes over a backlogged group', () => {
     return { ...world, writeRows, write, fallBehind }
   }
 
-  it('sends each missed event once when the first new event arrives after an outage', async () => {
+  it('sends each missed event once when the next new event arrives', async () => {
     const world = receiving()
     await world.fallBehind(300)
     world.down.outage = undefined
@@ -154,7 +151,7 @@ describe('a relay invocation that takes over a backlogged group', () => {
     expect(await world.sweepLater()).toMatchObject({ relayed: 1051 })
   })
 
-  it('reads few rows per event while a destination denies access, and catches up soon after it recovers', async () => {
+  it('reads few rows per new event while the destination still denies access', async () => {
     const world = receiving()
     await world.fallBehind(300)
     const before = world.reads()
@@ -167,7 +164,7 @@ describe('a relay invocation that takes over a backlogged group', () => {
     expect(arrivals(world.down, 'shop/g')).toEqual(range(1, 451))
   })
 
-  it('searches for missed events again after its cooldown, even if new events keep arriving', async () => {
+  it('retries a failed catch-up even if new events keep arriving', async () => {
     const world = receiving()
     await world.fallBehind(150)
     await world.write(151)
@@ -176,7 +173,7 @@ describe('a relay invocation that takes over a backlogged group', () => {
     expect(arrivals(world.down, 'shop/g')).toEqual(range(1, 270))
   })
 
-  it('has no cooldown after a successful catch-up, and only a brief one if a small backlog fails to send', async () => {
+  it('recovers within seconds from a second, short outage', async () => {
     const world = receiving()
     await world.fallBehind(300)
     world.down.outage = undefined
@@ -189,7 +186,7 @@ describe('a relay invocation that takes over a backlogged group', () => {
     expect(arrivals(world.down, 'shop/g')).toEqual(range(1, 321))
   })
 
-  it("still catches up on other groups during one group's cooldown after a failed catch-up", async () => {
+  it("is not delayed by another group's failed catch-up", async () => {
     const world = receiving()
     const other = (...numbers: number[]) => world.writeRows(numbers.map((n) => orderedRow('h', n, { type: 'both' })))
     await other(...range(1, 40))
@@ -200,7 +197,7 @@ describe('a relay invocation that takes over a backlogged group', () => {
     expect(arrivals(world.down, 'shop/h')).toEqual(range(1, 41))
   })
 
-  it('counts a row as left to the sweeper if its query fails, and catches up with the next event', async () => {
+  it('tries again with the next event if the backlog query fails', async () => {
     const world = receiving()
     await world.fallBehind(50)
     world.down.outage = undefined
@@ -212,7 +209,7 @@ describe('a relay invocation that takes over a backlogged group', () => {
     expect(arrivals(world.down, 'shop/g')).toEqual(range(1, 52))
   })
 
-  it("sends missed events to a recovered destination while another's circuit breaker is open", async () => {
+  it('sends missed events to a recovered destination while another destination is still down', async () => {
     const world = receiving()
     world.third.outage = 'AccessDenied'
     await world.writeRows(range(1, 50).map((n) => world.row(n, 'all')))
@@ -223,7 +220,7 @@ describe('a relay invocation that takes over a backlogged group', () => {
     expect(arrivals(world.down, 'shop/g')).toEqual(range(1, 51))
   })
 
-  it('does not search for missed events of a destination whose circuit breaker is open', async () => {
+  it("does not read the backlog while the destination's circuit breaker is open", async () => {
     const world = receiving()
     await world.fallBehind(300)
     await world.relay(range(1, 30).map((n) => unorderedRow(`k${n}`, { type: 'down' })))

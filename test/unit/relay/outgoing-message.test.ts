@@ -14,7 +14,7 @@ function messageOf(image: Parameters<typeof readRow>[0]) {
 
 describe('outgoingMessage', () => {
   it(
-    'uses the event id as the deduplication id, with a new suffix for each redrive',
+    'derives the deduplication id from the event id and the redrive count',
     proves('ids-on-every-path', 'redrive-within-dedup'),
     () => {
       const { deduplicationId } = messageOf(unorderedRow('k'))
@@ -24,13 +24,13 @@ describe('outgoingMessage', () => {
     },
   )
 
-  it('gives an ungrouped event its own message group id, which a redrive does not change', () => {
+  it('uses the event id as the MessageGroupId of an ungrouped event', () => {
     const { groupId, deduplicationId } = messageOf(unorderedRow('k'))
     expect(groupId).toBe(deduplicationId)
     expect(messageOf(unorderedRow('k', { redrives: 1 })).groupId).toBe(groupId)
   })
 
-  it('uses source and group as the group id, or a hash if they have more than 128 characters', () => {
+  it('hashes a MessageGroupId that would exceed 128 characters', () => {
     const fits = 'g'.repeat(123)
     expect(messageOf(orderedRow(fits, 1)).groupId).toBe(`shop/${fits}`)
     expect(messageOf(orderedRow(`${fits}g`, 1)).groupId).toBe(`h-${sha256(`shop/${fits}g`)}`)

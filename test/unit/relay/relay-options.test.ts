@@ -13,7 +13,7 @@ const options: RelayOptions = {
 const wire = (more: object = {}) => wireRelay('createRelay', { ...options, ...more } as RelayOptions)
 
 describe('relay options', () => {
-  it("use the client's Region unless `region` is set, and add `takeOverRegions`", async () => {
+  it("default to the client's Region, which `region` overrides and `takeOverRegions` extends", async () => {
     expect(await wire()()).toMatchObject({ region: 'eu-west-1', regions: new Set(['eu-west-1']) })
     expect(await wire({ region: 'us-east-1', takeOverRegions: ['eu-west-1'] })()).toMatchObject({
       region: 'us-east-1',
@@ -21,7 +21,7 @@ describe('relay options', () => {
     })
   })
 
-  it('retain relayed rows for a week by default, and accept a retention of one day', async () => {
+  it('retain relayed rows for a week unless `keepRelayedSeconds` is set', async () => {
     expect((await wire()()).keepSeconds).toBe(7 * 86_400)
     expect((await wire({ keepRelayedSeconds: 86_400 })()).keepSeconds).toBe(86_400)
   })

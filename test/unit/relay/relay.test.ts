@@ -14,7 +14,7 @@ describe.each([
   ['createRelay', createRelay],
   ['createSweeper', createSweeper],
 ])('%s', (name, create) => {
-  it('throws on an unknown option at creation, and returns a function for valid options', () => {
+  it('throws immediately on an unknown option', () => {
     expect(() => create({ ...options, table: 'x' } as never)).toThrow(`${name}: "table" is not an option`)
     expect(typeof create(options)).toBe('function')
   })

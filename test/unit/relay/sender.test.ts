@@ -36,8 +36,8 @@ function setUp(remainingMs = 120_000) {
   return { clock, queue, sender, sendAll, counts }
 }
 
-describe('createSender', () => {
-  it('packs messages from one event loop iteration into full batches, with at most ten requests in flight', async () => {
+describe("the relay's batch sender", () => {
+  it('sends full batches, with at most ten requests in flight', async () => {
     const { queue, sendAll } = setUp()
     await sendAll(Array.from({ length: 205 }, (_, n) => message(n)))
     expect(queue.requests.map((request) => request.length)).toEqual([...Array(20).fill(10), 5])
@@ -69,7 +69,7 @@ describe('createSender', () => {
     },
   )
 
-  it('attempts a failing message three times before it sends the next message of its group', async () => {
+  it("tries a failing message three times before sending the group's next message", async () => {
     const { queue, sendAll, counts } = setUp()
     queue.fails = ({ deduplicationId }) => (deduplicationId === 'd0' ? 'InternalError' : undefined)
     expect(await sendAll([message(0, 'same'), message(1, 'same'), message(2)])).toEqual([
@@ -114,7 +114,7 @@ describe('createSender', () => {
     expect(reasons).toMatchObject([{ name: 'TimeoutError' }, { name: 'TimeoutError' }])
   })
 
-  it('opens the circuit breaker of a failing destination for 30 seconds, then probes with one request', async () => {
+  it('probes a failing destination with one request every 30 seconds', async () => {
     const { queue, sendAll, sender, clock } = setUp()
     queue.outage = 'AccessDenied'
     const outcomes = await sendAll(Array.from({ length: 500 }, (_, n) => message(n)))
@@ -173,7 +173,7 @@ describe('createSender', () => {
     expect(await sendAll([message(1)])).toEqual([{ status: 'accepted' }])
   })
 
-  it('does not send a message if its row was read too long ago, or the deadline has passed', async () => {
+  it('skips a message if the data is stale or the invocation is out of time', async () => {
     const { queue, sendAll, clock } = setUp(10_000)
     expect(await sendAll([message(0)], clock.now() - 1)).toEqual([{ status: 'unsent', reason: 'stale' }])
     await clock.advance(8_000)

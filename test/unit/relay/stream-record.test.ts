@@ -8,7 +8,7 @@ const at = { regions: new Set([REGION]), now: NOW }
 const record = (newImage: object | undefined, options: object = {}) =>
   streamRecord({ newImage: newImage as never, sequence: 4, createdAt: NOW, ...options }) as never
 
-describe('readRecord', () => {
+describe('parsing a DynamoDB stream record', () => {
   it('uses the NewImage directly for a new row without a group', () => {
     const hint = readRecord(record(unorderedRow('k')), at)
     expect(hint).toMatchObject({
@@ -20,7 +20,7 @@ describe('readRecord', () => {
     expect(hint).not.toHaveProperty('notInIndex')
   })
 
-  it('recognizes a grouped row even if its NewImage is malformed or in a newer format', () => {
+  it('recognizes a grouped row even if the NewImage cannot be parsed', () => {
     expect(readRecord(record(orderedRow('g', 1)), at).kind).toBe('group')
     expect(readRecord(record(orderedRow('g', 1, { extra: { body: undefined } })), at).kind).toBe('group')
     expect(readRecord(record(orderedRow('g', 1, { extra: { v: { N: '9' } } })), at).kind).toBe('group')
@@ -54,7 +54,7 @@ describe('readRecord', () => {
     expect(readRecord({ ...rest, dynamodb: { ...dynamodb, NewImage: undefined } } as never, at).kind).toBe('group')
   })
 
-  it('requires a table read if the record or its row is over two minutes old', () => {
+  it('requires a fresh table read for an event over two minutes old', () => {
     const old = NOW - 121_000
     expect(readRecord(record(unorderedRow('k', { created: old })), at).kind).toBe('read-back')
     expect(readRecord(record(unorderedRow('k', { created: NOW + 9e9 }), { createdAt: old }), at).kind).toBe('read-back')
@@ -86,7 +86,7 @@ describe('readRecord', () => {
     expect(readRecord({ eventName: 'INSERT', dynamodb: {} }, at).kind).toBe('unreadable')
   })
 
-  it('flags a row that is missing from the GSI because it has no `due`', () => {
+  it('flags a row without a `due` attribute as missing from the GSI', () => {
     expect(
       readRecord(record(unorderedRow('k', { shard: 'p#09', extra: { due: undefined, v: undefined } })), at),
     ).toMatchObject({ notInIndex: { shard: 'p#09' } })

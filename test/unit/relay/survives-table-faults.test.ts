@@ -37,7 +37,7 @@ const sweepLater = async (world: RelayWorld): Promise<void> => {
   await world.sweep()
 }
 
-describe('a timer is not sent if, between being read and being fired,', () => {
+describe('a timer is not sent if, just before firing,', () => {
   it.each<[string, (row: RowImage) => RowImage]>([
     ['it is canceled', (row) => ({ ...relayedRow(row), canceled: { S: 'call' } })],
     ['a later event takes its key', (row) => ({ ...row, id: { S: 'another' }, due: { N: '1800000000000' } })],
@@ -54,7 +54,7 @@ describe('a timer is not sent if, between being read and being fired,', () => {
   })
 })
 
-describe('the relay leaves a due timer to the sweeper, which sends it once, if', () => {
+describe('the sweeper delivers a due timer exactly once if, in the relay,', () => {
   const statements = (answer: 'failed' | 'busy') => (world: RelayWorld) =>
     around(world, 'fire', (call) => {
       world.store.disturbMarks(answer)
@@ -81,8 +81,8 @@ describe('the relay leaves a due timer to the sweeper, which sends it once, if',
   })
 })
 
-describe("messages to the relay's internal queues", () => {
-  it('are suspended for 30 seconds after a failed send, but only for the queue that failed', async () => {
+describe("the relay's internal SQS messages", () => {
+  it('are not sent to a failing queue for 30 seconds', async () => {
     const world = withHints()
     world.hints.refuses = true
     await world.relay([world.timer('a', 60_000)])
@@ -97,7 +97,7 @@ describe("messages to the relay's internal queues", () => {
     ])
   })
 
-  it('have distinct deduplication ids within a group, and resend no events if delivered twice', async () => {
+  it('cause no duplicate events when delivered twice', async () => {
     const world = withHints()
     await world.relay(rows(1, 26))
     await world.relay(rows(27, 27))
@@ -108,7 +108,7 @@ describe("messages to the relay's internal queues", () => {
     expect([world.queue.accepted.length, world.hints.sent]).toEqual([27, []])
   })
 
-  it('are not retried if reading the group fails, which leaves its rows to the sweeper', async () => {
+  it('are dropped if a table read fails, leaving the events to the sweeper', async () => {
     const world = withHints()
     await world.relay(rows(1, 26))
     world.store.fail('readGroup')
@@ -158,7 +158,7 @@ describe('with two destinations', () => {
     return { ...world, other }
   }
 
-  it('a destination gets no duplicate if the other rejects the event and marking it as dead fails', async () => {
+  it('failing to dead-letter an event for one destination causes no duplicate at the other', async () => {
     const world = withTwo()
     world.other.refuses = () => 'no'
     world.store.fail('deadLetter')
@@ -171,25 +171,22 @@ describe('with two destinations', () => {
   it.each([
     ['becomes dead', undefined],
     ['stays pending', 'down'],
-  ])(
-    'the rejection reason for a row that %s is not stored if `forget` erases the event concurrently',
-    async (_, outage) => {
-      const world = withTwo()
-      const { body: _body, ...erased } = orderedRow('g', 1)
-      world.other.outage = outage
-      world.queue.refuses = () => {
-        world.store.put({ ...erased, forgotten: { N: '1' } })
-        return 'secret'
-      }
-      await world.relay(rows(1, 1))
-      expect(JSON.stringify(world.store.all())).not.toContain('secret')
-      await sweepLater(world)
-      expect(stateOf(world.store.get(keyOfRow(erased)))).toBe('relayed')
-    },
-  )
+  ])('a row that %s stores no rejection reason after a concurrent `forget`', async (_, outage) => {
+    const world = withTwo()
+    const { body: _body, ...erased } = orderedRow('g', 1)
+    world.other.outage = outage
+    world.queue.refuses = () => {
+      world.store.put({ ...erased, forgotten: { N: '1' } })
+      return 'secret'
+    }
+    await world.relay(rows(1, 1))
+    expect(JSON.stringify(world.store.all())).not.toContain('secret')
+    await sweepLater(world)
+    expect(stateOf(world.store.get(keyOfRow(erased)))).toBe('relayed')
+  })
 })
 
-describe('a sweep fails and writes no heartbeat, but sends the rest, if it cannot read', () => {
+describe('a sweep sends all readable events and then throws if unable to read', () => {
   const shard = (start: string) => (call: () => Promise<unknown>, range: { shard: string }) =>
     range.shard.startsWith(start) ? Promise.reject(DOWN) : call()
 
@@ -207,21 +204,21 @@ describe('a sweep fails and writes no heartbeat, but sends the rest, if it canno
   })
 })
 
-describe('a row that global table replication overwrites', () => {
+describe('when global table replication overwrites an outbox row,', () => {
   const ours = orderedRow('g', 1)
   const theirs = orderedRow('g', 1, { region: 'eu-west-1', extra: { id: { S: 'theirs' } } })
   const change = (OldImage: RowImage) => [
     { eventName: 'MODIFY', dynamodb: { OldImage, NewImage: theirs, SequenceNumber: '7' } },
   ]
 
-  it("does not cause the other Region's unsent event to be marked as relayed", async () => {
+  it("the relay does not mark the other Region's event as relayed", async () => {
     const world = createRelayWorld()
     world.queue.before = async () => world.store.put(theirs)
     await world.relay([ours])
     expect(world.store.all()).toEqual([theirs])
   })
 
-  it('has its stream record retried until the row is restored, and is then sent once', async () => {
+  it('Lambda retries the stream record until the overwritten event is restored', async () => {
     const world = createRelayWorld()
     world.store.fail('restore')
     expect([await world.relayRecords(change(ours)), world.counts.get('replacedRows')]).toEqual([['7'], 1])
@@ -236,7 +233,7 @@ describe('a row that global table replication overwrites', () => {
   it.each([
     ['relayed', relayedRow(ours)],
     ['forgotten', { ...ours, forgotten: { N: '1' } }],
-  ])('is not restored if it was %s', async (_, old) => {
+  ])('the relay does not restore an event that was already %s', async (_, old) => {
     const world = createRelayWorld()
     expect([await world.relayRecords(change(old)), world.store.all()]).toEqual([[], []])
   })

@@ -44,7 +44,7 @@ describe('createTables', () => {
     expect(undescribed).toMatchObject({ sent: ['CreateTable', 'DescribeTable'], error: denied })
   })
 
-  it('throws UNAVAILABLE if the table is not ready within two minutes, with the last error as the cause', async () => {
+  it('throws UNAVAILABLE if the table is not ready within two minutes', async () => {
     const { sleeps, error } = await create({ DescribeTable: [table(described({ TableStatus: 'CREATING' }))] })
     expect(error).toMatchObject({
       code: 'UNAVAILABLE',
@@ -72,7 +72,7 @@ describe('createTables', () => {
     },
   )
 
-  it('enables TTL if it is off, and throws if TTL uses a different attribute', async () => {
+  it('ensures that TTL is enabled on the `expires` attribute', async () => {
     const withExpiry = (answer: object) =>
       create({ DescribeTable: [table(described({ TableStatus: 'UPDATING' }))], DescribeTimeToLive: [answer] })
     for (const off of [{}, expiry({}), expiry({ TimeToLiveStatus: 'DISABLED' })])
@@ -103,7 +103,7 @@ describe('tableDifference', () => {
     [{ GlobalSecondaryIndexes: [{ IndexName: 'pending', KeySchema: keys('shard', 'id') }] }, 'the index pending'],
     [{ StreamSpecification: { StreamEnabled: false, StreamViewType: 'NEW_IMAGE' } }, 'a stream of NEW_IMAGE'],
     [{ StreamSpecification: { StreamEnabled: true, StreamViewType: 'KEYS_ONLY' } }, 'a stream of NEW_IMAGE'],
-  ])('reports the missing keys, index or stream, if any, for %j', (change, difference) => {
+  ])('checks the table description %j for the required keys, index and stream', (change, difference) => {
     expect(tableDifference(described(change), OUTBOX_TABLE)).toBe(difference)
   })
 })

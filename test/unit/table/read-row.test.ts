@@ -40,7 +40,7 @@ describe('readRow', () => {
     })
   })
 
-  it('classifies rows that are relayed, dead, for workers, in a newer format or from another Region', () => {
+  it('recognizes rows that this relay must not send', () => {
     expect(read(relayedRow(unorderedRow('k'))).kind).toBe('settled')
     expect(read(deadRow(unorderedRow('k'))).kind).toBe('settled')
     expect(read(unorderedRow('k', { shard: 'w#shop#0' })).kind).toBe('passed')
@@ -49,7 +49,7 @@ describe('readRow', () => {
     expect(readRow(unorderedRow('k', { region: 'eu-west-1' }), new Set([REGION, 'eu-west-1'])).kind).toBe('pending')
   })
 
-  it('returns the redrive count of a malformed row, unless that attribute is invalid too', () => {
+  it('still returns a valid redrive count from a malformed row', () => {
     const malformed = (redrives?: object) => read(unorderedRow('k', { extra: { body: undefined, redrives } }))
     expect(malformed({ N: '2' })).toMatchObject({ kind: 'malformed', redrives: 2 })
     expect(malformed()).toMatchObject({ kind: 'malformed', redrives: 0 })

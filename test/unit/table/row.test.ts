@@ -17,7 +17,7 @@ const unordered: Identity = { source: 'shop', key: 'a/bc' }
 const ordered: Identity = { source: 'shop', group: 'order/7', sequence: 42 }
 
 describe("an outbox row's primary key", () => {
-  it("encodes either the event's key or its group and sequence number, and can be parsed back", () => {
+  it("reversibly encodes the event's key, or the group and sequence number", () => {
     expect(rowKey(unordered)).toEqual({ pk: 'K#shop/a/bc', sk: '-' })
     expect(rowKey(ordered)).toEqual({ pk: 'G#shop/order/7', sk: '0000000000000042' })
     for (const identity of [unordered, ordered]) expect(rowNames(rowKey(identity))).toEqual(identity)
@@ -44,7 +44,7 @@ describe("an outbox row's primary key", () => {
     expect(isOrderedKey({ pk: 'xG#', sk: '9999999999999999' })).toBe(false)
   })
 
-  it('converts to a unique string, even if it contains the separator', () => {
+  it('converts to a unique string, even if pk or sk contains spaces', () => {
     const keys = [
       { pk: 'a', sk: 'b c' },
       { pk: 'a b', sk: 'c' },
@@ -67,7 +67,7 @@ describe("an outbox row's GSI shard", () => {
     expect(rowState(undefined, 'by a call')).toBe('canceled')
   })
 
-  it('is one of 64 for pending rows and one of 8 for dead rows, and all are used', () => {
+  it('is one of 64 for pending rows, and one of 8 for dead letters', () => {
     expect(ALL_PENDING_SHARDS).toHaveLength(64)
     expect([ALL_PENDING_SHARDS[0], ALL_PENDING_SHARDS[7], ALL_PENDING_SHARDS[63]]).toEqual(['p#00', 'p#07', 'p#63'])
     expect(ALL_DEAD_SHARDS).toEqual(Array.from({ length: 8 }, (_, n) => `d#${n}`))
@@ -76,7 +76,7 @@ describe("an outbox row's GSI shard", () => {
     expect([...new Set(keys.map(deadShard))].toSorted()).toEqual(ALL_DEAD_SHARDS)
   })
 
-  it('is the same for all rows of a group, and is deterministic and well distributed for other keys', () => {
+  it('is the same within a group, but varies across unrelated keys', () => {
     const group = [1, 2, 3].map((sequence) => rowKey({ source: 'shop', group: 'g', sequence }))
     expect(new Set(group.map(pendingShard)).size).toBe(1)
     const foreign = Array.from({ length: 500 }, (_, n) => ({ pk: `table ${n}`, sk: 'x' }))
@@ -86,7 +86,7 @@ describe("an outbox row's GSI shard", () => {
 })
 
 describe('isDueAt', () => {
-  it('is true once the time is reached, or if it is over 10 minutes ahead, which implies clock skew', () => {
+  it('treats a time over 10 minutes ahead as already due, assuming clock skew', () => {
     const now = 1_800_000_000_000
     expect([now, now + 1, now + 600_000, now + 600_001].map((due) => isDueAt(due, now))).toEqual([
       true,

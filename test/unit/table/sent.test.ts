@@ -39,17 +39,17 @@ describe('marking a row as relayed', () => {
     expect(readSent(await relay('noise'))?.to).toEqual([])
   })
 
-  it('records no destinations if `forget` erased the event before it was sent', async () => {
+  it('records no destinations for an unsent event that `forget` erased', async () => {
     const row = await setUp().relay('placed', { extra: { body: undefined, forgotten: { N: '1' } } })
     expect([stateOf(row), readSent(row)?.to]).toEqual(['relayed', []])
   })
 
-  it('records a destination that accepted the event before its route was removed', async () => {
+  it('records an earlier delivery to a destination that is no longer routed', async () => {
     expect(readSent(await setUp().relay('placed', { accepted: ['bus'] }))?.to).toEqual([queue, bus])
   })
 
   it.each(['invalid', 'denied'] as const)(
-    'is retried without the `sent` attribute if the write is %s, and logs this',
+    'is retried without the list of destinations if the write is %s',
     async (fault) => {
       const { relay, store, log, counts } = setUp()
       // An invalid PartiQL statement is first retried in the local emulator's syntax, so it has to fail twice.
@@ -73,7 +73,7 @@ describe('marking a row as relayed', () => {
     expect([stateOf(row), readSent(row)?.to]).toEqual(['relayed', to])
   })
 
-  it('fails and logs the reason if DynamoDB also rejects the write without `sent`', async () => {
+  it('logs the reason if DynamoDB rejects every attempt as invalid', async () => {
     const { relay, store, log } = setUp()
     store.answerMarks(() => 'invalid')
     expect(stateOf(await relay('placed'))).toBe('pending')
@@ -83,7 +83,7 @@ describe('marking a row as relayed', () => {
     })
   })
 
-  it('costs no extra write unit, because the producer compresses rows that are close to 1 KB', async () => {
+  it('costs no extra write unit, because the producer leaves headroom below 1 KB', async () => {
     // A row's size also depends on its timestamp and id. The manual clock makes both deterministic.
     const clock = createManualClock()
     const fake = createFakeDynamo({ clock })
@@ -104,7 +104,7 @@ describe('marking a row as relayed', () => {
   })
 })
 
-it("a queue's hash is the same for all its endpoint hostnames, but differs by Region, account and name", () => {
+it('a queue is identified by Region, account and name, regardless of the endpoint hostname', () => {
   const hosts = ['eu-west-1.queue.amazonaws.com', 'vpce-0a1b-x2.sqs.eu-west-1.vpce.amazonaws.com', '127.0.0.1:4566']
   for (const url of hosts.map((host) => `https://${host}/111111111111/shipping.fifo`))
     expect([queueHash(url, 'eu-west-1'), isSameQueue(url, queueUrl)]).toEqual([queueHash(queueUrl, 'us-east-2'), true])

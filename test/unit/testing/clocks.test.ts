@@ -3,7 +3,7 @@ import { systemClock } from '../../../src/base/clock.ts'
 import { createManualClock, scaledClock } from '../../../src/testing/clocks.ts'
 
 describe('a manual clock', () => {
-  it('moves only when it is advanced, and resolves each sleep at its due time', async () => {
+  it('resolves sleeps in time order when advanced', async () => {
     const clock = createManualClock(0)
     const log: string[] = []
     const nap = async (name: string, ms: number) => {
@@ -39,7 +39,7 @@ describe('a scaled clock', () => {
     expect(now).toBeLessThanOrEqual(origin + (Date.now() - origin) * 60)
   })
 
-  it('shortens a sleep by its speed factor, and rejects if the signal is aborted', async () => {
+  it('shortens a sleep by the speed factor', async () => {
     const clock = scaledClock({ speed: 1_000_000, origin: Date.now() })
     const began = performance.now()
     // Without scaling, this sleep would take over five hours, and the test would time out.

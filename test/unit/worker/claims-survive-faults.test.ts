@@ -30,7 +30,7 @@ function openLoop(more: Partial<ClaimerOptions> = {}) {
   return { ...kit, start, claim, claimOne, stored: () => JSON.stringify([kit.rows.items(), kit.entries.items()]) }
 }
 
-describe.each(Object.entries(ENDS))('`%s` returns false and changes nothing', (_, end) => {
+describe.each(Object.entries(ENDS))('calling `%s` on a claimed event returns false and changes nothing', (_, end) => {
   it('after the lease has expired', async () => {
     const kit = openLoop()
     await kit.write(inGroup('a'))
@@ -82,7 +82,7 @@ describe('a custom polling loop with createClaimer', () => {
   it.each([
     ['acknowledge', 'handled'],
     ['fail', 'failed'],
-  ] as const)('can retry `%s` after an outage, and records the metric only once', async (name, metric) => {
+  ] as const)('can retry `%s` after a ledger outage', async (name, metric) => {
     const kit = openLoop()
     await kit.write(inGroup('a'))
     const one = await kit.claimOne()
@@ -92,7 +92,7 @@ describe('a custom polling loop with createClaimer', () => {
     expect([await kit.answered(ENDS[name](one)), kit.counts.get(metric)]).toEqual([true, 1])
   })
 
-  it('claims an event with a legacy hashed id, even if IAM denies reading ledger rows', async () => {
+  it('claims an event in the legacy id format without permission to read the ledger', async () => {
     const kit = openLoop()
     await kit.write({ key: 'a', data: 'a' })
     const id = hashedId('shop', 'a')
@@ -106,7 +106,7 @@ describe('a custom polling loop with createClaimer', () => {
     ['does not get it', undefined, 0],
     ['gets it if its role may not read that', 'AccessDeniedException', 1],
     ['does not get it while that cannot be read', 'InternalServerError', 0],
-  ])('checks a redriven event for an erasure tombstone, and %s', async (_, error, length) => {
+  ])('polls for a redriven event that the ledger marks as erased, and %s', async (_, error, length) => {
     const kit = openLoop({ maxAttempts: 1 })
     await kit.write(inGroup('a'))
     const one = await kit.claimOne()
@@ -127,7 +127,7 @@ describe('a custom polling loop with createClaimer', () => {
     expect(await kit.answered(one.acknowledge().then(kit.waiting))).toBe(0)
   })
 
-  it('does not reclaim an acknowledged event if marking its row as relayed fails', async () => {
+  it('does not reclaim an acknowledged event if updating the outbox row fails', async () => {
     const kit = openLoop()
     await kit.write(inGroup('a'), inGroup('b'))
     const one = await kit.claimOne()
@@ -138,7 +138,7 @@ describe('a custom polling loop with createClaimer', () => {
     await kit.until(() => kit.waiting() === 1, 1000)
   })
 
-  it('prevents other processes from claiming an event while it keeps renewing the lease', async () => {
+  it('keeps other processes from claiming an event by renewing the lease', async () => {
     const kit = openLoop()
     await kit.write(inGroup('a'))
     const one = await kit.claimOne()
@@ -149,7 +149,7 @@ describe('a custom polling loop with createClaimer', () => {
     expect(await kit.answered(one.acknowledge())).toBe(true)
   })
 
-  it('does not claim an event that needs an isolated retry while it holds a renewed lease on another', async () => {
+  it("claims a crashed process's event only after finishing the current event", async () => {
     const kit = openLoop()
     await kit.write(inGroup('suspect'))
     await kit.start()()
@@ -169,7 +169,7 @@ describe('a custom polling loop with createClaimer', () => {
     expect([(await kit.claim(4)).length, (await kit.claim(4)).length]).toEqual([4, 2])
   })
 
-  it('returns the events claimed so far if a read fails, and throws if there are none', async () => {
+  it('throws on a failed read only if no event was claimed yet', async () => {
     const kit = openLoop()
     await kit.write({ data: 'a' }, { data: 'b' })
     let reads = 0
@@ -180,8 +180,8 @@ describe('a custom polling loop with createClaimer', () => {
 
   it.each([
     ['is refused', refused()],
-    ['loses its answer', unanswered],
-  ])("does not skip a group's first event if the request to claim it %s", async (_, trouble) => {
+    ['loses its response', unanswered],
+  ])("does not skip a group's first event if the claim request %s", async (_, trouble) => {
     const kit = openLoop()
     await kit.write(inGroup('a'), inGroup('b'))
     kit.wire.once(asks('BatchExecuteStatement', 'export/write'), trouble)
@@ -189,7 +189,7 @@ describe('a custom polling loop with createClaimer', () => {
     expect(await kit.claimOne()).toMatchObject({ event: { data: 'a' }, attempt: 1 })
   })
 
-  it('stores the failure reason even if IAM denies reading tombstones', async () => {
+  it('stores the failure reason even if IAM denies the check for erased events', async () => {
     const kit = openLoop()
     await kit.write(inGroup('a'))
     kit.wire.always(asks('BatchGetItem', '! forgotten'), refused('AccessDeniedException'))
@@ -197,7 +197,7 @@ describe('a custom polling loop with createClaimer', () => {
     expect(withoutManifests(kit.entries.items())).toMatchObject([{ failure: { S: 'no stock' }, attempts: { N: '1' } }])
   })
 
-  it('stores no failure reason and counts no attempt if it cannot check whether the event was erased', async () => {
+  it('records no failed attempt if the check for erased events is unavailable', async () => {
     const kit = openLoop()
     await kit.write(inGroup('a'))
     kit.wire.always(asks('BatchGetItem', '! forgotten'), refused())
@@ -231,7 +231,7 @@ describe('a custom polling loop with createClaimer', () => {
     expect(await kit.claimOne()).toMatchObject({ event: { data: 'a' }, attempt: 1 })
   })
 
-  it('retries marking a row as dead on the next `claim` if the write fails', async () => {
+  it('retries a failed dead-letter write on the next `claim`', async () => {
     const kit = openLoop({ maxAttempts: 1 })
     await kit.write(inGroup('a'))
     await kit.answered((await kit.claimOne()).fail('no'))
@@ -240,7 +240,7 @@ describe('a custom polling loop with createClaimer', () => {
     expect([await kit.claim(), kit.isDead('a')]).toEqual([[], true])
   })
 
-  it('dead-letters a row with an unparsable body, and continues with its group', async () => {
+  it('dead-letters an unparsable row without blocking the group', async () => {
     const kit = openLoop()
     await kit.write(inGroup('a'), inGroup('b'))
     kit.rows.put({ ...kit.row('a'), body: { S: 'not an event: "a"' } })

@@ -22,7 +22,7 @@ describe('a custom polling loop with createClaimer', () => {
     expect(states(kit).filter((state) => state === undefined)).toHaveLength(1)
   })
 
-  it('retries an event with backoff after `fail`, and dead-letters it after the last attempt', async () => {
+  it('dead-letters an event after `maxAttempts` calls to `fail`', async () => {
     const kit = openWiredWorkers()
     await kit.write({ key: 'k' })
     const claimer = claimerOf(kit, { maxAttempts: 2 })
@@ -47,7 +47,7 @@ describe('a custom polling loop with createClaimer', () => {
     expect(await kit.answered(claimer.claim())).toMatchObject([{ attempt: 1 }])
   })
 
-  it('can acknowledge an event whose lease it renewed, but not one whose lease has expired', async () => {
+  it('can acknowledge an event only while the lease is valid', async () => {
     const kit = openWiredWorkers()
     await kit.write({ key: 'a' }, { key: 'b' })
     const claimer = claimerOf(kit)

@@ -48,9 +48,9 @@ async function openGroup(sequences: readonly number[], dead: readonly number[]) 
   }
 }
 
-describe("a group's redriven events run in order, even if a lagging GSI returns only the last one,", () => {
+describe('a worker runs redriven events in order despite GSI lag', () => {
   // The worker searches the group backward in pages of 4 and then 16 rows. These counts test the page boundaries.
-  it.each([1, 2, 3, 4, 18, 19, 20])('with %i handled rows between them', async (between) => {
+  it.each([1, 2, 3, 4, 18, 19, 20])('with %i already handled events in between', async (between) => {
     const last = between + 2
     const group = await openGroup(upTo(last), [1, last])
     await group.redrive(1, last)
@@ -58,7 +58,7 @@ describe("a group's redriven events run in order, even if a lagging GSI returns 
     expect(await group.work()).toEqual([1, last])
   })
 
-  it.each([3, 5])('if another program has numbered the %i rows from 0', async (last) => {
+  it.each([3, 5])("if the group's %i events are numbered from 0", async (last) => {
     const group = await openGroup(upTo(last), [1, last])
     await group.redrive(1, last)
     for (const { v: _, prev: __, ...row } of upTo(last).map(group.row)) {
@@ -70,7 +70,7 @@ describe("a group's redriven events run in order, even if a lagging GSI returns 
     expect(await group.work()).toEqual([1, last])
   })
 
-  it('after their second redrive, if a row between them was handled after the first', async () => {
+  it('after a second redrive', async () => {
     const group = await openGroup([1, 2, 3], [1, 2, 3])
     await group.redrive(1, 2, 3)
     await group.work([1, 3])
@@ -79,7 +79,7 @@ describe("a group's redriven events run in order, even if a lagging GSI returns 
     expect(await group.work()).toEqual([1, 3])
   })
 
-  it('if another worker has handled the first of them', async () => {
+  it('if another worker has already handled the first event', async () => {
     const group = await openGroup(upTo(5), [1, 3, 5])
     await group.redrive(1, 3, 5)
     const stop = new AbortController()
@@ -90,7 +90,7 @@ describe("a group's redriven events run in order, even if a lagging GSI returns 
     expect(await group.work()).toEqual([3, 5])
   })
 
-  it('if their rows have no redrive timestamp', async () => {
+  it('if the outbox rows have no redrive timestamp', async () => {
     const group = await openGroup([1, 2, 3], [1, 3])
     await group.redrive(1, 3)
     for (const { history: _, ...row } of [group.row(1), group.row(3)]) group.rows.put(row)
@@ -98,7 +98,7 @@ describe("a group's redriven events run in order, even if a lagging GSI returns 
     expect(await group.work()).toEqual([1, 3])
   })
 
-  it('if another program has written an item between them', async () => {
+  it("if the group's partition contains an unrelated item", async () => {
     const group = await openGroup([1, 2, 3], [1, 3])
     await group.redrive(1, 3)
     const { pk, sk } = group.row(2)

@@ -10,7 +10,7 @@ const event = (key: string) => ({ key, data: key })
 const inGroup = (count: number) => Array.from({ length: count }, (_, n) => ({ group: 'g', data: `g${n + 1}` }))
 const ledgerRequests = ({ wire }: WiredWorkers) => wire.requests.filter(asks('', 'shop/h')).length
 
-describe('a backlogged group yields its concurrency slot to another event', () => {
+describe('a worker switches from a backlogged group to other work', () => {
   it.each([
     ['after 25 events', 0, 25],
     ['after one second', 300, 4],
@@ -30,12 +30,12 @@ describe('a backlogged group yields its concurrency slot to another event', () =
   })
 })
 
-describe("a group's redriven events run in order, even if a lagging GSI returns only the last one,", () => {
+describe('a worker runs redriven events in order despite GSI lag', () => {
   it.each([
     [1, true],
     [8, true],
     [8, false],
-  ])('with %i handled rows between them (redriven together: %s)', async (between, isOneCommand) => {
+  ])('with %i already handled events in between (single redrive command: %s)', async (between, isOneCommand) => {
     const kit = openWiredWorkers()
     const all = inGroup(2 * between + 3)
     const bad = [0, between + 1, 2 * between + 2].map((n) => all[n]?.data)
@@ -63,7 +63,7 @@ describe("a group's redriven events run in order, even if a lagging GSI returns 
   })
 })
 
-describe('an event whose process has crashed', () => {
+describe('an event whose worker has crashed', () => {
   async function withSuspect() {
     const kit = openWiredWorkers()
     await kit.write(event('suspect'))
@@ -83,14 +83,14 @@ describe('an event whose process has crashed', () => {
     return { kit, worker, story }
   }
 
-  it('is retried in isolation, after running handlers finish and before new events start', async () => {
+  it('is retried while no other event is running', async () => {
     const { kit, worker, story } = await withSuspect()
     await kit.drain()
     await worker.stop()
     expect(story).toEqual(['+before', '-before', '+suspect', '-suspect', '+after', '-after'])
   })
 
-  it('is not retried once the worker is stopped, and the events queued behind it do not start', async () => {
+  it('is not retried by a worker that is shutting down', async () => {
     const { kit, worker, story } = await withSuspect()
     await kit.pass(4900)
     await worker.stop()
@@ -104,7 +104,7 @@ describe('a postponed event', () => {
     return kit.start([kit.handler('h', () => kit.runs.length > 1 || Promise.reject(retryLater({ seconds })))])
   }
 
-  it('is checked in the ledger every five minutes, and runs when it is due', async () => {
+  it('costs only one ledger request every five minutes until due', async () => {
     const kit = openWiredWorkers()
     const worker = await waiting(kit, 900)
     await kit.pass(1000)
@@ -126,7 +126,7 @@ describe('a postponed event', () => {
     await worker.stop()
   })
 
-  it('is retried as soon as the shortest backoff among its handlers has elapsed', async () => {
+  it('with several failed handlers is retried after the shortest backoff', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'))
     const failing = (name: string, firstSeconds: number) =>
@@ -147,7 +147,7 @@ describe('a postponed event', () => {
     expect(ledgerRequests(kit)).toBeLessThan(30)
   })
 
-  it('blocks its group while its handler is paused, and runs after `resume`', async () => {
+  it('blocks the group until the paused handler is resumed', async () => {
     const kit = openWiredWorkers()
     await pause(kit.system, { by: 'ann', name: 'shop/h' })
     await kit.write(...inGroup(2))
@@ -186,7 +186,7 @@ describe('a worker', () => {
       expect(Math.round((Number(expires?.N) - kit.clock.now() / 1000) / 86_400)).toBe(7)
   })
 
-  it('does not try to claim an event that it is already running', async () => {
+  it('does not claim an event again while the handler is running', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'))
     const worker = kit.start([kit.handler('h', () => kit.clock.sleep(30_000))])
@@ -197,7 +197,7 @@ describe('a worker', () => {
     await worker.stop()
   })
 
-  it('marks its last row as relayed before it stops, even if DynamoDB is slow', async () => {
+  it('waits for a slow write to the outbox table before stopping', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'))
     kit.wire.once(
@@ -210,7 +210,7 @@ describe('a worker', () => {
     expect(kit.waiting()).toBe(0)
   })
 
-  it('dead-letters a row with an unparsable body, and continues with its group', async () => {
+  it('dead-letters an unparsable row without blocking the group', async () => {
     const kit = openWiredWorkers()
     await kit.write(...inGroup(2))
     kit.rows.put({ ...kit.row('g1'), body: { S: 'not an event: "g1"' } })
@@ -257,7 +257,7 @@ describe("a worker's dead letter", () => {
     await worker.stop()
   }
 
-  it('runs only failed and newly added handlers on a redrive, and is dead-lettered again on failure', async () => {
+  it('is redriven only to failed and newly added handlers', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'))
     await runAll(kit, kit.handler('good'), doomed(kit))
@@ -268,7 +268,7 @@ describe("a worker's dead letter", () => {
     expect([kit.runs, kit.isDead('a')]).toEqual([['good a', 'doomed a', 'doomed a', 'new a', 'doomed a'], true])
   })
 
-  it('does not rerun a finished handler on a redrive, even if an older release recorded it only in the ledger', async () => {
+  it('from an older release is not redriven to handlers that already succeeded', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'))
     await runAll(kit, kit.handler('good'), doomed(kit))
@@ -279,7 +279,7 @@ describe("a worker's dead letter", () => {
     expect(kit.runs).toEqual(['good a', 'doomed a', 'doomed a'])
   })
 
-  it('caused by a missing handler leaves no unfinished ledger row after a successful redrive', async () => {
+  it('caused by a missing handler shows as done after a successful redrive', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'))
     await kit.clock.advance(11 * MINUTE)

@@ -3,7 +3,7 @@ import { on } from '../../../src/consumer/index.ts'
 import { openWiredWorkers } from '../../support/wired-workers.ts'
 
 it.each([{}, { group: 'ann' }])(
-  "a stopped worker leaves an event's remaining handlers to the next worker, which repeats none (%j)",
+  "a stopped worker leaves an event's remaining handlers to the next worker (%j)",
   async (names) => {
     const kit = openWiredWorkers()
     const started: string[] = []
@@ -29,7 +29,7 @@ it.each([{}, { group: 'ann' }])(
   },
 )
 
-it('a worker does not start the next handler if it is stopped while rereading the outbox row', async () => {
+it('a worker that is stopped between two handlers does not start the second', async () => {
   const kit = openWiredWorkers()
   const stop = new AbortController()
   const started: string[] = []

@@ -19,8 +19,8 @@ const expireLedger = ({ entries }: WiredWorkers): void => {
   for (const { pk, sk } of entries.items()) entries.delete(pk?.S ?? '', sk?.S)
 }
 
-describe('an event that `forget` erases after a worker has read it', () => {
-  it('does not run when a concurrency slot becomes free', async () => {
+describe('when `forget` erases an event that a worker has already fetched,', () => {
+  it('the worker does not start handling the event', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'), event('b'))
     const worker = kit.start([kit.handler('h', () => kit.clock.sleep(2000))], { concurrency: 1 })
@@ -33,7 +33,7 @@ describe('an event that `forget` erases after a worker has read it', () => {
     expect(kit.runs).toHaveLength(1)
   })
 
-  it.each([true, false])('is not passed to its next handler (rereading the row succeeds: %s)', async (canRead) => {
+  it.each([true, false])('the worker skips the remaining handlers (outbox table readable: %s)', async (canRead) => {
     const kit = openWiredWorkers()
     await kit.write(event('a'))
     const worker = kit.start([kit.handler('slow', () => kit.clock.sleep(2000)), kit.handler('next')])
@@ -46,7 +46,7 @@ describe('an event that `forget` erases after a worker has read it', () => {
   })
 })
 
-it('records finished handlers in the outbox row before dead-lettering it, so that a late redrive skips them', async () => {
+it('a redrive skips finished handlers even after their ledger rows have expired', async () => {
   const kit = openWiredWorkers()
   await kit.write(event('a'))
   let isFixed = false
@@ -79,7 +79,7 @@ it('a retry skips finished handlers even after their ledger rows have expired', 
   expect(kit.runs).toEqual(['good a', 'flaky a', 'flaky a'])
 })
 
-describe('a worker rereads the outbox row before the next handler, and detects that', () => {
+describe('between two handlers, a worker notices a change to the outbox row:', () => {
   it.each([
     ['it was relayed', ({ shard: _, ...row }: Record<string, unknown>) => row],
     ['it was deleted', () => undefined],
@@ -96,7 +96,7 @@ describe('a worker rereads the outbox row before the next handler, and detects t
     expect(kit.runs).toEqual(['slow a'])
   })
 
-  it('it was redriven, so the handler runs with ctx.redriven set', async () => {
+  it('a redrive sets ctx.redriven for the second handler', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'))
     const seen: boolean[] = []
@@ -135,7 +135,7 @@ it('an outbox row is marked as dead only after the ledger has recorded the dead 
   expect([kit.runs, kit.counts.get('deadLettered')]).toEqual([['h a'], 1])
 })
 
-it('stores no error message if `forget` erases the event just before it is dead-lettered', async () => {
+it('a worker stores no error message for an event erased just before dead-lettering', async () => {
   const kit = openWiredWorkers()
   await kit.write(event('a'))
   const erase = () => forget(kit.system, { source: 'shop', key: 'a' }, { by: 'ann', undelivered: true })
@@ -146,7 +146,7 @@ it('stores no error message if `forget` erases the event just before it is dead-
   expect(JSON.stringify([kit.rows.items(), kit.entries.items(), kit.logs])).not.toContain('secret')
 })
 
-describe('a worker preserves order, commits exactly once, and dead-letters only the bad event', () => {
+describe("a worker commits each handler's writes once and in order", () => {
   async function open() {
     const kit = openWiredWorkers()
     await kit.write(...['flaky', 'bad', 'last'].map((data) => ({ group: 'g', data })))
@@ -166,9 +166,9 @@ describe('a worker preserves order, commits exactly once, and dead-letters only 
 
   it.each<[string, (restart: () => void) => Trouble]>([
     ['fails', () => refused()],
-    ['loses its answer', () => unanswered],
+    ['loses its response', () => unanswered],
     ['is the last of its process', followedBy],
-  ])('if any single request %s', async (_, trouble) => {
+  ])('if any single DynamoDB request %s', async (_, trouble) => {
     await atEachRequest(
       open,
       (world) => world.wire,

@@ -49,7 +49,7 @@ describe('createClaimer', () => {
   })
 })
 
-it('two outbox tables that share a ledger keep separate worker names for the same source', async () => {
+it('workers of different outbox tables can share a ledger without a name conflict', async () => {
   const { ledger } = openWiredWorkers()
   await ledger.swapWorkerName?.('blue', 'shop', 'mail')
   expect(await ledger.swapWorkerName?.('green', 'shop', 'billing')).toBeUndefined()

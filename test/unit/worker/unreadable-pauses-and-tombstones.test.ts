@@ -9,7 +9,7 @@ const TOMBSTONE: typeof PAUSES = (request) =>
   asks('BatchGetItem', '! forgotten')(request) && !request.text.includes('! hold')
 const EVENT = { key: 'a', data: 'a' }
 
-it('a worker starts no handler and counts no attempt while it cannot read the pause state', async () => {
+it('a worker starts no handler while the pause state is unreadable', async () => {
   const kit = openWiredWorkers()
   await kit.write(EVENT)
   const attempts: number[] = []
@@ -24,7 +24,7 @@ it('a worker starts no handler and counts no attempt while it cannot read the pa
   expect(attempts).toEqual([1])
 })
 
-it('a new worker does not run a paused handler if its first read of the pause state fails', async () => {
+it('a paused handler stays paused if a new worker fails to read the pause state', async () => {
   const kit = openWiredWorkers()
   const name = 'billing/h'
   await kit.answered(pause(kit.system, { by: 'ann', name }))
@@ -39,7 +39,7 @@ it('a new worker does not run a paused handler if its first read of the pause st
   expect(kit.runs).toEqual(['h a'])
 })
 
-it('a worker stores no error message and counts no attempt while it cannot check whether the event was erased', async () => {
+it('a worker records no handler failure while the check for erased events is unavailable', async () => {
   const kit = openWiredWorkers()
   await kit.write(EVENT)
   const end = kit.wire.always(TOMBSTONE, refused())

@@ -21,7 +21,7 @@ const redriveRow = ({ shared: { client: dynamo, tableName: outboxTable, clock } 
   redrive({ dynamo, sqs: new SQSClient(), outboxTable, consumers: [], clock }, { select: { ids: [id] }, by: 'me' })
 
 describe('a worker', () => {
-  it('handles groups concurrently, each in order, and marks their rows as relayed', async () => {
+  it('handles groups concurrently, keeping the order within each group', async () => {
     const kit = openWiredWorkers()
     for (const group of ['a', 'b', 'c']) await kit.write(...inGroup(group, 4))
     await kit.write(...Array.from({ length: 8 }, (_, n) => ({ key: `k${n}`, data: `k${n}` })))
@@ -44,7 +44,7 @@ describe('a worker', () => {
     expect(kit.counts.get('handled')).toBe(20)
   })
 
-  it('creates a ledger from its own client and LEDGER_TABLE if none is passed', async () => {
+  it('uses the table in LEDGER_TABLE if no ledger is passed', async () => {
     const kit = openWiredWorkers()
     vi.stubEnv('LEDGER_TABLE', kit.ledger.tableName)
     onTestFinished(() => void vi.unstubAllEnvs())
@@ -98,7 +98,7 @@ describe('a worker', () => {
   })
 
   it(
-    'dead-letters an event after a permanent error, continues its group, and reruns only the failed handler on a redrive',
+    'dead-letters an event only for the handler that threw a permanent error',
     proves('permanent-error', 'two-handlers-one-fails', 'dead-while-other-retries'),
     async () => {
       const kit = openWiredWorkers()
@@ -127,33 +127,29 @@ describe('a worker', () => {
     },
   )
 
-  it(
-    "retries a crashed worker's events one at a time, without counting the crash as an attempt",
-    proves('crashing-neighbor'),
-    async () => {
-      const kit = openWiredWorkers()
-      await kit.write(...['a', 'b', 'c'].map((key) => ({ key, data: key })))
-      const attempts: number[] = []
-      let beside = 0
-      let most = 0
-      // Simulate a crashed process: its handlers never return, so it stores no results.
-      const gone = new Set<string>()
-      const first = kit.start([on('order.placed', 'h', (event) => new Promise(() => gone.add(nameOf(event))))])
-      await kit.until(() => gone.size === 3)
-      first.kill()
-      const handle = async (_: unknown, { attempt }: HandlerContext) => {
-        most = Math.max(most, ++beside)
-        await kit.clock.sleep(100)
-        attempts.push(attempt)
-        beside--
-      }
-      const second = kit.start([on('order.placed', 'h', handle)])
-      await kit.until(() => waiting(kit) === 0, 2 * LEASE_MS)
-      await second.stop()
-      expect(attempts).toEqual([1, 1, 1])
-      expect(most).toBe(1)
-    },
-  )
+  it("retries a crashed worker's events one at a time", proves('crashing-neighbor'), async () => {
+    const kit = openWiredWorkers()
+    await kit.write(...['a', 'b', 'c'].map((key) => ({ key, data: key })))
+    const attempts: number[] = []
+    let beside = 0
+    let most = 0
+    // Simulate a crashed process: its handlers never return, so it stores no results.
+    const gone = new Set<string>()
+    const first = kit.start([on('order.placed', 'h', (event) => new Promise(() => gone.add(nameOf(event))))])
+    await kit.until(() => gone.size === 3)
+    first.kill()
+    const handle = async (_: unknown, { attempt }: HandlerContext) => {
+      most = Math.max(most, ++beside)
+      await kit.clock.sleep(100)
+      attempts.push(attempt)
+      beside--
+    }
+    const second = kit.start([on('order.placed', 'h', handle)])
+    await kit.until(() => waiting(kit) === 0, 2 * LEASE_MS)
+    await second.stop()
+    expect(attempts).toEqual([1, 1, 1])
+    expect(most).toBe(1)
+  })
 
   it('dead-letters an event whose last attempt crashed the process', proves('worker-last-attempt'), async () => {
     const kit = openWiredWorkers()
@@ -174,32 +170,28 @@ describe('a worker', () => {
     expect(row(kit, 'a')?.failure?.S).toBe('shop/h: the process ended while only this handler was running')
   })
 
-  it(
-    'runs no handler, changes no row and counts no attempt while the ledger is unavailable',
-    proves('ledger-unreachable'),
-    async () => {
-      const kit = openWiredWorkers()
-      await kit.write(...Array.from({ length: 50 }, (_, n) => ({ key: `k${n}`, data: `k${n}` })))
-      const before = JSON.stringify(kit.rows.items())
-      const attempts: number[] = []
-      let down = true
-      const ledger: WiredWorkers['ledger'] = {
-        ...kit.ledger,
-        look: async (requests) => (down ? { status: 'unavailable', reason: 'Timeout' } : kit.ledger.look(requests)),
-      }
-      const worker = kit.start([on('order.placed', 'h', (_, { attempt }) => void attempts.push(attempt))], { ledger })
-      const end = kit.clock.now() + 60_000
-      await kit.until(() => kit.clock.now() >= end)
-      expect(attempts).toEqual([])
-      expect(JSON.stringify(kit.rows.items())).toBe(before)
-      down = false
-      await kit.until(() => waiting(kit) === 0)
-      await worker.stop()
-      expect(attempts).toEqual(Array(50).fill(1))
-    },
-  )
+  it('leaves events untouched while the ledger is unavailable', proves('ledger-unreachable'), async () => {
+    const kit = openWiredWorkers()
+    await kit.write(...Array.from({ length: 50 }, (_, n) => ({ key: `k${n}`, data: `k${n}` })))
+    const before = JSON.stringify(kit.rows.items())
+    const attempts: number[] = []
+    let down = true
+    const ledger: WiredWorkers['ledger'] = {
+      ...kit.ledger,
+      look: async (requests) => (down ? { status: 'unavailable', reason: 'Timeout' } : kit.ledger.look(requests)),
+    }
+    const worker = kit.start([on('order.placed', 'h', (_, { attempt }) => void attempts.push(attempt))], { ledger })
+    const end = kit.clock.now() + 60_000
+    await kit.until(() => kit.clock.now() >= end)
+    expect(attempts).toEqual([])
+    expect(JSON.stringify(kit.rows.items())).toBe(before)
+    down = false
+    await kit.until(() => waiting(kit) === 0)
+    await worker.stop()
+    expect(attempts).toEqual(Array(50).fill(1))
+  })
 
-  it('marks a row as relayed without rerunning its handler if the ledger shows it as handled', async () => {
+  it('does not rerun a handler that the ledger records as finished', async () => {
     const kit = openWiredWorkers()
     await kit.write({ key: 'a', data: 'a' })
     let handled = 0
@@ -213,7 +205,7 @@ describe('a worker', () => {
     expect(handled).toBe(1)
   })
 
-  it('handles other groups in a shard even if one blocked group fills a whole query page', async () => {
+  it('handles other groups even if one blocked group fills a whole query page', async () => {
     const kit = openWiredWorkers()
     const shardOf = (group: string) => workerShard(rowKey({ source: 'shop', group, sequence: 1 }))
     const other = Array.from({ length: 100 }, (_, n) => `other${n}`).find((name) => shardOf(name) === shardOf('long'))
@@ -246,7 +238,7 @@ describe('a worker', () => {
     expect(kit.clock.sleepers()).toBe(0)
   })
 
-  it('starts no new events once it is stopped, and waits for running handlers', async () => {
+  it('finishes running handlers on shutdown, without starting new events', async () => {
     const kit = openWiredWorkers()
     await kit.write(...inGroup('g', 2))
     const open = Promise.withResolvers<void>()
@@ -268,35 +260,31 @@ describe('a worker', () => {
     expect([began, isRelayed(kit, 'g 1'), isRelayed(kit, 'g 2')]).toEqual([1, true, false])
   })
 
-  it(
-    "aborts ctx.signal before the lease expires, and ignores the handler's late result",
-    proves('signal-ignored'),
-    async () => {
-      const kit = openWiredWorkers()
-      await kit.write({ key: 'a', data: 'a' })
-      const stuck = Promise.withResolvers<void>()
-      const begun: number[] = []
-      let told: number | undefined
-      const handler = on('order.placed', 'h', async (_, { signal }) => {
-        begun.push(kit.clock.now())
-        if (begun.length > 1) return
-        signal.addEventListener('abort', () => (told = kit.clock.now()))
-        await stuck.promise
-      })
-      const first = kit.start([handler])
-      await kit.until(() => told !== undefined, LEASE_MS)
-      const second = kit.start([handler])
-      await kit.until(() => isRelayed(kit, 'a'), 2 * LEASE_MS)
-      expect((begun[1] ?? 0) - (told ?? 0)).toBeGreaterThanOrEqual(2000)
-      const done = JSON.stringify(kit.entries.items())
-      stuck.resolve()
-      await Promise.all([first.stop(), second.stop()])
-      expect(JSON.stringify(kit.entries.items())).toBe(done)
-      expect(kit.counts.get('handled')).toBe(1)
-    },
-  )
+  it("aborts a slow handler's ctx.signal before the lease expires", proves('signal-ignored'), async () => {
+    const kit = openWiredWorkers()
+    await kit.write({ key: 'a', data: 'a' })
+    const stuck = Promise.withResolvers<void>()
+    const begun: number[] = []
+    let told: number | undefined
+    const handler = on('order.placed', 'h', async (_, { signal }) => {
+      begun.push(kit.clock.now())
+      if (begun.length > 1) return
+      signal.addEventListener('abort', () => (told = kit.clock.now()))
+      await stuck.promise
+    })
+    const first = kit.start([handler])
+    await kit.until(() => told !== undefined, LEASE_MS)
+    const second = kit.start([handler])
+    await kit.until(() => isRelayed(kit, 'a'), 2 * LEASE_MS)
+    expect((begun[1] ?? 0) - (told ?? 0)).toBeGreaterThanOrEqual(2000)
+    const done = JSON.stringify(kit.entries.items())
+    stuck.resolve()
+    await Promise.all([first.stop(), second.stop()])
+    expect(JSON.stringify(kit.entries.items())).toBe(done)
+    expect(kit.counts.get('handled')).toBe(1)
+  })
 
-  it('skips an erased event, and dead-letters an event whose type has no handler', async () => {
+  it('runs no handler for an erased event or an unknown event type', async () => {
     const kit = openWiredWorkers()
     await kit.write(...inGroup('g', 2), { key: 'odd', type: 'unknown', data: 'odd' })
     const first = row(kit, 'g 1')
@@ -310,7 +298,7 @@ describe('a worker', () => {
     expect(waiting(kit)).toBe(1)
   })
 
-  it('logs a handler that never returns, counts its attempt, and can still be stopped', async () => {
+  it('records a failed attempt for a handler that never returns', async () => {
     const kit = openWiredWorkers()
     await kit.write({ key: 'k' })
     const error = vi.fn()
@@ -358,7 +346,7 @@ describe('a worker', () => {
     expect(runs).toEqual(['first', 'second'])
   })
 
-  it('keeps an event of an unknown type pending, so that a newly deployed worker can handle it', async () => {
+  it('leaves an event of an unknown type for a newly deployed worker', async () => {
     const kit = openWiredWorkers()
     await kit.write({ group: 'g', type: 'order.paid', data: 'paid' }, { group: 'g', data: 'placed' })
     const handled: string[] = []

@@ -43,7 +43,7 @@ async function openHeld() {
 }
 
 describe('discardRelated', () => {
-  it('discards the queued, deferred and unsent events of one fan-out, without affecting another fan-out in the same groups', async () => {
+  it('discards the unfinished follow-up events of only the given parent event', async () => {
     const world = openFanOut({ mail: (n) => ({ group: `g${n % 2}`, source: 'https://mail.example/a' }) })
     const { shop } = world
     world.onSend = (key) => ['a/0', 'a/1'].includes(key) || later()
@@ -67,7 +67,7 @@ describe('discardRelated', () => {
     })
   })
 
-  it('keeps the discard record of a scheduled event until 30 days after the event is due', async () => {
+  it('remembers a discarded scheduled event until 30 days after its due time', async () => {
     const world = openFanOut({ pages: 1, mail: () => ({ deliverAt: new Date(world.shop.clock.now() + 200 * DAY) }) })
     const id = await world.start()
     expect(await world.totals(id)).toMatchObject({ unfinished: 5, outbox: { scheduled: 5 } })
@@ -77,7 +77,7 @@ describe('discardRelated', () => {
     expect(days).toEqual(Array(5).fill(230))
   })
 
-  it('also discards follow-up events that a paginated handler commits while the command is running', async () => {
+  it('also discards follow-up events that are committed while the command is running', async () => {
     const world = openFanOut()
     const { shop } = world
     world.beforePage = (page) => page === 1 && later()
@@ -95,7 +95,7 @@ describe('discardRelated', () => {
     expect([world.started, (await world.totals(id))?.effects]).toEqual([[], 15])
   })
 
-  it('reports a handler that is currently running, and prevents it from committing', async () => {
+  it('prevents a running handler from committing', async () => {
     const world = openFanOut()
     const results: unknown[] = []
     const id = await world.shop.write({ key: 'a' })
@@ -114,7 +114,7 @@ describe('discardRelated', () => {
     expect(world.started).toEqual(['reset'])
   })
 
-  it('never runs a parked event of the fan-out if interrupted at any request, and unblocks other events in the group', async () => {
+  it('can be interrupted and rerun without letting the selected parked events run', async () => {
     await atEachRequest(
       openHeld,
       ({ shop }) => shop.operator,
@@ -133,7 +133,7 @@ describe('discardRelated', () => {
   })
 
   it.each(['dead', 'redriven'])(
-    'keeps the %s event that blocks a group if discarding an event parked behind it fails',
+    'keeps a group blocked by its %s event if discarding a later event fails',
     async (state) => {
       const world = openFanOut({ pages: 1, perPage: 30, send: { onDeadLetter: 'hold' }, mail: () => ({ group: 'g' }) })
       const { shop } = world
@@ -159,7 +159,7 @@ describe('discardRelated', () => {
     expect([world.started.length, world.audited.length]).toEqual([0, 20])
   })
 
-  it('returns stopped: false if an unselected handler is still writing follow-up events, or the handler name is unknown', async () => {
+  it('returns stopped: false if an unselected handler is still writing follow-up events', async () => {
     const world = openFanOut()
     world.beforePage = (page) => page === 1 && later()
     const id = await world.start()
@@ -168,7 +168,7 @@ describe('discardRelated', () => {
     expect(await world.stop(id, { handler: 'c/send' })).toMatchObject(failure('c/fan is spared'))
   })
 
-  it("returns stopped: false if an event went to an unknown destination, or a consumer's handlers are unknown", async () => {
+  it("returns stopped: false if an event's recipients are not all known", async () => {
     const world = openFanOut()
     const first = await world.shop.write({ key: 'first' })
     await world.shop.relayPending()
@@ -187,7 +187,7 @@ describe('discardRelated', () => {
     })
   })
 
-  it('lets forget report a discarded event as still queued, and does not make verify report it as lost', async () => {
+  it('does not make `verify` report the discarded events as lost', async () => {
     const world = openFanOut({ pages: 1 })
     const id = await world.start()
     await world.shop.relayPending()
@@ -200,7 +200,7 @@ describe('discardRelated', () => {
     expect(await verify(world.shop.system, { onEstimate: () => true })).toMatchObject({ ok: true })
   })
 
-  it('records that the message of an event discarded while running can still be redelivered', async () => {
+  it("lets `forget` report that a crashed handler's message is still in the queue", async () => {
     const world = openFanOut({ pages: 1, perPage: 1 })
     const { shop } = world
     const id = await world.start()
@@ -244,7 +244,7 @@ describe('discardRelated', () => {
     expect(sent).toEqual([])
   })
 
-  it('also discards the events for a handler that was deployed while they were waiting', async () => {
+  it('also covers a handler that was deployed after the events were queued', async () => {
     const world = openFanOut({ pages: 1 })
     const { shop } = world
     world.onSend = later
@@ -260,7 +260,7 @@ describe('discardRelated', () => {
     expect(world.audited).toEqual(['other'])
   })
 
-  it('discards an event for every handler of its type if its outbox row is unavailable', async () => {
+  it('discards follow-up events even without access to the outbox table', async () => {
     const world = openFanOut({ pages: 1 })
     const { shop } = world
     const id = await world.start()
@@ -271,7 +271,7 @@ describe('discardRelated', () => {
     expect(world.started).toEqual([])
   })
 
-  it('returns stopped: false if there is no record of where a follow-up event was sent', async () => {
+  it("returns stopped: false if a follow-up event's destinations are unknown", async () => {
     const world = openFanOut({ pages: 1, mail: () => ({ type: 'for.others' }) })
     const id = await world.start()
     const { outboxTable: _, ...withoutOutbox } = world.shop.system
@@ -281,7 +281,7 @@ describe('discardRelated', () => {
     })
   })
 
-  it('discards follow-up events that a worker polls from the outbox table, so that the worker skips them', async () => {
+  it('also discards follow-up events that a polling worker would handle', async () => {
     const world = openWiredWorkers()
     const mails = [1, 2, 3].map((n) => ({ source: 'shop', type: 'mail.due', group: 'g', data: n }))
     const fan = world.handler('fan', (_, ctx) => ctx.commit([], { events: mails }))
@@ -298,7 +298,7 @@ describe('discardRelated', () => {
     expect(started).toEqual([1])
   })
 
-  it('is not stopped if an older relay has not stored the destinations', async () => {
+  it("returns stopped: false if an older relay did not record the events' destinations", async () => {
     const { shop, start, stop } = openFanOut({ pages: 1 })
     const id = await start()
     await shop.relayPending()
@@ -306,14 +306,14 @@ describe('discardRelated', () => {
     expect(await stop(id)).toMatchObject({ stopped: false, rows: 5 })
   })
 
-  it('is not stopped if no worker is known for the event', async () => {
+  it('returns stopped: false if no worker is known for the event', async () => {
     const world = openWiredWorkers()
     await world.write({ key: 'a' })
     const result = await world.answered(discardRelated(world.system, { source: 'shop', key: 'a' }, WHY))
     expect(result).toMatchObject({ stopped: false, rows: 0 })
   })
 
-  it('is not stopped if IAM denies reading the handlers of a consumer, even if no route is known to reach it', async () => {
+  it("returns stopped: false if IAM denies reading any consumer's list of handlers", async () => {
     const shop = openWiredShop({
       consumers: ['c', 'other'],
       each: { other: { ignore: ['order.placed'], handlers: [on('user.added', 'greet', () => {})] } },
@@ -326,7 +326,7 @@ describe('discardRelated', () => {
     expect(result).toMatchObject({ stopped: false, rows: 1 })
   })
 
-  it('stops a new handler from running a handled mail that SQS delivers again', async () => {
+  it('keeps a newly added handler from running redelivered follow-up events', async () => {
     const { shop, start, handlers: before } = openFanOut({ pages: 1, mail: () => ({ group: 'g' }) })
     const id = await start()
     await shop.run()
@@ -349,7 +349,7 @@ describe('discardRelated', () => {
     expect(await world.stop(id)).toMatchObject({ stopped: false, problems: [expect.stringContaining('5 passes')] })
   })
 
-  it('reports progress, and returns stopped: false when aborted', async () => {
+  it('returns stopped: false when its signal aborts', async () => {
     const world = openFanOut({ pages: 3, perPage: 50 })
     const id = await world.start()
     const stop = new AbortController()
@@ -376,7 +376,7 @@ describe('discardRelated', () => {
 
   // Set FAN_OUT_PAGES=2000 to test with 100,000 follow-up events.
   const pages = Number(process.env['FAN_OUT_PAGES'] ?? (TRIES_ALL ? 200 : 20))
-  it('needs at most 1,500 requests to discard 10,000 follow-up events, and 600 to count them', {
+  it('needs at most 1,500 requests to discard 10,000 follow-up events', {
     timeout: 600_000,
   }, async () => {
     const world = openFanOut({ pages, perPage: 50 })
@@ -422,7 +422,7 @@ describe('selecting dead letters by their parent event', () => {
     expect(await world.shop.listed()).toEqual(['b/17 dead', 'b/7 dead'])
   })
 
-  it('includes dead outbox rows and their data', async () => {
+  it('includes events that the relay has dead-lettered', async () => {
     const world = openFanOut({ pages: 1, perPage: 1 })
     const { shop } = world
     const id = await world.start()
@@ -434,14 +434,14 @@ describe('selecting dead letters by their parent event', () => {
     expect(await shop.listed()).toEqual([])
   })
 
-  it('reports the result as unchecked if the parent event is in no ledger', async () => {
+  it('reports an incomplete result if no ledger has the parent event', async () => {
     const { shop } = openFanOut()
     const { unchecked } = await listDeadLetters(shop.system, { select: { cause: shop.clock.id() } })
     expect(unchecked).toEqual([expect.stringContaining('no ledger knows this id')])
   })
 })
 
-it('discard with `retrying` reports how many messages it missed because they are queued and have never run', async () => {
+it('`discard` with `retrying` reports how many queued messages were not discarded', async () => {
   const world = openFanOut({ mail: (n) => ({ group: `g${n % 2}` }) })
   world.onSend = later
   await world.start()
@@ -450,7 +450,7 @@ it('discard with `retrying` reports how many messages it missed because they are
   expect(summary).toMatchObject({ done: 2, onlyQueued: [{ consumer: 'c', messages: 18 }] })
 })
 
-it('walkAllEffects reports an incomplete result when there are more follow-up events than its limit', async () => {
+it('`walkAllEffects` reports an incomplete result when the follow-up events exceed its limit', async () => {
   const world = openFanOut()
   const id = await world.start()
   const system = checkSystem('test', world.shop.system)
@@ -460,7 +460,7 @@ it('walkAllEffects reports an incomplete result when there are more follow-up ev
   expect(walked.map(({ ids, isWhole }) => `${ids.size} ${isWhole}`)).toEqual(['19 false', '20 true'])
 })
 
-it('show omits the fan-out totals instead of failing when reading them is denied', async () => {
+it('`show` omits the fan-out totals if IAM denies the read', async () => {
   const world = openFanOut({ pages: 1 })
   const id = await world.start()
   world.shop.operator.always(asks('BatchGet', 'c/send'), refused('AccessDeniedException'))
@@ -471,10 +471,10 @@ it('show omits the fan-out totals instead of failing when reading them is denied
   ])
 })
 
-describe('verify after a stop', () => {
+describe('verify after discardRelated', () => {
   const ALL = { onEstimate: () => true }
 
-  it('does not send the stopped mails to a handler that is added or renamed later', async () => {
+  it('does not resend the discarded events to a handler that is deployed later', async () => {
     const { shop, start, stop, totals } = openFanOut()
     const id = await start()
     await stop(id)
@@ -488,7 +488,7 @@ describe('verify after a stop', () => {
     expect([sent, events, (await totals(id))?.unfinished]).toEqual([['reset'], [], 0])
   })
 
-  it('still reports the lost events of a handler that was spared', async () => {
+  it('still reports lost events for a handler that the discard did not select', async () => {
     const { shop, start, stop } = openFanOut({ audit: true, pages: 1 })
     await stop(await start(), { handler: 'c/send' })
     await shop.relayPending()

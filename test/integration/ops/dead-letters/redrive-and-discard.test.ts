@@ -32,9 +32,9 @@ const purge = ({ queue }: WiredShop): void => {
 const dropRow = (shop: WiredShop, id: string): Promise<unknown> =>
   shop.direct.dynamo.send(new DeleteItemCommand({ TableName: 'ledger-c', Key: { pk: { S: id }, sk: { S: 'c/pay' } } }))
 
-describe('discard without ids', () => {
+describe('discard', () => {
   it.for([{}, { withoutLetters: true }])(
-    'skips events that were redriven but have not run yet (options: %j)',
+    'with `all` skips redriven events that have not run yet (options: %j)',
     async (options) => {
       const shop = openWiredShop(options)
       const ids = await shop.order(upTo(10))
@@ -56,7 +56,7 @@ describe('discard without ids', () => {
     },
   )
 
-  it('skips a redriven event while it is retrying, and discards it once it is a dead letter again', async () => {
+  it('with `all` skips a redriven event that is still retrying', async () => {
     const shop = openWiredShop({ handler: { maxAttempts: 2 } })
     await shop.order([1])
     await shop.run(MINUTE)
@@ -67,22 +67,19 @@ describe('discard without ids', () => {
     expect(await discard(shop.system, ALL)).toMatchObject({ done: 1, left: 0 })
   })
 
-  it.for(['with retrying', 'by its id'])(
-    'discards a redriven event when explicitly selected (%s), so that its queued message runs no handler',
-    async (how) => {
-      const shop = openWiredShop()
-      const [id] = await shop.order([1])
-      shop.fix()
-      await redrive(shop.system, ALL)
-      const options = how === 'by its id' ? named(id) : { ...ALL, retrying: true }
-      expect(await discard(shop.system, options)).toMatchObject({ done: 1, counts: { 'c/pay': { redriven: 1 } } })
-      await shop.run()
-      expect(shop.done).toEqual([])
-    },
-  )
+  it.for(['with retrying', 'by its id'])('stops a redriven event that is explicitly selected (%s)', async (how) => {
+    const shop = openWiredShop()
+    const [id] = await shop.order([1])
+    shop.fix()
+    await redrive(shop.system, ALL)
+    const options = how === 'by its id' ? named(id) : { ...ALL, retrying: true }
+    expect(await discard(shop.system, options)).toMatchObject({ done: 1, counts: { 'c/pay': { redriven: 1 } } })
+    await shop.run()
+    expect(shop.done).toEqual([])
+  })
 
   it.for(['a letter', 'only a copy', 'a letter without a row'])(
-    'skips a dead letter that is redriven just before the discard is written (stored as: %s)',
+    'with `all` skips a dead letter that is redriven concurrently (stored as: %s)',
     async (kind) => {
       const shop = openWiredShop({ withoutLetters: kind === 'only a copy' })
       const [id] = await shop.order([1])
@@ -101,7 +98,7 @@ describe('discard without ids', () => {
     },
   )
 
-  it('skips an event that matched the failure filter, but has since failed with a different error', async () => {
+  it('by error message skips an event whose error has changed in the meantime', async () => {
     const shop = openWiredShop()
     const [id] = await shop.order([1])
     const other = async () => {
@@ -114,7 +111,7 @@ describe('discard without ids', () => {
     expect(await shop.listed()).toEqual(['1 dead'])
   })
 
-  it('with `parked`, also discards the parked events of a removed handler, and lets all its ledger rows expire', async () => {
+  it('with `parked` also discards the parked events of a removed handler', async () => {
     const shop = openWiredShop(HOLD)
     await shop.order(upTo(50), 'g')
     shop.deploy({ names: ['mail'] })
@@ -137,8 +134,8 @@ describe('discard without ids', () => {
   })
 })
 
-describe('the "redriven" state of a ledger row', () => {
-  it("is written before the SQS message is sent, and leaves the row's round number unchanged", async () => {
+describe('redrive', () => {
+  it('marks a dead letter as redriven before sending the SQS message', async () => {
     const shop = openWiredShop(HOLD)
     const [id] = await shop.order([1, 2], 'g')
     shop.fix()
@@ -155,7 +152,7 @@ describe('the "redriven" state of a ledger row', () => {
     expect(shop.done).toEqual(['pay 1', 'pay 2', 'pay 3'])
   })
 
-  it('must be written successfully, or redrive throws and sends nothing', async () => {
+  it('sends nothing if the ledger write fails', async () => {
     const shop = openWiredShop()
     await shop.order([1])
     shop.operator.once(asks('TransactWrite'), refused('AccessDeniedException'))
@@ -163,7 +160,7 @@ describe('the "redriven" state of a ledger row', () => {
     expect(shop.queue.receive(1)).toEqual([])
   })
 
-  it('is reverted if SQS rejects the message, unless an earlier redrive has already sent the event', async () => {
+  it('does not leave unsent events marked as redriven when SQS rejects the send', async () => {
     const shop = openWiredShop()
     const [, , sent] = await shop.order([1, 2, 3], 'g')
     await redrive(shop.system, named(sent))
@@ -176,7 +173,7 @@ describe('the "redriven" state of a ledger row', () => {
     ])
   })
 
-  it('does not prevent a second redrive from resending the event after a queue purge', async () => {
+  it('can resend an already redriven event after a queue purge', async () => {
     const shop = openWiredShop()
     await shop.order([1])
     shop.fix()
@@ -187,7 +184,7 @@ describe('the "redriven" state of a ledger row', () => {
     expect(shop.done).toEqual(['pay 1'])
   })
 
-  it('can be set while the consumer is still sending the event to the DLQ, and the event is then handled once', async () => {
+  it('works while the consumer is still sending the event to the DLQ', async () => {
     const shop = openWiredShop()
     shop.consumer.once(
       asks('SendMessage'),
@@ -202,7 +199,7 @@ describe('the "redriven" state of a ledger row', () => {
     expect([shop.done, await shop.listed()]).toEqual([['pay 1'], []])
   })
 
-  it('is not written, and no message is sent, if a concurrent discard wins the race', async () => {
+  it('sends nothing if a concurrent discard wins the race', async () => {
     const shop = openWiredShop()
     const [id] = await shop.order([1])
     shop.operator.once(
@@ -214,7 +211,7 @@ describe('the "redriven" state of a ledger row', () => {
   })
 })
 
-describe('discard of an id that is dead in one handler and parked in another', () => {
+describe('discarding an event that has two handlers', () => {
   const open = async () => {
     const shop = openWiredShop({ ...HOLD, names: ['pay', 'mail'] })
     shop.handle = (run) => ['pay 2', 'mail 1'].includes(`${run.handler} ${run.event.key}`) && fail(run)
@@ -222,7 +219,7 @@ describe('discard of an id that is dead in one handler and parked in another', (
     return { shop, id }
   }
 
-  it('discards only the dead letter and keeps the parked event, even when repeated', async () => {
+  it("removes one handler's dead letter but keeps the event parked for the other handler", async () => {
     const { shop, id } = await open()
     expect(await discard(shop.system, named(id))).toMatchObject({ done: 1, counts: { 'c/pay': { dead: 1 } } })
     for (const select of [{ ids: [id] }, { ids: [id], handler: 'c' }])
@@ -243,7 +240,7 @@ describe('discard of an id that is dead in one handler and parked in another', (
     },
   )
 
-  it('needs no extra option if the event was parked in every handler and dead in none', async () => {
+  it('removes a parked event by id alone if neither handler has dead-lettered it', async () => {
     const shop = openWiredShop({ ...HOLD, names: ['pay', 'mail'] })
     const [, id] = await shop.order([1, 2], 'g')
     await discard(shop.system, { ...WHY, select: { ids: [id], handler: 'c/pay' } })
@@ -251,10 +248,10 @@ describe('discard of an id that is dead in one handler and parked in another', (
   })
 })
 
-describe('discard combined with replay', () => {
+describe('discarding a dead letter', () => {
   const REPLAY = { ...ANN, source: 'shop', handlers: ['c/pay'], onEstimate: () => true }
 
-  it('blocks a replay message that is already in the queue', async () => {
+  it('cancels a replay of the event that is already in the queue', async () => {
     const shop = openWiredShop()
     const [id] = await shop.order([1])
     shop.fix()
@@ -265,7 +262,7 @@ describe('discard combined with replay', () => {
     expect(shop.done).toEqual([])
   })
 
-  it('does not block a replay if the event was originally handled and only an earlier replay failed', async () => {
+  it('left by a failed replay does not cancel a newer replay', async () => {
     const shop = openWiredShop()
     shop.fix()
     const [id] = await shop.order([1])
@@ -282,7 +279,7 @@ describe('discard combined with replay', () => {
     expect(shop.done).toEqual(['pay 1', 'pay 1'])
   })
 
-  it('raises the round number by only 1 for a legacy hashed id, so that a later event with the same id can run', async () => {
+  it('with a legacy hashed id does not block a later event with the same id', async () => {
     const shop = openWiredShop()
     const row = await rowOf(shop, (await shop.order([1]))[0])
     const hashed = row && { ...row, id: hashedId('shop', '1'), round: 500 }
@@ -291,7 +288,7 @@ describe('discard combined with replay', () => {
   })
 
   it.for(['c', 'TheConstruct'])(
-    'keeps `replay --missing` from resending a discarded message that SQS moved to the DLQ before any handler ran (consumer: %s)',
+    'created by the SQS redrive policy excludes the event from `replay --missing` (consumer: %s)',
     async (name) => {
       const shop = openWiredShop()
       shop.fix()
@@ -329,7 +326,7 @@ describe('a group that is blocked by a dead letter', () => {
     forget: ({ shop, id }) => forget(shop.system, { id }, ANN),
   }
 
-  it.for(Object.entries(COMMANDS))('resumes when a %s fails at any request and is run again', async ([, act]) => {
+  it.for(Object.entries(COMMANDS))('resumes when an interrupted %s is run again', async ([, act]) => {
     for (const trouble of [refused(), unanswered])
       await atEachRequest(
         open,
@@ -346,7 +343,7 @@ describe('a group that is blocked by a dead letter', () => {
       )
   })
 
-  it('resumes after an interrupted discard only when a discard that selects its handler and group is run again', async () => {
+  it('is not resumed by unrelated commands after an interrupted discard', async () => {
     const { shop, id } = await open()
     shop.operator.once(asks('SendMessage'), entriesRefused)
     await expect(discard(shop.system, named(id))).rejects.toThrow('its next event was not sent to queue c.fifo')
@@ -373,7 +370,7 @@ describe('redrive to a renamed handler', () => {
   const move = (select: object) => ({ ...ANN, select: { handler: 'c/pay', ...select }, as: 'c/charge' })
   const IN_ORDER = ['charge 1', 'charge 2', 'charge 3']
 
-  it('also moves the events parked behind the dead letter, and keeps them recoverable after a queue purge', async () => {
+  it('also moves the events parked behind the dead letter', async () => {
     const { shop, id } = await open()
     const counts = { 'c/pay': { dead: 1, parked: 2 } }
     expect(await redrive(shop.system, { ...move({ ids: [id] }), dryRun: true })).toMatchObject({ planned: 3, counts })
@@ -399,7 +396,7 @@ describe('redrive to a renamed handler', () => {
     expect(shop.done).toEqual(IN_ORDER)
   })
 
-  it('does not recreate a dead letter for an event that is handled before the redrive has finished', async () => {
+  it('leaves no dead letter if the event is handled before the command finishes', async () => {
     const { shop, id } = await open()
     shop.operator.once(
       asks('TransactWrite', 'movedTo'),
@@ -411,7 +408,7 @@ describe('redrive to a renamed handler', () => {
   })
 
   it.for(['id', 'failure'])(
-    'handles each event once and in order when rerun after a failure at any request (selected by %s)',
+    'can be rerun after any failed request without duplicating or reordering events (selected by %s)',
     async (by) => {
       const act = ({ shop, id }: World) =>
         redrive(messagesOf(shop), move(by === 'id' ? { ids: [id] } : { failure: 'secret-1' }))
@@ -433,7 +430,7 @@ describe('redrive to a renamed handler', () => {
   )
 })
 
-describe('a redrive into a group that a deferred event is blocking', () => {
+describe('a redrive into a group where another event keeps throwing `retryLater`', () => {
   const open = async () => {
     const shop = openWiredShop({ names: ['place', 'ship'] })
     let isFixed = false
@@ -449,7 +446,7 @@ describe('a redrive into a group that a deferred event is blocking', () => {
   }
 
   it.for([true, false])(
-    'warns that the event will queue behind the deferred event, and does not warn for other groups (dry run: %s)',
+    'warns that the redriven event will wait behind the blocking event (dry run: %s)',
     async (dryRun) => {
       const { shop, placed, shipped } = await open()
       for (const select of [{ ids: [placed] }, { all: true } as const]) {
@@ -462,7 +459,7 @@ describe('a redrive into a group that a deferred event is blocking', () => {
     },
   )
 
-  it('is handled once the blocking event is discarded and replayed, as the runbook describes', async () => {
+  it('completes once the blocking event is discarded and replayed', async () => {
     const { shop, placed, shipped } = await open()
     await redrive(shop.system, named(placed))
     await shop.run(HOUR)

@@ -58,7 +58,7 @@ describe.each([{}, { withoutLetters: true }])('the "redriven" state of a dead le
     expect([await marked(shop), shop.queue.receive(1)]).toEqual([[], []])
   })
 
-  it("is reverted on the target handler's own dead letter if SQS rejects a redrive to a renamed handler", async () => {
+  it('is reverted if SQS rejects a redrive to a renamed handler', async () => {
     const shop = openWiredShop({ ...options, names: ['pay', 'charge'] })
     await shop.order([1])
     shop.operator.once(asks('SendMessage'), entriesRefused)
@@ -69,7 +69,7 @@ describe.each([{}, { withoutLetters: true }])('the "redriven" state of a dead le
   })
 })
 
-it('a redrive that SQS rejects keeps the "redriven" state if a concurrent redrive has sent the event', async () => {
+it('a failed redrive does not undo a concurrent successful redrive', async () => {
   const shop = openWiredShop()
   const ids = await shop.order([1])
   shop.operator.once(asks('SendMessage'), async (send, request) => {
@@ -80,7 +80,7 @@ it('a redrive that SQS rejects keeps the "redriven" state if a concurrent redriv
   expect(await marked(shop)).toEqual(['c/pay 1'])
 })
 
-it('a slow redrive skips an event that was concurrently redriven and has become a dead letter again', async () => {
+it('a slow redrive skips an event that was dead-lettered again in the meantime', async () => {
   const shop = openWiredShop()
   const ids = await shop.order([1])
   const other = async () => {
@@ -92,7 +92,7 @@ it('a slow redrive skips an event that was concurrently redriven and has become 
   expect([await marked(shop), await shop.listed()]).toEqual([[], ['1 dead']])
 })
 
-it('a redrive to a renamed handler does not store the message if the event is concurrently erased with forget', async () => {
+it('a redrive to a renamed handler does not restore data that `forget` has just erased', async () => {
   const shop = openWiredShop()
   const [id] = await shop.order([1])
   const { dynamo: client, clock } = shop.direct

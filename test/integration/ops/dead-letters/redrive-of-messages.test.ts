@@ -70,7 +70,7 @@ const ofGroup = (group: string, messages: ReturnType<typeof drain>) =>
 
 describe('redrive', () => {
   it(
-    'moves only the DLQ message of the selected event and handler, unchanged, and leaves the others visible',
+    'moves only the DLQ message of the selected event and handler',
     proves('ids-on-every-path', 'redrive-within-dedup'),
     async () => {
       const { queue, sqs, die, visible } = open()
@@ -138,7 +138,7 @@ describe('redrive', () => {
   })
 
   it(
-    'moves messages that SQS has dead-lettered, with their message id as deduplication id',
+    'uses the message id as deduplication id for messages that SQS has dead-lettered',
     proves('ids-on-every-path'),
     async () => {
       const policy = JSON.stringify({ deadLetterTargetArn: queueArn('queue-dead.fifo'), maxReceiveCount: 1 })
@@ -167,7 +167,7 @@ describe('redrive', () => {
     expect(moved.toSorted()).toEqual(['1 undefined', '2 tenant'])
   })
 
-  it('moves each message once if it runs twice at the same time', async () => {
+  it('moves each message once when two redrives run concurrently', async () => {
     const { queue, die, sqs } = open()
     for (const n of upTo(30)) await die({ n })
     const [one, two] = await Promise.all([redriveAll(queue), redriveAll(queue)])
@@ -189,7 +189,7 @@ describe('redrive', () => {
     expect(await redriveAll(queue)).toMatchObject({ done: 1 })
   })
 
-  it('moves an event that SQS has dead-lettered only once, even if two handlers then fail', async () => {
+  it('does not move the new dead letters that a redriven message causes', async () => {
     const { queue, clock, faults, die, putDeadLetter, visible } = open()
     await putDeadLetter({ body: bodyOf({ n: 1 }), group: 'x', deduplicationId: 'moved' })
     const failAgain = async () => {
@@ -213,7 +213,7 @@ describe('redrive', () => {
 
 describe('a redrive that fails', () => {
   it(
-    'leaves a rejected message and the rest of its group in the DLQ, and moves the other messages',
+    'leaves only the rejected message and the rest of its group in the DLQ',
     proves('entry-refused-in-200', 'group-never-overtaken'),
     async () => {
       const { queue, die, sqs, refused, visible } = open()
@@ -228,7 +228,7 @@ describe('a redrive that fails', () => {
     },
   )
 
-  it("leaves the rest of a rejected message's group in the DLQ, even if it arrives in a later batch", async () => {
+  it("leaves the rest of a rejected message's group in the DLQ, even across batches", async () => {
     const { queue, die, sqs, refused } = open()
     // The first ReceiveMessage call returns nine unrelated messages, and only the first message of group `g`.
     for (const n of upTo(9)) await die({ n: 10 + n })
@@ -259,29 +259,25 @@ describe('a redrive that fails', () => {
     expect(visible().queue).toBe(3)
   })
 
-  it(
-    'reports messages that it could not delete, and the next redrive sends no duplicates',
-    proves('redrive-within-dedup'),
-    async () => {
-      const { queue, die, sqs, faults, visible } = open()
-      await die({ group: 'g', n: 1 })
-      await die({ n: 2 })
-      // Somebody makes the first message visible before it is deleted, so its receipt handle is no longer valid.
-      const meanwhile = () => {
-        const [input] = faults.inputs('DeleteMessageBatchCommand') as { Entries: { ReceiptHandle: string }[] }[]
-        const Entries = [{ Id: '0', ReceiptHandle: input?.Entries[0]?.ReceiptHandle, VisibilityTimeout: 0 }]
-        return sqs.client.send(new ChangeMessageVisibilityBatchCommand({ QueueUrl: sqs.deadLetterUrl, Entries }))
-      }
-      faults.next('DeleteMessageBatchCommand', { meanwhile })
-      expect(await redriveAll(queue)).toMatchObject({ done: 1, kept: 1, left: 0 })
-      expect(visible()).toEqual({ queue: 2, dead: 1 })
-      expect(await redriveAll(queue)).toMatchObject({ done: 1, kept: 0, left: 0 })
-      expect(visible()).toEqual({ queue: 2, dead: 0 })
-    },
-  )
+  it('sends no duplicates when rerun after a failed delete from the DLQ', proves('redrive-within-dedup'), async () => {
+    const { queue, die, sqs, faults, visible } = open()
+    await die({ group: 'g', n: 1 })
+    await die({ n: 2 })
+    // Somebody makes the first message visible before it is deleted, so its receipt handle is no longer valid.
+    const meanwhile = () => {
+      const [input] = faults.inputs('DeleteMessageBatchCommand') as { Entries: { ReceiptHandle: string }[] }[]
+      const Entries = [{ Id: '0', ReceiptHandle: input?.Entries[0]?.ReceiptHandle, VisibilityTimeout: 0 }]
+      return sqs.client.send(new ChangeMessageVisibilityBatchCommand({ QueueUrl: sqs.deadLetterUrl, Entries }))
+    }
+    faults.next('DeleteMessageBatchCommand', { meanwhile })
+    expect(await redriveAll(queue)).toMatchObject({ done: 1, kept: 1, left: 0 })
+    expect(visible()).toEqual({ queue: 2, dead: 1 })
+    expect(await redriveAll(queue)).toMatchObject({ done: 1, kept: 0, left: 0 })
+    expect(visible()).toEqual({ queue: 2, dead: 0 })
+  })
 
   it.each(['ReceiveMessageCommand', 'SendMessageBatchCommand', 'DeleteMessageBatchCommand'])(
-    'rethrows an error from %s, and immediately makes the remaining DLQ messages visible',
+    'makes the remaining DLQ messages visible immediately after an error from %s',
     async (command) => {
       const { queue, die, faults, visible } = open()
       for (const n of upTo(12)) await die({ n })

@@ -39,7 +39,7 @@ async function writeDeadOrder(): Promise<string> {
 
 describe('redrive of a dead outbox row', () => {
   it(
-    'sends a dead row again, under a new deduplication id, to the destinations that have not accepted it',
+    'resends the event only to the destinations that have not accepted it',
     proves('redrive-within-dedup', 'refused-for-content', 'no-ttl-on-pending', 'ids-on-every-path'),
     async () => {
       const { queues, write, sweep, row } = world
@@ -68,7 +68,7 @@ describe('redrive of a dead outbox row', () => {
     },
   )
 
-  it('increments the redrive count, and the row becomes dead again if the destination rejects it again', async () => {
+  it("increments the row's redrive count each time", async () => {
     const id = await writeDeadOrder()
     for (const redrives of [1, 2]) {
       expect(await redriveRow(id)).toBe(1)
@@ -91,7 +91,7 @@ describe('redrive of a dead outbox row', () => {
     expect(await world.row(order)).toHaveProperty('expires')
   })
 
-  it("rethrows AWS SDK errors, and redrives the row only once if the update's response is lost", async () => {
+  it('takes effect only once when rerun after a lost DynamoDB response', async () => {
     const id = await writeDeadOrder()
     const client = dynamo.newClient()
     const faults = addFaults(client)
@@ -104,7 +104,7 @@ describe('redrive of a dead outbox row', () => {
     expect(await world.row(order)).toMatchObject({ redrives: 1 })
   })
 
-  it('finds a row written by another program by the id that the relay sent it with', async () => {
+  it("finds another program's row by its SQS deduplication id", async () => {
     const { table, queues, sweep } = world
     const { client, tableName: TableName } = table
     const region = { S: await client.config.region() }

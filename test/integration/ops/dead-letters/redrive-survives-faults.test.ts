@@ -16,11 +16,11 @@ import {
 const ALL = { ...ANN, select: { all: true } } as const
 const RENAME = { ...ANN, select: { handler: 'c/pay' }, as: 'c/charge' }
 
-describe('a dead letter that is redriven under a new handler name or event id', () => {
+describe('a redrive', () => {
   describe.each([
     ['its entry', entriesRefused],
     ['the request', refused()],
-  ])('is not lost if SQS rejects %s', (_, trouble) => {
+  ])('when SQS rejects %s', (_, trouble) => {
     it.each([false, true])(
       'keeps dead letters for a renamed handler until a later redrive succeeds (DLQ only: %s)',
       async (withoutLetters) => {
@@ -51,7 +51,7 @@ describe('a dead letter that is redriven under a new handler name or event id', 
   })
 })
 
-describe('a stored message whose ledger row is missing, so that it may have been handled', () => {
+describe('a dead letter whose status row is missing from the ledger', () => {
   async function withoutRow() {
     const shop = openWiredShop()
     const [id] = await shop.order([1], 'g')
@@ -112,13 +112,13 @@ const copies = ({ deadLetters }: WiredShop): number => deadLetters.depth().visib
 
 describe.each([
   ['fails', refused()],
-  ['loses its answer', unanswered],
+  ['loses its response', unanswered],
 ])('if any single AWS request %s', (_, trouble) => {
   it.each([
     ['letters', {}, ALL],
     ['copies without letters', { withoutLetters: true }, ALL],
     ['letters of a renamed handler', {}, RENAME],
-  ])('a redrive of %s leaves unsent events in the DLQ, and a second redrive sends them', (_, options, select) => {
+  ])('a second redrive of %s sends the remaining events', (_, options, select) => {
     const name = select === RENAME ? 'charge' : 'pay'
     return atEachRequest(
       async () => {
@@ -142,28 +142,26 @@ describe.each([
     )
   })
 
-  it.each([false, true])(
-    'discard never overstates how many events it discarded, and a second run discards the rest (DLQ only: %s)',
-    (withoutLetters) =>
-      atEachRequest(
-        () => twoDead({ withoutLetters }),
-        (shop) => shop.operator,
-        (shop) => discard(shop.system, { ...ALL, ...WHY }),
-        async (shop, match, where) => {
-          shop.operator.once(match, trouble)
-          const first = await discard(shop.system, { ...ALL, ...WHY }).catch(() => undefined)
-          shop.skip(10 * MINUTE)
-          const left = await shop.listed()
-          expect(left.length, where).toBeLessThanOrEqual(Math.min(copies(shop), 2 - (first?.done ?? 0)))
-          await discard(shop.system, { ...ALL, ...WHY })
-          expect([await shop.listed(), copies(shop)], where).toEqual([[], 0])
-          expect(
-            shop.rows.items().filter(({ closed }) => closed?.S === 'discarded'),
-            where,
-          ).toHaveLength(2)
-        },
-        readsIndex,
-      ),
+  it.each([false, true])('a second discard removes the remaining dead letters (DLQ only: %s)', (withoutLetters) =>
+    atEachRequest(
+      () => twoDead({ withoutLetters }),
+      (shop) => shop.operator,
+      (shop) => discard(shop.system, { ...ALL, ...WHY }),
+      async (shop, match, where) => {
+        shop.operator.once(match, trouble)
+        const first = await discard(shop.system, { ...ALL, ...WHY }).catch(() => undefined)
+        shop.skip(10 * MINUTE)
+        const left = await shop.listed()
+        expect(left.length, where).toBeLessThanOrEqual(Math.min(copies(shop), 2 - (first?.done ?? 0)))
+        await discard(shop.system, { ...ALL, ...WHY })
+        expect([await shop.listed(), copies(shop)], where).toEqual([[], 0])
+        expect(
+          shop.rows.items().filter(({ closed }) => closed?.S === 'discarded'),
+          where,
+        ).toHaveLength(2)
+      },
+      readsIndex,
+    ),
   )
 })
 
@@ -197,18 +195,15 @@ describe('while a redrive runs', () => {
 })
 
 describe('a redrive', () => {
-  it.each([false, true])(
-    'does not send the later events of a group after SQS rejects an earlier event (DLQ purged: %s)',
-    async (gone) => {
-      const shop = await twoDead()
-      if (gone) shop.deadLetters.purge()
-      shop.operator.once(asks('SendMessage', 'secret-1'), entriesRefused)
-      expect(await redrive(shop.system, { ...ALL, perSecond: 1 })).toMatchObject({ done: 0, kept: 2 })
-      expect([shop.queue.depth().visible, copies(shop)]).toEqual([0, gone ? 0 : 2])
-    },
-  )
+  it.each([false, true])("stops sending a group's events after SQS rejects one (DLQ purged: %s)", async (gone) => {
+    const shop = await twoDead()
+    if (gone) shop.deadLetters.purge()
+    shop.operator.once(asks('SendMessage', 'secret-1'), entriesRefused)
+    expect(await redrive(shop.system, { ...ALL, perSecond: 1 })).toMatchObject({ done: 0, kept: 2 })
+    expect([shop.queue.depth().visible, copies(shop)]).toEqual([0, gone ? 0 : 2])
+  })
 
-  it('keeps a group in order when its first dead letter is in the ledger but no longer in the DLQ', async () => {
+  it('keeps a group in order even if the first event is missing from the DLQ', async () => {
     const shop = await twoDead()
     shop.deadLetters.delete(shop.deadLetters.receive(1)[0]?.handle ?? '')
     await redrive(shop.system, ALL)
@@ -225,7 +220,7 @@ describe('a redrive', () => {
     expect(shop.runs).toEqual(['pay 1'])
   })
 
-  it('reports DLQ copies that it failed to delete, and the next redrive deletes them without rerunning the events', async () => {
+  it('deletes the DLQ messages left by an earlier redrive without rerunning their events', async () => {
     const shop = await twoDead()
     const end = shop.operator.always(asks('DeleteMessage'), entriesRefused)
     expect(await redrive(shop.system, ALL)).toMatchObject({ done: 2, leftover: 2 })
@@ -237,7 +232,7 @@ describe('a redrive', () => {
     expect([shop.runs, copies(shop)]).toEqual([['pay 1', 'pay 2'], 0])
   })
 
-  it('skips an event that was concurrently redriven and has become a dead letter again', async () => {
+  it('skips an event that was dead-lettered again in the meantime', async () => {
     const shop = openWiredShop()
     await shop.order([1])
     shop.operator.once(
@@ -249,7 +244,7 @@ describe('a redrive', () => {
     expect([shop.runs.length, await shop.listed(), copies(shop)]).toEqual([2, ['1 dead'], 1])
   })
 
-  it('counts a 1 MiB message as done only if it will run, whichever conditional write fails', () =>
+  it('reports the true outcome for a 1 MiB message when a conditional write fails', () =>
     atEachRequest(
       async () => {
         const shop = openWiredShop({ decode: (data) => ({ id: '7', source: 'crm', type: 'order.placed', data }) })
@@ -322,7 +317,7 @@ describe('a dead letter whose message is only in the DLQ', () => {
     expect(letters(shop)).toBe(2)
   })
 
-  it('is not saved to the ledger if its event is erased or discarded just before the write', async () => {
+  it('is not saved to the ledger if the event is erased or discarded concurrently', async () => {
     for (const end of [
       (shop: WiredShop, id: string) => forget(shop.direct, { id }, ANN),
       (shop: WiredShop, id: string) => shop.rows.put({ ...shop.rows.get(id, 'c/pay'), status: { S: 'done' } }),
@@ -337,7 +332,7 @@ describe('a dead letter whose message is only in the DLQ', () => {
     }
   })
 
-  it('is not saved to the ledger while its event is running, or after its ledger row has expired', async () => {
+  it("is not saved to the ledger if the event's row is missing or marked running", async () => {
     const shop = await twoDead({ withoutLetters: true })
     shop.rows.delete(shop.ids[0], 'c/pay')
     shop.rows.put({ ...shop.rows.get(shop.ids[1], 'c/pay'), status: { S: 'running' } })
@@ -345,7 +340,7 @@ describe('a dead letter whose message is only in the DLQ', () => {
     expect([letters(shop), copies(shop)]).toEqual([0, 2])
   })
 
-  it('is deleted instead of redriven if its event was erased, even after its ledger row has expired', async () => {
+  it('is deleted instead of redriven if `forget` has erased the event', async () => {
     const shop = await twoDead({ withoutLetters: true })
     shop.operator.once(asks('DeleteMessage'), entriesRefused)
     await forget(shop.system, { id: shop.ids[0] }, ANN)
@@ -357,7 +352,7 @@ describe('a dead letter whose message is only in the DLQ', () => {
 })
 
 describe('a discard', () => {
-  it('prevents a running handler from committing, and the event from running again', async () => {
+  it('prevents a running handler from committing', async () => {
     const shop = await twoDead()
     const [id] = shop.ids
     shop.handle = async ({ event, ctx }) => {
@@ -370,7 +365,7 @@ describe('a discard', () => {
     expect([shop.runs, shop.inTables('after 1')]).toEqual([['pay 1'], []])
   })
 
-  it('does not count an event that its handler finishes first', async () => {
+  it('skips an event that was handled in the meantime', async () => {
     const shop = await twoDead()
     const select = { ids: [shop.ids[0]] }
     await redrive(shop.system, { ...ANN, select })

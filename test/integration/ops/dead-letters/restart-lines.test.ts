@@ -23,7 +23,7 @@ async function openMixed() {
   return { ...world, id, startedAt, expectShortWait }
 }
 
-test('discarding a fan-out frees its rate-limit reservations for new events, without exceeding the limit', async () => {
+test('discarding a fan-out frees its rate-limit reservations for new events', async () => {
   const { shop, id, stop, started, startedAt, expectShortWait } = await openMixed()
   await stop(id, { dryRun: true })
   expect(shop.operator.requests.filter(restart)).toEqual([])
@@ -41,7 +41,7 @@ test('discarding a fan-out frees its rate-limit reservations for new events, wit
   expect(shop.operator.requests.filter(restart)).toHaveLength(1)
 })
 
-test('a second discardRelated frees the rate-limit reservations if the first call failed to free them', async () => {
+test('rerunning a failed `discardRelated` frees the rate-limit reservations', async () => {
   const { shop, id, stop, expectShortWait } = await openMixed()
   shop.operator.once(restart, refused())
   await expect(stop(id)).rejects.toThrow()
@@ -49,7 +49,7 @@ test('a second discardRelated frees the rate-limit reservations if the first cal
   await expectShortWait()
 })
 
-test('a stop succeeds under a limit with a key, and creates no turn counter', async () => {
+test('`discardRelated` creates no extra counter item for a per-key rate limit', async () => {
   const { shop, stop } = openFanOut({ pages: 1, send: { rateLimit: { runs: 1, perSeconds: 60, key: () => 'tenant' } } })
   const [id] = await shop.order(['a'])
   expect(await stop(id)).toMatchObject({ stopped: true })

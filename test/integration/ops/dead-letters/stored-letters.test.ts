@@ -24,7 +24,7 @@ const NONE = { items: [], groups: [], hidden: 0 }
 const paid = (keys: readonly number[]) => keys.map((key) => `pay ${key}`)
 
 describe('redrive', () => {
-  it('works after the event has failed again in an older consumer that does not update the stored message', async () => {
+  it('can resend a dead letter that failed again in a consumer on an older release', async () => {
     const shop = openWiredShop()
     await shop.order([1])
     shop.deploy({ withoutLetters: true })
@@ -42,7 +42,7 @@ describe('redrive', () => {
     expect(parts()).toEqual([])
   })
 
-  it('can be repeated if its message is lost, and handles the event once', async () => {
+  it('can be repeated after a queue purge without running the handler twice', async () => {
     const shop = openWiredShop()
     await shop.order([1])
     await redrive(shop.system, ALL)
@@ -56,7 +56,7 @@ describe('redrive', () => {
     expect(shop.done).toEqual(['pay 1'])
   })
 
-  it("keeps the dead letter under a renamed handler's old name until SQS has confirmed the send", async () => {
+  it('keeps the dead letter if SQS does not confirm the send to a renamed handler', async () => {
     const shop = openWiredShop()
     const [id] = await shop.order([1])
     shop.deploy({ names: ['charge'] })
@@ -75,7 +75,7 @@ describe('redrive', () => {
     })
   })
 
-  it('sends a stored message whose ledger row is missing only when selected by id', async () => {
+  it('sends a dead letter that has no ledger row only when selected by id', async () => {
     const shop = openWiredShop()
     const [id] = await shop.order([1])
     shop.rows.delete(id, 'c/pay')
@@ -91,39 +91,36 @@ describe('redrive', () => {
   it.each([
     ['its content', true],
     ['its message id', false],
-  ])(
-    'matches a 1 MiB DLQ message to its dead letter in the ledger when the event id comes from %s',
-    async (_, fifo) => {
-      const shop = openWiredShop({
-        fifo,
-        decode: (body, { messageId }) => ({
-          id: fifo ? body.slice(0, 9) : messageId,
-          source: 's3',
-          type: 'order.placed',
-          key: 'big',
-          data: 1,
-        }),
-      })
-      shop.send(randomBytes(786_432).toString('base64'))
-      await shop.run()
-      expect((await listDeadLetters(shop.system)).items).toMatchObject([{ handler: 'c/pay' }])
-      shop.fix()
-      expect(await redrive(shop.system, ALL)).toEqual({
-        done: 1,
-        kept: 0,
-        planned: 0,
-        left: 0,
-        hidden: 0,
-        counts: { 'c/pay': { dead: 1 } },
-      })
-      await redrive(shop.system, ALL)
-      await shop.run()
-      expect(shop.done).toEqual(['pay big'])
-      expect(await listDeadLetters(shop.system)).toEqual(NONE)
-    },
-  )
+  ])('treats a 1 MiB dead letter and its DLQ copy as one event (id from %s)', async (_, fifo) => {
+    const shop = openWiredShop({
+      fifo,
+      decode: (body, { messageId }) => ({
+        id: fifo ? body.slice(0, 9) : messageId,
+        source: 's3',
+        type: 'order.placed',
+        key: 'big',
+        data: 1,
+      }),
+    })
+    shop.send(randomBytes(786_432).toString('base64'))
+    await shop.run()
+    expect((await listDeadLetters(shop.system)).items).toMatchObject([{ handler: 'c/pay' }])
+    shop.fix()
+    expect(await redrive(shop.system, ALL)).toEqual({
+      done: 1,
+      kept: 0,
+      planned: 0,
+      left: 0,
+      hidden: 0,
+      counts: { 'c/pay': { dead: 1 } },
+    })
+    await redrive(shop.system, ALL)
+    await shop.run()
+    expect(shop.done).toEqual(['pay big'])
+    expect(await listDeadLetters(shop.system)).toEqual(NONE)
+  })
 
-  it('skips a corrupt stored message and the rest of its group, and sends the others', async () => {
+  it('skips only the group that contains a corrupt dead letter', async () => {
     const shop = openWiredShop()
     const [id] = await shop.order([1, 2], 'g')
     await shop.order([3])
@@ -132,7 +129,7 @@ describe('redrive', () => {
     expect(await discard(shop.system, only(id))).toMatchObject({ done: 1 })
   })
 
-  it('sends the selected group at the `perSecond` rate, and leaves unsent events in the DLQ when aborted', async () => {
+  it('sends at the `perSecond` rate until aborted', async () => {
     const shop = openWiredShop()
     await shop.order(upTo(8), 'São Paulo')
     await shop.order([9], 'Lima')
@@ -145,7 +142,7 @@ describe('redrive', () => {
     expect(shop.deadLetters.depth().visible).toBe(3)
   })
 
-  it('warns about ordering only if a later event of the group was handled, or if that cannot be checked', async () => {
+  it('warns about ordering only if a later event of the group may have been handled', async () => {
     const shop = openWiredShop()
     shop.failOnly('pay 1', 'pay 3')
     await shop.order([1, 2, 3], 'g')
@@ -176,7 +173,7 @@ describe('discard', () => {
     expect(await showEvent(shop.system, { id })).toMatchObject({ handlers: [{ closed: 'discarded' }], deadLetters: [] })
   })
 
-  it('discards a retrying event only with the `retrying` option, which unblocks its group', async () => {
+  it('unblocks a group by dropping its retrying event, but only with the `retrying` option', async () => {
     const shop = openWiredShop({ handler: { maxAttempts: 8 } })
     const [id] = await shop.order([1, 2], 'g')
     expect(await discard(shop.system, only(id))).toMatchObject({ done: 0, missing: [id] })
@@ -186,7 +183,7 @@ describe('discard', () => {
     expect(shop.done).toEqual(['pay 2'])
   })
 
-  it('reports a DLQ copy that it cannot reach, and that copy runs no handler if redriven from the AWS console', async () => {
+  it('prevents a leftover DLQ copy from running after a redrive in the AWS console', async () => {
     const shop = openWiredShop()
     const ids = await shop.order(upTo(11), 'g')
     expect(await discard(shop.system, only(ids[10] ?? ''))).toMatchObject({ done: 1, leftover: 1 })
@@ -199,7 +196,7 @@ describe('discard', () => {
 })
 
 describe('dead letters whose message is only in the DLQ', () => {
-  it('are saved to the ledger when discard reads them, and then survive a purge of the DLQ', async () => {
+  it('are copied to the ledger when discard reads the DLQ', async () => {
     const shop = openWiredShop({ withoutLetters: true })
     const [first, second] = await shop.order([1, 2])
     await discard(shop.system, only(first))
@@ -212,7 +209,7 @@ describe('dead letters whose message is only in the DLQ', () => {
     expect(shop.done).toEqual(['pay 2'])
   })
 
-  it('are counted even if SQS does not return them, and are redriven in order with the messages in the ledger', async () => {
+  it('are redriven in group order together with the dead letters stored in the ledger', async () => {
     const shop = openWiredShop()
     await shop.order([1], 'g')
     shop.deadLetters.purge()
@@ -235,7 +232,7 @@ describe('dead letters whose message is only in the DLQ', () => {
     expect(shop.done).toEqual(paid(upTo(14)))
   })
 
-  it('are counted as hidden while they are in flight for another reader', async () => {
+  it('are counted as `hidden` while another client has them in flight', async () => {
     const shop = openWiredShop({ withoutLetters: true, fifo: false })
     await shop.order([1])
     shop.deadLetters.receive(1)
@@ -252,7 +249,7 @@ describe('a group that is blocked by a dead letter', () => {
   }
 
   it.each(['discard', 'forget'])(
-    'resumes after %s of the dead letter, even if the next parked event was just redriven without effect',
+    'resumes after %s of the dead letter, despite an earlier redrive of the next event',
     async (command) => {
       const { shop, ids } = await openHeld()
       await redrive(shop.system, only(ids[1]))
@@ -265,7 +262,7 @@ describe('a group that is blocked by a dead letter', () => {
     },
   )
 
-  it('is reported by status if discard fails before sending the next event, and resumes after a redrive', async () => {
+  it('resumes after a failed discard through the redrive that status suggests', async () => {
     const { shop, ids } = await openHeld()
     shop.operator.once(asks('SendMessageBatch'), refused('TimeoutError'))
     await expect(discard(shop.system, ALL)).rejects.toThrow()
@@ -277,7 +274,7 @@ describe('a group that is blocked by a dead letter', () => {
     expect(shop.done).toEqual(paid([2, 3]))
   })
 
-  it('skips a parked event that is discarded by id, whereas forget rejects that event', async () => {
+  it('resumes without the parked event that was discarded by id', async () => {
     const { shop, ids } = await openHeld()
     await expect(forget(shop.system, { id: ids[1] }, { by: 'ann' })).rejects.toMatchObject({ code: 'INVALID_USE' })
     await discard(shop.system, only(ids[1]))
@@ -308,7 +305,7 @@ it('paginated listing returns each dead letter once, whether it is in the outbox
 it.each([
   ['has no index', 'ValidationException'],
   ['may only be queried and updated', 'AccessDeniedException'],
-])('all commands work if the ledger %s, and say what they could not check', async (_, refusal) => {
+])('the dead-letter commands still work if the ledger table %s', async (_, refusal) => {
   const shop = openWiredShop()
   const [first, second, third] = await shop.order([1, 2, 3, 4])
   const isDenied = ({ action, text }: Request) =>

@@ -29,8 +29,8 @@ async function withChain(shop = openWiredShop()) {
 
 describe.each([
   ['fails', refused()],
-  ['loses its answer', unanswered],
-])('`forget`, run again if it is incomplete because any single request %s,', (_, trouble) => {
+  ['loses its response', unanswered],
+])('`forget`, rerun after any single AWS request %s,', (_, trouble) => {
   const interrupt = (open: () => Promise<WiredShop>, ref: Parameters<typeof forget>[1], options = ANN) =>
     atEachRequest(
       open,
@@ -56,7 +56,7 @@ describe.each([
 
   it('erases an event and its follow-up events', () => interrupt(withChain, K, RELATED))
 
-  it('erases an outbox row written by another program, whose event id is only in its body', () =>
+  it('erases an outbox row that another program wrote', () =>
     interrupt(async () => {
       const shop = openWiredShop()
       shop.outboxRows.put(unorderedRow('k', { body: cloudEvent('crm', '7', 'secret') }) as never)
@@ -112,7 +112,7 @@ describe('forget of an unfinished event', () => {
     },
   )
 
-  it('throws and lets the event run if it is redriven concurrently', async () => {
+  it('throws if the event is redriven concurrently', async () => {
     const shop = openWiredShop()
     shop.fix()
     shop.outboxRows.put(deadAs(unorderedRow('k', { body: cloudEvent('shop', '7', 'secret') }), 'refused') as never)
@@ -125,7 +125,7 @@ describe('forget of an unfinished event', () => {
     expect(shop.done).toHaveLength(1)
   })
 
-  it('reports remaining data and lets the event finish if its handler starts concurrently', async () => {
+  it('reports remaining data if the handler starts concurrently', async () => {
     const shop = openWiredShop({ handler: { maxAttempts: 8 } })
     await shop.write({ key: 'k' })
     await shop.relayPending()
@@ -169,7 +169,7 @@ describe('a message that is still in the queue', () => {
     expect([shop.runs.length, shop.search('secret')]).toEqual([consumers.length, []])
   })
 
-  it('is covered by a tombstone that forget keeps in the ledger for 30 days', async () => {
+  it('stays marked as erased in the ledger for 30 days after `forget`', async () => {
     const shop = openWiredShop()
     const [id] = await shop.order(['k'])
     await forget(shop.system, K, ANN)
@@ -200,7 +200,7 @@ describe('forget', () => {
     expect((await showEvent(shop.system, K))?.handlers).toMatchObject([{ history: [{ action: 'forget', ...WHY }] }])
   })
 
-  it("erases the data hash from the idempotency key's row, whether the event is selected by id, group or key", async () => {
+  it('erases the payload hash, whether the event is selected by id, group or key', async () => {
     for (const by of ['id', 'group', 'key after the row has expired']) {
       const shop = openWiredShop()
       const [id] = await shop.order(['k'], 'g')
@@ -245,7 +245,7 @@ describe('forget', () => {
     expect(shop.search('secret')).toEqual([])
   })
 
-  it('erases an event that two handlers recorded under different ids because of an id collision with another source', async () => {
+  it('erases an event that an id collision left under two ids in the ledger', async () => {
     const shop = openWiredShop({ names: ['pay'] })
     const id = await shop.write({ key: 'k', group: 'g' })
     shop.send(cloudEvent('crm', id, 'of-crm'))
@@ -256,7 +256,7 @@ describe('forget', () => {
     expect([shop.inTables('of-crm'), shop.search('secret')]).toEqual([['ledger-c'], []])
   })
 
-  it('erases an event whose id collides with an earlier event from another source, and keeps that earlier event', async () => {
+  it("keeps another source's event that has the same id", async () => {
     const shop = openWiredShop()
     const id = await shop.write({ key: 'k' })
     shop.send(cloudEvent('crm', id, 'of-crm'))
@@ -315,21 +315,18 @@ describe('the scope of forget', () => {
   it.each([
     ['head', ['pay 2', 'pay 3'], []],
     ['2', [], ['3 parked', 'head dead']],
-  ])(
-    'after erasing event `%s` of a group blocked by a dead letter, the handled events are %j',
-    async (key, done, listed) => {
-      const shop = openWiredShop({ handler: { onDeadLetter: 'hold' } })
-      await shop.order(['head', 2, 3], 'g')
-      shop.fix()
-      await forget(shop.system, { source: 'shop', key }, UNDELIVERED)
-      await shop.run(HOUR)
-      expect([shop.done, await shop.listed()]).toEqual([done, listed])
-    },
-  )
+  ])('erasing event `%s` of a blocked group results in the handler runs %j', async (key, done, listed) => {
+    const shop = openWiredShop({ handler: { onDeadLetter: 'hold' } })
+    await shop.order(['head', 2, 3], 'g')
+    shop.fix()
+    await forget(shop.system, { source: 'shop', key }, UNDELIVERED)
+    await shop.run(HOUR)
+    expect([shop.done, await shop.listed()]).toEqual([done, listed])
+  })
 })
 
-describe('follow-up events in forget', () => {
-  it('are listed but not erased unless `related` is set, and are no longer listed once erased', async () => {
+describe('forget of an event that has follow-up events', () => {
+  it('only lists the follow-up events unless `related` is set', async () => {
     const shop = await withChain()
     const KK = { source: 'shop', key: 'kk' }
     expect((await forget(shop.system, KK, ANN)).related).toMatchObject([
@@ -342,7 +339,7 @@ describe('follow-up events in forget', () => {
     expect(shop.search('secret')).toEqual([])
   })
 
-  it('make the call throw without changing anything if they are undelivered', async () => {
+  it('with `related`, throws and changes nothing if a follow-up event is undelivered', async () => {
     const shop = openWiredShop()
     shop.handle = ({ ctx }) => ctx.commit([], { events: [{ source: 'shop', type: 'order.placed', data: {} }] })
     await shop.write({ key: 'k' })
@@ -353,7 +350,7 @@ describe('follow-up events in forget', () => {
     expect(stored(shop)).toBe(before)
   })
 
-  it('are reported as remaining if they are written while `forget` is running', async () => {
+  it('reports remaining data if a follow-up event is written concurrently', async () => {
     const shop = openWiredShop()
     shop.handle = ({ event, ctx }) =>
       ctx.commit([], { events: [{ source: 'shop', type: 'order.placed', data: event.data }] })
@@ -363,14 +360,14 @@ describe('follow-up events in forget', () => {
     expect((await forget(shop.system, K, RELATED)).remains).toMatchObject([{ where: 'outbox', name: 'outbox' }])
   })
 
-  it('are erased for every event of the selected group', async () => {
+  it('with `related`, erases the follow-up events of a whole group', async () => {
     const shop = await withChain()
     await shop.order(['ab', 'cd'], 'g')
     expect((await forget(shop.system, G, RELATED)).events).toHaveLength(4)
     expect(shop.inTables('secret-cd')).toEqual([])
   })
 
-  it('are erased no matter which handler or consumer wrote them', async () => {
+  it('with `related`, erases the follow-up events of every handler and consumer', async () => {
     const shop = openWiredShop({ consumers: ['c', 'd'], names: ['mail', 'pay'] })
     shop.handle = (run) =>
       run.event.key === 'k'

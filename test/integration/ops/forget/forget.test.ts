@@ -14,7 +14,7 @@ const K = { source: 'shop', key: 'k' }
 const cloudEvent = (source: string, id: string, more = {}) =>
   JSON.stringify({ specversion: '1.0', id, source, type: 'order.placed', data: `of-${source}`, ...more })
 
-it('stores no data when a queued event fails its last attempt after being erased', async () => {
+it('an erased event that was still queued leaves no data when its handler fails', async () => {
   const shop = openWiredShop()
   await shop.write({ key: 'k', data: 'secret' })
   await shop.relayPending()
@@ -27,7 +27,7 @@ it('stores no data when a queued event fails its last attempt after being erased
   expect(shop.search('secret')).toEqual([])
 })
 
-it('reports that data remains in the queue until the consumer has received the message', async () => {
+it('forget reports remaining data until the consumer has received the queued message', async () => {
   const shop = openWiredShop()
   shop.fix()
   await shop.write({ key: 'k' })
@@ -37,7 +37,7 @@ it('reports that data remains in the queue until the consumer has received the m
   expect(await forget(shop.system, K, UNDELIVERED)).not.toHaveProperty('remains')
 })
 
-it("reports that a pending event's data may remain, because the relay may already have read the row", async () => {
+it('forget warns that the relay may already have read a pending event', async () => {
   const shop = openWiredShop()
   await shop.write({ key: 'k', data: 'secret' })
   let report: ForgetReport | undefined
@@ -53,7 +53,7 @@ it("reports that a pending event's data may remain, because the relay may alread
   expect(await forget(shop.system, K, UNDELIVERED)).not.toHaveProperty('remains')
 })
 
-it('keeps reporting remaining data for a pending event while the relay could still send it or a queue may contain it', async () => {
+it('forget keeps reporting remaining data while an erased pending event could still be in transit', async () => {
   const shop = openWiredShop()
   await shop.write({ key: 'k' })
   const placesAfter = async (ms: number) => {
@@ -67,7 +67,7 @@ it('keeps reporting remaining data for a pending event while the relay could sti
   expect(await placesAfter(0)).toEqual(['queue'])
 })
 
-it('distinguishes consumers that share a ledger by their stored handler lists or their names, and reports a name mismatch', async () => {
+it('forget tells apart two consumers that share a ledger table', async () => {
   const shop = openWiredShop()
   shop.fix()
   await shop.order(['k'])
@@ -93,7 +93,7 @@ it('distinguishes consumers that share a ledger by their stored handler lists or
 })
 
 it.each([false, true])(
-  'reports an unreachable DLQ message on every run, and never saves it back to the ledger (DLQ only: %s)',
+  'forget keeps reporting a DLQ message until the message can be deleted (DLQ only: %s)',
   async (withoutLetters) => {
     const shop = openWiredShop({ withoutLetters })
     const ids = await shop.order(upTo(11), 'g')
@@ -108,7 +108,7 @@ it.each([false, true])(
   },
 )
 
-it('reports that the message is still queued for a paused handler, even if another handler has finished', async () => {
+it('forget reports a message as still queued while one of its handlers is paused', async () => {
   const shop = openWiredShop({ names: ['mail', 'pay'] })
   shop.fix()
   await pause(shop.system, { ...ANN, name: 'c/pay' })
@@ -141,7 +141,7 @@ it('does not erase a different event that has the same key or id', async () => {
   expect(shop.search('of-crm')).toEqual(['ledger-c', 'c-dead.fifo'])
 })
 
-it('finds a dead letter in the ledger by key or group after its outbox row and DLQ copy have expired', async () => {
+it('forget finds a dead letter by key or group after its outbox row has expired', async () => {
   const shop = openWiredShop()
   await shop.order(['zoë 1'])
   await shop.order([2, 3], 'g')
@@ -159,7 +159,7 @@ it('finds a dead letter in the ledger by key or group after its outbox row and D
   expect((await listDeadLetters(shop.system)).items).toMatchObject([{ key: '4' }])
 })
 
-it('reports that data may remain if finding the outbox row by id needs a table scan that was not confirmed', async () => {
+it('forget by id reports that data may remain if the table scan is not confirmed', async () => {
   const shop = openWiredShop()
   const id = await shop.write({ key: 'k' })
   await shop.relayPending()
@@ -173,7 +173,7 @@ it('reports that data may remain if finding the outbox row by id needs a table s
   })
 })
 
-it('rejects a whole group if one event is unfinished, and does not treat `sequence: undefined` as the whole group', async () => {
+it('forget refuses to erase a group that has an unfinished event', async () => {
   const shop = openWiredShop()
   await shop.order([1], 'g')
   await shop.write({ group: 'g' })
@@ -185,7 +185,7 @@ it('rejects a whole group if one event is unfinished, and does not treat `sequen
   expect(shop.search('secret')).toEqual(['outbox', 'ledger-c', 'c-dead.fifo'])
 })
 
-it('finds an outbox row in a custom format by the event id that `decode` gave it', async () => {
+it('forget finds a custom-format outbox row by the id that `decode` returned', async () => {
   const shop = openWiredShop({
     decode: (data) => ({ id: data.slice(0, 1), source: 'csv', type: 'order.placed', data }),
   })
@@ -202,7 +202,7 @@ it('finds an outbox row in a custom format by the event id that `decode` gave it
   expect([shop.search('secret'), shop.search('other')]).toEqual([[], ['outbox', 'ledger-c']])
 })
 
-it('with `related`, reports a follow-up event that is not in this outbox, and lists the parent event without erasing it', async () => {
+it('forget with `related` reports a follow-up event that is not in this outbox table', async () => {
   const next = on('order.placed', 'next', ({ key = '' }, ctx) =>
     ctx.commit([], {
       events: key.length < 3 ? [{ source: 'shop', type: 'order.placed', key: `${key}k`, data: {} }] : [],

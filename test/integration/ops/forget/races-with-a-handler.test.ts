@@ -21,7 +21,7 @@ describe.each([
   ['dies and holds its group', { handler: { onDeadLetter: 'hold' } }],
   ['dies in two consumers', { consumers: ['c', 'd'] }],
 ] as const)('forget racing with an event that %s', (_, options) => {
-  it('erases or reports all data if the event becomes a dead letter at any point during `forget`', () =>
+  it('erases or reports all data, whenever the handler fails during the command', () =>
     atEachRequest(
       queued(options),
       (shop) => shop.operator,
@@ -36,7 +36,7 @@ describe.each([
       readsIndex,
     ))
 
-  it('leaves no data if the event becomes a dead letter after a `forget` in which one request failed', () =>
+  it('leaves no data when rerun after any single AWS request fails', () =>
     atEachRequest(
       queued(options),
       (shop) => shop.operator,
@@ -50,7 +50,7 @@ describe.each([
       readsIndex,
     ))
 
-  it("leaves no data in the tables if `forget` runs before any one of the consumer's requests", () =>
+  it('leaves no data in the tables when run at any point during the delivery', () =>
     atEachRequest(
       queued(options),
       (shop) => shop.consumer,
@@ -80,27 +80,24 @@ describe('the consumer of an event that was erased with forget', () => {
     ['fails', fail, 8],
     ['fails for the last time', fail, 1],
     ['asks to wait', wait, 8],
-  ])(
-    'stores no error message when the handler %s, even if reading the tombstone fails',
-    async (_, act, maxAttempts) => {
-      const shop = await queued({ handler: { maxAttempts } })()
-      await forget(shop.system, K, ANN)
-      const written = watch(shop)
-      const end = shop.consumer.always(
-        (request) => shop.runs.length > 0 && asks('BatchGetItem', '! forgotten')(request),
-        refused(),
-      )
-      shop.handle = act
-      await shop.deliver()
-      end()
-      await shop.run(HOUR)
-      expect(shop.runs.length).toBeGreaterThan(1)
-      expect(written).toEqual([])
-      expect(shop.deadLetters.depth().visible).toBe(0)
-    },
-  )
+  ])('stores no error message when the handler %s, even if the erasure check fails', async (_, act, maxAttempts) => {
+    const shop = await queued({ handler: { maxAttempts } })()
+    await forget(shop.system, K, ANN)
+    const written = watch(shop)
+    const end = shop.consumer.always(
+      (request) => shop.runs.length > 0 && asks('BatchGetItem', '! forgotten')(request),
+      refused(),
+    )
+    shop.handle = act
+    await shop.deliver()
+    end()
+    await shop.run(HOUR)
+    expect(shop.runs.length).toBeGreaterThan(1)
+    expect(written).toEqual([])
+    expect(shop.deadLetters.depth().visible).toBe(0)
+  })
 
-  it('stores no error message if `forget` runs right after the consumer has checked for a tombstone', async () => {
+  it("stores no error message if `forget` runs right after the consumer's erasure check", async () => {
     const shop = await queued({ handler: { maxAttempts: 8 } })()
     const written = watch(shop)
     shop.consumer.once(
@@ -113,7 +110,7 @@ describe('the consumer of an event that was erased with forget', () => {
 
   it.each([
     ['fails', refused()],
-    ['loses its answer', unanswered],
+    ['loses its response', unanswered],
   ])('writes no event data to the ledger or the DLQ if any single request %s', (_, trouble) =>
     atEachRequest(
       async () => {
@@ -134,7 +131,7 @@ describe('the consumer of an event that was erased with forget', () => {
   )
 
   it.each([true, false])(
-    'does not fall back to the DLQ when storing the dead letter in the ledger is denied (tombstone readable: %s)',
+    'does not fall back to the DLQ when ledger writes are denied (erasure check works: %s)',
     async (canRead) => {
       const shop = await queued()()
       await forget(shop.system, K, ANN)

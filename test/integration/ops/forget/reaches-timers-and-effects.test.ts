@@ -69,7 +69,7 @@ describe('a timer that a handler has scheduled 90 days ahead', () => {
     await forgetsReminder(shop)
   })
 
-  it('is erased by `forget --related` if it was scheduled during a redrive', async () => {
+  it('is erased by `forget --related` after the parent event was redriven', async () => {
     const shop = reminding()
     const { handle } = shop
     shop.handle = fail
@@ -81,7 +81,7 @@ describe('a timer that a handler has scheduled 90 days ahead', () => {
     await forgetsReminder(shop)
   })
 
-  it("does not make the parent's ledger row expire if the process crashes before deleting the redriven dead letter", async () => {
+  it("puts no expiry on the parent's ledger row while the parent's dead letter still exists", async () => {
     const shop = reminding()
     const { handle } = shop
     shop.handle = fail
@@ -109,7 +109,7 @@ describe('a timer that a handler has scheduled 90 days ahead', () => {
     await forgetsReminder(shop)
   })
 
-  it("keeps the parent's ledger row until day 120, without changing the detected ledger retention", async () => {
+  it("extends the TTL of the parent event's ledger row to 120 days", async () => {
     const shop = reminding()
     const [id] = await shop.order([1], 'zoë')
     const expires = Math.floor((shop.clock.now() + 120 * DAY) / 1000)
@@ -118,7 +118,7 @@ describe('a timer that a handler has scheduled 90 days ahead', () => {
   })
 })
 
-describe("forget with `related`, when a follow-up event has outlived an ancestor's ledger row,", () => {
+describe("forget with `related`, after the ledger's links to follow-up events have expired,", () => {
   const uncheckedOn = async (shop: WiredShop, ref: Parameters<typeof forget>[1] = GROUP) =>
     (await forget(shop.system, ref, ALL)).unchecked?.join()
   const idOf = (shop: WiredShop, key: string) => shop.outboxRows.get(`K#shop/${key}`, '-')?.['id']?.S ?? 'no row'
@@ -158,7 +158,7 @@ describe("forget with `related`, when a follow-up event has outlived an ancestor
     expect(await uncheckedOn(shop)).toContain(idOf(shop, 'refused'))
   })
 
-  it('does not warn if the erased event is newer than the orphaned event', async () => {
+  it('does not warn about a follow-up event that is older than the erased event', async () => {
     const shop = shopWith(() => ({ 1: [{ key: 'dies' }] }))
     await shop.order([1], 'zoë')
     await pass(shop, 40 * DAY)
@@ -169,7 +169,7 @@ describe("forget with `related`, when a follow-up event has outlived an ancestor
     expect(await uncheckedOn(shop, { id })).toBeUndefined()
   })
 
-  it('does not warn about an event that has a `causationid` header but was not written by a handler', async () => {
+  it('does not warn about an event whose `causationid` header was set by the application', async () => {
     const shop = reminding()
     await shop.write({ key: 'own', deliverAt: shop.clock.now() + 90 * DAY, headers: { causationid: 'request-7' } })
     await shop.order([2], 'zoë')
@@ -224,7 +224,7 @@ describe('a named timer that was rescheduled 20 times', () => {
     expect(shop.inTables('secret')).toEqual([])
   })
 
-  it('by an older release needs `forget --scan`, which erases all its events and no other timer', async () => {
+  it('needs `forget --scan` to erase the payloads that an older release kept', async () => {
     const { shop, ref } = await moved({ older: true })
     const other = await shop.write({ timer: 'other', data: 'kept', deliverAt: shop.clock.now() + DAY })
     shop.outboxRows.put({ ...shop.outboxRows.get(`K#shop/${other}`, '-'), canceled: { S: 'a call' } })
@@ -234,7 +234,7 @@ describe('a named timer that was rescheduled 20 times', () => {
     expect([shop.inTables('secret'), shop.inTables('kept')]).toEqual([[], [shop.direct.outboxTable]])
   })
 
-  it('by an older release, and then by the current one, makes forget warn about old payloads for 30 days', async () => {
+  it('makes forget warn for 30 days about payloads that an older release kept', async () => {
     const { shop, move } = await moved({ older: true })
     await move()
     const ref = { source: 'shop', key: await move() }
@@ -245,7 +245,7 @@ describe('a named timer that was rescheduled 20 times', () => {
   })
 })
 
-it('a canceled event keeps no payload, but writing it again is still recognized as a duplicate', async () => {
+it('a canceled event is still deduplicated although its payload is deleted', async () => {
   const shop = openWiredShop()
   const later = (key: string, data = 'secret') => order({ key, data, deliverAt: shop.clock.now() + DAY })
   await shop.outbox.transact({ events: [later('written first')] })
@@ -286,20 +286,20 @@ describe('a self-rescheduling timer whose event has become a dead letter', () =>
     expect(await redriveAfter(31 * DAY)).toEqual(['waiting', 'waiting'])
   })
 
-  it('is not restarted by a redrive on day 300 if it was canceled in the meantime', async () => {
+  it('stays canceled when the dead letter is redriven on day 300', async () => {
     const { shop, redriveAfter } = await died()
     await shop.outbox.transact({ cancels: [timer] })
     expect(await redriveAfter(300 * DAY)).toEqual(['superseded'])
   })
 
-  it("is not restarted by a redrive on day 300 if it was canceled after the timer's own row had expired", async () => {
+  it("can still be canceled after the timer's row has expired", async () => {
     const { shop, redriveAfter } = await died()
     await pass(shop, 31 * DAY)
     expect(await shop.outbox.transact({ cancels: [timer] })).toMatchObject({ cancels: [{ status: 'unknown' }] })
     expect(await redriveAfter(269 * DAY)).toEqual(['superseded'])
   })
 
-  it('is not restarted by a redrive if it was rescheduled and then canceled', async () => {
+  it('is not restarted by a redrive after being rescheduled and canceled', async () => {
     const { shop, redriveAfter } = await died()
     await shop.write({ ...timer, deliverAt: shop.clock.now() + HOUR })
     await shop.outbox.transact({ cancels: [timer] })

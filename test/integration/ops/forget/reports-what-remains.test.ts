@@ -45,7 +45,7 @@ describe('`forget` warns that its check is incomplete', () => {
     expect(await forget(shop.system, G, { ...ANN, scanLedgers: true })).not.toHaveProperty('unchecked')
   })
 
-  it('if it is aborted, and makes no further changes', async () => {
+  it('if the call is aborted', async () => {
     const shop = await withLetter()
     const stop = new AbortController()
     shop.operator.once(
@@ -66,7 +66,7 @@ describe('`forget` warns that its check is incomplete', () => {
     expect((await forget(shop.system, K, ANN)).unchecked).toEqual([expect.stringContaining('`decode`')])
   })
 
-  it("if the workers' ledger table is not configured, and otherwise erases their error messages", async () => {
+  it("if the workers' ledger table is not configured", async () => {
     const kit = openWiredWorkers()
     await kit.write({ key: 'k', data: 'k' })
     const worker = kit.start([kit.handler('h', () => Promise.reject(permanentError('secret')))])
@@ -116,7 +116,7 @@ describe('`forget` reports that data remains in the DLQ', () => {
     expect(await forget(shop.system, K, ANN)).toEqual({ row: 'forgotten', entries: 1, messages: 1 })
   })
 
-  it('while the message is in flight for another reader', async () => {
+  it('while another client has the message in flight', async () => {
     const shop = await withLetter()
     shop.deadLetters.receive(1, MINUTE)
     expect(await places(shop)).toEqual(['dead-letter queue'])
@@ -151,7 +151,7 @@ describe("`forget` reports that data remains in the consumer's queue", () => {
     await isDropped(shop, 2 * MINUTE)
   })
 
-  it('while retryLater defers the message for hours', async () => {
+  it('while `retryLater` postpones the message for hours', async () => {
     const shop = openWiredShop()
     shop.handle = () => Promise.reject(retryLater({ seconds: 4 * 3600 }))
     await shop.order(['k'])
@@ -184,7 +184,7 @@ describe("`forget` reports that data remains in the consumer's queue", () => {
     expect((await forget(shop.system, K, ANN)).remains).toMatchObject([{ where: 'queue', name: 'c.fifo' }])
   })
 
-  it('if one destination accepted the event before its outbox row became dead', async () => {
+  it('if the relay gave up on the event after one destination had accepted it', async () => {
     const shop = openWiredShop()
     shop.outboxRows.put(deadAs(unorderedRow('k', { accepted: ['c'] }), 'refused') as never)
     shop.send('the message')
@@ -193,7 +193,7 @@ describe("`forget` reports that data remains in the consumer's queue", () => {
 })
 
 describe('`forget` does not report remaining data in a non-empty queue', () => {
-  it('if the event was handled or dead-lettered, even if a handler was paused hours ago', async () => {
+  it('if the event was already handled or dead-lettered', async () => {
     for (const isHandled of [true, false]) {
       const shop = openWiredShop()
       await pause(shop.system, { ...ANN, name: 'c/other' })

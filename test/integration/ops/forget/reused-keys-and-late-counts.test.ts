@@ -53,7 +53,7 @@ it.each([
   [true, 'group'],
   [false, 'short form'],
 ])(
-  '`forget` by sequence number also erases an older dead letter with the same number (DLQ only: %s, selected by %s)',
+  '`forget` erases both events that share a sequence number (DLQ only: %s, selected by %s)',
   async (withoutLetters, form) => {
     const shop = openWiredShop({ withoutLetters })
     const [first] = await shop.order(['old'], 'g')
@@ -70,7 +70,7 @@ it.each([
   },
 )
 
-it('a dry run of forget flags a follow-up event as a dead letter, even if it has just been redriven', async () => {
+it('a dry run of forget shows which follow-up events are dead letters', async () => {
   const shop = openWiredShop()
   const events = ['refund', 'mail'].map((key) => ({ source: 'shop', type: 'order.placed', key, data: 1 }))
   shop.handle = (run) => {
@@ -162,19 +162,16 @@ describe('forget, when the approximate message count of SQS is 0,', () => {
   it.each([
     [MINUTE, ['queue']],
     [3 * MINUTE, undefined],
-  ])(
-    'reports a partly delivered dead outbox row as queued only if it was sent recently (%i ms ago: %j)',
-    async (ago, expected) => {
-      const shop = openWiredShop()
-      shop.queue.setCountLag(MINUTE)
-      const row = deadAs(unorderedRow('k', { accepted: ['c'] }), 'refused')
-      shop.outboxRows.put({ ...row, due: { N: String(shop.clock.now() - ago + GRACE_MS) } } as never)
-      if (expected) shop.send('the message')
-      for (const call of ['first', 'second']) expect(await places(shop), call).toEqual(expected)
-    },
-  )
+  ])('reports a dead outbox row as queued only if recently sent (%i ms ago: %j)', async (ago, expected) => {
+    const shop = openWiredShop()
+    shop.queue.setCountLag(MINUTE)
+    const row = deadAs(unorderedRow('k', { accepted: ['c'] }), 'refused')
+    shop.outboxRows.put({ ...row, due: { N: String(shop.clock.now() - ago + GRACE_MS) } } as never)
+    if (expected) shop.send('the message')
+    for (const call of ['first', 'second']) expect(await places(shop), call).toEqual(expected)
+  })
 
-  it('still reports an event as queued on a second call if it was sent and erased within the same second', async () => {
+  it('still reports a just-sent event as queued on a second call', async () => {
     const shop = openWiredShop()
     shop.queue.setCountLag(MINUTE)
     await shop.write({ key: 'k' })

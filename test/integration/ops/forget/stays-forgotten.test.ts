@@ -36,7 +36,7 @@ describe('a handler does not start an event that was erased with `forget --undel
   })
 })
 
-it('a redrive to a renamed handler stores no message if a concurrent `forget` fails right after writing its tombstone', async () => {
+it('a redrive to a renamed handler does not restore an event that `forget` erases concurrently', async () => {
   const shop = openWiredShop({ handler: { onDeadLetter: 'hold' } })
   const [id] = await shop.order(['k'], 'g')
   shop.deploy({ names: ['charge'] })
@@ -49,7 +49,7 @@ it('a redrive to a renamed handler stores no message if a concurrent `forget` fa
   expect([shop.rows.get(id, TOMBSTONE)?.['forgotten'], await shop.listed()]).toEqual([expect.anything(), []])
 })
 
-describe('after `forget` by an older release, which writes no tombstone,', () => {
+describe('after an older release has erased an event with `forget`,', () => {
   /**
    * Erases an event and removes its tombstone. Then puts its message into the DLQ, as the queue's redrive policy would.
    */

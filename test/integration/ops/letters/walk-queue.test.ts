@@ -30,14 +30,14 @@ describe("while the DLQ's approximate message count is still 0", () => {
     expect(await listDeadLetters(shop.system)).toMatchObject({ items: { length: 10 }, hidden: 1 })
   })
 
-  it('listDeadLetters rereads every group that may have been cut off at the end of a receive batch', async () => {
+  it('listDeadLetters finds every message of groups that span two receive batches', async () => {
     const shop = open()
     for (const n of upTo(200)) moved(shop, `g${Math.ceil(n / 5)}`)
     moved(shop, 'g40')
     expect(await listDeadLetters(shop.system)).toMatchObject({ items: { length: 201 }, hidden: 0 })
   })
 
-  it('redrive reports a DLQ copy that it cannot delete because ten messages of its group are ahead of it', async () => {
+  it('redrive reports an undeleted DLQ copy that is stuck behind ten messages of its group', async () => {
     const shop = open()
     const ids = await shop.order(upTo(12), 'g')
     expect(await redrive(shop.system, { ...ANN, select: { ids: ids.slice(-1) } })).toMatchObject({
@@ -47,7 +47,7 @@ describe("while the DLQ's approximate message count is still 0", () => {
   })
 })
 
-it('redrive trusts the ledger over a stale SQS count, even if that count matches the number of received messages', async () => {
+it('redrive reports an undeleted DLQ copy even if the SQS message count is stale', async () => {
   const shop = openWiredShop()
   await shop.order(upTo(10), 'g')
   shop.deadLetters.setCountLag(10 * MINUTE)
@@ -85,7 +85,7 @@ it('searching 300 FIFO groups for a missed DLQ message at most doubles the numbe
   for (const { cost } of cases) expect(cost).toBeLessThanOrEqual(2 * calm.cost)
 })
 
-it('listDeadLetters does not search the DLQ for redriven events, and still reports an unread message', async () => {
+it('listDeadLetters does not search the DLQ for events that were already redriven', async () => {
   const shop = openWiredShop()
   const ids = []
   for (const n of upTo(120)) ids.push(await shop.write({ key: String(n), group: `g${Math.ceil(n / 2)}` }))
@@ -100,7 +100,7 @@ it('listDeadLetters does not search the DLQ for redriven events, and still repor
   expect(shop.operator.requests.filter(asks('ReceiveMessage')).length).toBeLessThan(20)
 })
 
-it('a redrive that is rerun after an interruption still records the DLQ copy that it cannot delete', async () => {
+it('rerunning a failed redrive still reports the DLQ copy that could not be deleted', async () => {
   const shop = openWiredShop()
   shop.handle = ({ event }) => Promise.reject(new Error(event.key === '12' ? 'another cause' : 'refused'))
   await shop.order(upTo(12), 'g')

@@ -3,7 +3,7 @@ import { on, retryLater } from '../../../../src/consumer/index.ts'
 import { listRetries, pause, readStatus, resume, showEvent } from '../../../../src/ops/index.ts'
 import { DAY, MINUTE, openWiredShop } from '../../../support/wired-shop.ts'
 
-it('pausing a consumer stops all its handlers until the given time, and reports when the oldest queued message expires', async () => {
+it('pausing a consumer stops all its handlers until the given time', async () => {
   const shop = openWiredShop({ names: ['mail', 'pay'] })
   shop.fix()
   const now = shop.clock.now()
@@ -40,7 +40,7 @@ it('status reports a retry as late if its SQS message was purged', async () => {
   expect((await readStatus(shop.system)).concerns.map(({ kind }) => kind)).toContain('late')
 })
 
-it('pause validates its options and requires a ledger table, which can belong to a worker', async () => {
+it('pause rejects invalid options and a missing ledger table', async () => {
   const { system, ledgerTable } = openWiredShop()
   const valid = { name: 'jobs/run', by: 'ann' }
   for (const wrong of [{ name: '' }, { name: 'a/b/c' }, { until: 1 }, { by: '' }, { force: true }])

@@ -49,7 +49,7 @@ const sequencesOf = (group: string) =>
   arrived().flatMap(({ body }) => (JSON.parse(body).group === group ? [JSON.parse(body).n] : []))
 
 describe('a replay', () => {
-  it('sends relayed events once more to the queue of one consumer, for the given handlers, and changes no row', async () => {
+  it("resends relayed events to one consumer's queue, addressed to the given handlers", async () => {
     const row = keyed('a', { redrives: 1, created: systemClock.now() })
     await put(row)
     const before = await world.row({ source, key: 'a' })
@@ -65,7 +65,7 @@ describe('a replay', () => {
     expect(await world.row({ source, key: 'a' })).toEqual(before)
   })
 
-  it('selects by source, type and time, and leaves out what is not relayed', async () => {
+  it('selects relayed events by source, type and time', async () => {
     const created = systemClock.now() - 1000
     await put(keyed('a'), keyed('b', { type: 'other' }), keyed('c', { source: 'else' }), keyed('new', { created }))
     await put(unorderedRow('pending', { source }), deadAs(unorderedRow('dead', { source }), 'refused'))
@@ -76,7 +76,7 @@ describe('a replay', () => {
     expect(arrived()).toEqual([])
   })
 
-  it('sends a group up to its newest event, including events written or relayed while the replay runs', async () => {
+  it('includes events that are added to a group while the replay runs', async () => {
     await put(...numbers(3).map((n) => step('g', n)))
     const { dynamo } = world.system
     const news: RowImage[] = [
@@ -93,7 +93,7 @@ describe('a replay', () => {
     expect(sequencesOf('g')).toEqual(numbers(5))
   })
 
-  it('sends every event of a group in order when it is repeatedly killed and rerun', async () => {
+  it('keeps each group in order despite repeated crashes and reruns', async () => {
     await put(...numbers(5).flatMap((n) => [step('a', n), step('b', n)]), keyed('k'))
     for (const requests of [1, 2, 3, 4, 5, 6, 7]) {
       await expect(start({}, { dynamo: mortal(requests) })).rejects.toThrow('socket hang up')
@@ -108,7 +108,7 @@ describe('a replay', () => {
     }
   })
 
-  it('does nothing when it is run again after its end, unless `again` is set', async () => {
+  it('is not repeated once finished, unless `again` is set', async () => {
     await put(keyed('a'))
     const { round = 0 } = await start()
     const { ended, ...second } = await start()
@@ -121,7 +121,7 @@ describe('a replay', () => {
     expect(arrived()).toHaveLength(3)
   })
 
-  it('passes events to a custom `handle` function in group order, and resumes after that function throws', async () => {
+  it('resumes in group order after a custom `handle` function throws', async () => {
     const event = (n: number) => ({ body: bodyFor({ source, group: 'g', sequence: n }, { data: n }) })
     await put(...numbers(4).map((n) => step('g', n, event(n))))
     const seen: unknown[] = []
@@ -154,7 +154,7 @@ describe('a replay', () => {
     expect(sequencesOf('g')).toEqual(numbers(10))
   })
 
-  it('asks `onEstimate` for confirmation before scanning the table, and rejects invalid options', async () => {
+  it('does not start without valid options and a confirmed table scan', async () => {
     const estimates: unknown[] = []
     const declined = await start({ onEstimate: (estimate) => !estimates.push(estimate) })
     expect(declined).toEqual({ replayed: 0, left: 0, whole: false })
@@ -172,7 +172,7 @@ describe('a replay', () => {
   })
 })
 
-it('a replay with `missing` resends events lost in a queue purge, without rerunning handlers that have finished', async () => {
+it('a replay with `missing` runs only the handlers that missed an event in a queue purge', async () => {
   const { aws, write, row, queue } = await startPipeline({ speed: 20, sources: ['shop'] })
   const { url: queueUrl, deadLetterUrl: deadLetterQueueUrl } = queue('shop')
   const event = (n: number) => ({ source: 'shop', type: 'step', key: `k${n}`, data: {} })

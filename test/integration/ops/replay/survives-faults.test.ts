@@ -22,7 +22,7 @@ async function relayed(handled: number) {
 
 describe.each([
   ['fails', refused()],
-  ['loses its answer', unanswered],
+  ['loses its response', unanswered],
 ])('a replay that is rerun after any single request %s', (_, trouble) => {
   it.each([
     [{}, 3, ['pay 1', 'pay 2', 'pay 3']],
@@ -59,7 +59,7 @@ it('a replay stops at an event that SQS keeps rejecting, and resumes from that e
   expect(shop.runs).toEqual(['pay 1', 'pay 2', 'pay 3'])
 })
 
-it('a replay throws rather than send stale, possibly erased data when rereading a row fails', async () => {
+it('a replay throws if it cannot check whether an event was erased in the meantime', async () => {
   const shop = await relayed(3)
   let isForgotten = false
   shop.operator.once(asks('SendMessage', 'secret-1'), async (send) => {
@@ -77,7 +77,7 @@ it('a replay throws rather than send stale, possibly erased data when rereading 
   expect(shop.runs).not.toContain('pay 2')
 })
 
-it('a replay throws instead of sending a redriven outbox row if it cannot read the outbox retention period', async () => {
+it('replaying a redriven event throws if the outbox retention period cannot be read', async () => {
   const shop = openWiredShop()
   shop.fix()
   await shop.order([1], 'g')

@@ -91,7 +91,7 @@ async function withDiscardedSecond() {
   return shop
 }
 
-it('a dry run counts an event as already handled if the ledger cannot show whether it was handled', async () => {
+it('a dry run of replay assumes that an event was handled if the ledger cannot tell', async () => {
   const { start, relayPending, queue, refusing, skip } = await openShop('1')
   await relayPending()
   queue.purge()
@@ -102,7 +102,7 @@ it('a dry run counts an event as already handled if the ledger cannot show wheth
 })
 
 describe('replay of a discarded event', () => {
-  it('skips the event for the handler that it was discarded for, and counts it as discarded', async () => {
+  it('skips the handler whose dead letter was discarded', async () => {
     const { start, run } = await withDiscardedSecond()
     const counts = {
       replayed: 2,
@@ -124,7 +124,7 @@ describe('replay of a discarded event', () => {
     expect(await run()).toEqual({ view: ['1', '3'], mail: ['1', '2', '3'] })
   })
 
-  it('sends the event with `withDiscarded`, even if the same replay without that option has already finished', async () => {
+  it('sends the event if `withDiscarded` is set', async () => {
     const { start, run } = await withDiscardedSecond()
     await start()
     await run()
@@ -133,7 +133,7 @@ describe('replay of a discarded event', () => {
     await expect(start({ withDiscarded: true, missing: true })).rejects.toMatchObject({ code: 'INVALID_SETTING' })
   })
 
-  it('sends the event if it was originally handled and only a failed replay of it was discarded', async () => {
+  it('sends the event if the discarded dead letter came from an earlier replay', async () => {
     const { start, run, failing, giveUp } = await openShop('1', '2')
     await run()
     failing.add('2')
@@ -153,7 +153,7 @@ describe('replay of a discarded event', () => {
     expect((await run()).view).toEqual(['1', '3'])
   })
 
-  it('skips an event that SQS moved to the DLQ before any handler ran, with or without `missing`', async () => {
+  it('skips an event that was discarded from the DLQ before any handler ran', async () => {
     const { start, run, write, relayPending, queue, deadLetters, giveUp } = await openShop('1')
     await run()
     await write({ key: '2', group: 'g' })
@@ -167,7 +167,7 @@ describe('replay of a discarded event', () => {
     expect((await run()).view).toEqual(['1'])
   })
 
-  it('sends a discarded outbox row only with `withDiscarded`, and only within the outbox retention period', async () => {
+  it('with `withDiscarded`, sends a discarded outbox row only within the retention period', async () => {
     const { start, run, changeRow, giveUp, skip } = await openShop('1')
     await run()
     await changeRow('1', 'SET #shard = :dead REMOVE expires', { ':dead': { S: 'd#0' } })
@@ -179,7 +179,7 @@ describe('replay of a discarded event', () => {
     expect(await start({ withDiscarded: true })).toMatchObject({ replayed: 0, leftBecause: { expired: 1 } })
   })
 
-  it('throws if reading the ledger fails, and skips the event when run again', async () => {
+  it('throws without sending anything if reading the ledger fails', async () => {
     const { start, run, refusing } = await withDiscardedSecond()
     await expect(start({}, refusing('InternalServerError'))).rejects.toThrow()
     expect((await run()).view).toEqual([])
@@ -241,7 +241,7 @@ describe.each([{}, { group: 'g' }])('replay of a group with expired rows (select
     expect(await start(selection)).toMatchObject(EXPIRED)
   })
 
-  it('finishes the group after an interruption, even if the remaining rows have expired in the meantime', async () => {
+  it('finishes an interrupted group even if its remaining rows have since expired', async () => {
     const { start, run, skip } = await openShop('1', '2', '3')
     await run()
     const stop = new AbortController()
@@ -265,7 +265,7 @@ it("keeps skipping a group's expired rows when the replay is interrupted and res
   expect(await start({ group: 'g' })).toMatchObject({ replayed: 0, left: 1, whole: true })
 })
 
-it("uses the retention period in the sweeper's heartbeat to decide whether a redriven row is too old to replay", async () => {
+it("replay skips a redriven event that is older than the sweeper's configured retention period", async () => {
   const { start, run, skip, changeRow, system } = await openShop('1')
   await run()
   await changeRow('1', 'SET redrives = :one, expires = :late', { ':one': { N: '1' }, ':late': { N: '4000000000' } })
@@ -277,7 +277,7 @@ it("uses the retention period in the sweeper's heartbeat to decide whether a red
   expect(await start({ dryRun: true })).toMatchObject({ replayed: 0, leftBecause: { expired: 1 } })
 })
 
-it('replays ungrouped events regardless of their age, including a timer that was set 90 days ago', async () => {
+it('replay sends ungrouped events regardless of their age', async () => {
   const { start, run, skip, write, ids, changeRow, clock } = await openShop()
   ids['timer'] = await write({ key: 'timer' })
   await write({ key: 'expired' })
@@ -290,7 +290,7 @@ it('replays ungrouped events regardless of their age, including a timer that was
   expect((await run()).view.sort()).toEqual(['expired', 'timer'])
 })
 
-it('with `missing`, sends a row that is past its TTL if no handler has received it', async () => {
+it('replay with `missing` sends an unhandled event even if its TTL has passed', async () => {
   const { start, run, skip, write, relayPending, queue } = await openShop('1')
   await run()
   await write({ key: '2', group: 'lost' })

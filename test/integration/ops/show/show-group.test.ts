@@ -30,7 +30,7 @@ const lines = ({ events }: GroupView): string[] =>
     [`${sequence} ${state}`, ...handlers.map((one) => `${one.name} ${one.state}`)].join(', '),
   )
 
-it('lists the events of one group in order, with the state of each handler and without their data', async () => {
+it("showGroup lists a group's events in order, with the state of each handler", async () => {
   const shop = await openShop()
   shop.refusing.add('pay customer-9/9')
   shop.retrying.add('send customer-9/10')
@@ -57,7 +57,7 @@ it('lists the events of one group in order, with the state of each handler and w
   expect((await shop.show({ data: true })).events.filter(({ body }) => body?.includes('zoe'))).toHaveLength(5)
 })
 
-it('includes dead, parked and retrying events whose outbox rows have expired, each once and in order across pages', async () => {
+it('showGroup includes unfinished events whose outbox rows have expired', async () => {
   const shop = await openShop()
   shop.refusing.add('pay customer-9/2').add('pay other/1')
   shop.retrying.add('send customer-9/3')
@@ -84,7 +84,7 @@ it('includes dead, parked and retrying events whose outbox rows have expired, ea
   expect(await shop.show({ limit: 1 })).toMatchObject({ events: [{ id: ids[1] }, { id: again }], next: '2' })
 })
 
-it("the read cost of a result page does not grow with the group's size or with other groups' dead letters", async () => {
+it("the read cost of one showGroup page does not grow with the group's size", async () => {
   const shop = await openShop()
   const cost = async (after: number) => {
     const used = { requests: 0, items: 0 }
@@ -111,7 +111,7 @@ it("the read cost of a result page does not grow with the group's size or with o
   expect([await cost(2), await cost(25)]).toEqual([before, before])
 })
 
-it('still lists an erased event, without its data or any pending handler', async () => {
+it('showGroup lists an erased event without its data', async () => {
   const shop = await openShop()
   await shop.order(1)
   await shop.run()
@@ -122,7 +122,7 @@ it('still lists an erased event, without its data or any pending handler', async
   expect(JSON.stringify(view)).not.toContain('zoe')
 })
 
-it('ignores the ledger rows of an earlier event that had the same legacy hashed id', async () => {
+it('showGroup ignores the handler results of an earlier event with the same id', async () => {
   const shop = await openShop()
   await shop.deliver({})
   const [names, id, life] = [{ ...GROUP, sequence: 1 }, hashedId('shop', 'customer-9 1'), shop.clock.now()]
@@ -147,7 +147,7 @@ it('ignores the ledger rows of an earlier event that had the same legacy hashed 
   expect(lines(view)).toEqual(['1 dead, mail/send not started, shop/pay handled'])
 })
 
-it('warns when reading one ledger is denied, and still lists the handlers of other ledgers', async () => {
+it('showGroup returns partial results with a warning if access to one ledger is denied', async () => {
   const shop = await openShop()
   const id = await shop.order(1)
   await shop.run()

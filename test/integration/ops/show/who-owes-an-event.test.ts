@@ -34,7 +34,7 @@ async function openShop() {
 
 const BOTH = ['shop/mail not started', 'shop/pay not started']
 
-it('show lists the same unfinished handlers as verify, and also lists them for a just-sent event', async () => {
+it('show and verify list the same unfinished handlers for a lost event', async () => {
   const shop = await openShop()
   const id = await shop.lose({ key: 'lost' })
   expect(await shop.owed('lost')).toEqual(BOTH)
@@ -44,7 +44,7 @@ it('show lists the same unfinished handlers as verify, and also lists them for a
   expect((await shop.check()).events).toEqual([{ id, consumer: 'shop', handlers: ['shop/mail', 'shop/pay'] }])
 })
 
-it('show lists retrying and paused handlers as unfinished, but not a handler that has dead-lettered the event', async () => {
+it('show lists retrying and paused handlers as unfinished', async () => {
   const shop = await openShop()
   shop.retrying.add('mail slow')
   shop.refusing.add('mail bad')
@@ -60,7 +60,7 @@ it('show lists retrying and paused handlers as unfinished, but not a handler tha
   expect((await shop.show('slow'))?.owedBy[1]).not.toHaveProperty('reason')
 })
 
-it('show does not expect a new handler to run older events, and reports it as skipped for events during a rollback', async () => {
+it('show does not expect a handler to run events from when that handler was not deployed', async () => {
   const shop = await openShop()
   const newer = { handlers: [shop.mail, shop.handler('charge')] }
   shop.release(newer)
@@ -113,7 +113,7 @@ it('show uses the current routes to list the expected handlers of an unsent even
   expect(await shop.owed('pending')).toEqual([])
 })
 
-it("show lists a worker's handlers as unfinished until the outbox row records that they have finished", async () => {
+it('show lists the worker handlers that have not finished an event', async () => {
   const shop = await openShop()
   const { dynamo: client, outboxTable: tableName } = shop.system
   const outbox = createOutbox({ client, tableName, delivery: 'worker' })
@@ -197,7 +197,7 @@ it('show lists no unfinished handlers or warnings after a dead outbox row is dis
   expect(await shop.owed('dead')).toEqual([])
 })
 
-it('show lists no unfinished handlers for an erased event, even after its outbox row has expired', async () => {
+it('show lists no unfinished handlers for an erased event', async () => {
   const shop = await openShop()
   await pause(shop.system, { name: 'shop/pay', by: ANN.by })
   shop.skip(60_000)
@@ -209,7 +209,7 @@ it('show lists no unfinished handlers for an erased event, even after its outbox
   expect(await showEvent(shop.system, { id })).toMatchObject({ forgotten: true, owedBy: [] })
 })
 
-it('show finds unfinished handlers from the consumer version in the ledger after the outbox row has expired', async () => {
+it('show still lists unfinished handlers after the outbox row has expired', async () => {
   const shop = await openShop()
   await pause(shop.system, { name: 'shop/pay', by: ANN.by })
   shop.skip(60_000)

@@ -31,7 +31,7 @@ const limited = (rateLimit: NonNullable<Options['handler']>['rateLimit'] & objec
   openWiredShop({ handler: { rateLimit, maxAttempts: 10 }, ...options })
 
 describe('handler failures in a rate-limited backlog', () => {
-  test('are reported as a problem from the fifth failure, with their error in status, list and show', async () => {
+  test('are reported as a problem from the fifth failure', async () => {
     const shop = limited(PER_MINUTE)
     const [id] = await shop.order(upTo(30))
     await shop.run(2.5 * MINUTE)
@@ -57,7 +57,7 @@ describe('handler failures in a rate-limited backlog', () => {
     expect(view && textOf(describeEvent(view))).toMatch(/c\/pay\n +failed +Error: refused.*\n +status +waiting/)
   })
 
-  test('are reported as a problem only when most recent calls fail, regardless of earlier successes', async () => {
+  test('are reported as a problem only when most recent calls fail', async () => {
     const shop = limited(PER_MINUTE)
     shop.handle = (run) => Number(run.event.key) % 5 === 0 && fail(run)
     await shop.order(upTo(60))
@@ -82,7 +82,7 @@ describe('handler failures in a rate-limited backlog', () => {
     })
   })
 
-  test('are measured against the calls of all keys under a per-key rate limit', async () => {
+  test('are counted across all keys of a per-key rate limit', async () => {
     const shop = limited({ ...PER_MINUTE, key: ({ key }) => Number(key) % 10 })
     shop.handle = (run) => Number(run.event.key) % 7 === 0 && fail(run)
     await shop.order(upTo(100))
@@ -118,7 +118,7 @@ describe('handler failures in a rate-limited backlog', () => {
     expect((await statusOf(shop)).concerns.map(({ text }) => text).join()).toMatch(/most calls.*its process ended/)
   })
 
-  test('are a note if the handler asks to retry later, until it does so twice for one event', async () => {
+  test('are reported as a problem once the handler throws `retryLater` twice for one event', async () => {
     const shop = limited(PER_MINUTE)
     shop.handle = () => Promise.reject(retryLater())
     await shop.order(upTo(20))
@@ -145,7 +145,7 @@ describe('the status warning that a rate-limited backlog will exceed SQS retenti
     ['without groups', undefined, true],
     ['in a standard queue', undefined, false],
     ['in a group', 'g', true],
-  ])('is given for events %s, and remains while the backlog drains', async (_, group, fifo) => {
+  ])('is given for events %s', async (_, group, fifo) => {
     // Use a retention of 14 hours instead of 14 days, which would need 24 times as many simulated deliveries.
     const shop = limited({ runs: 1, perSeconds: 3600 }, { fifo, retentionSeconds: 14 * 3600 })
     shop.fix()
@@ -198,7 +198,7 @@ describe('the status warning that a rate-limited backlog will exceed SQS retenti
     expect((await statusOf(shop)).concerns).toMatchObject(TOO_LATE)
   })
 
-  test('is only a note if the queued events of a group may have different rate-limit keys', async () => {
+  test('is downgraded to a note if the queued events may have different rate-limit keys', async () => {
     const shop = limited({ ...PER_DAY, key: ({ key }) => Math.floor(Number(key) / 2) })
     shop.fix()
     await shop.order(upTo(30), 'g')
@@ -207,7 +207,7 @@ describe('the status warning that a rate-limited backlog will exceed SQS retenti
 })
 
 describe('the rate limit table in the status output', () => {
-  test('shows the size and estimated end of a healthy four-hour backlog, without reporting a problem', async () => {
+  test('shows the size and estimated end time of a four-hour backlog', async () => {
     const shop = limited({ runs: 1, perSeconds: 600 })
     shop.fix()
     for (const group of ['a', 'b'])
@@ -236,7 +236,7 @@ describe('the rate limit table in the status output', () => {
     expect(text).toMatch(/at most 10 +│ in at most 10 min [23]\d s/)
   })
 
-  test('counts queued events that were never received, and omits a rate limit that was removed', async () => {
+  test('counts queued events that the consumer has not received yet', async () => {
     const shop = limited(PER_MINUTE)
     shop.fix()
     await shop.order([0])
@@ -250,7 +250,7 @@ describe('the rate limit table in the status output', () => {
   })
 })
 
-test('status mentions pending events without a matching route in a note, and as a problem once they are overdue', async () => {
+test('status reports pending events that match no route', async () => {
   const shop = openWiredShop()
   const { dynamo, outboxTable } = shop.direct
   const routes = [{ source: ['shop'], type: ['order.placed'], to: [] }]

@@ -42,7 +42,7 @@ test.each([
   [5, 'g'],
   [40, undefined],
 ])(
-  'reports a problem after ten minutes when %i events (group: %s) are starved by a handler with a higher rate for the same limit',
+  'status reports %i events starved by a faster handler that shares their rate limit (group: %s)',
   async (events, group) => {
     const { shop, sent, keepBusy, status } = await openShop(events, { group })
     await keepBusy(9)
@@ -59,7 +59,7 @@ test.each([
   },
 )
 
-test('reports conflicting rates for one limit only as a note while the slower handler makes progress', async () => {
+test('status only notes conflicting rates for one limit while the slower handler makes progress', async () => {
   const { keepBusy, status } = await openShop(40)
   for (const _ of upTo(12)) {
     await keepBusy(3, 3 * MINUTE)
@@ -67,7 +67,7 @@ test('reports conflicting rates for one limit only as a note while the slower ha
   }
 })
 
-test('limits of the same name in different ledgers are not compared', async () => {
+test('status does not compare rate limits of the same name in different ledger tables', async () => {
   const { keepBusy, status } = await openShop(3, { isShared: false })
   await keepBusy(1)
   expect((await status()).notes).not.toMatch(DIFFERENCE)

@@ -17,8 +17,8 @@ const down = () => Promise.reject(retryLater({ reason: 'HTTP 503' }))
 const concernsOf = async ({ system }: { system: OutboxSystem }): Promise<string[]> =>
   (await readNotedStatus(system)).concerns.flatMap(({ kind, text }) => (kind === 'no-sweeper' ? [] : text))
 
-describe('calls under a rate limit that fail without using up an attempt', () => {
-  test('are reported as a problem once an event repeats retryLater, until calls succeed again', async () => {
+describe('rate-limited handler calls that are postponed, for example by `retryLater`,', () => {
+  test('are reported as a problem once the same event is postponed twice', async () => {
     const shop = limited(1, 5)
     shop.handle = down
     await shop.order(upTo(36))
@@ -52,21 +52,24 @@ describe('calls under a rate limit that fail without using up an attempt', () =>
     expect(verdicts).toEqual([concerns, concerns])
   })
 
-  test.each([undefined, 20])('are no concern in a long backlog of polls with seconds: %s', async (seconds) => {
-    const shop = limited(1, 60)
-    shop.handle = () => shop.runs.length <= 14 && Promise.reject(retryLater({ seconds }))
-    await shop.order(upTo(14))
-    for (const _ of upTo(10)) {
-      await shop.run(3 * MINUTE)
-      expect(await concernsOf(shop)).toEqual([])
-    }
-    expect(shop.done).toHaveLength(14)
-  })
+  test.each([undefined, 20])(
+    'are not reported as a problem if each event is postponed only once (seconds: %s)',
+    async (seconds) => {
+      const shop = limited(1, 60)
+      shop.handle = () => shop.runs.length <= 14 && Promise.reject(retryLater({ seconds }))
+      await shop.order(upTo(14))
+      for (const _ of upTo(10)) {
+        await shop.run(3 * MINUTE)
+        expect(await concernsOf(shop)).toEqual([])
+      }
+      expect(shop.done).toHaveLength(14)
+    },
+  )
 
   test.each([
     [2, 3],
     [40, 2],
-  ])('with a delay of %i s are a concern from call %i for one event', async (seconds, calls) => {
+  ])('are reported as a problem when a %i s delay is requested %i times for one event', async (seconds, calls) => {
     const shop = limited(1, 60)
     shop.handle = () => Promise.reject(retryLater({ seconds }))
     await shop.order(upTo(11))
@@ -76,14 +79,14 @@ describe('calls under a rate limit that fail without using up an attempt', () =>
     expect(await concernsOf(shop)).toContainEqual(expect.stringMatching(/^most calls/))
   })
 
-  test('store no reason if the event is forgotten during the call', async () => {
+  test('store no reason if `forget` erases the event during the call', async () => {
     const shop = limited(1, 60)
     shop.handle = ({ event: { id } }) => forget(shop.system, { id }, { ...WHY, undelivered: true }).then(down)
     await shop.order([1])
     expect([shop.runs.length, shop.inTables('HTTP 503')]).toEqual([1, []])
   })
 
-  test('show the AccessDenied error of ctx.commit in status, list and show, without changing existing result fields', async () => {
+  test('appear in `status`, `list` and `show` with the AccessDenied error from `ctx.commit`', async () => {
     const shop = limited(1, 5)
     shop.consumer.always(asks('TransactWriteItems', 'payments'), refused('AccessDeniedException'))
     shop.handle = ({ ctx }) => ctx.commit([{ Put: { TableName: 'payments', Item: { id: { S: 'a' } } } }])
@@ -110,7 +113,7 @@ describe('calls under a rate limit that fail without using up an attempt', () =>
     expect(shop.inTables('HTTP 503')).toEqual([])
   })
 
-  test('are no longer listed as the reason for waiting after a redrive', async () => {
+  test('no longer show their reason after a redrive', async () => {
     const shop = limited(1, 60)
     shop.handle = (run) => (shop.runs.length === 1 ? down() : fail(run))
     const [id] = await shop.order([1])
@@ -122,7 +125,7 @@ describe('calls under a rate limit that fail without using up an attempt', () =>
     ])
   })
 
-  test('are no longer listed as the reason for waiting after the handler commits a page of work', async () => {
+  test('no longer show their reason after the handler commits a page', async () => {
     const shop = limited(1, 60)
     shop.handle = ({ ctx }) => (shop.runs.length === 1 ? down() : ctx.commit([], { next: shop.runs.length }))
     await shop.order([1])
@@ -136,15 +139,18 @@ describe('calls under a rate limit that fail without using up an attempt', () =>
 test.each([
   ['all calls fail', 1, [expect.stringMatching(/^most calls of c\/pay fail/)]],
   ['one call in two fails', 2, []],
-])('under a shared limit, only a streak of failures is a concern: %s', async (_, every, expected) => {
-  const options = { rateLimit: { name: 'provider', runs: 1, perSeconds: 10 } }
-  let calls = 0
-  const pay = on('order.placed', 'pay', () => ++calls % every === 0 && Promise.reject(new Error('down')), options)
-  const shop = openWiredShop({ handlers: [pay, on('order.seen', 'mail', () => {}, options)] })
-  for (const n of upTo(75)) {
-    await shop.write({ type: n % 3 === 0 ? 'order.placed' : 'order.seen' })
-    await shop.run()
-  }
-  await shop.run(12 * MINUTE)
-  expect(await concernsOf(shop)).toEqual(expected)
-})
+])(
+  'status flags a handler under a shared rate limit only for consecutive failures (%s)',
+  async (_, every, expected) => {
+    const options = { rateLimit: { name: 'provider', runs: 1, perSeconds: 10 } }
+    let calls = 0
+    const pay = on('order.placed', 'pay', () => ++calls % every === 0 && Promise.reject(new Error('down')), options)
+    const shop = openWiredShop({ handlers: [pay, on('order.seen', 'mail', () => {}, options)] })
+    for (const n of upTo(75)) {
+      await shop.write({ type: n % 3 === 0 ? 'order.placed' : 'order.seen' })
+      await shop.run()
+    }
+    await shop.run(12 * MINUTE)
+    expect(await concernsOf(shop)).toEqual(expected)
+  },
+)

@@ -26,7 +26,7 @@ async function handledByReplay(events: number): Promise<WiredShop> {
   return shop
 }
 
-it('status treats the DLQ message of an event that a replay has handled as stale, and suggests how to delete it', async () => {
+it('status suggests deleting the DLQ message of an event that a replay has handled', async () => {
   const shop = await handledByReplay(1)
   expect(await listDeadLetters(shop.system)).toMatchObject({ items: [], leftover: 1 })
   expect(await verdict(shop)).toEqual({
@@ -37,7 +37,7 @@ it('status treats the DLQ message of an event that a replay has handled as stale
   expect(await verdict(shop)).toEqual({ concerns: [], notes: [] })
 })
 
-it('status reports a message that SQS moved to the DLQ as a dead letter, even if the DLQ also has a stale message', async () => {
+it('status reports a new DLQ message even when another DLQ message is already resolved', async () => {
   const shop = await handledByReplay(1)
   shop.deadLetters.accept({ MessageBody: 'moved', MessageGroupId: 'other', MessageDeduplicationId: 'moved' })
   expect(await verdict(shop)).toEqual({ concerns: [expect.stringMatching(/^dead: /)], notes: [] })

@@ -34,7 +34,7 @@ async function openMoved() {
   return { ...world, id, denied: { ...world.system, sqs: { ...sqs, send } as never } }
 }
 
-it('status finds a DLQ message while the approximate count is still 0, and leaves it visible', async () => {
+it('status finds a DLQ message while the approximate count is still 0', async () => {
   const { system, deadLetters } = await openMoved()
   const { concerns, consumers } = await readStatus(system)
   expect(concerns).toContainEqual(expect.objectContaining({ kind: 'dead', text: '1 dead letter' }))

@@ -38,7 +38,7 @@ async function open(fifo = false) {
   return { ...world, dropVersions, readLater }
 }
 
-it('does not report a new handler as stuck because of events that an older release handled', async () => {
+it('status does not report a newly added handler as stuck on earlier events', async () => {
   const { deliver, dropVersions, release, readLater } = await open()
   await deliver({})
   await dropVersions()
@@ -47,7 +47,7 @@ it('does not report a new handler as stuck because of events that an older relea
   expect((await readLater()).stuck).toEqual([])
 })
 
-it('does not report a consumer on an older release as stuck if it ignores the types of all sampled events', async () => {
+it('status does not report an older consumer as stuck on event types that the consumer ignores', async () => {
   const { deliver, expire, dropVersions, deployRoutes, readLater } = await open()
   deployRoutes({ handlers: [handler('pay'), handler('all', 'order.viewed')], ignore: [] })
   await expire(await deliver({}))
@@ -56,7 +56,7 @@ it('does not report a consumer on an older release as stuck if it ignores the ty
   expect((await readLater()).stuck).toEqual([])
 })
 
-it('a consumer that has never written to its ledger is stuck, unless it is paused', async () => {
+it('status reports an unpaused consumer as stuck if its ledger was never written to', async () => {
   const { lose, readLater, system } = await open()
   const id = await lose({})
   expect((await readLater()).stuck).toMatchObject([{ text: expect.stringContaining(id) }])
@@ -71,13 +71,13 @@ it('a consumer whose pause has just ended is not stuck', async () => {
   expect((await readLater()).stuck).toEqual([])
 })
 
-it('skips the stuck-consumer check for a FIFO queue, whose age metric already covers all messages', async () => {
+it('status skips the stuck-consumer check for a FIFO queue', async () => {
   const { lose, readLater } = await open(true)
   await lose({})
   expect((await readLater()).stuck).toEqual([])
 })
 
-it('reports that it could not check for stuck consumers when Scan is denied', async () => {
+it('status warns that the stuck-consumer check was skipped when Scan is denied', async () => {
   const { lose, readLater, system, dynamoWith } = await open()
   await lose({})
   const dynamo = dynamoWith((name) => name === 'Scan' && Promise.reject(awsError('AccessDeniedException')))

@@ -19,7 +19,7 @@ async function loseAndDeploy(after: Record<string, string>) {
 const REPAIR = { afterSeconds: 0, repair: ANN }
 
 it.for([{ pay: 'order.placed' }, { pay: 'order.placed', track: 'parcel.found' }])(
-  'repair and its dry run skip a lost event whose type none of the deployed handlers %j subscribes to',
+  'repair skips a lost event that no deployed handler subscribes to (handlers: %j)',
   async (after) => {
     const world = await loseAndDeploy(after)
     await world.deliver({})
@@ -47,22 +47,19 @@ it.for([
   [['a'], false],
   [['a', 'b'], true],
   [undefined, true],
-] as const)(
-  'repair uses the routes to decide whether to resend an event if the deployed consumer has never run (routed types: %j)',
-  ([type, isSent]) => {
-    const queueUrl = 'http://127.0.0.1/1/shop.fifo'
-    const check = { recipients: { routes: [{ type, to: [{ name: 'shop', queueUrl }] }] } }
-    const loss = {
-      found: { handlers: [] },
-      recipient: { queueUrl, handlers: ['shop/pay'] },
-      names: { type: 'b' },
-      traces: [],
-    }
-    expect(deployedFor(check as never, loss as never).isSent).toBe(isSent)
-  },
-)
+] as const)('repair resends only routed event types to a consumer that has never run (types: %j)', ([type, isSent]) => {
+  const queueUrl = 'http://127.0.0.1/1/shop.fifo'
+  const check = { recipients: { routes: [{ type, to: [{ name: 'shop', queueUrl }] }] } }
+  const loss = {
+    found: { handlers: [] },
+    recipient: { queueUrl, handlers: ['shop/pay'] },
+    names: { type: 'b' },
+    traces: [],
+  }
+  expect(deployedFor(check as never, loss as never).isSent).toBe(isSent)
+})
 
-it('repair resends an event that the previous version did not subscribe to if the deployed version has different handlers', () => {
+it('repair resends an event that a newly deployed handler might subscribe to', () => {
   const current = { name: 'shop', handlers: [{ name: 'old', types: ['a'] }], ignore: [] }
   const recipient = { queueUrl: 'http://127.0.0.1/1/shop.fifo', handlers: ['shop/pay'], current }
   const loss = { found: { handlers: [] }, recipient, names: { type: 'b' }, traces: [] }

@@ -52,7 +52,7 @@ describe('two events with the same id from different sources', () => {
   })
 })
 
-describe("an event that reuses an earlier event's legacy hashed id", () => {
+describe("an event that reuses an earlier event's id", () => {
   const [row, id] = [{ source: 'shop', key: 'k' }, hashedId('shop', 'k')]
   const live = (world: World, isLost: boolean) => send(world, row, { id, life: String(world.clock.now()) }, isLost)
   const end = async (world: World, own: string): Promise<void> => {
@@ -81,7 +81,7 @@ describe("an event that reuses an earlier event's legacy hashed id", () => {
     },
   )
 
-  it('is checked against the handlers deployed when it arrived, not those of the earlier event', async () => {
+  it('is not expected to run on a handler that only the earlier event had', async () => {
     const world = await openWatched()
     const [pay, mail] = [world.handler('pay'), world.handler('mail')]
     world.deploy({ handlers: [pay, mail] })
@@ -112,7 +112,7 @@ describe("an event that reuses an earlier event's legacy hashed id", () => {
   }
 })
 
-it("forget clears an event's recorded loss, and an event erased while pending is neither sent nor reported as lost", async () => {
+it('the verifier does not report events that `forget` has erased as lost', async () => {
   const world = await openWatched()
   await world.lose({ key: 'lost' })
   world.skip(LATER)

@@ -41,7 +41,7 @@ describe('verify with a paused handler', () => {
     },
   )
 
-  it('counts unattempted events as waiting while the handler keeps renewing its pause during an outage', async () => {
+  it('counts queued events as waiting while the handler keeps renewing its pause', async () => {
     const world = await openPausing(3600)
     world.pauses.left = 100
     for (const group of ['g', 'h']) await world.deliver({ group })
@@ -49,7 +49,7 @@ describe('verify with a paused handler', () => {
     expect(await world.check()).toMatchObject({ ok: true, waiting: 2 })
   })
 
-  it('reports an event as lost if it was already older than the grace period when the pause began', async () => {
+  it('reports an event as lost if it was already overdue when the pause began', async () => {
     const world = await openWatched()
     const id = await world.lose({})
     world.skip(5 * HOUR)
@@ -65,7 +65,7 @@ describe('verify with a paused handler', () => {
   })
 
   it.for(['is resumed', 'runs out'])(
-    "does not count an earlier pause that %s toward an event's grace period",
+    'counts an event as waiting across two pauses, of which the first %s',
     async (end) => {
       const world = await openWatched()
       await pause(world.system, { ...PAY, ...ANN, ...(end === 'runs out' && { until: world.clock.now() + DAY }) })
@@ -80,7 +80,7 @@ describe('verify with a paused handler', () => {
     },
   )
 
-  it('counts an event as waiting if it was queued behind a retry in its group until the pause began', async () => {
+  it('counts an event as waiting if a retry blocked its group before the pause', async () => {
     const { handler, retrying } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay'), handler('track', 'parcel.lost')] } })
     retrying.add('pay 1')
@@ -99,24 +99,21 @@ describe('verify, when a later event of the same group has been handled,', () =>
     ['on the same page', {}, true],
     ['on a later page', { Limit: 1 }, true],
     ['on a standard queue', {}, false],
-  ] as const)(
-    'reports the earlier event as lost despite a pause, but only for FIFO queues (later event %s)',
-    async ([, paging, fifo]) => {
-      const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } }, { fifo })
-      const id = await world.lose({ group: 'g' })
-      world.skip(HOUR)
-      await world.deliver({ group: 'g' })
-      await pause(world.system, { ...PAY, ...ANN })
-      world.skip(LATER - HOUR)
-      const dynamo = through(world.system.dynamo, ({ name }, send) => send(name === 'Scan' ? paging : {}))
-      expect(await world.check({}, { ...world.system, dynamo })).toMatchObject({
-        young: 1,
-        events: fifo ? [{ id }] : [],
-      })
-    },
-  )
+  ] as const)('reports the earlier event as lost only on a FIFO queue (later event %s)', async ([, paging, fifo]) => {
+    const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } }, { fifo })
+    const id = await world.lose({ group: 'g' })
+    world.skip(HOUR)
+    await world.deliver({ group: 'g' })
+    await pause(world.system, { ...PAY, ...ANN })
+    world.skip(LATER - HOUR)
+    const dynamo = through(world.system.dynamo, ({ name }, send) => send(name === 'Scan' ? paging : {}))
+    expect(await world.check({}, { ...world.system, dynamo })).toMatchObject({
+      young: 1,
+      events: fifo ? [{ id }] : [],
+    })
+  })
 
-  it('reports a retrying event as lost instead of waiting, until a repair resends it', async () => {
+  it('reports an earlier event that is still marked as retrying as lost', async () => {
     const world = await openWatched()
     world.retrying.add('pay 1')
     const ids = [await world.deliver({ key: '1', group: 'g' })]
@@ -140,7 +137,7 @@ describe('verify, when a later event of the same group has been handled,', () =>
     expect(await world.check()).toMatchObject({ ok: true, waiting: 1 })
   })
 
-  it('does not report a parked event that a discard has just unblocked', async () => {
+  it('does not report an event whose group was just unblocked by a discard', async () => {
     const { handler, refusing } = createRecorder()
     const handlers = [handler('pay', undefined, { onDeadLetter: 'hold' }), handler('mail')]
     const world = await openVerified({ shop: { handlers } })
@@ -157,7 +154,7 @@ describe('verify, when a later event of the same group has been handled,', () =>
     ['it was tried after that', {}, { changed: 6 }, false],
     ['it is being replayed', {}, { round: 3 }, false],
   ] as const)(
-    'treats a retrying event as lost unless it was resent or attempted since (%s)',
+    'treats a retrying event as lost only without more recent activity (%s)',
     ([, event, change, expected]) => {
       const traces = [{ name: 'shop/pay', row: { status: 'failed', due: 9, round: 0, changed: 4, ...change } as never }]
       expect(isOvertaken({ sequence: 1, ...event }, { traces }, { sequence: 2, first: 1, at: 5 })).toBe(expected)
@@ -217,7 +214,7 @@ describe('a repair during a pause', () => {
     expect([result.repaired, result.resent, world.queue.depth().visible]).toEqual([0, undefined, 0])
   })
 
-  it('resends a redriven dead letter whose outbox row has expired, whereas `accept` ignores it as waiting', async () => {
+  it('resends a redriven dead letter whose outbox row has expired', async () => {
     const world = await openWatched()
     world.refusing.add('pay 1')
     await world.expire(await world.deliver({ key: '1' }))
@@ -232,7 +229,7 @@ describe('a repair during a pause', () => {
     expect(world.runs).toEqual(['pay first', 'pay 1'])
   })
 
-  it('does not resend a redriven dead letter whose loss was accepted and whose outbox row has expired', async () => {
+  it('does not resend a redriven dead letter whose loss an operator has accepted', async () => {
     const world = await openWatched()
     world.refusing.add('pay 1')
     await world.expire(await world.deliver({ key: '1' }))
@@ -245,26 +242,23 @@ describe('a repair during a pause', () => {
     expect(world.queue.depth().visible).toBe(0)
   })
 
-  it.for(['succeeds', 'dies again'])(
-    'causes no duplicate run of a redriven, retrying event that then %s',
-    async (end) => {
-      const world = await openWatched()
-      world.refusing.add('pay 1')
-      await world.deliver({ key: '1', group: 'g' })
-      world.refusing.clear()
-      world.retrying.add('pay 1')
-      await redrive(world.system, ALL)
-      await world.run()
-      await pause(world.system, { ...PAY, ...ANN })
-      expect(await world.check({ afterSeconds: 0, repair: ANN })).toMatchObject({ resent: 1 })
-      await resume(world.system, PAY)
-      world.retrying.clear()
-      if (end === 'dies again') world.refusing.add('pay 1')
-      await world.run(LATER)
-      expect(world.runs).toEqual(end === 'succeeds' ? ['pay first', 'pay 1'] : ['pay first'])
-      expect(world.deadLetters.depth().visible).toBe(end === 'succeeds' ? 0 : 1)
-    },
-  )
+  it.for(['succeeds', 'dies again'])('does not duplicate a redriven event that later %s', async (end) => {
+    const world = await openWatched()
+    world.refusing.add('pay 1')
+    await world.deliver({ key: '1', group: 'g' })
+    world.refusing.clear()
+    world.retrying.add('pay 1')
+    await redrive(world.system, ALL)
+    await world.run()
+    await pause(world.system, { ...PAY, ...ANN })
+    expect(await world.check({ afterSeconds: 0, repair: ANN })).toMatchObject({ resent: 1 })
+    await resume(world.system, PAY)
+    world.retrying.clear()
+    if (end === 'dies again') world.refusing.add('pay 1')
+    await world.run(LATER)
+    expect(world.runs).toEqual(end === 'succeeds' ? ['pay first', 'pay 1'] : ['pay first'])
+    expect(world.deadLetters.depth().visible).toBe(end === 'succeeds' ? 0 : 1)
+  })
 
   it('works without permission to read queue attributes or update the ledger', async () => {
     const world = await openWatched()

@@ -23,8 +23,8 @@ function update(world: World, TableName: string, [pk, sk]: [string, string], exp
   )
 }
 
-describe('an unfinished event of a handler that no recorded consumer version lists', () => {
-  it('is reported as lost if its redrive was purged, even though all expected handlers have finished', async () => {
+describe('an event that is unfinished for a handler that is not deployed', () => {
+  it('is reported as lost if its redriven message is purged', async () => {
     const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
     const id = await world.deliver({})
     const request = { source: 'shop', handlers: ['shop/next'], by: 'ann', onEstimate: () => true }
@@ -36,7 +36,7 @@ describe('an unfinished event of a handler that no recorded consumer version lis
     expect(await world.check()).toMatchObject({ checked: 1, unaccounted: 1, events: [lost(id, 'shop/next')] })
   })
 
-  it('is reported as lost if its redrive was purged after the consumer started ignoring its type', async () => {
+  it('is reported as lost even if the consumer now ignores its type', async () => {
     const { handler } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay'), handler('track', 'parcel.lost')] } })
     world.deploy({ handlers: [handler('pay')] })
@@ -52,7 +52,7 @@ describe('an unfinished event of a handler that no recorded consumer version lis
     expect((await listDeadLetters(world.system)).items).toEqual([])
   })
 
-  it('is reported as lost if an upgrade from an older release removed the handler during retries', async () => {
+  it('is reported as lost if an upgrade removed the handler between retries', async () => {
     const { handler, retrying } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay'), handler('mail')] } })
     retrying.add('mail 1')
@@ -68,7 +68,7 @@ describe('an unfinished event of a handler that no recorded consumer version lis
   })
 })
 
-it('reports an event as lost if it is purged between its last attempt and dead-lettering, and repair dead-letters it', async () => {
+it('repair dead-letters an event whose message was purged right after its last attempt', async () => {
   const { handler, retrying, runs } = createRecorder()
   const world = await openVerified({ shop: { handlers: [handler('pay')] } })
   retrying.add('pay 1')
@@ -84,7 +84,7 @@ it('reports an event as lost if it is purged between its last attempt and dead-l
   expect(await world.check()).toMatchObject({ ok: true, waiting: 0 })
 })
 
-it('the grace period of a parked event starts when the previous event of its group finishes', async () => {
+it("verify measures a parked event's wait from when the previous event of its group finished", async () => {
   const { handler, refusing, runs } = createRecorder()
   const world = await openVerified({ shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } })
   refusing.add('pay 1')
@@ -111,7 +111,7 @@ it('the grace period of a parked event starts when the previous event of its gro
   expect(await world.check()).toMatchObject({ events: [lost(ids[2] ?? '', 'shop/pay')] })
 })
 
-it("uses each outbox row's own send time and TTL when `keepRelayed` has changed between events", async () => {
+it("verify uses each outbox row's own TTL when retention differs between rows", async () => {
   const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
   await pause(world.system, { name: 'shop', ...ANN })
   const ids: string[] = []
@@ -128,7 +128,7 @@ it("uses each outbox row's own send time and TTL when `keepRelayed` has changed 
 })
 
 describe('a lost event that the verifier has recorded', () => {
-  it('is cleared once the consumer runs again, if the consumer ignores its type and no handler expected it', async () => {
+  it("is cleared once the consumer runs and ignores the event's type", async () => {
     const world = await openWatched()
     const [pay, track] = [world.handler('pay'), world.handler('track', 'parcel.lost')]
     world.deployRoutes({ handlers: [pay, track] })
@@ -144,7 +144,7 @@ describe('a lost event that the verifier has recorded', () => {
     expect(await world.invoke()).toMatchObject({ unaccounted: 0 })
   })
 
-  it('stays recorded if a handler was expected to run it, even if a later deployment ignores its type', async () => {
+  it("stays recorded even if a later deployment ignores the event's type", async () => {
     const world = await openWatched()
     world.skip(2 * HOUR)
     await world.lose({})
@@ -155,7 +155,7 @@ describe('a lost event that the verifier has recorded', () => {
     expect(await world.invoke()).toMatchObject({ unaccounted: 1 })
   })
 
-  it('is mentioned in a note if repair cannot resend it, or if verify excludes its consumer', async () => {
+  it('is mentioned in a note when `verify` cannot check or repair the event', async () => {
     const world = await openWatched()
     const id = await world.lose({})
     world.skip(LATER)

@@ -38,7 +38,7 @@ it("does not warn about a group's order if its later events only go to another c
   expect(await world.check(PLAN)).not.toHaveProperty('overtaken')
 })
 
-it('reports the group and the dead letter that blocks it when an event is lost between two parked events', async () => {
+it("a dry run of repair names the dead letter that blocks a lost event's group", async () => {
   const { handler, refusing } = createRecorder()
   const world = await openVerified({ shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } })
   refusing.add('pay 1')
@@ -50,7 +50,7 @@ it('reports the group and the dead letter that blocks it when an event is lost b
   expect((await world.check(PLAN)).overtaken).toMatchObject([{ group: 'g', blockedBy }])
 })
 
-it('repair and its dry run report a deferred later event that would block the resent event', async () => {
+it('repair warns that the resent event will queue behind an event postponed by `retryLater`', async () => {
   const ship = on('order.paid', 'ship', () => Promise.reject(retryLater({ seconds: 60 })))
   const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay'), ship] } })
   await world.lose({ group: 'g' })
@@ -62,7 +62,7 @@ it('repair and its dry run report a deferred later event that would block the re
   }
 })
 
-it("warns about a group's order if its outbox rows have expired, so that later events cannot be ruled out", async () => {
+it("repair warns about possible reordering if a group's outbox rows have expired", async () => {
   const world = await openWatched()
   world.refusing.add('pay 1')
   for (const key of ['1', '2']) await world.expire(await world.deliver({ key, group: 'g' }))
@@ -91,7 +91,7 @@ it('returns all 150 out-of-order groups, while the CLI prints only the first ten
   expect(printed(result)).toMatch(/In 150 groups.*… and 140 more \(--json lists all\)/s)
 })
 
-it('suggests a replay that starts at the repaired event and includes only the handler that received it late', async () => {
+it('repair suggests a replay command that restores the order for the affected handler', async () => {
   const { handler, runs, retrying } = createRecorder()
   const world = await openVerified({ shop: { handlers: [handler('index'), handler('charge')] } })
   await world.deliver({ key: '1', group: 'g' })

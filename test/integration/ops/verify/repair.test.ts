@@ -12,7 +12,7 @@ import { ANN, createRecorder, HOUR, LATER, openVerified } from '../../../support
 const lost = (id: string, ...handlers: string[]) => ({ id, consumer: 'shop', handlers })
 const ALL = { select: { all: true }, by: 'ann' } as const
 
-it('a replay for several handlers counts each event only for the handler that subscribes to its type', async () => {
+it('a replay counts each event only for the handlers that subscribe to its type', async () => {
   const { handler } = createRecorder()
   const world = await openVerified({ shop: { handlers: [handler('lend', 'lent'), handler('take-back', 'returned')] } })
   for (const type of ['lent', 'returned']) await world.deliver({ type, group: 'g' })
@@ -28,25 +28,19 @@ it('a replay for several handlers counts each event only for the handler that su
 it.each([
   ['the type is selected', {}, { type: 'lent' }],
   ['the consumer may decode it as any type', { decodeFirst: true, decode: () => undefined }, {}],
-])(
-  'a replay counts an event even for a handler that does not subscribe to its type if %s',
-  async (_, reading, selected) => {
-    const { handler } = createRecorder()
-    const handlers = [handler('lend', 'lent'), handler('take-back', 'returned')]
-    const world = await openVerified({ shop: { handlers, ...reading } })
-    await world.deliver({ type: 'lent', group: 'g' })
-    const sent: string[] = []
-    const selection = { source: 'shop', group: 'g', handlers: ['shop/take-back'], dryRun: true, ...selected, ...ANN }
-    await replay(
-      { ...world.system, clock: world.clock },
-      { ...selection, onSent: (one) => void sent.push(one.handler) },
-    )
-    expect(sent).toEqual(['shop/take-back'])
-  },
-)
+])('a replay also counts an event for a non-subscribing handler if %s', async (_, reading, selected) => {
+  const { handler } = createRecorder()
+  const handlers = [handler('lend', 'lent'), handler('take-back', 'returned')]
+  const world = await openVerified({ shop: { handlers, ...reading } })
+  await world.deliver({ type: 'lent', group: 'g' })
+  const sent: string[] = []
+  const selection = { source: 'shop', group: 'g', handlers: ['shop/take-back'], dryRun: true, ...selected, ...ANN }
+  await replay({ ...world.system, clock: world.clock }, { ...selection, onSent: (one) => void sent.push(one.handler) })
+  expect(sent).toEqual(['shop/take-back'])
+})
 
 describe('repair', () => {
-  it('reports a group as out of order if another handler of the same consumer has handled a later event', async () => {
+  it('reports a group as out of order if a sibling handler has handled a later event', async () => {
     const { handler } = createRecorder()
     const world = await openVerified({
       shop: { handlers: [handler('lend', 'lent'), handler('take-back', 'returned')] },
@@ -69,7 +63,7 @@ describe('repair', () => {
     expect((await world.check()).overtaken).toMatchObject(overtaken)
   })
 
-  it('lists a handler as affected by reordering if it handled a later event, but not if it also handled the lost event', async () => {
+  it('does not warn about reordering for a handler that already handled the lost event', async () => {
     const { handler, refusing } = createRecorder()
     const lend = [handler('lend', 'lent'), handler('lend', 'renewed')]
     const takeBack = [handler('take-back', 'returned'), handler('take-back', 'renewed')]
@@ -86,7 +80,7 @@ describe('repair', () => {
     ])
   })
 
-  it('resends only the lost events to a renamed handler, in order, and lists groups whose later events were already handled', async () => {
+  it('resends only the lost events to a renamed handler, in order', async () => {
     const { handler, runs } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay')] } })
     await world.deliver({ key: 'old' })
@@ -112,7 +106,7 @@ describe('repair', () => {
     expect(await world.check()).toMatchObject({ ok: true })
   })
 
-  it('resends an event only to its unfinished handlers, and can resend it again after a second purge', async () => {
+  it('resends an event only to its unfinished handlers', async () => {
     const { handler, runs, retrying } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay'), handler('mail')] } })
     retrying.add('mail 1')
@@ -128,7 +122,7 @@ describe('repair', () => {
     expect(runs).toEqual(['pay 1', 'mail 1'])
   })
 
-  it('resends to a consumer that has never run, even if its configured name differs from its name in code', async () => {
+  it('resends an event to a consumer that has never run', async () => {
     const { handler, runs } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay')] } })
     await world.lose({ key: '1' })
@@ -211,7 +205,7 @@ describe.for(['is kept', 'has expired'])('a dead or parked event whose outbox ro
     return { ...world, ...recorder, ids, paid }
   }
 
-  it('is reported as lost once and repaired if its redrive message was purged', async () => {
+  it('is repaired if its redriven message was purged', async () => {
     const world = await openHeld('continue')
     expect(await world.check()).toMatchObject({ ok: true })
     await redrive(world.system, ALL)
@@ -233,7 +227,7 @@ describe.for(['is kept', 'has expired'])('a dead or parked event whose outbox ro
     expect((await listDeadLetters(world.system)).items).toEqual([])
   })
 
-  it('is reported again if a redrive is lost after an accepted loss, but counts as waiting when resent during a pause', async () => {
+  it('is reported when lost a second time, although an operator accepted the first loss', async () => {
     const world = await openHeld('hold')
     for (const round of [1, 2]) {
       await redrive(world.system, { ...ALL, select: { ids: world.ids.slice(0, 1) } })
@@ -249,7 +243,7 @@ describe.for(['is kept', 'has expired'])('a dead or parked event whose outbox ro
     expect(await world.check()).toMatchObject({ ok: true })
   })
 
-  it('is reported as lost if the message that should resume its blocked group is purged, and repair resumes the group', async () => {
+  it('is repaired if the message that should unblock its group was purged', async () => {
     const world = await openHeld('hold')
     if (row === 'has expired') await world.expire(world.ids[1] ?? '')
     expect(await world.check()).toMatchObject({ ok: true })
@@ -264,7 +258,7 @@ describe.for(['is kept', 'has expired'])('a dead or parked event whose outbox ro
     expect(await world.check()).toMatchObject({ ok: true })
   })
 
-  it('is reported as lost if it fails once after a redrive and the retry is purged', async () => {
+  it('is reported as lost if a retry of its redriven message is purged', async () => {
     const world = await openHeld('continue')
     world.retrying.add('pay 1')
     await redrive(world.system, ALL)
@@ -278,7 +272,7 @@ describe.for(['is kept', 'has expired'])('a dead or parked event whose outbox ro
   })
 })
 
-it('does not report a repaired event as lost when it ends up parked behind a later dead letter', async () => {
+it('verify does not report a repaired event that is parked behind a dead letter', async () => {
   const { handler, retrying, refusing } = createRecorder()
   const world = await openVerified({ shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } })
   retrying.add('pay 1')
@@ -292,7 +286,7 @@ it('does not report a repaired event as lost when it ends up parked behind a lat
   expect(await world.check()).toMatchObject({ ok: true, waiting: 0 })
 })
 
-it("repairs a purged redrive even if an older release did not store the dead letter's message in the ledger", async () => {
+it('repair recovers a purged redrive of a dead letter from an older release', async () => {
   const { handler, runs, refusing } = createRecorder()
   const world = await openVerified({ shop: { handlers: [handler('pay')], withoutLetters: true } })
   refusing.add('pay 1')
@@ -306,7 +300,7 @@ it("repairs a purged redrive even if an older release did not store the dead let
   expect(runs).toEqual(['pay 1'])
 })
 
-it('a verify run resumes correctly from a JSON checkpoint, even in the middle of a waiting group', async () => {
+it('verify resumes from a JSON checkpoint in the middle of a group', async () => {
   const world = await openVerified({
     shop: { handlers: [createRecorder().handler('pay'), createRecorder().handler('x', 'other')] },
   })

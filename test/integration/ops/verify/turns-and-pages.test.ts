@@ -18,7 +18,7 @@ async function openLimited(...events: { readonly key: string; readonly group?: s
   return { ...world, ids, runs }
 }
 
-it('does not report a rate-limited event as lost until two days before its outbox row expires', async () => {
+it('verify counts a rate-limited event as waiting until two days before its outbox row expires', async () => {
   const world = await openLimited(
     ...[1, 2, 3, 4, 5].map((n) => ({ key: `${n}` })),
     { key: '6', group: 'g' },
@@ -34,7 +34,7 @@ it('does not report a rate-limited event as lost until two days before its outbo
   expect(await reported()).toEqual(expect.arrayContaining(world.ids))
 })
 
-it('reports a purged rate-limited event once its scheduled time is overdue, and repair also resends events not yet due', async () => {
+it('verify reports a purged rate-limited event only once the event is overdue', async () => {
   const world = await openLimited({ key: '1' }, { key: '2' })
   world.queue.purge()
   world.skip(25.2 * HOUR)
@@ -44,7 +44,7 @@ it('reports a purged rate-limited event once its scheduled time is overdue, and 
 })
 
 it.for(['is kept', 'has expired'])(
-  'does not report a crashed event as lost while it waits for the rate limit after its lease expires (outbox row %s)',
+  'verify does not report a rate-limited retry after a crash as lost (outbox row %s)',
   async (row) => {
     const world = await openLimited({ key: '1', group: 'g' }, { key: '2', group: 'g' })
     const [id = ''] = world.ids
@@ -80,7 +80,7 @@ it("does not report a group's queued events as lost while the group is making pr
   expect(await world.check()).toMatchObject({ events: [{ id }] })
 })
 
-it('reports a paginated job as lost only once its next page is overdue, and repair resumes it from its cursor', async () => {
+it('repair resumes a paginated handler from its cursor after a queue purge', async () => {
   const pages: number[] = []
   const fanOut = on('order.placed', 'fan-out', async (_, ctx) => {
     const page = ctx.cursor ?? 1

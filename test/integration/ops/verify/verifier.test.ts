@@ -46,7 +46,7 @@ async function expectLost(world: World, ids: readonly string[]): Promise<void> {
 }
 
 describe('a run of the scheduled verifier', () => {
-  it('can span several Lambda invocations, and is repeated after a day', async () => {
+  it('can span several Lambda invocations', async () => {
     const world = await openWatched()
     const ids = await loseSome(world, 7)
     const reports = [await world.invoke(slow(world), MINUTE)]
@@ -66,7 +66,7 @@ describe('a run of the scheduled verifier', () => {
     await expectLost(world, ids)
   })
 
-  it('counts each row once when resumed after lost responses or crashes at successive requests', async () => {
+  it('counts each row once despite repeated timeouts and crashes', async () => {
     const world = await openWatched()
     const ids = await loseSome(world, 4)
     for (const isFatal of [false, true]) {
@@ -106,7 +106,7 @@ describe('a run of the scheduled verifier', () => {
     await expectLost(world, ids)
   })
 
-  it('does not restore losses that an operator accepts while it is running', async () => {
+  it('does not report losses that an operator accepts during the run', async () => {
     const world = await openWatched()
     await loseSome(world, 2)
     await world.invoke()
@@ -123,7 +123,7 @@ describe('a run of the scheduled verifier', () => {
     expect((await world.status()).concerns).toEqual([])
   })
 
-  it('is flagged as late, also in `status`, if no run has finished for two days', async () => {
+  it('is flagged as late if no run has finished for two days', async () => {
     const world = await openWatched()
     expect(await world.invoke({}, 0)).toMatchObject({ isLate: false, seen: 0 })
     world.skip(2 * DAY)
@@ -135,7 +135,7 @@ describe('a run of the scheduled verifier', () => {
     expect(await world.invoke({}, 0)).toMatchObject({ isLate: true })
   })
 
-  it('reports denied access to a ledger, and restarts as soon as access is granted', async () => {
+  it('reports denied access to a ledger until access is granted', async () => {
     const world = await openWatched()
     const denied = denying(world, world.ledger.tableName)
     expect((await world.invoke(denied)).unchecked).toEqual([expect.stringContaining('the events of shop')])
@@ -203,7 +203,7 @@ describe("the verifier's record of a lost event", () => {
     expect(await world.invoke()).toMatchObject({ unaccounted: 0 })
   })
 
-  it('is backfilled with the event type and send time from the outbox row if an older release wrote it', async () => {
+  it('gains the event type and send time that an older release did not store', async () => {
     const world = await openWatched()
     const [id = ''] = await loseSome(world, 1)
     await world.invoke()
@@ -251,7 +251,7 @@ describe("the verifier's record of a lost event", () => {
     expect(world.runs).toEqual(['pay first', 'pay lost-0'])
   })
 
-  it('is counted as unrepaired with the reason "unknown" if repair can no longer trace the event', async () => {
+  it('is counted as unrepaired if repair can no longer trace the event', async () => {
     const world = await openWatched()
     await loseSome(world, 1)
     await world.invoke()
@@ -264,7 +264,7 @@ describe("the verifier's record of a lost event", () => {
     })
   })
 
-  it('is cleared only after the resent event is handled, not while it is paused or queued', async () => {
+  it('is cleared only after the resent event is handled', async () => {
     const world = await openWatched()
     await loseSome(world, 1)
     await world.invoke()
@@ -278,7 +278,7 @@ describe("the verifier's record of a lost event", () => {
     expect(await world.invoke()).toMatchObject({ unaccounted: 0 })
   })
 
-  it('is not cleared by an `accept` that omits its consumer, unless that consumer was removed', async () => {
+  it("is not cleared by an `accept` that excludes the event's still-deployed consumer", async () => {
     const world = await openWatched()
     await loseSome(world, 1)
     await world.invoke()
@@ -293,7 +293,7 @@ describe("the verifier's record of a lost event", () => {
   })
 })
 
-describe("lost events beyond the 1,000 that the verifier's result item lists", () => {
+describe('lost events beyond the first 1,000 that the verifier finds', () => {
   /** Simulates 1,002 lost events by copying one outbox row, which is faster than writing and relaying them. */
   async function loseMany(world: World) {
     const { dynamo, outboxTable } = world.system
@@ -348,7 +348,7 @@ describe("lost events beyond the 1,000 that the verifier's result item lists", (
     expect(expiries).toEqual([expect.closeTo(world.clock.now() + 60 * MINUTE, -5)])
   })
 
-  it('stay counted until accepted if their ids were not stored and their outbox rows have expired', async () => {
+  it('stay counted until an operator accepts the loss, even without stored ids', async () => {
     const world = await openWatched()
     const { table, system } = await loseMany(world)
     await deletePages(world)
@@ -365,7 +365,7 @@ describe("lost events beyond the 1,000 that the verifier's result item lists", (
     expect((await world.status()).concerns).toEqual([])
   })
 
-  it('stay counted if their ids were not stored and ledger access is denied during the run', async () => {
+  it('stay counted while ledger access is denied', async () => {
     const world = await openWatched()
     const { ids, system } = await loseMany(world)
     await deletePages(world)
@@ -378,7 +378,7 @@ describe("lost events beyond the 1,000 that the verifier's result item lists", (
     expect(await world.invoke({ dynamo })).toMatchObject({ unaccounted: 1002, unchecked: [expect.any(String)] })
   })
 
-  it('are cleared on the day they are resolved, even if their ids were not stored', async () => {
+  it('are cleared once resolved, even without stored ids', async () => {
     const world = await openWatched()
     const { ids, table, system } = await loseMany(world)
     await deletePages(world)

@@ -8,7 +8,7 @@ const CLEAN = { ok: true, unaccounted: 0, events: [], waiting: 0, unknown: 0, sk
 const lost = (id: string, ...handlers: string[]) => ({ id, consumer: 'shop', handlers })
 
 describe('detecting lost events', () => {
-  it('reports the events of a purged queue with their unfinished handlers once the grace period has passed', async () => {
+  it('reports the events of a purged queue once the grace period has passed', async () => {
     const { handler } = createRecorder()
     const world = await openVerified({
       shop: { handlers: [handler('pay'), handler('mail'), handler('track', 'parcel.lost')] },
@@ -61,7 +61,7 @@ describe('detecting lost events', () => {
     expect(await world.check()).toEqual({ ...CLEAN, checked: 4, skipped: { 'shop/charge': 1 } })
   })
 
-  it('reports no false loss after a type is added to a route, and still reports a real loss after it is removed', async () => {
+  it('checks each event against the routes that applied when the event was sent', async () => {
     const { handler } = createRecorder()
     const wide = { handlers: [handler('pay'), handler('track', 'parcel.lost')] }
     const narrow = { handlers: [handler('pay')] }
@@ -114,7 +114,7 @@ describe('detecting lost events', () => {
     expect(await world.check()).toMatchObject({ ok: false, unaccounted: 0, unchecked })
   })
 
-  it('treats an event of an ignored type as finished, or as unknown if another consumer version handles that type', async () => {
+  it('does not report an event whose type the consumer ignored', async () => {
     const { handler } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay'), handler('track', 'parcel.lost')] } })
     world.deploy({ handlers: [handler('pay')], ignore: ['parcel.lost'] })
@@ -129,7 +129,7 @@ describe('detecting lost events', () => {
     expect(await world.check()).toMatchObject({ checked: 3, events, unknownBecause: { ignored: 1 } })
   })
 
-  it('does not report an event as lost if it became a dead letter because its handler was removed', async () => {
+  it('does not report an event that was dead-lettered because its handler was removed', async () => {
     const { handler, retrying } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay'), handler('track', 'parcel.lost')] } })
     retrying.add('track 1')
@@ -161,7 +161,7 @@ describe('distinguishing waiting events from lost events', () => {
     },
   )
 
-  it("counts events behind a retry as waiting even if the retry's outbox row has expired, but reports earlier events as lost", async () => {
+  it('counts an event as waiting behind a retry whose outbox row has expired', async () => {
     const { handler, retrying } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay')] } })
     const id = await world.lose({ key: '1', group: 'g' })
@@ -173,7 +173,7 @@ describe('distinguishing waiting events from lost events', () => {
     expect(await world.check()).toMatchObject({ events: [lost(id, 'shop/pay')], waiting: 1 })
   })
 
-  it('counts paused events and the events behind them as waiting until the grace period after the pause ends', async () => {
+  it("counts a paused handler's events as waiting until a grace period after the pause", async () => {
     const { handler } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay'), handler('track', 'parcel.lost')] } })
     await world.deliver({})
@@ -199,7 +199,7 @@ describe('distinguishing waiting events from lost events', () => {
     expect(await world.check()).toMatchObject({ waiting: 0, events: [lost(id, 'shop/mail')] })
   })
 
-  it('reports a paused event two days before its outbox row expires, and accepting the loss does not stop it from running', async () => {
+  it("reports a paused handler's event two days before the outbox row expires", async () => {
     const { handler, runs } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay')] } })
     await pause(world.system, { name: 'shop', ...ANN })
@@ -220,8 +220,8 @@ describe('distinguishing waiting events from lost events', () => {
   })
 })
 
-describe('events that verify cannot trace', () => {
-  it('counts deliveries as unknown for unrecognized queues, excluded consumers and rows without a `sent` attribute', async () => {
+describe('verify with events that cannot be traced', () => {
+  it('counts a delivery as unknown if its destination is unrecognized, excluded or not recorded', async () => {
     const { handler } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay')] }, stats: { handlers: [handler('count')] } })
     await world.lose({ key: '1' })
@@ -247,7 +247,7 @@ describe('events that verify cannot trace', () => {
     })
   })
 
-  it('counts an event as unknown if its ledger rows may have expired, even if it was only recently marked as relayed', async () => {
+  it('counts an event as unknown if its ledger rows may have expired', async () => {
     const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
     await world.deliver({})
     await world.write({ key: 'late' })
@@ -312,7 +312,7 @@ describe('events that verify cannot trace', () => {
     expect(await world.check({}, { ...world.system, dynamo })).toMatchObject(expected)
   })
 
-  it('returns ok: false if the run is aborted, the scan is declined, or no outbox table is configured', async () => {
+  it('returns `ok: false` if the outbox table was not scanned', async () => {
     const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
     await world.deliver({})
     const { outboxTable: _, ...without } = world.system

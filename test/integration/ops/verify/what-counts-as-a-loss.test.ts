@@ -29,7 +29,7 @@ describe('manifests (the stored handler list of each consumer version)', () => {
     await invoking
   })
 
-  it('verify uses the shortest recorded ledger retention, even after the same version has increased it', async () => {
+  it('verify uses the shortest ledger retention that a consumer version has recorded', async () => {
     const handlers = [createRecorder().handler('pay')]
     const world = await openVerified({ shop: { handlers } })
     const running = { ...describeRunning({ name: 'shop', handlers }), queueUrl: world.queue.url }
@@ -54,7 +54,7 @@ describe('manifests (the stored handler list of each consumer version)', () => {
     expect(await rowOf()).toMatchObject({ status: { S: 'done' }, version: { S: version } })
   })
 
-  it("verify expects the deployed handlers, not a more recent canary's, for an event without ledger rows", async () => {
+  it("verify attributes a lost event to the deployed handlers, not to a newer canary's", async () => {
     const { handler } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay')] } })
     await world.deliver({})
@@ -69,7 +69,7 @@ describe('manifests (the stored handler list of each consumer version)', () => {
 })
 
 describe('verify still reports a lost event', () => {
-  it('if another consumer in the same ledger has handled it, or its loss was accepted for another queue', async () => {
+  it('if only another consumer in the same ledger table has handled the event', async () => {
     const world = await openWatched()
     const id = await world.lose({})
     const ledger = createLedger(world.ledger)
@@ -85,7 +85,7 @@ describe('verify still reports a lost event', () => {
     expect(await world.check()).toMatchObject({ events: [lost(id, 'shop/pay')] })
   })
 
-  it('if it was once dead-lettered for lack of a handler and then redriven', async () => {
+  it('if the event was once dead-lettered for lack of a handler', async () => {
     const { handler, retrying } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay')] } })
     world.deploy({ handlers: [handler('track', 'parcel.lost')] })
@@ -124,7 +124,7 @@ describe('verify still reports a lost event', () => {
     expect(await world.check()).toMatchObject({ unaccounted: 2, waiting: 2 })
   })
 
-  it('if an earlier loss of it was accepted before it was parked and resent', async () => {
+  it('if an operator accepted an earlier loss of the same event', async () => {
     const { handler, refusing } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } })
     refusing.add('pay 1')
@@ -142,7 +142,7 @@ describe('verify still reports a lost event', () => {
 })
 
 describe('verify does not report as lost', () => {
-  it('a redriven dead letter whose consumer is paused, even if its outbox row is about to expire', async () => {
+  it('a redriven dead letter whose consumer is paused', async () => {
     const world = await openWatched()
     world.refusing.add('pay 1')
     await world.deliver({ key: '1' })
@@ -154,7 +154,7 @@ describe('verify does not report as lost', () => {
     expect(await world.check()).toMatchObject({ ok: true, waiting: 1 })
   })
 
-  it('a redriven event whose outbox row has expired and that is queued behind a retry in its group', async () => {
+  it('a redriven event that is queued behind a retry in its group', async () => {
     const world = await openWatched()
     world.retrying.add('pay 1')
     await world.deliver({ key: '1', group: 'g' })
@@ -167,7 +167,7 @@ describe('verify does not report as lost', () => {
     expect(await world.check()).toMatchObject({ ok: true })
   })
 
-  it('an event queued behind a message that is waiting for a newly added, paused handler', async () => {
+  it('an event whose group is blocked by a newly added, paused handler', async () => {
     const { handler, retrying } = createRecorder()
     const [pay, track] = [handler('pay'), handler('track', 'parcel.lost')]
     const world = await openVerified({ shop: { handlers: [pay, track] } })
@@ -181,7 +181,7 @@ describe('verify does not report as lost', () => {
     expect(await world.check()).toMatchObject({ ok: true, waiting: 1 })
   })
 
-  it('a previously lost event that was repaired and then handled by a renamed handler', async () => {
+  it('a repaired event that a renamed handler has handled', async () => {
     const world = await openWatched()
     await world.lose({})
     world.skip(LATER)
@@ -193,7 +193,7 @@ describe('verify does not report as lost', () => {
   })
 })
 
-describe('incomplete results of verify', () => {
+describe('verify', () => {
   it('counts an event as unknown if only some of its destinations have accepted it', async () => {
     const world = await openWatched()
     await world.write({ key: 'half' })

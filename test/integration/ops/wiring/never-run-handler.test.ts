@@ -78,7 +78,7 @@ describe.each(CHANGES)('after the deployment of %s that has not run yet', (chang
     ['scheduled mails', { isScheduled: true }],
     ['scheduled mails before the new routes are stored', { isScheduled: true, hasOldRoutes: true }],
     ['queued mails', {}],
-  ])("discardRelated stops %s, whether or not the deployment lists each handler's event types", async (_, options) => {
+  ])('discardRelated stops %s', async (_, options) => {
     for (const declares of ['types', 'hash', 'names'] as const) {
       const { system, id, finish } = await openCampaign(change, { ...options, declares })
       const result = await discardRelated(system, { id }, ANN)
@@ -91,7 +91,7 @@ describe.each(CHANGES)('after the deployment of %s that has not run yet', (chang
   })
 
   it.each(['types', 'hash'] as const)(
-    'discardRelated does not trust old routes that send the type only to another consumer (%s)',
+    "discardRelated stops the new handler's events even if the stored routes are outdated (%s)",
     async (declares) => {
       const { system, id, finish } = await openCampaign(change, {
         declares,
@@ -104,7 +104,7 @@ describe.each(CHANGES)('after the deployment of %s that has not run yet', (chang
     },
   )
 
-  it('discardRelated stops only the selected handler, even if the deployment lists no event types', async () => {
+  it('discardRelated stops a handler that is selected by name', async () => {
     const { system, id, finish } = await openCampaign(change, { declares: 'names', isScheduled: true })
     expect(await discardRelated(system, { id }, { ...ANN, handler: 'mail/send' })).toMatchObject({
       stopped: true,
@@ -114,7 +114,7 @@ describe.each(CHANGES)('after the deployment of %s that has not run yet', (chang
   })
 
   it.each([true, false])(
-    'discardRelated counts the events that it cannot stop if the deployment lists no handlers (scheduled: %s)',
+    'discardRelated counts the events for which no handler is known (scheduled: %s)',
     async (isScheduled) => {
       const { system, id, finish } = await openCampaign(change, { declares: 'nothing', isScheduled })
       const stopped = change !== 'a new consumer'
@@ -142,7 +142,7 @@ describe.each(CHANGES)('after the deployment of %s that has not run yet', (chang
     expect(await finish()).toEqual([])
   })
 
-  it('replay sends the handler the events of its declared type', async () => {
+  it('replay sends the new handler the events that it subscribes to', async () => {
     const { system, clock, queue, skip, finish } = await openCampaign(change)
     queue.purge()
     skip(HOUR)
@@ -160,24 +160,27 @@ describe.each(CHANGES)('after the deployment of %s that has not run yet', (chang
   })
 })
 
-describe('a consumer whose types are not declared', () => {
-  it.each(['hash', 'names'] as const)('stops a second handler that has gained a type (%s)', async (declares) => {
-    const world = openFanOut()
-    const withLog = (...types: string[]) => [
-      ...world.handlers,
-      on(types, 'log', ({ key }) => void world.audited.push(`${key}`)),
-    ]
-    world.shop.deploy({ handlers: withLog('user.added') })
-    const id = await world.start()
-    const handlers = withLog('user.added', 'mail.due')
-    world.shop.deploy({ handlers })
-    const system = declared(world.shop.system, [{ name: 'c', handlers }], declares)
-    expect(await discardRelated(system, { id }, ANN)).toMatchObject({ stopped: true })
-    await world.shop.run()
-    expect([world.started, world.audited]).toEqual([[], []])
-  })
+describe("discardRelated, when the deployment does not list a consumer's event types,", () => {
+  it.each(['hash', 'names'] as const)(
+    'also stops a handler that has just subscribed to the event type (%s)',
+    async (declares) => {
+      const world = openFanOut()
+      const withLog = (...types: string[]) => [
+        ...world.handlers,
+        on(types, 'log', ({ key }) => void world.audited.push(`${key}`)),
+      ]
+      world.shop.deploy({ handlers: withLog('user.added') })
+      const id = await world.start()
+      const handlers = withLog('user.added', 'mail.due')
+      world.shop.deploy({ handlers })
+      const system = declared(world.shop.system, [{ name: 'c', handlers }], declares)
+      expect(await discardRelated(system, { id }, ANN)).toMatchObject({ stopped: true })
+      await world.shop.run()
+      expect([world.started, world.audited]).toEqual([[], []])
+    },
+  )
 
-  it('closes no row for its 100 other handlers once the version with the declared hash has run', async () => {
+  it('writes no ledger rows for unrelated handlers once the deployed version has run', async () => {
     const world = openFanOut()
     const handlers = [...world.handlers, ...Array.from({ length: 100 }, (_, n) => on(`t${n}`, `h${n}`, () => {}))]
     world.shop.deploy({ handlers })

@@ -71,7 +71,7 @@ describe('an unknown handler name', () => {
     () => pause(system, { ...ANN, name, dryRun }),
   ]
 
-  it('is rejected if the deployment lists its handlers, and otherwise causes a warning', async () => {
+  it('is rejected only if the deployment lists its handlers', async () => {
     const { order, changed, system, queue } = await open()
     await order('dead')
     const declared = changed({ handlers: ['shop/pay', 'shop/new'] })
@@ -104,7 +104,7 @@ describe('an unknown handler name', () => {
     expect(await runCommand(line)).toMatchObject({ code: 2, err: expect.stringContaining('Nothing was sent.') })
   })
 
-  it('is accepted by pause but rejected by replay if it belongs to an earlier deployment', async () => {
+  it('is accepted by pause, but not by replay, if an earlier deployment used that name', async () => {
     const { order, changed } = await open()
     await order('1')
     const declared = changed({ handlers: ['shop/charge'] })
@@ -116,7 +116,7 @@ describe('an unknown handler name', () => {
   })
 })
 
-it('finds a consumer by its name in code using its stored handler list, and falls back to ledger rows without that list', async () => {
+it('replay and pause find a consumer whose configured name differs from its name in code', async () => {
   const { order, changed, run, runs, dropManifests, system, skip } = await open()
   await order('1')
   const named = changed({ name: 'Shop' })
@@ -147,7 +147,7 @@ it('finds a consumer by its name in code using its stored handler list, and fall
   expect(await pause(named, { ...ANN, name: 'shop/pay' })).toMatchObject({ confirmed: true, handlers: ['shop/pay'] })
 })
 
-it('pause recognizes a handler from its ledger rows if no stored handler list includes it', async () => {
+it('pause recognizes a handler name from existing ledger rows alone', async () => {
   const { order, deploy, handler, dropManifests, where } = await open()
   deploy({ handlers: [handler('pay'), handler('mail')] })
   await order('1')
@@ -163,7 +163,7 @@ it('pause recognizes a handler from its ledger rows if no stored handler list in
 })
 
 describe('a replay of missing events', () => {
-  it("skips events older than the consumer's recorded ledger retention, even if all ledger rows have expired", async () => {
+  it("skips events that are older than the consumer's ledger retention", async () => {
     const { order, scan, ledger, skip, system, write, relayPending, queue } = await open()
     await order('old')
     skip(31 * DAY)
@@ -176,7 +176,7 @@ describe('a replay of missing events', () => {
     expect(await replay(system, MISSING)).toMatchObject({ replayed: 1, tooOld: 1 })
   })
 
-  it('warns about a possibly renamed handler, but not about a new handler or events after the rename', async () => {
+  it('warns if the handler may have handled the events under an earlier name', async () => {
     const { order, deploy, handler, system, skip, clock } = await open()
     await order('1')
     const ask = (name: string, more = {}) => replay(system, { ...MISSING, handlers: [name], dryRun: true, ...more })
@@ -195,7 +195,7 @@ describe('a replay of missing events', () => {
     expect(await ask('shop/charge', { from: clock.now() })).not.toHaveProperty('warnings')
   })
 
-  it('warns about a redriven dead letter that has not run, and flags it as possibly lost after 5 minutes', async () => {
+  it('flags a redriven dead letter as possibly lost if still unhandled after 5 minutes', async () => {
     const { order, system, queue, skip } = await open()
     await order('dead')
     expect(await replay(system, MISSING)).not.toHaveProperty('warnings')
@@ -209,7 +209,7 @@ describe('a replay of missing events', () => {
   })
 
   it.each([0, 6])(
-    'warns about expired outbox rows, and flags a possible loss only if the consumer was lagging (%i days behind)',
+    'treats expired outbox rows as a possible loss only for a lagging consumer (%i days behind)',
     async (days) => {
       // Use a DynamoDB emulator, because the in-memory fake does not report a table's creation time.
       const dynamo = await openDynamo({ onEngine: true })
@@ -228,7 +228,7 @@ describe('a replay of missing events', () => {
   )
 })
 
-it('redrive warns about later queued events only if the handler subscribes to them, or reports "unknown" without a stored handler list', async () => {
+it('redrive warns about ordering only for later events that the handler subscribes to', async () => {
   const refuse = on(['order.placed', 'order.paid'], 'pay', () => Promise.reject(permanentError('refused')))
   const { order, write, relayPending, system, dropManifests } = await open({
     handlers: [refuse, on('parcel.lost', 'track', () => {})],
@@ -247,7 +247,7 @@ it('redrive warns about later queued events only if the handler subscribes to th
   expect(await overtaken()).toEqual(['unknown'])
 })
 
-it('status prints notes for a handled event type without a route, and for an unfinished replay', async () => {
+it('status prints notes about unrouted event types and unfinished replays', async () => {
   const { order, system, queue, clock, skip, where } = await open()
   const region = await engine.client.config.region()
   for (const key of ['1', '2']) await order(key, 'g')
@@ -281,7 +281,7 @@ it('status prints notes for a handled event type without a route, and for an unf
   }
 })
 
-it('forget does not report remaining data in an empty queue that a just-sent event was not routed to', async () => {
+it('forget reports no remaining data in an empty queue that the event was not routed to', async () => {
   const { order, write, relayPending, system } = await open(
     {},
     { parcels: { handlers: [on('parcel.lost', 'track', () => {})] } },
@@ -302,7 +302,7 @@ it.each([
   ['after the forget', -1, [], false],
   ['in that second, from the progress of the forgotten row', 0, ['shop'], false],
 ])(
-  "forget trusts a row's recorded destinations only if they are certain to be complete (recorded %s)",
+  "forget trusts an outbox row's list of destinations only if complete (recorded %s)",
   async (_, offset, accepted, isTrusted) => {
     const { order, scan, system } = await open()
     await order('1')

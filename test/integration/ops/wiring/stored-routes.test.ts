@@ -42,7 +42,7 @@ async function open() {
   return { ...world, fault, writes, sweep, to: queue(), queueTo: queue, wiring: () => readWiring(system, new Set()) }
 }
 
-it('stores the routes of 25 consumers and 250 types once, and keeps the heartbeat within one write unit', async () => {
+it('the sweeper writes its routes to the outbox table only when the routes change', async () => {
   const { sweep, queueTo, queue, writes, wiring, scan, system } = await open()
   const routes = Array.from({ length: 25 }, (_, n) => ({
     type: Array.from({ length: 10 }, (_, m) => `com.example.service${n}.something${m}.happened`),
@@ -59,7 +59,7 @@ it('stores the routes of 25 consumers and 250 types once, and keeps the heartbea
   expect((await wiring()).routes).toHaveLength(24)
 })
 
-it('treats routes as unknown instead of using stale routes after a rollback, a failed write or a deleted item', async () => {
+it('readWiring returns no routes if the stored routes may be outdated', async () => {
   const { sweep, to, wiring, fault, clock, system, scan, skip } = await open()
   expect((await wiring()).routes).toBeUndefined()
   await sweep([{ to }])
@@ -84,7 +84,7 @@ it('treats routes as unknown instead of using stale routes after a rollback, a f
   expect((await wiring()).routes).toBeUndefined()
 })
 
-it('combines the routes of all Regions whose sweeper is still running', async () => {
+it('readWiring combines the routes of all Regions whose sweeper is still running', async () => {
   const { sweep, to, wiring, skip, fault } = await open()
   await sweep([{ type: 'a', to }], 'eu-west-1')
   await sweep([{ type: 'b', to }], 'us-east-1')
@@ -97,7 +97,7 @@ it('combines the routes of all Regions whose sweeper is still running', async ()
   expect((await wiring()).routes, 'those of one Region are not all').toBeUndefined()
 })
 
-it('finds event types that a consumer handles but that no route sends to it', async () => {
+it("findUnrouted lists a consumer's event types that no route sends to its queue", async () => {
   const { sweep, to, wiring, queueTo, queue, system } = await open()
   const other = queueTo(queue.url.replace('shop', 'other'))
   const unrouted = async (...routes: Route[]) => {

@@ -77,7 +77,7 @@ describe('with missing read permissions', () => {
       expect(unchecked).toContainEqual(expect.stringContaining(what))
   })
 
-  it("replay warns that rows may have expired if DescribeTable cannot tell it the table's age", async () => {
+  it('replay warns that outbox rows may have expired if DescribeTable is denied', async () => {
     const { order, denying, system } = await open()
     await order('1')
     const options = { ...MISSING, group: 'any' }
@@ -88,7 +88,7 @@ describe('with missing read permissions', () => {
 })
 
 describe('resolving a handler name', () => {
-  it('pause accepts an unknown consumer name, while `redrive --as` rejects it and suggests a deployed handler', async () => {
+  it('an unknown consumer name is accepted by pause but rejected by `redrive --as`', async () => {
     const refuse = on('order.placed', 'pay', () => Promise.reject(permanentError('refused')))
     const { order, system, declaring } = await open({ handlers: [refuse] })
     await order('1')
@@ -98,7 +98,7 @@ describe('resolving a handler name', () => {
     ).rejects.toThrow('Did you mean shop/charge? Nothing was sent.')
   })
 
-  it('pause also applies to a ledger that has rows for the handler but no stored handler list', async () => {
+  it('pause applies to every ledger table that has rows for the handler', async () => {
     const { order, system, ledger, scan } = await open(undefined, { older: { handlers: [handler('pay', 'other')] } })
     await order('1')
     const TableName = system.consumers[1]?.ledgerTable
@@ -154,7 +154,7 @@ describe('a replay of missing events', () => {
     expect(await replay(system, MISSING)).toMatchObject({ replayed: 0, tooOld: 1 })
   })
 
-  it('estimates the retention from ledger rows for events handled by an older release, and warns that it cannot detect renames', async () => {
+  it('estimates the ledger retention from row TTLs for events that an older release handled', async () => {
     const { order, write, relayPending, queue, system, ledger, scan, skip, deploy, dropFromLedger } = await open()
     await order('1')
     await write({ key: 'handled or lost' }).then(relayPending)
@@ -248,7 +248,7 @@ describe('forget reports that data may remain in a non-empty queue', () => {
     expect(await queuesOf(system)).toEqual(['shop.fifo'])
   })
 
-  it("for an event of an ignored type if querying its group's retries is denied", async () => {
+  it("if permission to query the retries in the event's group is missing", async () => {
     const { system, denying } = await openBusy({ ignore: ['order.placed'] }, 'g')
     expect(await queuesOf(system)).toBeUndefined()
     expect(await queuesOf(denying(({ input }) => input['IndexName'] === 'open'))).toEqual(['shop.fifo'])

@@ -59,7 +59,7 @@ async function openShop() {
   }
 }
 
-it('consumer and sweeper record their package version, and a consumer that has never run causes no mismatch note', async () => {
+it('consumers and the sweeper record their package version when they run', async () => {
   const { write, run, sweep, read, text, of } = await openShop()
   expect(await of('sweeper')).toEqual(['no-record'])
   await write({})
@@ -75,7 +75,7 @@ it('consumer and sweeper record their package version, and a consumer that has n
   expect(mixNotes(await read())).toEqual([])
 })
 
-it('shows both package versions during a canary deployment, and only the remaining version after a rollback', async () => {
+it('readVersions lists both package versions of a consumer during a canary deployment', async () => {
   const { write, run, runAs, of, skip, ledger, read, text } = await openShop()
   await write({})
   await run()
@@ -93,7 +93,7 @@ it('shows both package versions during a canary deployment, and only the remaini
   expect(mixNotes(await read())).toEqual([])
 })
 
-it("detects a sweeper's rollback to an older release, and omits a Region whose sweeper has stopped", async () => {
+it('readVersions detects that the sweeper was rolled back to an older release', async () => {
   const { sweep, sweepAsOlder, of, read, skip, system } = await openShop()
   await sweepAsOlder('xx-gone-1')
   skip(DAY)
@@ -112,7 +112,7 @@ it("lists a worker's package version only if the worker has run recently", async
   expect(await of('worker')).toEqual([])
 })
 
-it('marks components whose table is missing as unread, and still returns the other versions', async () => {
+it('readVersions returns partial results if some tables are missing', async () => {
   const { runAs, read, system } = await openShop()
   await runAs('9.0.0')
   const consumers = system.consumers.map((one) => (one.name === 'mail' ? { ...one, ledgerTable: 'gone' } : one))
@@ -124,7 +124,7 @@ it('marks components whose table is missing as unread, and still returns the oth
   ])
 })
 
-it('reports a version as "unread" rather than "no-record" when access is denied', async () => {
+it('readVersions reports a version as "unread" when access is denied', async () => {
   const { read, system } = await openShop()
   const denied = Object.assign(new Error('not authorized'), { name: 'AccessDeniedException' })
   const dynamo = Object.assign(Object.create(system.dynamo), { send: () => Promise.reject(denied) })

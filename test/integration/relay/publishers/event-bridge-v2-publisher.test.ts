@@ -54,7 +54,7 @@ const EVENT = { specversion: '1.0', id: 'e-1', source: 'shop', type: 'order.plac
 const message = (groupId: string, body = JSON.stringify(EVENT)) => ({ groupId, deduplicationId: 'e-1', body })
 const ACCEPTED = { status: 'accepted' }
 
-it('sends the event unchanged with its group and deduplication id, and treats DEDUPLICATED as accepted', async () => {
+it('the publisher reports an event that the bus deduplicated as accepted', async () => {
   const { publish, stored, name } = await startBus()
   for (const _time of [1, 2]) expect(await publish([message('shop/ann')])).toEqual([ACCEPTED])
   const sent = Array.from(stored, ([key, { Data = [] }]) => [key, Buffer.from(Data).toString()])
@@ -84,7 +84,7 @@ it('sends an event of exactly `maxBytes`, and rejects one that is a byte larger'
   expect(outcomes).toMatchObject([ACCEPTED, { status: 'refused' }])
 })
 
-it('treats a missing bus as a retryable failure, and throws for the ARN of a classic bus', async () => {
+it('the publisher fails if the ARN refers to a missing bus or a classic bus', async () => {
   await startBus()
   const { publish } = createEventBridgeV2Publisher({ busArn: busArn.replace('shop', 'gone') })
   expect(await publish([message('g')])).toEqual([{ status: 'failed', reason: 'ResourceNotFoundException' }])
@@ -96,7 +96,7 @@ it.each([
   ['PutRawEvents', EVENT],
   ['PutEvents with a CloudEvent', { id: 'other', source: 's', 'detail-type': 't', detail: EVENT }],
   ['PutEvents', { id: 'e-1', source: 'shop', 'detail-type': 'order.placed', detail: EVENT.data }],
-])('a consumer decodes an event sent by %s identically with and without the metadata wrapper', (_, Data) => {
+])('a consumer decodes an event sent by %s, with or without EventBridge metadata', (_, Data) => {
   const { content } = unwrapBody(JSON.stringify(Data))
   expect(content).toMatchObject({ ok: true, event: { id: 'e-1', type: 'order.placed', data: EVENT.data } })
   const metadata = { Metadata: { tenant: 'a' }, SystemMetadata: { 'aws:EventId': '1', 'aws:DeliveryType': 'REPLAY' } }

@@ -273,7 +273,7 @@ describe('The chaos audit reports', () => {
   })
 })
 
-it('reports a page of work that was committed twice, or was skipped', () => {
+it('the chaos audit reports a paginating handler that repeats or skips a page', () => {
   const paged = { ...effectOf(follow, 'side/mirror'), id: '0' }
   const about = (books: Partial<Books>) =>
     audit({ ...whole, ...books }).flatMap(({ kind, what }) => (what.includes('page') ? kind : []))
@@ -284,7 +284,7 @@ it('reports a page of work that was committed twice, or was skipped', () => {
   ]).toEqual([['doubled'], ['lost'], []])
 })
 
-it('reports a handler that ran for an event that its `when` filter excludes', () => {
+it('the chaos audit reports a handler that ran despite its `when` filter', () => {
   const effects = [{ ...effectOf(note, 'desk/file'), id: '4' }]
   expect(audit({ ...whole, effects }).filter(({ what }) => what.includes('`when`'))).toMatchObject([{ id: '4' }])
 })

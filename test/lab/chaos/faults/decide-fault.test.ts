@@ -39,7 +39,7 @@ describe('The fault injected into a request', () => {
   })
 })
 
-it('simulated outages are deterministic for a seed, and cover the configured fraction of the time', () => {
+it('simulated outages cover the configured fraction of the time', () => {
   const hours = (seed: number) =>
     Array.from({ length: 2000 }, (_, n) => weatherAt(seed, n * 5000, { ...CALM, outage: 0.2 }).outage)
   expect(hours(3)).toEqual(hours(3))
@@ -52,7 +52,7 @@ describe('Injected process kills', () => {
     return (label: string, rate = 1) => momentOfDeath({ role: 'relay', label }, rate)
   }
 
-  it('are spread evenly over request types, and over the three kill points of each request', () => {
+  it('are spread evenly across request types and request phases', () => {
     const counts = newCounts()
     const die = strike(counts)
     for (const label of ['Query', 'GetItem', 'PutItem']) die(label, 0)
@@ -76,7 +76,7 @@ describe('An injected partial batch failure', () => {
     return part
   }
 
-  it('returns a response for each statement, and reports success only for applied statements', () => {
+  it('returns one response per PartiQL statement, including at least one error', () => {
     fc.assert(
       fc.property(fc.nat(), fc.integer({ min: 1, max: 25 }), (seed, count) => {
         const Statements = Array.from({ length: count }, (_, n) => ({ n }))

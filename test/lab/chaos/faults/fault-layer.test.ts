@@ -83,7 +83,7 @@ describe('A request through the fault injection proxy', () => {
     expect([(await add()) === 'answered', await value()]).toEqual([isAnswered, applied])
   })
 
-  it('is applied after its connection has failed, with the `late` fault', async () => {
+  it('with the `late` fault is applied after the client has seen an error', async () => {
     only({ late: 1 })
     const { add, value } = counter()
     expect([(await add()) === 'answered', await value()]).toEqual([false, 0])
@@ -91,7 +91,7 @@ describe('A request through the fault injection proxy', () => {
     expect(await value()).toBe(1)
   })
 
-  it('is applied and gets its response only after the delay, with the `delayed` fault', async () => {
+  it('with the `delayed` fault is applied only after the delay', async () => {
     only({ delayed: 1 })
     const { add, value } = counter()
     const added = add()
@@ -101,7 +101,7 @@ describe('A request through the fault injection proxy', () => {
     expect([await added, await value()]).toEqual(['answered', 1])
   })
 
-  it("that is throttled is not applied, and gets the service's throttling error", async () => {
+  it("with the `throttled` fault gets the service's throttling error", async () => {
     only({ throttled: 1 })
     const { add, value } = counter()
     const errors = new Set(await Promise.all(Array.from({ length: 20 }, add)))
@@ -120,7 +120,7 @@ describe('A request through the fault injection proxy', () => {
     expect(await value()).toBeLessThan(20)
   })
 
-  it('is not applied during an outage, and fails no later than the end of the outage', async () => {
+  it('that fails during a simulated outage is not applied', async () => {
     only({ outage: 1 })
     const { add, value } = counter()
     const calls: Promise<string>[] = []
@@ -135,7 +135,7 @@ describe('A request through the fault injection proxy', () => {
     expect(answers.filter((answer) => answer === 'answered')).toHaveLength(await value())
   })
 
-  it('gets AccessDeniedException if its role is denied, while other roles are unaffected', async () => {
+  it("gets AccessDeniedException only if the caller's role is denied", async () => {
     only({ denial: 1 })
     const [relay, writer] = [counter('relay-1'), counter('writer-1')]
     while ((await relay.add()) === 'answered') await clock.advance(5000)
@@ -198,7 +198,7 @@ describe('A partially failed batch request', () => {
   })
 })
 
-describe('A transaction in progress', () => {
+describe('A transaction held open by the fault injection proxy', () => {
   const ROWS = 8
 
   /** Inserts eight rows of one group in a transaction that stays in progress until `end`. */
@@ -227,7 +227,7 @@ describe('A transaction in progress', () => {
     return { items, send, end, query, dynamo }
   }
 
-  it('makes its rows visible to queries gradually, and all of them once it completes', async () => {
+  it('becomes visible to queries gradually', async () => {
     const { query, end } = await begin()
     let seen = await query()
     expect(seen.length).toBeLessThan(ROWS)
@@ -254,7 +254,7 @@ describe('A transaction in progress', () => {
     expect(errors).toEqual(['TransactionConflictException', canceled, canceled, 'TransactionInProgressException'])
   })
 
-  it('inserts rows that an eventually consistent read may briefly miss after the commit', async () => {
+  it('can be missed by eventually consistent reads shortly after the commit', async () => {
     const { items, dynamo, end } = await begin()
     await end()
     only({ staleRead: 1 })
@@ -284,7 +284,7 @@ describe('A process under fault injection', () => {
     return { name, answer, applied: await value() }
   }
 
-  it('can be killed before its request is applied, after it is applied, or after the response', async () => {
+  it('can be killed before a write, after the write, or after the response', async () => {
     only({ killed: 1 })
     const seen: unknown[] = []
     for (let n = 0; n < 3; n++) {

@@ -32,7 +32,7 @@ const step: fc.Arbitrary<BusStep> = fc.oneof(
 /** Formats the steps one per line, for the assertion's failure message. */
 const story = (steps: readonly BusStep[]): string => steps.map((one) => JSON.stringify(one)).join('\n')
 
-it('a row is marked as relayed only after EventBridge accepts its event, even if the bus fails or is temporarily deleted', async () => {
+it('an event is marked as relayed only after EventBridge has accepted the event', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { maxLength: 10 }), async (steps) => {
       const { play, end, breaches } = createBusWorld()

@@ -29,7 +29,7 @@ const run = fc.record({
   ends: fc.constantFrom('well', 'badly'),
 })
 
-it('the middy wrapper never returns before its handler has finished, even when the Lambda timeout is near', async () => {
+it('the middy wrapper waits for the handler to finish, even near the Lambda timeout', async () => {
   for (const stream of [process.stdout, process.stderr]) vi.spyOn(stream, 'write').mockImplementation(() => true)
   vi.stubEnv('OUTBOX_TABLE', 'table')
   vi.stubEnv('OUTBOX_ROUTES', '[{ "to": [] }]')

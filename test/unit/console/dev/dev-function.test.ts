@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { OutboxError } from '../../../../src/base/errors.ts'
 import { isolateSuspects } from '../../../../src/console/dev/dev-function.ts'
 
-it('retries messages in isolation after a process crash, but not after an ordinary error', async () => {
+it('`dev` retries messages one at a time after a process crash', async () => {
   const steps: string[] = []
   const runner = (run: (id: string) => Promise<void>) => ({
     prepare: async () => (invocation: { event: { Records: readonly { messageId: string }[] } }) =>
@@ -24,7 +24,7 @@ it('retries messages in isolation after a process crash, but not after an ordina
   expect(steps).toEqual(['start a', 'end a', 'start b', 'end b'])
 })
 
-it('continues the isolated retries after another crash, and skips a message that timed out while queued', async () => {
+it('after a crash, `dev` skips a queued retry whose invocation has already timed out', async () => {
   const started: unknown[] = []
   const crashing = (note: (id: unknown) => unknown) => ({
     prepare: async () => async (invocation: { requestId: string }) => {

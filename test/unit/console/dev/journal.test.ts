@@ -33,7 +33,7 @@ function open(maxRequests?: number) {
   return { ...kit, lines, journal, ledger, claim, invoke }
 }
 
-it('prints both results, and no crash, if a message is redelivered before its first invocation ends', async () => {
+it('`dev` prints the results of two overlapping deliveries of a message in order', async () => {
   const { clock, ledger, lines, claim, invoke } = open()
   let next: Promise<unknown> | undefined
   await invoke(async () => {
@@ -47,14 +47,14 @@ it('prints both results, and no crash, if a message is redelivered before its fi
   expect(lines).toEqual(['shop/pay (0 ms): waiting, no attempt used up: busy', 'shop/pay (0 ms): done'])
 })
 
-it('processes a redelivered message even if its previous invocation crashes', async () => {
+it('`dev` processes a redelivered message after the previous invocation crashed', async () => {
   const { ledger, lines, claim, invoke } = open()
   const crashed = invoke(() => Promise.reject(new Error('SIGKILL'))).catch(() => {})
   await Promise.all([crashed, invoke(async () => ledger.complete(await claim()))])
   expect(lines).toEqual(['shop/pay (0 ms): done'])
 })
 
-it('reports a handler left in the running state as crashed only if its invocation failed', async () => {
+it('`dev` reports an unfinished handler as crashed only if the invocation failed', async () => {
   const { lines, claim, invoke } = open()
   await invoke(claim)
   expect(lines).toEqual([])
@@ -62,7 +62,7 @@ it('reports a handler left in the running state as crashed only if its invocatio
   expect(lines).toEqual(['shop/pay (0 ms): retrying after a minute, its process crashed'])
 })
 
-it("shows each handler's own duration in the terminal and the console, even if one handler crashes", async () => {
+it('`dev` shows a separate duration for each handler, including one that crashed', async () => {
   const { clock, send, sqs, consumerWith, newLedger, journal, key, table, lines, invoke } = open()
   const crashed = Promise.withResolvers<never>()
   const takes = (name: string, ms: number) => on('order.placed', name, () => clock.advance(ms))
@@ -94,29 +94,32 @@ it("shows each handler's own duration in the terminal and the console, even if o
 it.for([
   ['first', ['shop/first (0 ms): done']],
   ['second', ['shop/first (0 ms): done', 'shop/second (0 ms): retrying after a minute, its process crashed']],
-] as const)('blames no handler that has not started if the %s one crashes after a commit', async ([culprit, told]) => {
-  const { send, sqs, consumerWith, newLedger, table, key, lines, invoke } = open()
-  const crashed = Promise.withResolvers<never>()
-  const handlers = ['first', 'second'].map((name) =>
-    on('order.placed', name, async (_, ctx) => {
-      if (name === 'first') await ctx.commit([])
-      if (name !== culprit) return
-      await expect.poll(async () => (await readEvent(table, key({ n: 1 }).id)).ledgerEntries).toHaveLength(2)
-      crashed.reject(new Error('SIGKILL'))
-      await new Promise(() => {})
-    }),
-  )
-  await send({ n: 1 })
-  const [record] = sqs.queue.receive(1).map(({ body, handle = '' }) => sqsRecord({ body, receiptHandle: handle }))
-  const invoked = invoke(({ event, report }) => {
-    const context = { getRemainingTimeInMillis: () => 60_000, [Symbol.for(REPORT)]: report }
-    return Promise.race([consumerWith({ ledger: newLedger(), handlers })(event, context), crashed.promise])
-  }, record)
-  await expect(invoked).rejects.toThrow('SIGKILL')
-  expect(lines).toEqual(told)
-})
+] as const)(
+  '`dev` reports only handlers that actually started when the %s of two handlers crashes',
+  async ([culprit, told]) => {
+    const { send, sqs, consumerWith, newLedger, table, key, lines, invoke } = open()
+    const crashed = Promise.withResolvers<never>()
+    const handlers = ['first', 'second'].map((name) =>
+      on('order.placed', name, async (_, ctx) => {
+        if (name === 'first') await ctx.commit([])
+        if (name !== culprit) return
+        await expect.poll(async () => (await readEvent(table, key({ n: 1 }).id)).ledgerEntries).toHaveLength(2)
+        crashed.reject(new Error('SIGKILL'))
+        await new Promise(() => {})
+      }),
+    )
+    await send({ n: 1 })
+    const [record] = sqs.queue.receive(1).map(({ body, handle = '' }) => sqsRecord({ body, receiptHandle: handle }))
+    const invoked = invoke(({ event, report }) => {
+      const context = { getRemainingTimeInMillis: () => 60_000, [Symbol.for(REPORT)]: report }
+      return Promise.race([consumerWith({ ledger: newLedger(), handlers })(event, context), crashed.promise])
+    }, record)
+    await expect(invoked).rejects.toThrow('SIGKILL')
+    expect(lines).toEqual(told)
+  },
+)
 
-it('drops the oldest invocations, and does not print their results again for a duplicate message', async () => {
+it('`dev` does not reprint an old result when a duplicate message arrives', async () => {
   const { clock, ledger, lines, journal, key, claim, invoke } = open(2)
   const { id } = key({ n: 1 })
   await invoke(async () => ledger.complete(await claim()))
@@ -126,7 +129,7 @@ it('drops the oldest invocations, and does not print their results again for a d
   expect([journal.runs(id), lines]).toEqual([[], ['shop/pay (0 ms): done']])
 })
 
-it('reports an error thrown after ctx.commit without relying on logs, and prints a handler failure only once', async () => {
+it('`dev` reports that an error thrown after ctx.commit is not retried', async () => {
   const { send, sqs, consumerWith, newLedger, journal, lines, invoke } = open()
   const handlers = [
     on('order.placed', 'commit', async (_, ctx) => {

@@ -15,7 +15,7 @@ function open(folds: boolean) {
   return { clock, terminal, lines: () => printed.join('').trimEnd().split('\n') }
 }
 
-it('on a TTY, collapses identical results after the first five, but prints a failure immediately', () => {
+it('on a TTY, `dev` collapses identical handler results into a count after the first five', () => {
   const { terminal, lines } = open(true)
   for (let n = 0; n < 10_000; n++) terminal.result(`id${n}`, 1, n === 7000 ? failed : done)
   expect(lines().slice(4)).toEqual([
@@ -27,7 +27,7 @@ it('on a TTY, collapses identical results after the first five, but prints a fai
   expect(lines().at(-1)).toBe('9,994 more times: mail/send: done')
 })
 
-it('without a TTY, prints every success and failure, but omits repeated stack traces and collapses waits', () => {
+it('without a TTY, `dev` prints a line for every handler success and failure', () => {
   const { terminal, lines } = open(false)
   for (let n = 0; n < 20; n++) for (const result of [turn, failed, done]) terminal.result('id', 1, result)
   terminal.stop()
@@ -42,14 +42,14 @@ it('never collapses empty lines, or repeated chunks of one very long line', () =
   expect(lines().map(({ length }) => length)).toEqual([3_500_000, 0, 0, 0, 0, 0, 0, 3])
 })
 
-it('keeps the wording of the timeout line from earlier releases, because scripts match it', () => {
+it('`dev` prints "retrying, the last run timed out" after a timeout', () => {
   const { terminal, lines } = open(false)
   const row = { name: 'mail/send', status: 'running', token: 't', runs: 1, attempts: 1 }
   terminal.result('id', 1, describeState(row as never, { timedOut: true } as never))
   expect(lines()).toEqual(['id mail/send (1 ms): retrying, the last run timed out'])
 })
 
-it('stops collapsing repeated lines once their rate drops', async () => {
+it('`dev` stops collapsing repeated lines once the output slows down', async () => {
   const { clock, terminal, lines } = open(true)
   for (const times of [8, 2, 2]) {
     for (let n = 0; n < times; n++) terminal.print('hi\n')
@@ -60,7 +60,7 @@ it('stops collapsing repeated lines once their rate drops', async () => {
 })
 
 it.each([true, false])(
-  "escapes bidi and control characters in errors, but keeps a logger's colors (collapsing: %s)",
+  '`dev` escapes control characters in error messages (collapsing repeated lines: %s)',
   (folds) => {
     const { terminal, lines } = open(folds)
     terminal.print('\u001b[32mto \u2067ann\n')

@@ -22,7 +22,7 @@ describe('the relay, for rows in an ordered group,', () => {
     expect(new Set(states(world, range(1, 60)))).toEqual(new Set(['relayed']))
   })
 
-  it('uses full batches to send 100 groups of ten rows and mark them as relayed', async () => {
+  it('fills every SQS batch when sending 100 groups of ten rows', async () => {
     const world = createRelayWorld()
     const rows = range(1, 100).flatMap((group) => range(1, 10).map((n) => orderedRow(`g${group}`, n)))
     expect(await world.relay(rows)).toEqual([])
@@ -56,21 +56,18 @@ describe('the relay, for rows in an ordered group,', () => {
     { title: 'after a relayed row', first: 2, step: 1 },
     { title: 'of a new group', first: 1, step: 1 },
     { title: 'with numbers that lie apart', first: 20, step: 10 },
-  ])(
-    'sends a 400-row burst $title over four stream batches, leaving nothing to the sweeper',
-    async ({ first, step }) => {
-      const world = createRelayWorld()
-      const numbers = range(0, 399).map((n) => first + n * step)
-      if (first > 1) world.store.put(relayedRow(orderedRow('g', first - step)))
-      const rows = numbers.map((n) => orderedRow('g', n))
-      for (const row of rows) world.store.put(row)
-      for (let at = 0; at < 400; at += 100)
-        expect(await world.relayRecords(records(rows.slice(at, at + 100)))).toEqual([])
-      expect(arrivals(world.queue, 'shop/g')).toEqual(numbers)
-      expect(world.counts.get('leftToSweeper')).toBeUndefined()
-      expect(world.store.rowsRead.get('readGroup') ?? 0).toBeLessThanOrEqual(4 * 150)
-    },
-  )
+  ])("sends a burst of 400 rows $title without the sweeper's help", async ({ first, step }) => {
+    const world = createRelayWorld()
+    const numbers = range(0, 399).map((n) => first + n * step)
+    if (first > 1) world.store.put(relayedRow(orderedRow('g', first - step)))
+    const rows = numbers.map((n) => orderedRow('g', n))
+    for (const row of rows) world.store.put(row)
+    for (let at = 0; at < 400; at += 100)
+      expect(await world.relayRecords(records(rows.slice(at, at + 100)))).toEqual([])
+    expect(arrivals(world.queue, 'shop/g')).toEqual(numbers)
+    expect(world.counts.get('leftToSweeper')).toBeUndefined()
+    expect(world.store.rowsRead.get('readGroup') ?? 0).toBeLessThanOrEqual(4 * 150)
+  })
 
   it('reads only two rows per stream batch, even if the group is long', async () => {
     const world = createRelayWorld()
@@ -89,7 +86,7 @@ describe('the relay, for rows in an ordered group,', () => {
     expect(arrivals(world.queue, 'shop/g').slice(0, 48)).toEqual(range(3, 50))
   })
 
-  it('stops soon after the last row of its batch, so that a fast producer cannot keep it busy', async () => {
+  it('returns soon after sending the stream batch, even if a producer keeps adding rows', async () => {
     const world: RelayWorld = createRelayWorld({
       routes: (queue) => [{ to: { ...queue, publish: (messages, signal) => fasterThan(queue, messages, signal) } }],
     })
@@ -143,24 +140,20 @@ describe('the relay, for rows in an ordered group,', () => {
     },
   )
 
-  it(
-    'leaves a row to the sweeper if its stream record arrives before the row is readable',
-    proves('hint-before-row'),
-    async () => {
-      const world = createRelayWorld()
-      world.store.put(relayedRow(orderedRow('g', 1)))
-      await world.relayRecords(records([orderedRow('g', 2)]))
-      expect(world.queue.requests).toEqual([])
-      world.store.put(orderedRow('g', 2))
-      await world.clock.advance(121_000)
-      await world.sweep()
-      expect(arrivals(world.queue, 'shop/g')).toEqual([2])
-    },
-  )
+  it('leaves a row that is not readable yet to the sweeper', proves('hint-before-row'), async () => {
+    const world = createRelayWorld()
+    world.store.put(relayedRow(orderedRow('g', 1)))
+    await world.relayRecords(records([orderedRow('g', 2)]))
+    expect(world.queue.requests).toEqual([])
+    world.store.put(orderedRow('g', 2))
+    await world.clock.advance(121_000)
+    await world.sweep()
+    expect(arrivals(world.queue, 'shop/g')).toEqual([2])
+  })
 })
 
-describe('a query that returns a row but not its predecessor', () => {
-  it('is retried, and the rows are sent in order', proves('torn-query'), async () => {
+describe('when a query misses an earlier row of an ordered group,', () => {
+  it('the relay still sends the rows in order', proves('torn-query'), async () => {
     const world = createRelayWorld()
     world.store.put(relayedRow(orderedRow('g', 1)))
     const rows = [orderedRow('g', 2), orderedRow('g', 3)]
@@ -171,7 +164,7 @@ describe('a query that returns a row but not its predecessor', () => {
     expect(arrivals(world.queue, 'shop/g')).toEqual([2, 3])
   })
 
-  it('leaves both rows pending, and Lambda retries the record, if the destination is down', async () => {
+  it('Lambda retries the stream record if the destination is down', async () => {
     const world = createRelayWorld()
     world.queue.outage = 'AccessDenied'
     const rows = [orderedRow('g', 1), orderedRow('g', 2)]
@@ -181,19 +174,15 @@ describe('a query that returns a row but not its predecessor', () => {
     expect(states(world, [1, 2])).toEqual(['pending', 'pending'])
   })
 
-  it(
-    'is retried if the gap is in the middle of the group, and all rows arrive in order',
-    proves('torn-query'),
-    async () => {
-      const world = createRelayWorld()
-      for (const n of range(1, 6)) world.store.put(orderedRow('g', n))
-      world.store.tear(key(4), 50)
-      await world.relayRecords(records([orderedRow('g', 6)]))
-      expect(arrivals(world.queue, 'shop/g')).toEqual([1, 2, 3, 4, 5, 6])
-    },
-  )
+  it('the relay keeps the order even if the gap is in the middle', proves('torn-query'), async () => {
+    const world = createRelayWorld()
+    for (const n of range(1, 6)) world.store.put(orderedRow('g', n))
+    world.store.tear(key(4), 50)
+    await world.relayRecords(records([orderedRow('g', 6)]))
+    expect(arrivals(world.queue, 'shop/g')).toEqual([1, 2, 3, 4, 5, 6])
+  })
 
-  it('is retried if two rows of one transaction are missing', async () => {
+  it('the relay keeps the order even if two consecutive rows are missing', async () => {
     const world = createRelayWorld()
     world.store.put(relayedRow(orderedRow('g', 1)))
     for (const n of range(2, 4)) world.store.put(orderedRow('g', n))
@@ -203,7 +192,7 @@ describe('a query that returns a row but not its predecessor', () => {
     expect(arrivals(world.queue, 'shop/g')).toEqual([2, 3, 4])
   })
 
-  it('leaves the group to the sweeper if the predecessor stays invisible', async () => {
+  it('the relay leaves the group to the sweeper if the row stays invisible', async () => {
     const world = createRelayWorld()
     world.store.put(relayedRow(orderedRow('g', 1)))
     for (const n of range(2, 3)) world.store.put(orderedRow('g', n))
@@ -213,7 +202,7 @@ describe('a query that returns a row but not its predecessor', () => {
     expect(world.counts.get('leftToSweeper')).toBe(1)
   })
 
-  it('does not block the group if the preceding sequence number was never used', async () => {
+  it('the relay continues if the missing sequence number was never used', async () => {
     const world = createRelayWorld()
     await world.relay([orderedRow('g', 3), orderedRow('g', 7), orderedRow('g', 8)])
     expect(arrivals(world.queue, 'shop/g')).toEqual([3, 7, 8])
@@ -237,7 +226,7 @@ describe('a row in an ordered group that cannot be delivered', () => {
   })
 
   it(
-    'becomes a dead letter if the queue rejects its content, and then the rest of its group is sent',
+    'is dead-lettered before later rows are sent if the queue rejects the content',
     proves('refused-for-content'),
     async () => {
       const world = createRelayWorld()
@@ -253,7 +242,7 @@ describe('a row in an ordered group that cannot be delivered', () => {
     },
   )
 
-  it('stays pending and blocks later rows until the previous row is marked as relayed', async () => {
+  it('is not dead-lettered until the previous row is marked as relayed', async () => {
     const world = createRelayWorld()
     world.queue.refuses = ({ body }) => (body.includes('0000000000000002') ? 'InvalidMessageContents' : undefined)
     // The read of row 1 consumes the 'ok', so the write that marks the row as relayed fails.
@@ -295,7 +284,7 @@ describe('a row in an ordered group that cannot be delivered', () => {
     expect(states(world, [1, 2, 3])).toEqual(['relayed', 'pending', 'pending'])
   })
 
-  it('becomes a dead letter after an hour without a route, and the rest of its group is sent', async () => {
+  it('becomes a dead letter after an hour without a route', async () => {
     const world = createRelayWorld({ routes: (queue) => [{ type: 'order.placed', to: queue }] })
     await world.relay([orderedRow('g', 1), orderedRow('g', 2, { type: 'order.unknown' }), orderedRow('g', 3)])
     await world.clock.advance(3_600_000 + 110_000)
@@ -308,7 +297,7 @@ describe('a row in an ordered group that cannot be delivered', () => {
     expect(arrivals(world.queue, 'shop/g')).toEqual([1, 3])
   })
 
-  it('becomes a dead letter immediately if it has no route and clock skew put its `due` far in the future', async () => {
+  it("is dead-lettered immediately for a missing route if the producer's clock was far ahead", async () => {
     const world = createRelayWorld({ routes: (queue) => [{ type: 'order.placed', to: queue }] })
     const due = world.clock.now() + 365 * 86_400_000
     await world.relay([orderedRow('g', 1, { type: 'order.unknown', due }), orderedRow('g', 2)])
@@ -330,7 +319,7 @@ describe('a row in an ordered group that cannot be delivered', () => {
     expect(new Set(states(nowhere, range(1, 60)))).toEqual(new Set(['relayed']))
   })
 
-  it('is marked as relayed without being sent if its data was erased, but only after earlier rows', async () => {
+  it('is skipped in sequence order if the payload was erased', async () => {
     const world = createRelayWorld()
     world.queue.fails = ({ body }) => (body.includes('0000000000000001') ? 'InternalError' : undefined)
     const forgotten = orderedRow('g', 2, { extra: { body: undefined, forgotten: { N: '1' } } })
@@ -355,7 +344,7 @@ describe('a row in an ordered group that cannot be delivered', () => {
   })
 })
 
-describe('a group with several destinations', () => {
+describe('the relay, with several destinations,', () => {
   const crossed = () => {
     const made: { two?: FakeQueue } = {}
     const world = createRelayWorld({
@@ -397,7 +386,7 @@ describe('a group with several destinations', () => {
   )
 
   it(
-    'keeps rows pending behind an undelivered row, without resending them to destinations that accepted them',
+    "does not resend rows to a healthy destination after another destination's outage",
     proves('crossed-destinations'),
     async () => {
       const { world, two } = crossed()
@@ -416,7 +405,7 @@ describe('a group with several destinations', () => {
     },
   )
 
-  it('dead-letters a row that one destination rejects only after the other has received it and all earlier rows', async () => {
+  it('dead-letters a rejected row only after the other destination has received the row', async () => {
     const { world, two } = crossed()
     two.outage = 'AccessDenied'
     world.queue.refuses = ({ body }) => (body.includes('0000000000000002') ? 'InvalidMessageContents' : undefined)
@@ -451,7 +440,7 @@ describe('a group with several destinations', () => {
     expect(world.queue.delivered).toHaveLength(20 * 99)
   })
 
-  it('avoids reading rows for a destination that is down, and sends them after it recovers', async () => {
+  it('avoids reading the backlog of a destination that is down', async () => {
     const { world, two } = crossed()
     two.outage = 'AccessDenied'
     for (const n of range(1, 1000)) world.store.put(unorderedRow(`k${n}`, { type: 'to.two' }))
@@ -466,7 +455,7 @@ describe('a group with several destinations', () => {
     expect(await world.sweep()).toMatchObject({ relayed: 2000 })
   })
 
-  it('is retried by Lambda only if every destination in the stream batch is down', async () => {
+  it("lets Lambda retry a stream batch only if all of the batch's destinations are down", async () => {
     const { world, two } = crossed()
     two.outage = 'AccessDenied'
     expect(await world.relay([orderedRow('g', 1, { type: 'to.two' })])).toEqual([numbered(1)])

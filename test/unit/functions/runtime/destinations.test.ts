@@ -12,7 +12,7 @@ const queue: DestinationSetting = {
 }
 const bus: DestinationSetting = { kind: 'event-bus', name: 'audit', busName: 'shop' }
 
-it('shares one named publisher between routes that have the same destination', () => {
+it('routes with the same destination share one publisher', () => {
   const [first, second] = connectRoutes([
     { source: 'shop', to: [queue, bus] },
     { type: ['a', 'b'], to: [queue] },
@@ -23,7 +23,7 @@ it('shares one named publisher between routes that have the same destination', (
   expect(theirs).toBe(ours)
 })
 
-it('throws a helpful error for an unknown destination kind or invalid options', () => {
+it('connectRoutes throws a helpful error for an invalid destination', () => {
   expect(() => connectRoutes([{ to: [{ kind: 'fax', name: 'news' }] }])).toThrow(/"fax" is not .*createFunctions/)
   expect(() => connectRoutes([{ to: [{ kind: 'sqs', name: 'orders' }] }])).toThrow('queueUrl must be the URL')
   expect(() => connectRoutes([{ to: [{ ...bus, queueUrl: 'q' }] }])).toThrow('"queueUrl" is not an option')

@@ -55,14 +55,14 @@ it.each<[string, number, Record<string, object>]>([
   ['more, if a pass would last over a day', 500, { outbox: provisioned(40, { TableSizeBytes: 20 * 8192 * 51_840 }) }],
   ['all it can, if it has no limit', 0, { outbox: onDemand(-1), ledger: provisioned(4) }],
   ['all it can, if it may not be described', 0, { ledger: provisioned(4) }],
-])("of a table's read throughput, the verifier uses %s", async (_, waitMs, tables) => {
+])('the verifier adapts its read rate to the table, using %s', async (_, waitMs, tables) => {
   const { scan, now } = await open(tables)
   await scan()
   await scan()
   expect(now()).toBe(waitMs)
 })
 
-it('rate limiting never delays a read beyond the deadline, and does not delay writes', async () => {
+it("the verifier's rate limiter delays only reads, and never beyond the run's time limit", async () => {
   const { dynamo, scan, now } = await open({ outbox: provisioned(1), ledger: provisioned(4) }, 15_000)
   const lookUp = () => dynamo.send(new BatchGetItemCommand({ RequestItems: { ledger: { Keys: [] } } }))
   await scan()
@@ -78,10 +78,7 @@ it('rate limiting never delays a read beyond the deadline, and does not delay wr
 it.each([
   [1000, 10],
   [100_000_000, 200],
-])(
-  'with a low-capacity ledger table, scans %d outbox rows in pages of %d to finish in time',
-  async (ItemCount, limit) => {
-    const { scan } = await open({ outbox: onDemand(-1, { ItemCount }), ledger: provisioned(5) })
-    expect(await scan()).toBe(limit)
-  },
-)
+])('with low ledger capacity, the verifier scans %d outbox rows in pages of %d', async (ItemCount, limit) => {
+  const { scan } = await open({ outbox: onDemand(-1, { ItemCount }), ledger: provisioned(5) })
+  expect(await scan()).toBe(limit)
+})

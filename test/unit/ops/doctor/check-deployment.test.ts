@@ -218,7 +218,7 @@ describe('checkDeployment', () => {
     expect(findingOf(withQueue(facts))).toEqual({ text: expect.stringMatching(wrong), fix })
   })
 
-  it('offers fixes for a DLQ whose retention is too short, and for a table without TTL', () => {
+  it('offers fixes for short DLQ retention and for a missing TTL', () => {
     const days14 = { kind: 'queue', url: urlOf('shop-dead.fifo'), attributes: { MessageRetentionPeriod: '1209600' } }
     const short = findingOf(withDead({ retentionSeconds: 345_600 }))
     expect(short).toEqual({ text: expect.stringMatching(/for 4 days, less than the 14 days/), fix: days14 })
@@ -227,7 +227,7 @@ describe('checkDeployment', () => {
     expect(kept).toEqual({ text: expect.stringMatching(/has no time to live/), fix: ttl })
   })
 
-  it('accepts settings that exceed the requirements, such as a longer visibility timeout or a full GSI projection', () => {
+  it('accepts settings that exceed the requirements', () => {
     const filter = relayFilter('us-east-1') as { dynamodb: { NewImage: { region: { S: string[] } } } }
     filter.dynamodb.NewImage.region.S.push('eu-west-1')
     const generous = {
@@ -327,7 +327,7 @@ describe('when checking consumers and the verifier, doctor', () => {
     [/^change it in your own tool.* next deployment: aws /, own(TRUSTS, { state: 'Disabled' })],
     [/^deploy the function again with your own tool/, own({ ...TRUSTS, LEDGER_TABLE: 'other' }, {})],
     [/^deploy the function again with your own tool/, withShop({ ownFunction: true, handler: undefined })],
-  ])('tells you to fix a self-deployed function in your own deployment tool: %s', (command, drift) => {
+  ])('refers users to their own deployment tool for a function they deployed: %s', (command, drift) => {
     expect(checkDeployment({ ...sound, ...drift })).toMatchObject([
       { ownFunction: true, command: expect.stringMatching(command) },
     ])
@@ -368,13 +368,10 @@ describe("with the relay's internal queues and a global table, doctor", () => {
 
   it('reports nothing for a correct deployment', () => expect(checkDeployment(whole)).toEqual([]))
 
-  it.each([1, 10])(
-    'accepts a batch size of %i for the hand-over queue if its mapping has a maximum concurrency',
-    (batchSize) => {
-      const relayMappings = [{ ...over, batchSize, maxConcurrency: 2 }, wake, stream]
-      expect(checkDeployment({ ...whole, relayMappings })).toEqual([])
-    },
-  )
+  it.each([1, 10])("accepts batch size %i for the relay's FIFO queue if maximum concurrency is set", (batchSize) => {
+    const relayMappings = [{ ...over, batchSize, maxConcurrency: 2 }, wake, stream]
+    expect(checkDeployment({ ...whole, relayMappings })).toEqual([])
+  })
 
   it.each<[string, Partial<Deployment>, object?]>([
     ['queue for wake-ups is not set', { relay: fn('relay', { ...variables, OUTBOX_WAKE_UP_QUEUE_URL: '' }) }],
@@ -396,7 +393,7 @@ describe("with the relay's internal queues and a global table, doctor", () => {
   })
 })
 
-it('reports disabled metrics once as advice, instead of reporting each missing alarm', () => {
+it('doctor reports disabled metrics once, instead of each missing alarm', () => {
   const sweeper = fn('sweeper', { ...sound.sweeper?.environment, POWERTOOLS_METRICS_DISABLED: 'true' })
   const problems = (drift: Partial<Deployment>) => checkDeployment({ ...sound, alarms: [], ...drift })
   expect(problems({ sweeper })).toMatchObject([{ advice: true, wrong: 'has its metrics turned off' }])

@@ -23,17 +23,17 @@ it.each([
   `urn:uuid:${ID}`,
   `{${ID.toUpperCase()}}`,
   ID.replaceAll('-', '\u2011'),
-])('tries the pasted text %j verbatim first, and the cleaned-up event id last', (text) => {
+])('the event id is extracted from the pasted text %j', (text) => {
   const spellings = spellingsOf(text)
   expect([spellings[0], spellings.at(-1)]).toEqual([text, ID])
 })
 
 it.each([ID, '3fa9c1', 'billing/Order 17.', `billing/${ID}`, `${ID}@0123456789abcdef`, `${ID},${OTHER}`])(
-  'uses %j verbatim, without cleaned-up alternatives',
+  'the pasted event id %j is used unchanged',
   (text) => expect(spellingsOf(text)).toEqual([text]),
 )
 
-it('keeps the case and the punctuation of an id that is not hexadecimal', () => {
+it('a pasted non-hexadecimal id keeps its case and punctuation', () => {
   expect(spellingsOf("'billing/Order 17.'\r").at(-1)).toBe('billing/Order 17.')
 })
 

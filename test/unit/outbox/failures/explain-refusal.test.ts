@@ -27,11 +27,11 @@ it.each([
   ['ExpiredTokenException', 'AWS does not accept the credentials (ExpiredTokenException). Renew them'],
   ['AccessDeniedException', 'AWS denied access to the table outbox.'],
   ['SomeOtherException', 'refused a call to the table outbox (SomeOtherException). For the reason, see'],
-])('gives actionable advice for %s', async (name, text) => {
+])('the error message for %s gives actionable advice', async (name, text) => {
   expect(await explainRefusal(awsError(name), { session, tables: ['outbox'] })).toContain(text)
 })
 
-it('includes the endpoint in the message for ECONNREFUSED', async () => {
+it('the error message for ECONNREFUSED includes the DynamoDB endpoint', async () => {
   expect(explainNoResponse(refused({ address: '127.0.0.1', port: 8000 }))).toBe(noConnection('127.0.0.1:8000'))
   expect(explainNoResponse(refused({ hostname: 'dynamo.invalid' }))).toBe(noConnection('dynamo.invalid'))
   // `localhost` has two addresses, and Node reports both.
@@ -45,7 +45,7 @@ it('includes the endpoint in the message for ECONNREFUSED', async () => {
   expect(explainNoResponse(networkError())).toBe('DynamoDB did not answer.')
 })
 
-it('names the missing table, and suggests --table when running under `dev`', async () => {
+it('the error message for ResourceNotFoundException names the missing table', async () => {
   const missing = (...tables: readonly string[]) =>
     explainRefusal(awsError('ResourceNotFoundException'), { session, tables })
   expect(await missing('orders', 'gone', 'outbox')).toContain('cannot find the table gone in eu-central-1. Create')
@@ -63,7 +63,7 @@ it.each([
   ['Invalid UpdateExpression: Attribute name is a reserved keyword; ', 'reserved keyword: name'],
   ['', 'An expression attribute value used in expression is not defined; attribute value: :a'],
   ['', 'Transaction request cannot include multiple operations on one item'],
-])("quotes DynamoDB's validation message only if it contains no item data: %s%s", (before, rule) => {
+])('the error quotes a DynamoDB validation message that contains no item data: %s%s', (before, rule) => {
   expect(explainInvalid(`${before}${rule}`)).toMatch(`DynamoDB says: "${rule}". `)
   expect(explainInvalid('The parameter cannot be converted to a numeric value: secret')).toBeUndefined()
 })

@@ -47,7 +47,7 @@ describe('createEventBridgePublisher', () => {
     ])
   })
 
-  it('accepts an ARN, and is named after the bus by default', async () => {
+  it('accepts a bus ARN as `busName`', async () => {
     const { config, buses, delivered, requests } = createFakeEventBridge({ buses: ['orders'] })
     const client = new EventBridgeClient(config)
     const busName = 'arn:aws:events:eu-west-1:123456789012:event-bus/orders'
@@ -59,7 +59,7 @@ describe('createEventBridgePublisher', () => {
     expect([buses.size, delivered.length]).toEqual([1, 1])
   })
 
-  it('rejects unknown options, a non-EventBridge client, an empty bus name, and an overlong name', () => {
+  it('rejects invalid options', () => {
     const { config } = createFakeEventBridge()
     const client = new EventBridgeClient(config)
     expect(() => createEventBridgePublisher({ client, busName: 'b', rule: 'r' } as never)).toThrow('"rule"')
@@ -82,7 +82,7 @@ describe('with detail: "data", the publisher', () => {
   }
   const bodyOf = (data: unknown, more = {}) => JSON.stringify({ ...event, ...more, data })
 
-  it("moves the event's metadata to Resources, counts it in the size, and consumers decode the same event", async () => {
+  it("sends the payload in Detail and the event's metadata in Resources", async () => {
     const { bridge, publisher } = given({}, { detail: 'data' })
     const body = bodyOf({ total: 1.5, odd: '\uFFFE' })
     expect(await publisher.publish([message(1, { body })])).toEqual([{ status: 'accepted' }])
@@ -96,7 +96,7 @@ describe('with detail: "data", the publisher', () => {
     expect(wrapped?.content).toEqual(direct?.content)
   })
 
-  it('sends the whole body as the Detail if it is not a CloudEvent', async () => {
+  it('sends a non-CloudEvents body unchanged as the Detail', async () => {
     const { bridge, publisher } = given({}, { detail: 'data' })
     expect(await publisher.publish([message(1)])).toEqual([{ status: 'accepted' }])
     expect(bridge.delivered).toMatchObject([{ detail: { n: 1 }, resources: [] }])
@@ -139,46 +139,38 @@ describe('an outbox row written by another program', () => {
     expect(publisher.sizeOf(foreign(body))).toBe(body.length + 'https://crm/x'.length + 'lead'.length)
   })
 
-  it(
-    'is rejected if it has no source or type, while the rest of the batch is sent',
-    proves('refused-for-content'),
-    async () => {
-      const { bridge, publisher } = given()
-      const outcomes = await publisher.publish([message(1), foreign('{}'), foreign('text'), message(2)])
-      expect(outcomes.map(({ status }) => status)).toEqual(['accepted', 'refused', 'refused', 'accepted'])
-      expect(bridge.delivered.map(({ detail }) => detail)).toEqual([{ n: 1 }, { n: 2 }])
-      expect(await publisher.publish([foreign('{}'), message(1, { type: '', body: '{}' })])).toEqual(
-        Array(2).fill({
-          status: 'refused',
-          reason: expect.stringContaining('needs a source and a type'),
-        }),
-      )
-    },
-  )
+  it('without a source or type is rejected without failing the batch', proves('refused-for-content'), async () => {
+    const { bridge, publisher } = given()
+    const outcomes = await publisher.publish([message(1), foreign('{}'), foreign('text'), message(2)])
+    expect(outcomes.map(({ status }) => status)).toEqual(['accepted', 'refused', 'refused', 'accepted'])
+    expect(bridge.delivered.map(({ detail }) => detail)).toEqual([{ n: 1 }, { n: 2 }])
+    expect(await publisher.publish([foreign('{}'), message(1, { type: '', body: '{}' })])).toEqual(
+      Array(2).fill({
+        status: 'refused',
+        reason: expect.stringContaining('needs a source and a type'),
+      }),
+    )
+  })
 })
 
 describe('PutEvents error handling', () => {
-  it(
-    'checks each entry of the response, and treats an entry without an EventId as failed',
-    proves('entry-refused-in-200'),
-    async () => {
-      const { publisher } = given({
-        refuseEntry: ({ Detail }) => (Detail === '{"n":2}' ? { code: 'ThrottlingException' } : undefined),
-      })
-      const outcomes = await publisher.publish([message(1), message(2), message(3)])
-      expect(outcomes).toEqual([
-        { status: 'accepted' },
-        { status: 'failed', reason: 'ThrottlingException' },
-        { status: 'accepted' },
-      ])
-      const cut = createEventBridgePublisher({
-        client: { send: async () => ({ FailedEntryCount: 0, Entries: [{ EventId: 'a' }, {}] }) } as never,
-        busName: 'orders',
-      })
-      const three = await cut.publish([message(1), message(2), message(3)])
-      expect(three.map(({ status }) => status)).toEqual(['accepted', 'failed', 'failed'])
-    },
-  )
+  it('treats a response entry without an EventId as failed', proves('entry-refused-in-200'), async () => {
+    const { publisher } = given({
+      refuseEntry: ({ Detail }) => (Detail === '{"n":2}' ? { code: 'ThrottlingException' } : undefined),
+    })
+    const outcomes = await publisher.publish([message(1), message(2), message(3)])
+    expect(outcomes).toEqual([
+      { status: 'accepted' },
+      { status: 'failed', reason: 'ThrottlingException' },
+      { status: 'accepted' },
+    ])
+    const cut = createEventBridgePublisher({
+      client: { send: async () => ({ FailedEntryCount: 0, Entries: [{ EventId: 'a' }, {}] }) } as never,
+      busName: 'orders',
+    })
+    const three = await cut.publish([message(1), message(2), message(3)])
+    expect(three.map(({ status }) => status)).toEqual(['accepted', 'failed', 'failed'])
+  })
 
   it.each<[string, string, string]>([
     ['MalformedDetail', 'Detail is malformed.', 'refused'],
@@ -236,7 +228,7 @@ describe('PutEvents error handling', () => {
   )
 
   it(
-    'retries an oversized request entry by entry, and rejects only the oversized entry',
+    'rejects only the oversized entry of a request that is too large',
     proves('refused-for-content', 'request-limits'),
     async () => {
       const { bridge, publisher, actions } = given()

@@ -40,7 +40,7 @@ const failed = (Id: string | undefined, Code: string, Message?: string, SenderFa
 
 describe('createSqsPublisher', () => {
   it(
-    'sends the unchanged body, the group and the deduplication id, with an index as entry id',
+    'passes the body, group id and deduplication id to SQS unchanged',
     proves('entry-ids', 'ids-on-every-path', 'few-attributes', 'no-message-delay'),
     async () => {
       const { publisher, inputs } = publisherWith((entries) => ({ Successful: sent(entries) as never }))
@@ -89,7 +89,7 @@ describe('createSqsPublisher', () => {
     'InvalidAddress',
     'ServiceUnavailable',
   ])(
-    'reports a request-level %s as a retryable failure of all entries, after a single request',
+    'treats a request-level %s as a retryable failure of all entries',
     proves('outage-of-permission'),
     async (name) => {
       const { publisher, inputs } = publisherWith(() => awsError(name))
@@ -102,7 +102,7 @@ describe('createSqsPublisher', () => {
   )
 
   it.each(['BatchRequestTooLong', 'InvalidParameterValueException', 'InvalidMessageContents'])(
-    'retries the entries individually after %s, so that only the invalid entry is rejected',
+    'rejects only the invalid entry if the whole batch fails with %s',
     proves('refused-for-content'),
     async (name) => {
       const { publisher, inputs } = publisherWith((entries) => {
@@ -116,7 +116,7 @@ describe('createSqsPublisher', () => {
     },
   )
 
-  it("sets MessageGroupId for fair queuing on a standard queue: the event's group, or else its source", async () => {
+  it("uses the event's group or source as the MessageGroupId on a standard queue", async () => {
     const { publisher, inputs } = publisherWith(
       (entries) => ({ Successful: sent(entries) as never }),
       'https://sqs/1/orders',
@@ -129,20 +129,16 @@ describe('createSqsPublisher', () => {
     expect(JSON.stringify(inputs)).not.toContain('MessageDeduplicationId')
   })
 
-  it(
-    'sends replay metadata in one message attribute, and includes it in the message size',
-    proves('few-attributes'),
-    async () => {
-      const { publisher, inputs } = publisherWith((entries) => ({ Successful: sent(entries) as never }))
-      const rerun = '{"round":2,"handlers":["stats/count"]}'
-      const replayed = { ...message(0), rerun }
-      await publisher.publish([replayed, message(1)])
-      const MessageAttributes = { outbox: { DataType: 'String', StringValue: rerun } }
-      expect(inputs[0]?.Entries[0]).toMatchObject({ MessageBody: '{"n":0}', MessageAttributes })
-      expect(inputs[0]?.Entries[1]).not.toHaveProperty('MessageAttributes')
-      expect(publisher.sizeOf(replayed) - publisher.sizeOf(message(0))).toBe('outboxString'.length + rerun.length)
-    },
-  )
+  it('sends replay metadata in a single message attribute', proves('few-attributes'), async () => {
+    const { publisher, inputs } = publisherWith((entries) => ({ Successful: sent(entries) as never }))
+    const rerun = '{"round":2,"handlers":["stats/count"]}'
+    const replayed = { ...message(0), rerun }
+    await publisher.publish([replayed, message(1)])
+    const MessageAttributes = { outbox: { DataType: 'String', StringValue: rerun } }
+    expect(inputs[0]?.Entries[0]).toMatchObject({ MessageBody: '{"n":0}', MessageAttributes })
+    expect(inputs[0]?.Entries[1]).not.toHaveProperty('MessageAttributes')
+    expect(publisher.sizeOf(replayed) - publisher.sizeOf(message(0))).toBe('outboxString'.length + rerun.length)
+  })
 
   it('rejects unknown options, and a name that is too long', () => {
     const client = { send: async () => ({}) } as never

@@ -28,28 +28,24 @@ describe('a sweep of very many rows', () => {
     },
   )
 
-  it(
-    'sends up to 20,000 pending rows of one group in order, and never reads all of them at once',
-    proves('long-group'),
-    async () => {
-      const world = createRelayWorld()
-      for (const n of range(1, LONG)) world.store.put(orderedRow('g', n, { created: dayAgo + n }))
-      let sweeps = 0
-      for (; pending(world).length > 0 && sweeps < 20; sweeps += 1) {
-        // Set the queue's latency so that a one-minute sweep can send a little more than half of the group.
-        const ms = 100_000 / LONG
-        world.queue.before = () => world.clock.sleep(ms)
-        expect(await driven(world.clock, sweep(beginRun(world.deps, MINUTE), REGION, world.store), ms)).toMatchObject({
-          paused: [],
-        })
-      }
-      expect(arrivals(world.queue, 'shop/g')).toEqual(range(1, LONG))
-      expect(world.queue.accepted).toHaveLength(LONG)
-      expect(sweeps).toBeLessThanOrEqual(4)
-      expect(world.store.largestRead()).toBeLessThanOrEqual(500)
-      expect(world.store.rowsRead.get('readGroup')).toBeLessThanOrEqual(LONG + sweeps * 100)
-    },
-  )
+  it('sends a long group in order, reading at most 500 rows at a time', proves('long-group'), async () => {
+    const world = createRelayWorld()
+    for (const n of range(1, LONG)) world.store.put(orderedRow('g', n, { created: dayAgo + n }))
+    let sweeps = 0
+    for (; pending(world).length > 0 && sweeps < 20; sweeps += 1) {
+      // Set the queue's latency so that a one-minute sweep can send a little more than half of the group.
+      const ms = 100_000 / LONG
+      world.queue.before = () => world.clock.sleep(ms)
+      expect(await driven(world.clock, sweep(beginRun(world.deps, MINUTE), REGION, world.store), ms)).toMatchObject({
+        paused: [],
+      })
+    }
+    expect(arrivals(world.queue, 'shop/g')).toEqual(range(1, LONG))
+    expect(world.queue.accepted).toHaveLength(LONG)
+    expect(sweeps).toBeLessThanOrEqual(4)
+    expect(world.store.largestRead()).toBeLessThanOrEqual(500)
+    expect(world.store.rowsRead.get('readGroup')).toBeLessThanOrEqual(LONG + sweeps * 100)
+  })
 
   it("does not let one group's long backlog starve other rows", async () => {
     const world = createRelayWorld()

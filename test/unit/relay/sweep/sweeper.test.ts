@@ -23,7 +23,7 @@ const pending = (world: RelayWorld) => events(world).filter((row) => stateOf(row
 const dayAgo = 1_700_000_000_000 - 24 * HOUR
 
 describe('the sweeper', () => {
-  it('leaves new rows to the relay for two minutes, and then sends them', proves('grace-period'), async () => {
+  it('sends a pending row only after a two-minute grace period', proves('grace-period'), async () => {
     const world = createRelayWorld()
     world.store.put(unorderedRow('a'))
     world.store.put(orderedRow('g', 1))
@@ -36,7 +36,7 @@ describe('the sweeper', () => {
   })
 
   it(
-    'resends a row that the relay sent but did not mark as relayed, and the queue deduplicates it',
+    'resends a row that the relay sent but failed to mark as relayed',
     proves('relay-dies-before-marking'),
     async () => {
       const world = createRelayWorld()
@@ -52,7 +52,7 @@ describe('the sweeper', () => {
     },
   )
 
-  it("sends a row immediately if its producer's clock was hours ahead, even among many pending rows", async () => {
+  it("sends a row immediately if the producer's clock was hours ahead", async () => {
     const world = createRelayWorld()
     const far = world.clock.now() + 9 * HOUR
     const one = unorderedRow('far', { due: far, shard: 'p#07' })
@@ -64,7 +64,7 @@ describe('the sweeper', () => {
     expect(world.queue.accepted).toHaveLength(1)
   })
 
-  it('keeps a row without a route, and sends it when a later deployment adds the route', async () => {
+  it('keeps an unrouted row pending until a deployment adds a route', async () => {
     const world = createRelayWorld({ routes: (queue) => [{ source: 'other', to: queue }] })
     world.store.put(unorderedRow('a', { created: world.clock.now() - 10 * MINUTE }))
     await world.sweep()
@@ -80,7 +80,7 @@ describe('the sweeper', () => {
 describe('events with `deliverAt`', () => {
   const waiting = (key: string, due: number, extra = {}) => unorderedRow(key, { due, shard: 't#3', ...extra })
 
-  it('are sent on time if they become due during a sweep, and are not counted as pending before that', async () => {
+  it('are sent on time if the delivery time falls within a sweep', async () => {
     const world = createRelayWorld()
     const now = world.clock.now()
     const rows = [waiting('missed', now - HOUR), waiting('soon', now + 40_000), waiting('later', now + 2 * MINUTE)]
@@ -107,7 +107,7 @@ describe('events with `deliverAt`', () => {
 })
 
 describe('for an ordered group, the sweeper', () => {
-  it('starts at the lowest pending sequence number, even if a later row comes first in the GSI', async () => {
+  it('starts at the lowest pending sequence number, regardless of GSI order', async () => {
     const world = createRelayWorld()
     for (const n of range(1, 4)) world.store.put(relayedRow(orderedRow('g', n)))
     // The producer of rows 5 to 7 had a clock that was ahead, so they are due later than row 9. Sequence number 8 was
@@ -118,7 +118,7 @@ describe('for an ordered group, the sweeper', () => {
     expect(arrivals(world.queue, 'shop/g')).toEqual([5, 6, 7, 9])
   })
 
-  it('sends an old redriven row first, without reading all the relayed rows after it', async () => {
+  it('sends an old redriven row without reading the whole group', async () => {
     const world = createRelayWorld()
     for (const n of range(1, 3000)) world.store.put(relayedRow(orderedRow('g', n)))
     world.store.put(orderedRow('g', 40, { created: dayAgo, redrives: 1 }))
@@ -131,7 +131,7 @@ describe('for an ordered group, the sweeper', () => {
 })
 
 describe('the sweeper, with a backlog or an outage,', () => {
-  it('sends a large backlog in one run, and each row once', async () => {
+  it('sends 5,000 pending rows in one run, without duplicates', async () => {
     const world = createRelayWorld()
     for (const n of range(1, 5000)) world.store.put(unorderedRow(`k${n}`, { created: dayAgo, shard: `p#0${n % 3}` }))
     expect(await world.sweep()).toMatchObject({ relayed: 5000, timeIsUp: false, pending: 1500 })
@@ -139,7 +139,7 @@ describe('the sweeper, with a backlog or an outage,', () => {
   })
 
   it(
-    'changes no row while SQS is down for an hour, and delivers everything afterwards',
+    'delivers every event after SQS was down for an hour',
     proves('sqs-down-for-an-hour', 'outage-of-permission'),
     async () => {
       const world = createRelayWorld()
@@ -172,7 +172,7 @@ describe('the sweeper, with a backlog or an outage,', () => {
     },
   )
 
-  it('delivers the remaining rows in the next run after it was killed', proves('sweeper-killed'), async () => {
+  it('delivers the rows that a killed run left behind', proves('sweeper-killed'), async () => {
     const world = createRelayWorld()
     for (const n of range(1, 300)) world.store.put(unorderedRow(`k${n}`, { created: dayAgo }))
     for (const n of range(1, 40)) world.store.put(orderedRow('g', n, { created: dayAgo }))
@@ -195,7 +195,7 @@ describe('the sweeper, with a backlog or an outage,', () => {
     expect(arrivals(world.queue, 'shop/g')).toEqual(range(1, 40))
   })
 
-  it('stops before its timeout and reports timeIsUp, and the next run sends the rest', async () => {
+  it('stops before the Lambda timeout, leaving the remaining rows to the next run', async () => {
     const world = createRelayWorld()
     for (const n of range(1, 2000)) world.store.put(unorderedRow(`k${n}`, { created: dayAgo }))
     world.queue.before = () => world.clock.sleep(2000)
@@ -207,7 +207,7 @@ describe('the sweeper, with a backlog or an outage,', () => {
     expect(pending(world)).toBe(0)
   })
 
-  it('starts at a different shard each minute, so that failing rows cannot starve the others', async () => {
+  it('does not let failing rows in one shard starve other shards', async () => {
     const world = createRelayWorld()
     const poison = range(1, 30).map((n) => unorderedRow(`bad${n}`, { created: dayAgo, shard: 'p#00', type: 'bad' }))
     for (const row of [
@@ -248,22 +248,18 @@ describe('the sweeper, with a backlog or an outage,', () => {
 })
 
 describe("the sweeper's report", () => {
-  it(
-    "includes the pending row count and the oldest row's age, counting a redriven row from its redrive",
-    proves('oldest-pending-age'),
-    async () => {
-      const world = createRelayWorld()
-      world.queue.outage = 'ServiceUnavailable'
-      const now = world.clock.now()
-      world.store.put(unorderedRow('redriven', { created: dayAgo, redrives: 1, due: now }))
-      world.store.put(unorderedRow('old', { created: now - 5 * MINUTE }))
-      world.store.put(unorderedRow('new'))
-      expect(await world.sweep()).toMatchObject({ pending: 3 })
-      expect(world.counts.get('pendingRows')).toBe(3)
-      expect(world.counts.get('oldestPendingMs')).toBeGreaterThanOrEqual(5 * MINUTE)
-      expect(world.counts.get('oldestPendingMs')).toBeLessThan(5 * MINUTE + 1000)
-    },
-  )
+  it('includes the number of pending rows and the age of the oldest', proves('oldest-pending-age'), async () => {
+    const world = createRelayWorld()
+    world.queue.outage = 'ServiceUnavailable'
+    const now = world.clock.now()
+    world.store.put(unorderedRow('redriven', { created: dayAgo, redrives: 1, due: now }))
+    world.store.put(unorderedRow('old', { created: now - 5 * MINUTE }))
+    world.store.put(unorderedRow('new'))
+    expect(await world.sweep()).toMatchObject({ pending: 3 })
+    expect(world.counts.get('pendingRows')).toBe(3)
+    expect(world.counts.get('oldestPendingMs')).toBeGreaterThanOrEqual(5 * MINUTE)
+    expect(world.counts.get('oldestPendingMs')).toBeLessThan(5 * MINUTE + 1000)
+  })
 
   it('includes the dead row count in the first run, and then every 15 minutes', async () => {
     const world = createRelayWorld()

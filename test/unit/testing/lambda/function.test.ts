@@ -37,7 +37,7 @@ describe('an emulated Lambda function', () => {
     expect(await target.invoke({ Records: [] })).toEqual({ status: 'ok', response: null })
   })
 
-  it('counts down getRemainingTimeInMillis on the injected clock, and ends the invocation at the timeout', async () => {
+  it('times out when getRemainingTimeInMillis reaches 0', async () => {
     let left = () => Number.NaN
     const handler = (_: object, { getRemainingTimeInMillis }: LambdaContext) => {
       left = getRemainingTimeInMillis
@@ -55,7 +55,7 @@ describe('an emulated Lambda function', () => {
     expect(clock.sleepers()).toBe(0)
   })
 
-  it("returns the handler's error, and clears its timeout timer", async () => {
+  it('returns the error that the handler throws', async () => {
     const { clock, target } = setup(() => {
       throw new TypeError('bad')
     })
@@ -65,7 +65,7 @@ describe('an emulated Lambda function', () => {
     expect(clock.sleepers()).toBe(0)
   })
 
-  it('throttles invocations above its concurrency, and all of them at concurrency 0', async () => {
+  it('throttles invocations above the concurrency limit', async () => {
     const { target } = setup(async () => 'fine', { concurrency: 2 })
     const outcomes = await Promise.all([1, 2, 3].map(() => target.invoke({})))
     expect(outcomes.map(({ status }) => status)).toEqual(['ok', 'ok', 'throttled'])

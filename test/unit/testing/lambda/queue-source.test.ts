@@ -65,7 +65,7 @@ const inTurn = (...handlers: LambdaHandler<SqsEvent>[]): LambdaHandler<SqsEvent>
 }
 
 describe('an emulated SQS event source mapping', () => {
-  it('batches messages from several groups in FIFO order, and deletes them on success', async () => {
+  it('batches messages from several groups in FIFO order', async () => {
     const run = start({})
     run.send('a1', 'b1', 'a2', 'a3')
     await run.clock.advance(0)
@@ -145,7 +145,7 @@ describe('an emulated SQS event source mapping', () => {
     expect(run.left()).toBe(0)
   })
 
-  it('moves a message to the DLQ after maxReceiveCount, and continues with its group', async () => {
+  it('unblocks a group by moving a message to the DLQ after maxReceiveCount', async () => {
     const run = start({ batchSize: 1, maxReceiveCount: 2 }, ({ Records }) => {
       if (Records.some(({ body }) => body === 'a1')) throw new Error('bad')
     })
@@ -156,7 +156,7 @@ describe('an emulated SQS event source mapping', () => {
     expect(run.dead.receive(10)).toMatchObject([{ ...ids, deadLetterSource: run.queue.arn }])
   })
 
-  it('retries a throttled batch until its visibility timeout ends, and counts each receive', async () => {
+  it('moves a message to the DLQ if the function stays throttled', async () => {
     const run = start({ concurrency: 0, maxReceiveCount: 2 })
     run.send('a1')
     await run.clock.advance(2 * VISIBILITY)
@@ -165,7 +165,7 @@ describe('an emulated SQS event source mapping', () => {
     expect(run.dead.depth().visible).toBe(1)
   })
 
-  it('runs a throttled batch once concurrency is available, without raising its receive count', async () => {
+  it('retries a briefly throttled batch without raising the receive count', async () => {
     const counts: string[] = []
     const run = start({ concurrency: 0 }, ({ Records }) => {
       counts.push(...Records.map(({ attributes }) => attributes.ApproximateReceiveCount))
@@ -177,7 +177,7 @@ describe('an emulated SQS event source mapping', () => {
     expect(counts).toEqual(['1'])
   })
 
-  it('deletes messages that the filter does not match, and does not invoke the function', async () => {
+  it('deletes filtered-out messages without passing them to the function', async () => {
     const run = start({ filter: { body: { type: ['wanted'] } } })
     run.send('{"type":"other"}', '{"type":"wanted"}')
     await run.clock.advance(0)
@@ -185,7 +185,7 @@ describe('an emulated SQS event source mapping', () => {
     expect(run.left()).toBe(0)
   })
 
-  it('batches standard queue messages during the batching window, and keeps only the failed message', async () => {
+  it('collects standard queue messages into one batch during the batching window', async () => {
     const run = start({ fifo: false, windowMs: 2000, reportBatchItemFailures: true }, () => failing('a1'))
     run.send('a1')
     await run.clock.advance(1000)

@@ -7,7 +7,7 @@ const batch = [8, 9, 10, 11].map((sequence) => streamRecord({ sequence }))
 const report = (...items: unknown[]) => ({ batchItemFailures: items.map((itemIdentifier) => ({ itemIdentifier })) })
 
 describe('a partial batch response', () => {
-  it('resumes a stream at the lowest failed sequence number, and lets SQS delete the unlisted messages', () => {
+  it('determines which stream records or SQS messages are retried', () => {
     const [, second, third, fourth] = batch.map(({ dynamodb }) => dynamodb.SequenceNumber)
     expect(judgeStreamResponse(batch, report(fourth, second, third))).toEqual({ status: 'partial', from: 9n })
     expect(judgeQueueResponse(['a', 'b', 'c'], report('b'))).toEqual(['a', 'c'])

@@ -175,7 +175,7 @@ describe('an emulated DynamoDB Streams event source mapping', () => {
     expect(most).toBeGreaterThan(1)
   })
 
-  it('reports a stream read error while it lasts, and then recovers', async () => {
+  it('reports a stream read error until reading succeeds again', async () => {
     let broken = true
     const read = async (): Promise<RawStreamRecord[]> => {
       if (broken) throw new Error('stream is away')
@@ -190,7 +190,7 @@ describe('an emulated DynamoDB Streams event source mapping', () => {
   })
 })
 
-it('polls the stream less often if the DynamoDB emulator is slow', async () => {
+it('the emulated event source mapping polls less often if stream reads are slow', async () => {
   const begun: number[] = []
   const read = async (): Promise<RawStreamRecord[]> => {
     begun.push(performance.now())

@@ -22,7 +22,7 @@ describe('the approximate message counts of a fake SQS queue', () => {
     expect(await counts()).toEqual([1, 0])
   })
 
-  it('reflect changes only after the configured lag, although messages can be received immediately', async () => {
+  it('reflect changes only after the configured lag', async () => {
     const { clock, queue, counts, send } = setUp()
     queue.setCountLag(60_000)
     send('a')
@@ -64,7 +64,7 @@ it('the fake DynamoDB can fail one PartiQL statement while applying the rest of 
   expect([table('ledger').items().length, table('outbox').items().length]).toEqual([0, 1])
 })
 
-it('the fake DynamoDB rejects queries on a GSI until it is active', async () => {
+it('the fake DynamoDB rejects queries on a GSI that is not active yet', async () => {
   const { client, table, outboxTable: TableName } = createFakeDynamo()
   const query = () =>
     client.send(

@@ -15,7 +15,7 @@ function start(name = 'queue.fifo') {
   return { clock, queue, bodies: () => queue.receive(10).map(({ body }) => body) }
 }
 
-it('an in-flight message blocks the later messages of its FIFO group, but not earlier visible ones', async () => {
+it('an in-flight message blocks only the later messages of its FIFO group', async () => {
   const { clock, queue, bodies } = start()
   const [a1, a2] = queue.receive(3)
   queue.accept({ MessageBody: 'a3', MessageGroupId: 'a' })
@@ -29,7 +29,7 @@ it('an in-flight message blocks the later messages of its FIFO group, but not ea
   expect(bodies()).toEqual(['a1', 'a2', 'a3'])
 })
 
-it('a message group that becomes visible again is delivered after groups that were never received', async () => {
+it('a fake FIFO queue delivers new message groups before redelivering others', async () => {
   const { clock, queue, bodies } = start()
   queue.receive(1)
   await clock.advance(30_000)
@@ -43,7 +43,7 @@ it('a purge clears the deduplication ids', () => {
   expect(bodies()).toEqual(['again'])
 })
 
-it("a standard queue allows changing a message's visibility after its visibility timeout has expired", async () => {
+it('a standard queue accepts ChangeMessageVisibility after the visibility timeout', async () => {
   const { clock, queue, bodies } = start('queue')
   const [a1] = queue.receive(1)
   await clock.advance(30_000)
@@ -51,7 +51,7 @@ it("a standard queue allows changing a message's visibility after its visibility
   expect(bodies()).toEqual(['b1', 'a2'])
 })
 
-it('a receipt handle expires with the visibility timeout, and a later receive does not make it valid again', async () => {
+it('a FIFO receipt handle expires permanently with the visibility timeout', async () => {
   const { clock, queue } = start()
   const firstReceivedAt = clock.now()
   const handle = queue.receive(1)[0]?.handle ?? ''
@@ -80,7 +80,7 @@ it('a delayed message does not block the messages before it', () => {
   expect(queue.depth()).toEqual({ visible: 0, invisible: 0, delayed: 0 })
 })
 
-it('a standard queue does not block message groups, and accepts a delete after the visibility timeout', async () => {
+it('a standard queue does not enforce FIFO rules for groups and receipt handles', async () => {
   const { clock, queue, bodies } = start('queue')
   const [a1] = queue.receive(1)
   expect(bodies()).toEqual(['b1', 'a2'])
@@ -89,7 +89,7 @@ it('a standard queue does not block message groups, and accepts a delete after t
   expect(queue.depth()).toEqual({ visible: 2, invisible: 0, delayed: 0 })
 })
 
-it('deletes both visible and in-flight messages after MessageRetentionPeriod', async () => {
+it('the fake queue deletes even in-flight messages after MessageRetentionPeriod', async () => {
   const { clock, queue, bodies } = start()
   queue.setAttributes({ MessageRetentionPeriod: '60' })
   const [a1] = queue.receive(1, 3_600_000)
@@ -108,7 +108,7 @@ it('messages do not expire unless MessageRetentionPeriod is set explicitly', asy
   expect(bodies()).toEqual(['a1', 'a2', 'b1'])
 })
 
-it('nextVisibleAt reports a message that became visible since the last receive, even after a call to depth()', async () => {
+it("counting a queue's messages does not hide a newly visible message from pollers", async () => {
   const { clock, queue } = start()
   queue.receive(3)
   const since = clock.now()
