@@ -16,7 +16,7 @@ import {
 const ALL = { ...ANN, select: { all: true } } as const
 const RENAME = { ...ANN, select: { handler: 'c/pay' }, as: 'c/charge' }
 
-describe('a redrive', () => {
+describe('a redrive under faults', () => {
   describe.each([
     ['its entry', entriesRefused],
     ['the request', refused()],

@@ -199,7 +199,9 @@ describe('checkDeployment', () => {
     ['--bisect-batch-on-function-error', { bisects: false }],
     ['--enabled', { state: 'Disabled' }],
   ])('prints the AWS CLI flag %s without a value', (flag, facts) => {
-    expect(checkDeployment(withMapping(facts)).map(({ shell }) => shell?.split(' ').at(-1))).toEqual([flag])
+    expect(checkDeployment({ ...sound, ...withMapping(facts) }).map(({ shell }) => shell?.split(' ').at(-1))).toEqual([
+      flag,
+    ])
   })
 
   const THROUGHPUT = { DeduplicationScope: 'messageGroup', FifoThroughputLimit: 'perMessageGroupId' }
