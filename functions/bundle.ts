@@ -7,8 +7,9 @@ export type Source =
   | { readonly stdin: { readonly contents: string; readonly resolveDir: string } }
 /**
  * A built bundle. `gzip` is its compressed size in bytes, and `files` lists the source files that it includes.
- * `clients` is a baseline program for size comparisons, which imports only the AWS SDK clients and commands that the
- * bundle uses.
+ *
+ * `clients` is the source of a baseline program, which imports only the AWS SDK clients and commands that this bundle
+ * uses. The difference in size between the two is what this package adds.
  */
 export type Bundle = {
   readonly code: Uint8Array
@@ -18,8 +19,9 @@ export type Bundle = {
 }
 
 /**
- * An esbuild plugin that loads Node's built-in modules lazily, to shorten cold starts. Static imports would load them
- * all at startup and evaluate every export, which for `node:http` loads a second HTTP client.
+ * An esbuild plugin that loads Node's built-in modules lazily, to shorten cold starts. A static import would load each
+ * module at startup and evaluate all its exports. For `node:http`, that would also load Node's WebSocket client, which
+ * is not needed.
  */
 const REQUIRE_BUILTINS: Plugin = {
   name: 'require-builtins',
@@ -56,7 +58,8 @@ export async function bundle(source: Source, plugins: Plugin[] = []): Promise<Bu
     // tree-shaken.
     mainFields: ['module', 'main'],
     legalComments: 'none',
-    // CommonJS dependencies load Node's own modules with `require`.
+    // Define `require`, which an ES module lacks. The bundled CommonJS dependencies call it to load Node's built-in
+    // modules.
     banner: { js: "import{createRequire}from'node:module';const require=createRequire(import.meta.url);" },
     logLevel: 'warning',
   })

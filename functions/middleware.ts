@@ -34,8 +34,8 @@ export function instrumentConsumer(options: object = {}): Middleware {
   }
   return {
     before: (request) => {
-      // The consumer finds this callback on the Lambda context, and passes its own name and ledger table. These become
-      // the metric dimensions, so they always match what the dashboard queries.
+      // Attach a callback to the Lambda context. The consumer calls it with the consumer's name and ledger table, which
+      // become the metric dimensions. This way the dimensions always match those that the dashboard queries.
       const instrument: Instrument = (name, ledgerTable) => {
         const key = `${name}/${ledgerTable}`
         const powertools = byConsumer.get(key) ?? createPowertools(name, ledgerTable)

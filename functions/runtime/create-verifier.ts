@@ -46,7 +46,8 @@ export function createVerifier({
       { until, queueUrls: queuesOf(parameters, outbox) },
     )
     const findings = report.unaccounted + report.unchecked.length
-    // Stop emitting the metric if a complete check is overdue. The missing data triggers the `VerifierLate` alarm.
+    // If the verifier has not completed a check of all events for two days, stop emitting the metric. The
+    // `VerifierLate` alarm fires on the missing data.
     if (!report.isLate) telemetry.count('unverified', findings)
     if (report.isLate) logger.error('no pass was whole for two days', report)
     else if (findings > 0)

@@ -6,7 +6,10 @@ type PaceOptions = {
   readonly outboxTable: string
   readonly ledgerTables: readonly string[]
   readonly clock: Clock
-  /** The deadline in epoch milliseconds. Rate limiting never delays a request beyond it. */
+  /**
+   * The deadline of this verifier invocation, in epoch milliseconds. The read rate limit never delays a request beyond
+   * it.
+   */
   readonly until: number
 }
 
@@ -19,14 +22,15 @@ type ReadInput = { TableName?: string; RequestItems?: object; UpdateExpression?:
 type Pace = { readonly unitsASecond: number; paidAt: number }
 
 /**
- * The Scan `Limit` is this factor times the allowed read units per second. For example, 100 units per second give pages
- * of 800 rows. Looking up one page's events in the ledger table then takes about four seconds.
+ * Sets the page size of the verifier's Scan of the outbox table: `Limit` is this factor times the read units allowed
+ * per second. For example, 100 units per second give pages of 800 rows. At that rate, looking up one page's events in a
+ * ledger table takes about four seconds.
  */
 const ROWS_FOR_UNIT = 8
 /**
- * Scan pages are made large enough to cover the outbox table in this many requests. Otherwise a low read rate limit
- * could shrink the pages until the scan never finishes. At 20 requests per second, this takes about seven hours, half
- * of the verifier's daily run time.
+ * The maximum number of requests for one Scan of the outbox table. A low read rate limit shrinks the Scan's pages, so
+ * this cap keeps them large enough for the Scan to finish. At 20 requests per second, 500,000 requests take about seven
+ * hours, half of the verifier's daily run time.
  */
 const MAX_PAGES = 500_000
 

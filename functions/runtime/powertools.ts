@@ -15,7 +15,10 @@ import {
 export type Powertools = {
   readonly logger: Logger
   readonly telemetry: Telemetry
-  /** For middy. Adds the request id to log lines, and writes the metrics when an invocation ends, even if it fails. */
+  /**
+   * The middy middleware. It adds the request id to log lines, and writes the metrics when an invocation ends, even if
+   * the invocation fails.
+   */
   readonly middleware: Readonly<Record<'before' | 'after' | 'onError', (request: Request) => void>>
 }
 
@@ -44,7 +47,7 @@ export function createPowertools(service: string, tableName: string): Powertools
       if (value !== 0 || isGauge(metric)) metrics.addMetric(name, unit, value)
     }
     totals.clear()
-    // Powertools would log a warning for each invocation without metrics.
+    // Publish only if there are metrics. Otherwise Powertools would log a warning.
     if (metrics.hasStoredMetrics()) publishing[hook]?.(request)
     logging[hook]?.(request)
   }

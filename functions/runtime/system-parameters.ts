@@ -1,7 +1,10 @@
 import { paginateGetParametersByPath, type SSMClient } from '@aws-sdk/client-ssm'
 import { type Parameter, SYSTEMS_PATH } from '../../src/deployment/deployed-names.ts'
 
-/** All parameters that the constructs have written in this account and Region. Throws errors of the AWS SDK. */
+/**
+ * Reads all SSM parameters that this package's CDK constructs have written in this account and Region. Errors of the
+ * AWS SDK are passed on.
+ */
 export async function readSystemParameters(client: SSMClient): Promise<readonly Parameter[]> {
   const parameters: Parameter[] = []
   for await (const page of paginateGetParametersByPath({ client }, { Path: SYSTEMS_PATH, Recursive: true }))

@@ -19,8 +19,8 @@ const IDLE_MS = 30_000
 const POOL = { keepAlive: true, maxSockets: 50 }
 
 /**
- * The `Agent` class of `node:http`, obtained without importing that module. Importing it from an ES module would also
- * load a second HTTP client, which slows down a cold start.
+ * The `Agent` class of `node:http`, obtained as the base class of the HTTPS agent. Importing `node:http` from an ES
+ * module would also load Node's WebSocket client, which slows down a cold start.
  */
 const PlainAgent: typeof HttpAgent = Object.getPrototypeOf(HttpsAgent)
 

@@ -6,9 +6,12 @@ import {
 } from '@aws-sdk/client-dynamodb'
 
 /**
- * The clients that seem to talk to a DynamoDB emulator, and so get the emulator's PartiQL syntax first. A client is
- * added when the standard syntax fails with `ValidationError` and the emulator's syntax works. It is removed when the
- * reverse happens, because the first error may have had another cause, such as an oversized item.
+ * The SDK clients that seem to be connected to a DynamoDB emulator, whose PartiQL syntax differs from DynamoDB's. For
+ * these clients, the emulator's syntax is tried first.
+ *
+ * A client is added when a statement fails with `ValidationError` in DynamoDB's syntax, and then works in the
+ * emulator's. That guess can be wrong, because an oversized item causes the same error. So the client is removed again
+ * if only DynamoDB's syntax works for a later statement.
  */
 const localClients = new WeakSet<object>()
 

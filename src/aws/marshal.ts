@@ -106,8 +106,8 @@ export function marshalItem(item: object, options: MarshallOptions = OWN_ITEMS):
 }
 
 /**
- * Marshals the properties of an object or Map. Callers always set `dropUndefined` for the top level of an item. For a
- * nested map, they take it from the option `removeUndefinedValues`.
+ * Marshals the properties of an object or Map. `dropUndefined` omits properties whose value is undefined. It is always
+ * true for an item's top-level attributes. For a nested map, it follows the option `removeUndefinedValues`.
  */
 function marshalMembers(
   container: object,

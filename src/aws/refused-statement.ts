@@ -8,8 +8,9 @@ const WORD = /[^\s!-/:-@[-`{-~]+/g
  */
 const QUOTED = /(?<!\w)'.*?'(?!\w)|".*?"|\{.*\}/gs
 /**
- * A word in DynamoDB's error message is also redacted if it only partly matches a parameter value. The match must have
- * at least this many characters, or a value such as "a" would redact most words.
+ * DynamoDB's error messages may quote customer data, so a word is redacted if it contains a statement's parameter value
+ * or is part of one. Such a partial match needs at least this many characters. Otherwise a value such as "a" would
+ * redact most words.
  */
 const SHORTEST_PART = 4
 const HIDDEN = '…'

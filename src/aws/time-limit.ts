@@ -12,11 +12,12 @@ export type RequestTimer = (expire: (error: Error) => void) => () => void
 type Request = { readonly ticket: number; readonly expire: (error: Error) => void; waitedMs: number }
 
 /**
- * Creates the timer that times out the requests of one client. Two kinds of delay do not count towards the timeout:
+ * Creates the timer that times out the requests of one SDK client. Two kinds of delay do not count toward the timeout:
  *
- * - Waiting for a free socket. A request's timeout restarts whenever an earlier request finishes without timing out.
- * - Time during which the process is busy or frozen. Elapsed time is counted in timer ticks, and each tick adds
- * `TICK_MS` even if it fires late.
+ * - Waiting for a free socket. When an earlier request finishes without timing out, the timeouts of all later requests
+ *   restart, because they may have been waiting for its socket.
+ * - Time during which the process is busy or frozen. Elapsed time is counted in timer ticks, and a tick adds only
+ *   `TICK_MS` even if it fires late.
  */
 export function createTimeLimit(limitMs: number): RequestTimer {
   const open = new Set<Request>()

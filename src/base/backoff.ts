@@ -51,9 +51,9 @@ export function waitSeconds(receiveCount: number): number {
 }
 
 /**
- * Returns the redelivery delay, in seconds, for a message that the consumer returns to the queue only to let other
- * groups run. It is normally 0. From the 100th delivery on, the message is delayed so that it does not reach
- * `maxReceiveCount`.
+ * Returns the redelivery delay, in seconds, for a message that the consumer puts back in the queue unprocessed, so that
+ * other groups can run first. The delay is normally 0. From the 100th delivery on, the message is delayed, so that it
+ * does not reach `maxReceiveCount` and move to the DLQ.
  */
 export function yieldSeconds(receiveCount: number): number {
   return receiveCount < MANY_RECEIVES ? 0 : waitSeconds(receiveCount)

@@ -76,11 +76,11 @@ export function realUptime(clock: Clock): number {
 const REAL = { setImmediate }
 
 /**
- * Resolves in the next iteration of the event loop, even under fake timers.
+ * Resolves in the next iteration of the event loop, even if a test has replaced the global `setImmediate` with a fake.
  *
- * If a test has replaced the global `setImmediate`, this calls both versions and resolves on the first callback. A test
- * runner's fake may never call back. A simulation's fake calls back before simulated time advances, whereas the real
- * function could be too late.
+ * In that case, this calls both the real function and the fake, and resolves on the first callback. The real one is
+ * needed because a test runner's fake may never call back. The fake is needed in this package's simulations, where
+ * simulated time could jump ahead before the real one calls back.
  */
 export function nextImmediate(): Promise<void> {
   return new Promise((resolve) => {

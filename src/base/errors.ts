@@ -23,8 +23,9 @@ export const RETRYABLE = {
    */
   INVALID_TRANSACTION: false,
   /**
-   * An event's key is already stored with different content, its `sequence` is already used, or the call mixes new
-   * events and duplicates. Nothing was written. Use another key or sequence number, or set `onExisting` to `'commit'`.
+   * The events conflict with stored events, so nothing was written. Either an event's `key` is already stored with
+   * different content, or its `sequence` number is taken, or only some events of the call are duplicates. Use another
+   * key or sequence number. To commit despite existing keys, set `onExisting` to `'commit'`.
    */
   EVENT_CONFLICT: false,
   /**
@@ -41,8 +42,8 @@ export const RETRYABLE = {
    */
   OUTCOME_UNKNOWN: true,
   /**
-   * A function was called at the wrong time or with the wrong input, for example by using `tx` after `collect` has
-   * finished. Fix the code.
+   * A function was called at the wrong time or with the wrong input. For example, the transaction builder `tx` was used
+   * after `outbox.collect` had finished. Fix the code.
    */
   INVALID_USE: false,
   /** Your handler threw `permanentError`. The event becomes a dead letter without another attempt. */

@@ -15,8 +15,8 @@ export function hookIn<Hook>(context: unknown, symbol: symbol): Hook | undefined
 }
 
 /**
- * Environment variables that show that the process runs on Lambda. The test kit's `processFunction` also sets the
- * second one.
+ * Environment variables that show that the process runs on Lambda. The test kit also sets
+ * `AWS_LAMBDA_INITIALIZATION_TYPE` when it emulates Lambda in a child process (`processFunction`).
  */
 const LAMBDA_VARIABLES = ['AWS_LAMBDA_RUNTIME_API', 'AWS_LAMBDA_INITIALIZATION_TYPE']
 

@@ -5,9 +5,10 @@ import { consoleLogger } from './telemetry.ts'
 const printed = new Set<string>()
 
 /**
- * Like `checkOptions`, but an unknown option logs a warning (once per process) instead of throwing. Use it where an
- * earlier release accepted extra properties, as in `{ ...config, send }`. Never use it for a function that changes
- * data, because ignoring a misspelled option could change the wrong data.
+ * Validates an options object like `checkOptions`, but logs a warning (once per process) for an unknown option instead
+ * of throwing. Use it for functions that accepted unknown options in an earlier release, so that existing callers keep
+ * working. Never use it for a function that changes data, because ignoring a misspelled option could change the wrong
+ * data.
  */
 export function checkOptionsLeniently(owner: string, options: object, allowed: Readonly<Record<string, true>>): void {
   const isObject = typeof options === 'object' && options !== null

@@ -5,7 +5,7 @@ import { isObject, mapProperties } from './members.ts'
 /** The allowed range of an integer option. `min` and `max` are inclusive. */
 export type Range = { readonly min: number; readonly max: number; readonly default: number; readonly unit: string }
 
-/** Limits that several functions share. */
+/** The allowed ranges and defaults of options that several functions accept. */
 export const RANGES = {
   leaseSeconds: { min: 1, max: 3600, default: 60, unit: 'seconds' },
   maxAttempts: { min: 1, max: 100, default: DEFAULT_MAX_ATTEMPTS, unit: 'attempts' },

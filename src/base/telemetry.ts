@@ -30,8 +30,8 @@ type Metric = {
   readonly name: string
   readonly unit: 'Count' | 'Milliseconds'
   /**
-   * Marks a gauge: a current value, such as the number of pending rows. A gauge is reported once per run, even if it is
-   * 0. All other metrics are counters, and are omitted if they are 0.
+   * Marks a gauge: a current value, such as the number of pending rows. A gauge is reported even if it is 0. All other
+   * metrics are counters, and are omitted if they are 0.
    */
   readonly gauge?: true
 }
@@ -50,8 +50,8 @@ export const METRICS = {
   /** Rows whose state could not be updated, for example to relayed. Their events are sent again. */
   markFailed: { name: 'MarkFailed', unit: 'Count' },
   /**
-   * Events that were delivered, but whose outbox row does not list the destinations, because DynamoDB rejected that
-   * update. The `verify` command needs the list, so it cannot check these events.
+   * Events that were delivered, but whose outbox row does not record to which destinations, because DynamoDB rejected
+   * the write of that list. Without the list, the `verify` command cannot check these events.
    */
   untraced: { name: 'UntracedRows', unit: 'Count' },
   /** Outbox rows that became dead letters. */
@@ -60,7 +60,10 @@ export const METRICS = {
   malformedRows: { name: 'MalformedRows', unit: 'Count' },
   /** Rows that another program wrote without an event id. They are sent with an id that is derived from the row. */
   foreignRows: { name: 'ForeignRows', unit: 'Count' },
-  /** Rows in a newer format. They stay pending until you deploy a newer version. */
+  /**
+   * Outbox rows that a newer release of this package wrote in a format that this relay cannot read. They stay pending
+   * until you upgrade the relay.
+   */
   newerRows: { name: 'NewerRows', unit: 'Count' },
   /** Rows that no route matches. They stay pending at first, and become dead after about an hour. */
   unroutedRows: { name: 'UnroutedRows', unit: 'Count' },
@@ -69,8 +72,8 @@ export const METRICS = {
   /** Rows that the sweeper relayed. */
   swept: { name: 'Swept', unit: 'Count' },
   /**
-   * Messages that the relay could not send to its internal queues for busy groups and timers (the option `hints`). No
-   * event is lost, but some may be late.
+   * Messages that the relay could not send to its two internal SQS queues (the option `hints`). These messages pass a
+   * busy group to another invocation, or invoke the relay when a timer is due. No event is lost, but some may be late.
    */
   hintFailed: { name: 'HintFailed', unit: 'Count' },
   /**
@@ -87,12 +90,16 @@ export const METRICS = {
   oldestPendingMs: { name: 'OldestPendingMs', unit: 'Milliseconds', gauge: true },
   /** Outbox rows that are not yet sent. The count stops at 500 for each partition of the `pending` GSI. */
   pendingRows: { name: 'PendingRows', unit: 'Count', gauge: true },
-  /** The total number of dead letters in the outbox, up to a limit. They are counted every 15 minutes. */
+  /**
+   * The total number of dead letters in the outbox table. The sweeper counts them every 15 minutes, and stops counting
+   * at a fixed maximum.
+   */
   deadRowsTotal: { name: 'DeadRows', unit: 'Count', gauge: true },
   // Metrics of the verifier
   /**
-   * The findings of the daily check for lost events: events that a handler should have finished but has not, plus
-   * checks that could not be performed. Not reported if no check has completed for two days.
+   * The number of problems that the daily check for lost events has found. It is the sum of the events that a handler
+   * should have finished but has not, and the checks that could not be performed. Not reported if the daily check has
+   * not completed for two days.
    */
   unverified: { name: 'Unverified', unit: 'Count', gauge: true },
   // Metrics of a consumer
@@ -105,13 +112,16 @@ export const METRICS = {
   /** Failed runs of a handler. Each uses up an attempt. */
   failed: { name: 'HandlerFailed', unit: 'Count' },
   /**
-   * Process crashes that happened while only one handler was running, so that the cause is known. Each uses up one of
-   * the event's attempts.
+   * Process crashes that can be attributed to one event, because only its handler was running at the time. Each crash
+   * uses up one of that event's attempts.
    */
   crashed: { name: 'HandlerCrashed', unit: 'Count' },
-  /** Events that were taken over after another process's lease had expired. */
+  /** Events that this process took over from another process, whose lease on the event had expired. */
   takenOver: { name: 'TakenOver', unit: 'Count' },
-  /** Results that were not stored because another process had taken over the event. */
+  /**
+   * Handler results that were not stored in the ledger, because another process had taken over the event in the
+   * meantime.
+   */
   claimLost: { name: 'ClaimLost', unit: 'Count' },
   /** Events that were copied to the dead-letter queue, once for each handler. */
   deadLettered: { name: 'DeadLettered', unit: 'Count' },
@@ -131,7 +141,7 @@ export type MetricKey = keyof typeof METRICS
 
 export const isGauge = (key: MetricKey): boolean => 'gauge' in METRICS[key]
 
-/** Records metrics. A counter is summed over one invocation. A gauge is set once per run. */
+/** Records metrics. A counter is summed over one invocation. A gauge is set to its current value. */
 export type Telemetry = { readonly count: (metric: MetricKey, value?: number) => void }
 
 /**

@@ -18,8 +18,9 @@ export type Thrown = ErrorFacts & { readonly causes: readonly ErrorFacts[] }
 
 const MAX_FRAMES = 5
 /**
- * The maximum number of stack frames to keep for an AWS SDK error. If the SDK is bundled, its frames look like user
- * code and fill most of the ten frames that Node records, so a lower limit would cut off the real caller.
+ * The maximum number of stack frames to keep for an AWS SDK error. It is higher than `MAX_FRAMES` because a bundled
+ * SDK's frames cannot be told from the user's code. They fill most of the ten frames that Node records, so a lower
+ * limit would cut off the user's call.
  */
 const MAX_SDK_FRAMES = 10
 export const MAX_FRAME_LENGTH = 200

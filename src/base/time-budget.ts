@@ -24,8 +24,8 @@ export type TimeBudget = {
 type Call = { readonly end: number; readonly expire: () => void }
 
 /**
- * The abort reason that cancels the timeout timer when no call is in flight. It is shared, because creating an Error is
- * slow.
+ * The abort reason that stops the timeout timer once no call is in flight. One Error object is reused, because creating
+ * an Error is slow.
  */
 const NO_CALLS = new Error('no call is under way')
 

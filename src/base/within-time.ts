@@ -1,8 +1,8 @@
 import { type Clock, ENDED } from './clock.ts'
 
 /**
- * The timeout is split into this many consecutive sleeps. If the whole process is paused, the pause then uses up only
- * one of them, instead of the entire timeout.
+ * The timeout is split into this many consecutive sleeps. If the whole process is frozen for a while, only one sleep
+ * elapses in that time, so the work does not time out just because of the freeze.
  */
 const STEPS = 10
 

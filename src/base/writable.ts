@@ -49,8 +49,9 @@ export function writableFields(fields: object): Record<string, unknown> {
     if (!isObject(value)) return typeof value === 'bigint' ? String(value) : value
     if (ancestors.includes(value)) return '[circular]'
     if (ancestors.length >= MAX_DEPTH || room <= 0) return '[cut]'
-    // For streams, such as requests and sockets, keep only public properties that are not objects. Their nested objects
-    // reference most of the process, and `_header` contains the raw HTTP headers.
+    // For a stream, such as an HTTP request or a socket, copy only public properties with primitive values. Its nested
+    // objects lead to most other objects in the process, and its private `_header` contains the raw HTTP headers, which
+    // may include credentials.
     const isStream = 'pipe' in value && 'emit' in value
     const names = Object.keys(value).filter(
       (name) => !isStream || (name[0] !== '_' && typeof Reflect.get(value, name) !== 'object'),

@@ -5,8 +5,8 @@ import type * as selections from '../ops/selection.ts'
 import type * as retries from '../ops/show/list-retries.ts'
 
 /*
- * The operations accept a string or an array for each filter. Their exported option types still declare only `string`,
- * because existing code reads these properties as strings.
+ * Functions such as `redrive` and `replay` accept a string or an array for each filter. The option types exported here
+ * declare only `string`, so that users' code that reads these properties as strings still compiles.
  */
 
 type OneName<Options, Names extends keyof Options> = {
@@ -16,10 +16,11 @@ type OneName<Options, Names extends keyof Options> = {
 type OneSelection<Options> = { [Key in keyof Options]: Key extends 'select' ? Selection : Options[Key] }
 
 /**
- * Selects the dead letters that match all of these filters. Set at least one.
+ * Selects the dead letters that match all of these filters. Set at least one filter.
  *
- * In this type and in `discard`, only `ids` can be an array. `listDeadLetters` and `redrive` also accept arrays for
- * `handler`, `failure`, `source` and `group`. An array matches any of its values. Strings are not split at commas.
+ * `ids` can be an array. `listDeadLetters` and `redrive` also accept arrays for `handler`, `failure`, `source` and
+ * `group`, although this type declares them as strings. `discard` does not. An array matches any of its values. Strings
+ * are not split at commas.
  */
 export type Selection = OneName<selections.Selection, 'handler' | 'failure' | 'source' | 'group'>
 

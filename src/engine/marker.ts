@@ -11,9 +11,9 @@ import { ROWS_PER_WRITE, writeBatch } from './write-batch.ts'
 
 const CONCURRENT_REQUESTS = 8
 /**
- * When the relay marks a row as relayed, it also writes the optional attribute `sent`. After these errors, it retries
- * without that attribute. The attribute may have made the item too large, used unsupported syntax, or been denied by an
- * IAM policy.
+ * The errors after which the relay retries marking a row as relayed, this time without the optional attribute `sent`.
+ * That attribute records when and where the event was sent. It may have made the item too large, needed unsupported
+ * syntax, or been denied by an IAM policy.
  */
 const INVALID = /^(?:Validation(?:Error|Exception)|AccessDenied)/
 const WITHOUT_SENT =
@@ -34,8 +34,8 @@ export type Marker = {
    */
   readonly failed: (key: RowKey) => boolean
   /**
-   * Makes the marker retry throttled writes until the deadline, instead of giving up after three attempts. Giving up
-   * leaves the row pending, so its event would be sent again and cause another throttled write.
+   * From this call on, throttled writes are retried until the invocation's deadline, instead of only three times.
+   * Giving up would leave the row pending, so its event would be sent again and cause another throttled write.
    *
    * Do not call this while processing a DynamoDB Streams batch, because the retries would block the whole shard.
    */
@@ -56,8 +56,8 @@ export type MarkerOptions = {
   /** How long a relayed row is kept, in seconds. */
   readonly keepSeconds: number
   /**
-   * Returns the hashes of the destinations that received a row, which are stored in its attribute `sent`. Default:
-   * none.
+   * Returns the hashed names of the destinations that received a row's event. They are stored in the row's attribute
+   * `sent`, for the `verify` command. Default: none.
    */
   readonly sentTo?: (row: PendingRow) => readonly string[]
   /** Called after each write attempt that DynamoDB throttled. */
@@ -86,8 +86,8 @@ export function createMarker(options: MarkerOptions): Marker {
   let outlasts = false
 
   /**
-   * Makes one attempt to mark the rows as relayed. Each attempt calculates a fresh TTL (`expires`), because the sweeper
-   * uses the TTL to work out when a row was marked.
+   * Makes one attempt to mark the rows as relayed. The TTL (`expires`) is recalculated for each attempt, because the
+   * sweeper subtracts the retention period from it to learn when a row was marked.
    */
   const write = async (rows: readonly RowToMark[], explain: Explain): Promise<readonly MarkAnswer[]> => {
     const at = clock.now()
@@ -107,8 +107,8 @@ export function createMarker(options: MarkerOptions): Marker {
       answers[n] === 'failed' && INVALID.test(reasons.get(n) ?? '') ? [{ plain, n }] : [],
     )
     if (refused.length > 0) {
-      // Retry without the attribute `sent`, which only records when and where the event was sent. Every event needs
-      // this write, so a problem with that attribute must not stop delivery.
+      // Retry without the attribute `sent`, which only records when and where the event was sent. A row that cannot be
+      // marked as relayed is sent over and over, so this optional attribute must not block the write.
       const again = await budget.call((signal) =>
         store.markRelayed(
           refused.map(({ plain }) => plain),

@@ -7,13 +7,13 @@ import type { DeliveryResult, Destination, Run } from './run.ts'
 
 /**
  * A row that was read more than this many milliseconds ago is not sent. Another process may have sent it in the
- * meantime, and the queue might no longer deduplicate it.
+ * meantime, and a second send could arrive after SQS's deduplication window.
  */
 export const READ_AGE_MS = 60_000
 
 /**
- * A parsed outbox row that has a valid primary key. On a pending row, `ahead` lists the destinations that have already
- * received all their events of this group, up to and including this row.
+ * A parsed outbox row that has a valid primary key. On a pending row, `ahead` lists the destinations that are up to
+ * date: neither this event nor an earlier one of the group remains to be sent to them.
  */
 export type KeyedReading = Exclude<RowReading, { kind: 'unreadable' }> & { readonly ahead?: ReadonlySet<string> }
 
@@ -28,8 +28,8 @@ export type Lane = {
   /** The keys of the rows that are relayed or dead, formatted with `keyText`. */
   readonly settled: Set<string>
   /**
-   * The rows that have been queued to be marked as relayed. A later row may become a dead letter only after these
-   * writes have succeeded.
+   * The rows that are queued to be marked as relayed. A group's rows must leave the pending state in order, so a later
+   * row may become a dead letter only after these writes have succeeded.
    */
   marked: RowKey[]
 }
@@ -45,8 +45,9 @@ export function openLane(settled = new Set<string>()): Lane {
 const ROUTE_WAIT_MS = 3_600_000
 
 /**
- * A row that is not yet relayed or dead, with each destination's response. If `destinations` is missing, the row cannot
- * be sent yet. If `flaw` is set, it gives the reason why the row can never be sent.
+ * An outbox row that is not yet relayed or dead. `answers` holds each destination's response. `destinations` is missing
+ * if the row cannot be sent, for example because no route matches it. If the row is to become a dead letter without
+ * being sent, `flaw` gives the reason.
  */
 type OpenRow = {
   readonly reading: KeyedReading
@@ -60,9 +61,9 @@ type OpenRow = {
  * Sends rows in order, and then marks them as relayed or dead. The destinations are served concurrently, but each
  * receives one row at a time. `readAt` is when the rows were read, in epoch milliseconds.
  *
- * Returns false if this run can send nothing more of the group: all destinations have failed, the deadline has passed,
- * or a row blocks the group. A row blocks its group if it has no route, has a newer format, belongs to another Region,
- * or could not be marked as dead.
+ * Returns false if the caller should stop sending the group: all destinations have failed, the deadline has passed, or
+ * a row blocks the group. A row blocks its group if it has no route, has a newer format, belongs to another Region, or
+ * could not be marked as dead.
  */
 export async function relayRows(
   run: Run,
@@ -100,9 +101,12 @@ function upTo(rows: readonly OpenRow[], isInTheWay: (row: OpenRow) => boolean): 
 }
 
 /**
- * Keeps sending to the healthy destinations while another destination is failing. The rows stay pending, and record
- * which destinations have accepted them. Rows that can never be sent are skipped, and become dead letters once the
- * earlier rows are done. Returns false if it stopped at a row that cannot be sent yet.
+ * Keeps sending a group's rows to the healthy destinations while another destination is failing. The rows stay pending,
+ * and each records which destinations have accepted it.
+ *
+ * A row that can never be sent, such as a malformed one, is skipped. It becomes a dead letter later, once no earlier
+ * row is pending. A row that may be sendable later, such as one that is waiting for a route, stops the sending. The
+ * function then returns false.
  */
 async function sendAhead(run: Run, lane: Lane, open: readonly OpenRow[], notAfter: number): Promise<boolean> {
   const rows = upTo(open, ({ destinations, flaw }) => destinations === undefined && flaw === undefined)
@@ -110,8 +114,8 @@ async function sendAhead(run: Run, lane: Lane, open: readonly OpenRow[], notAfte
   for (const { row, answers } of rows) {
     for (const [name, answer] of answers) {
       if (answer.status !== 'refused') continue
-      // Store the rejection before sending later rows. Otherwise a later run could resend this row, and the destination
-      // might then accept it out of order.
+      // Record the rejection on the row before sending later rows. Otherwise a later invocation would send this row
+      // again, and the destination might then accept it out of order.
       if (!(await record(run, row, { refused: { name, reason: failureReason(answer.reason) } }))) continue
       lane.heldBack.delete(name)
       await sendToAll(run, lane, rows, notAfter)
@@ -227,8 +231,8 @@ function decideRowState({ row, destinations, flaw, answers }: OpenRow): 'relayed
 type Refusal = Extract<DeliveryResult, { status: 'refused' }>
 
 /**
- * Returns whether the destination `name` accepted or rejected the event in an earlier run, as recorded on the row.
- * Undefined if neither is recorded.
+ * Returns whether the destination `name` accepted or rejected the event in an earlier attempt, as recorded on the
+ * outbox row. Returns undefined if neither is recorded.
  */
 function storedAnswer(
   { accepted, refused, failure = 'refused' }: PendingRow,
@@ -290,8 +294,8 @@ async function deadLetterInOrder(
 
 /**
  * Records on each pending row which destinations have accepted it, so that they are not sent the event again. In a
- * group, the last row also records which destinations are up to date (`ahead`), so that the next run can resume from
- * that row.
+ * group, the last row also records which destinations are up to date (`ahead`). The next invocation can then send them
+ * new events without rereading the earlier rows.
  */
 async function recordAccepted(run: Run, rows: readonly OpenRow[], ahead: readonly string[]): Promise<void> {
   const last = rows.findLast(({ row }) => row?.group !== undefined)

@@ -11,8 +11,8 @@ const CONCURRENT_READS = 16
 /** Where rows go: a queue, an event bus, or the handlers in this process. */
 export type Destination = {
   /**
-   * Sends a row's event. Never throws. Sends nothing once `notAfter` (epoch milliseconds) is reached, because the row
-   * was then read too long ago and may be stale.
+   * Sends a row's event. Never throws. From the time `notAfter` (epoch milliseconds) on, it sends nothing: the row was
+   * read too long ago, and another process may have sent it since.
    */
   readonly send: (row: PendingRow, notAfter: number) => Promise<DeliveryResult>
   /**
@@ -50,7 +50,7 @@ export type Run = {
   readonly destinationsOf: (row: Pick<PendingRow, 'source' | 'type'>) => readonly string[] | undefined
   /** How long a relayed row is kept, in seconds. */
   readonly keepSeconds: number
-  /** True when no new work may start. */
+  /** Returns true once no new work may start, for example because the Lambda timeout is near. */
   readonly over: () => boolean
   readonly marker: Marker
   /**

@@ -9,20 +9,21 @@ import type { Run } from './run.ts'
  */
 const ENTRIES_PER_QUERY = 500
 /**
- * The page size of the extra query that reads a large index shard from its end. That query finds rows whose `due` time
- * is far in the future because the producer's clock was wrong.
+ * The page size of the extra query that reads a shard of the GSI `pending` in descending order. The GSI is sorted by
+ * `due`, the time from which the sweeper may send a row. If a producer's clock was far ahead, its rows sort last, and
+ * the normal ascending query may not reach them.
  */
 const FAR_ENTRIES = 25
 
-/** A shard, and the entry after which the next read starts. */
+/** A shard of the GSI `pending`, and the index entry after which the next query of that shard starts. */
 export type ShardCursor = { readonly shard: string; readonly after?: IndexEntry }
 
 export const ALL_CURSORS: readonly ShardCursor[] = ALL_PENDING_SHARDS.map((shard) => ({ shard }))
 
 export type IndexPage = {
-  /** All entries that were read, due or not. */
+  /** All index entries that were read, including those of rows that are too new for the sweeper to send. */
   readonly entries: readonly IndexEntry[]
-  /** The cursors of the shards that may have more due entries. */
+  /** The cursors of the shards that may have more rows for the sweeper to send now. */
   readonly next: readonly ShardCursor[]
   /** The number of shards that could not be read. */
   readonly unread: number
@@ -30,10 +31,11 @@ export type IndexPage = {
 
 /**
  * Reads one page from each given shard of the GSI `pending`, concurrently. An empty shard costs half a read unit. The
- * queries do not filter on `due`, so their results also provide the count and age of all pending rows.
+ * queries also return rows that are too new for the sweeper to send, so the results provide the count and age of all
+ * pending rows.
  *
- * If a shard has more than one page, a second query reads it from the other end. That finds events whose producer's
- * clock was far ahead.
+ * If a shard has more than one page, a second query reads its last entries. The GSI is sorted by time, so that finds
+ * the rows of a producer whose clock was far ahead.
  */
 export async function queryShards(run: Run, cursors: readonly ShardCursor[]): Promise<IndexPage> {
   const reasons = new Set<string>()
@@ -68,8 +70,8 @@ async function queryFarFuture(run: Run, shard: string): Promise<readonly IndexEn
 }
 
 /**
- * Returns the age of the oldest index entry in milliseconds, or 0 if there is none. A redrive resets the age, so that a
- * redriven old event does not look as if it had been stuck for a long time.
+ * Returns how long the oldest of these pending rows has been waiting, in milliseconds, or 0 if there is none. A
+ * redriven row's age starts at the redrive, so that an old event does not look as if it had been stuck for a long time.
  */
 export function oldestAge(entries: readonly IndexEntry[], now: number): number {
   return entries.reduce((age, { due }) => Math.max(age, now - (due - GRACE_MS)), 0)
@@ -92,11 +94,12 @@ export function areDestinationsPaused(run: Run, { type, ...key }: IndexEntry): b
 }
 
 /**
- * Splits the index entries that are due into ungrouped events and groups. If one row of a group is due, the sweeper
- * sends the whole group, including the later rows that are not due yet.
+ * Selects the entries of the GSI `pending` that are old enough for the sweeper to send (`due`), and splits them into
+ * ungrouped events and groups. If one row of a group is old enough, the sweeper sends the whole group, including its
+ * newer rows.
  *
- * `seen` holds the keys of the ungrouped rows that this sweep has already planned. This function skips those rows, and
- * adds the new ones to `seen`.
+ * `seen` holds the keys of the ungrouped rows that this sweep has already selected. This function skips those rows, and
+ * adds the newly selected ones to `seen`.
  */
 export function planSweep(entries: readonly IndexEntry[], now: number, seen: Set<string>): SweepWork {
   const due = entries.filter((entry) => isDueAt(entry.due, now))

@@ -9,21 +9,21 @@ export const ROWS_PER_WRITE = 25
 /** The maximum number of attempts to update a row. After that, the row is left to the sweeper. */
 const TRIES = 3
 /**
- * The maximum backoff between write attempts, in milliseconds. With a longer backoff, the relay's hand-over queue would
- * back up. With a shorter one, the retries would leave producers too little of the table's write capacity.
+ * The maximum backoff between write attempts, in milliseconds. A longer backoff would slow the relay down, so that busy
+ * groups would pile up in its internal SQS queue. With a shorter one, the retries would leave producers too little of
+ * the table's write capacity.
  */
 const LONGEST_PAUSE_MS = 500
 
 /**
- * Updates up to 25 rows, and retries the updates that were throttled or hit a transient error. The writes are
- * conditional, so a retry is safe even if only the response was lost. Returns the last result for each row, and never
- * rejects.
+ * Updates up to 25 rows. An update that is throttled or hits a transient error gets up to three attempts. The writes
+ * are conditional, so a retry is safe even if only the response was lost. Returns the last result for each row, and
+ * never rejects.
  *
- * `report` is called when a whole request fails. At the end, it is also called once for each distinct error that
- * individual rows still have.
+ * `report` is called when a whole request fails. After the last attempt, it is also called once for each distinct error
+ * of individual rows.
  *
- * `outlast` is called after each throttled attempt. If it returns true, that attempt does not count towards the limit
- * of three.
+ * `outlast` is called after each throttled attempt. If it returns true, that attempt is not counted.
  */
 export async function writeBatch<Row>(
   clock: Clock,

@@ -27,11 +27,13 @@ export function causeOf({ headers }: Pick<Event, 'headers'>): Cause {
  * Adds the causation headers and the trace context to an event that a handler writes. `handled` is the event that the
  * handler received.
  *
- * A handler can override a causation header, but not with a value copied from `handled`. Otherwise `headers:
- * event.headers` would keep the depth from growing, and hide an endless cycle of events.
+ * A handler can set a causation header itself, but a value that it merely copied from `handled` is replaced. Otherwise
+ * a handler that passes `headers: event.headers` would keep `causationdepth` from growing, and an endless cycle of
+ * events would go undetected.
  *
- * A header copied from another program's event may be reserved, or not allowed by CloudEvents. The handler cannot
- * control that, so the header is dropped without an error, and `onDropped` is called with its name.
+ * If `handled` comes from another program, a copied header may have a name that is reserved or that CloudEvents does
+ * not allow. That is not the handler's fault, so the header is dropped without an error, and `onDropped` is called with
+ * its name.
  */
 export function causedBy(
   handled: Pick<Event, 'id' | 'headers'>,

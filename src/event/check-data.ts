@@ -5,8 +5,8 @@ import type { NewEvent } from './event.ts'
 import { type Conversion, hideNames, jsonText } from './json.ts'
 
 /**
- * Copying an event turns class instances in its data into plain JSON. The copy keeps a list of those instances under
- * this symbol, so that validation can still warn about lost fields.
+ * `copyData` turns class instances in an event's data into plain JSON, which loses their private fields. The copied
+ * event keeps a list of those instances under this symbol, so that validation can still warn about the lost fields.
  */
 const CONVERTED = Symbol('converted')
 

@@ -145,9 +145,9 @@ const URI_TEXT = /^(?:[\w\-.~!$&'()*+,;=:@/?#]|%[0-9A-Fa-f]{2})+$/
 const URI_PARTS = /^(?:[A-Za-z][A-Za-z0-9+.-]*:|(?![^/?#]*:))(?:\/\/[\w.~-]*(?::\d+)?(?=[/?#]|$)|(?!\/\/))[^#]*#?[^#]*$/
 
 /**
- * Returns whether a source is a URI reference that contains a `/`, such as `/billing` or `https://example.org/shop`.
- * Such a source is written to the event body without percent-encoding. An encoded source never contains a `/`, so the
- * decoder can tell the two forms apart.
+ * Returns whether an event's source is a URI reference that contains a `/`, such as `/billing` or
+ * `https://example.org/shop`. Such a source is written to the event body unchanged, whereas other sources are
+ * percent-encoded. A percent-encoded source never contains a `/`, so the decoder can tell the two forms apart.
  */
 function isUriWithSlash(source: string): boolean {
   return source.includes('/') && URI_TEXT.test(source) && URI_PARTS.test(source)
@@ -173,8 +173,8 @@ export function decodeSource(text: string): string | undefined {
 
 /**
  * The name of the only SQS message attribute that this package sets. Redriven and replayed messages have it, and so do
- * copies in a dead-letter queue. It holds the target handlers, the round number that distinguishes the message from a
- * duplicate, and a dead letter's failure reason.
+ * messages in a dead-letter queue. It names the handlers that the message is for, and holds a dead letter's failure
+ * reason. It also holds a number (`round`) that tells a redrive or replay from a duplicate delivery.
  */
 export const RERUN_ATTRIBUTE = 'outbox'
 
@@ -184,11 +184,11 @@ const MAX_ID_BYTES = 2048
 /** The metadata of a dead-lettered, redriven or replayed message, including the handlers that it is meant for. */
 export type Rerun = {
   /**
-   * Distinguishes a redrive or replay from a duplicate. A handler runs again only if this number is higher than the
-   * round in which it last handled the event.
+   * A number that tells a redrive or replay from a duplicate delivery. A handler runs again for an event only if this
+   * number is higher than when the handler last handled the event.
    *
-   * The first delivery has round 0, and each redrive adds 1. A replay uses its start time in epoch milliseconds.
-   * `replay --missing` uses 0, so that handlers skip the events that they have already handled.
+   * The first delivery has 0, and each redrive adds 1. A replay uses its start time in epoch milliseconds. `replay
+   * --missing` uses 0, so that handlers skip the events that they have already handled.
    */
   readonly round: number
   /** Names in the form `consumer/handler`. Only these handlers get the message. Never empty. */
@@ -200,8 +200,9 @@ export type Rerun = {
   /** Only on a dead letter: the id of its row in the ledger. */
   readonly id?: string
   /**
-   * Normally, when a handler runs again for an event that it has already handled, the events and timer cancellations
-   * that it commits are skipped. If this is set, they are written again.
+   * Applies when a handler runs again for an event that it has already handled, as in a replay. By default,
+   * `ctx.commit` then skips the handler's follow-up events and timer cancellations. If this is set, they are written
+   * again.
    */
   readonly events?: true
 }
@@ -222,11 +223,10 @@ export function decodeRerun(text: string): Rerun | undefined {
   // Fast path for the common case that the attribute is missing. Letting `JSON.parse` throw would take longer than
   // parsing the whole message body.
   if (text === '') return undefined
-  // Messages in the legacy format call the field `life` instead of `round`. That format is used for events from the
-  // first release.
+  // A message for an event from this package's first release uses the field name `life` instead of `round`.
   const { life, round = life, handlers, attempts, reason, id, events } = membersOf(text)
-  // Reject `MAX_SAFE_INTEGER` too. If the event is dead-lettered, its DLQ copy gets `round + 1`, which must still be a
-  // safe integer.
+  // `MAX_SAFE_INTEGER` itself is rejected too. If the event becomes a dead letter, its message in the DLQ gets `round +
+  // 1`, which must still be a safe integer.
   if (!Number.isSafeInteger(round) || (round as number) < 0 || round === Number.MAX_SAFE_INTEGER) return undefined
   if (!Array.isArray(handlers) || handlers.length === 0 || !handlers.every((name) => typeof name === 'string'))
     return undefined
@@ -242,8 +242,8 @@ export function decodeRerun(text: string): Rerun | undefined {
 
 /**
  * The maximum number of handlers that a redriven or replayed message may list. A real consumer has far fewer per event
- * type. The limit exists because each name costs a ledger row, plus a copy in the dead-letter queue if the handler does
- * not exist.
+ * type. The limit bounds the cost of one message: each listed name causes a write to the ledger, and an unknown name
+ * also causes a message in the DLQ.
  */
 const MAX_NAMED = 100
 

@@ -23,8 +23,8 @@ export type NewEvent<Data = unknown, Type extends string = string> = {
   readonly group?: string | undefined
   /**
    * The event's sequence number within its group. With `'auto'`, each call first reads the group's last sequence
-   * number. To avoid that read, pass the version number of the item that you are writing, and put a condition on that
-   * version in the same transaction. Default: `'auto'`.
+   * number. You can avoid that read if the item that you write in the same transaction has a version number. Pass the
+   * item's new version here, and make your write conditional on its old version. Default: `'auto'`.
    */
   readonly sequence?: 'auto' | number | undefined
   /**
@@ -99,9 +99,12 @@ const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i
 const MAX_KEY_BYTES = 1024
 
 /**
- * Returns the id under which the ledger stores an event. A UUID or a legacy hashed id is used unchanged. Any other id
- * becomes `source/id`, because CloudEvents ids are unique only within their source. If two sources still produce the
- * same result, the ledger stores the later event under its {@link sourcedId}.
+ * Returns the id under which the ledger stores an event. A UUID is used unchanged. So is an id from this package's
+ * first release, which is a hash of source and key. Any other id becomes `source/id`, because CloudEvents ids are
+ * unique only within their source.
+ *
+ * Events from two sources can still get the same result, for example if both use the same UUID. The ledger then stores
+ * the later event under its {@link sourcedId}.
  */
 export function uniqueId({ source, id, life }: Pick<Event, 'source' | 'id' | 'life'>): string {
   const name = UUID.test(id) || life !== undefined ? id : `${source}/${id}`

@@ -7,9 +7,9 @@ type Members = Record<string, unknown>
 const isObject = (value: unknown): value is Members => typeof value === 'object' && value !== null
 
 /**
- * For each schema, caches the properties that only appear to be stripped. For example, a transform that renames
- * `user_id` to `userId` does use `user_id`. Finding that out takes a second run of the schema, which this cache avoids
- * for later events.
+ * For each schema, caches the input properties that are missing from the schema's output although the schema uses them.
+ * For example, a transform may rename `user_id` to `userId`. These properties need no warning about stripped data.
+ * Finding them takes a second run of the schema, which this cache avoids for later events.
  */
 const used = new WeakMap<StandardSchema, Set<string>>()
 /**
@@ -101,8 +101,8 @@ function* unreadMembers(
   if (!isObject(data)) return
   const read = reads.get(data)
   const counterpart = isObject(output) ? output : undefined
-  // If the schema read no property of this object, it may have kept the whole object in a Map or a private field. So
-  // report its properties as stripped only if the output has a plain object in its place.
+  // The schema read no property of this object, but it may still have kept the whole object, for example inside a Map.
+  // Report the properties as stripped only if the output has a plain object at the same position.
   if (read?.size === 0 && !(counterpart && isPlain(counterpart))) return
   for (const name of Object.keys(data)) {
     const inner = pathIn(data, path, name)
@@ -112,9 +112,11 @@ function* unreadMembers(
 }
 
 /**
- * Returns the path to log for a stripped property, such as `data[…].passwordHash`. Property names can be customer data,
- * so they are replaced with `[…]`. Only the last name is kept, and only if it looks like a fixed field: it consists of
- * letters and underscores, and the schema read other properties of the same object.
+ * Returns the path to log for a property that the schema strips, such as `data[…].passwordHash`. Property names can be
+ * customer data, for example in a map keyed by user name, so they are replaced with `[…]`.
+ *
+ * The stripped property's own name is kept if it looks like a fixed field name. That requires that it has only letters
+ * and underscores, and that the schema read other properties of the same object.
  */
 function loggedPath(parent: string, name: string, hasDeclaredSiblings: boolean): string {
   const isField = hasDeclaredSiblings && /^[A-Za-z_]{1,40}$/.test(name)

@@ -3,8 +3,9 @@ import type { NewEvent } from './event.ts'
 type Headers = Readonly<Record<string, string>>
 
 /**
- * The symbol under which a follow-up event carries the headers that it inherits from the event being handled. They are
- * already validated, and any other header with the same name overrides them.
+ * The symbol under which a follow-up event carries the headers that it inherits from the event being handled. These
+ * headers are already validated. A header that is set on the follow-up event itself overrides an inherited one of the
+ * same name.
  */
 export const INHERITED: unique symbol = Symbol.for('dynamodb-outbox.inherited-headers')
 

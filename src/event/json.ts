@@ -17,7 +17,10 @@ export const MAX_DATA_DEPTH = 500
  */
 const MAX_DATA_LENGTH = 1_048_576
 
-/** The advice in error messages about oversized data. The caller completes the sentence with "event" or "item". */
+/**
+ * The advice in error messages about oversized data. The sentence is incomplete on purpose: the caller appends "event"
+ * or "item".
+ */
 export const LARGE_DATA = 'Store large data in S3, and put its address into the'
 
 /**

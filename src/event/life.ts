@@ -1,9 +1,9 @@
 import { type Event, sha256 } from './event.ts'
 
 /*
- * Supports legacy events whose id is a hash of their source and key (commit cf28da9). Reusing a key produces the same
- * id. To tell such events apart, each also carries its creation time, `life`, which is the starting value of its
- * redrive round in the ledger.
+ * Supports events from this package's first release (commit cf28da9), whose id is a hash of their source and key. Two
+ * such events have the same id if a key is reused. So each also carries its creation time, `life`. The ledger uses that
+ * time to tell the newer event from a duplicate of the older one.
  */
 
 /**

@@ -38,8 +38,9 @@ const TOO_DEEP = { ok: false, reason: `the body is nested more than ${MAX_DEPTH}
  */
 const LONG_NUMBER = /(?:^|[:,[\s])-?(?:[\d.]{16}|[\d.]{1,15}e[+-]?\d{3})/i
 /**
- * Recognizes JSON that this package wrote: `encodeBody` puts `datacontenttype` directly after `time`. The pattern
- * allows escaped quotes, which occur when the JSON is embedded in the `resources` of an EventBridge event.
+ * Recognizes an event body that this package wrote, by the order of its fields: `encodeBody` puts `datacontenttype`
+ * directly after `time`. The pattern also allows escaped quotes, because the body may be embedded as a string in the
+ * `resources` of an EventBridge event.
  */
 const OWN_LAYOUT = /"time\\?": ?\\?"[^"]{20,36}", ?\\?"datacontenttype\\?"/
 

@@ -1,11 +1,22 @@
-/* Round numbers for events with legacy hashed ids. `src/event/life.ts` reads their creation time, `life`. */
+/*
+ * The ledger tells a redrive or replay from a duplicate delivery by a number that grows each time (the round). This
+ * file calculates that number for events from this package's first release. Their id is a hash of source and key, so a
+ * reused key repeats the id, and only their creation time (`life`) tells them apart.
+ */
 
-/** Round numbers below this value are redrive counts. Higher ones are timestamps in epoch milliseconds. */
+/**
+ * A message's `round`, which tells a redrive or replay from a duplicate, has two meanings. Below this value, it is the
+ * number of redrives. Otherwise it is a timestamp in epoch milliseconds, such as the start of a replay.
+ */
 export const MAX_COUNT = 1_000_000
 
 /**
- * Returns the round number to use in the ledger. For an event with a legacy hashed id, a redrive count is added to the
- * event's creation time (`life`). A `round` that is already a timestamp is returned unchanged.
+ * Returns the number by which the ledger tells a new delivery from a duplicate (the round). Normally that is `round`
+ * itself.
+ *
+ * Events from this package's first release can share an id, so they carry their creation time, `life`. For them, the
+ * result is that time plus the redrive count, so that a newer event gets a higher number. A `round` that is already a
+ * timestamp is returned unchanged.
  */
 export function roundFrom(life: number | undefined, round: number): number {
   return life !== undefined && round < MAX_COUNT ? life + round : round

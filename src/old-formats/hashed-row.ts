@@ -4,9 +4,11 @@ import type { Event, NewEvent } from '../event/event.ts'
 import { canonicalJson } from '../event/json.ts'
 
 /**
- * Checks whether a new event duplicates the one in a legacy outbox row, and if so returns the stored event's id and
- * sequence number. Legacy rows have no `id` or `hash` attribute, so the body is compared. If the new event has no key,
- * its group and caller-supplied sequence number serve as the key.
+ * Checks whether a new event duplicates the event in an outbox row from this package's first release. If so, returns
+ * the stored event's id and sequence number.
+ *
+ * Those old rows have no `id` or `hash` attribute, so the body is compared. If the new event has no key, its group and
+ * caller-supplied sequence number serve as the key.
  */
 export function repeatedEvent(
   body: unknown,

@@ -4,9 +4,9 @@ import type { Clock } from '../base/clock.ts'
  * An in-process lock by name. Runs `work` once all earlier work that shares one of its `names` has finished, or at
  * `deadline` (epoch milliseconds) at the latest.
  *
- * If several lock holders in a row hang, all waiting calls start at once, so their transactions may conflict. After
- * such a conflict, `work` calls `rejoin` to wait for the lock again. Only the first `rejoin` waits, so that a call
- * still finishes promptly during an outage.
+ * If several lock holders in a row hang, the lock gives up and starts all waiting calls at once. Their transactions may
+ * then conflict with each other. After such a conflict, `work` calls `rejoin` to wait for the lock again. A second
+ * `rejoin` returns immediately, so that a call still finishes promptly during an outage.
  */
 export type CallOrder = <Result>(
   names: readonly string[],
@@ -14,16 +14,22 @@ export type CallOrder = <Result>(
   work: (rejoin?: () => Promise<void>) => Promise<Result>,
 ) => Promise<Result>
 
-/** How long a hanging call can block the next call in the queue, in milliseconds. */
+/**
+ * The longest that a call waits for the running call ahead of it in the in-process queue, in milliseconds. After that,
+ * the running call counts as hung, and the next call starts anyway.
+ */
 const HANG_MS = 1000
 /**
- * After this many consecutive calls have hung, DynamoDB is assumed to be the cause, and all waiting calls start
- * concurrently.
+ * After this many consecutive calls have hung, DynamoDB is assumed to be unresponsive. Waiting in line is then
+ * pointless, so all waiting calls start at once.
  */
 const MAX_HUNG = 3
 
 type QueuedCall = {
-  /** Resolves when this call may start, with a count of how many calls in a row hung just ahead of it in the queue. */
+  /**
+   * Resolves when this call may start. The value is the number of consecutive calls directly ahead of it in the queue
+   * that hung.
+   */
   readonly begun: Promise<number>
   readonly ended: Promise<void>
 }
@@ -37,8 +43,8 @@ type Begun = { readonly isCrowded: boolean; readonly end: () => void }
 const shared = new WeakMap<Clock, CallOrder>()
 
 /**
- * Returns the call queue that all outbox instances with this clock share. Outside tests, a process has only one clock,
- * and therefore one queue.
+ * Returns the in-process queue that runs the writes to one group or timer one at a time. All outbox instances with the
+ * same clock share one queue. Outside tests, a process has only one clock, and therefore one queue.
  */
 export function callOrderOf(clock: Clock): CallOrder {
   const order = shared.get(clock) ?? createCallOrder(clock)
@@ -77,7 +83,8 @@ export function createCallOrder(clock: Clock): CallOrder {
     }
     const isLate = before.length > 0 && deadline !== undefined && !(await isInTime(call.begun, deadline - clock.now()))
     const isCrowded = !isLate && (await call.begun) >= MAX_HUNG
-    // All waiting calls have been released together, so let later calls start a new queue.
+    // Several calls in a row have hung, so all waiting calls are starting at once. Leave the queue now, so that new
+    // calls form a new queue and run one at a time again.
     if (isCrowded) leave()
     return {
       isCrowded,

@@ -19,8 +19,9 @@ import { type TimerUse, timersOf } from './timer-uses.ts'
 export type DeliveryKind = 'relay' | 'worker' | 'pull'
 
 /**
- * Extra validation and tracing for an outbox or committer that user code calls directly. The default committer behind
- * `ctx.commit` does not need these steps. They are injected so that they stay out of a consumer's bundle.
+ * Validation and tracing steps that are needed only when user code commits a transaction directly, as with
+ * `outbox.transact`. A handler's `ctx.commit` does not need them by default. They are injected rather than imported, so
+ * that they stay out of a consumer's bundle.
  */
 export type DirectSteps = {
   readonly checkWrites: (request: CommitRequest, kind: ClientKind) => void
@@ -40,7 +41,10 @@ export type CommitDeps = {
   readonly session: Session
   readonly clock: Clock
   readonly direct?: DirectSteps
-  /** Sends the transaction through the request's custom `send` function, instead of through the session. */
+  /**
+   * The user's own `send` function, if the request has one. It then sends the transaction instead of the DynamoDB
+   * client in `session`.
+   */
   readonly send?: CustomSend | undefined
   readonly outbox?: {
     readonly tableName: string
@@ -59,8 +63,8 @@ export type Call = Drafts & {
   readonly cancels: readonly Cancel[]
   readonly timers: readonly TimerUse[]
   /**
-   * A random id for this call. The call stores it on each row that it writes to change a named timer or cancel an
-   * event. If a retry finds this id there, an earlier attempt was committed.
+   * A random id for this call. When the call changes a named timer or cancels an event, it stores this id on the
+   * affected outbox rows. If a retry finds the id there, an earlier attempt of this call was committed.
    */
   readonly id: string
   /** When the call began, in epoch milliseconds. It is stored on the call's rows as `created`. */
@@ -142,7 +146,7 @@ export type Draft = {
   readonly hash?: string
 }
 
-/** The validated events of one call. Events with the same key and content are merged into one draft. */
+/** The validated events of one call. Events with the same key and content are merged into one entry of `drafts`. */
 type Drafts = {
   readonly drafts: readonly Draft[]
   /**

@@ -18,13 +18,14 @@ export function cancelStateOf(row: Readonly<Record<string, unknown>> | undefined
 }
 
 /**
- * Builds the update that cancels the event with this key. If `expected` is `unknown`, the update requires that the
- * event does not exist, and otherwise that it does. So after a commit, the caller knows which was true.
+ * Builds the update that cancels the event with this key. A committed transaction does not reveal what the row
+ * contained, so the update's condition checks the caller's assumption. If `expected` is `unknown`, the event must not
+ * exist. Otherwise it must be scheduled or already canceled.
  *
- * Canceling a missing event creates a placeholder row without an `id`. That row stops a delayed request from scheduling
- * the event afterwards.
+ * Canceling an event that does not exist creates a row that is marked as canceled and has no `id`. That row stops a
+ * delayed request from scheduling the event afterward.
  *
- * Both conditions fail once this call has written the row, so a retry is never applied twice.
+ * Either condition fails once this call has written the row, so a retry is never applied twice.
  */
 export function cancelByKey(call: Call, key: RowKey, expected: CancelState): InternalWrite {
   const byAnother = 'attribute_exists(#canceled) AND #canceled <> :canceled'
@@ -49,8 +50,8 @@ export function cancelById(call: Call, key: RowKey, id: string): InternalWrite {
  *     fired first:     scheduled → pending  ──▶ the cancel fails: too late
  *     canceled first:  scheduled → canceled ──▶ the firing fails
  *
- * The payload is removed immediately, because `forget` could not find and erase an event whose timer has been set
- * again. The `hash` is kept, so that duplicates are still recognized.
+ * The payload is removed immediately. Once a timer has been set again, its name no longer leads to the old event, so
+ * `forget` could not erase that payload later. The content `hash` is kept, so that duplicates are still recognized.
  */
 function cancelIf(
   { id, created, tableName }: Call,

@@ -26,22 +26,26 @@ export type TransactionParts = {
    */
   readonly rows: readonly { readonly path: string; readonly write: AttributeWrite }[]
   /**
-   * The number of groups that use `auto` sequence numbers. Each needs one extra ConditionCheck around midnight UTC. We
-   * reserve that action all day. Otherwise a transaction that works at noon could exceed the 100-action limit at
-   * midnight.
+   * The number of groups that use `auto` sequence numbers. Around midnight UTC, each such group needs one extra
+   * ConditionCheck. That action is counted all day, because otherwise a transaction that works at noon could exceed the
+   * 100-action limit at midnight.
    */
   readonly numbered: number
   /**
-   * The number of named timers in the call that have no scheduled event to cancel. We still reserve one cancel action
-   * for each, so that staying within the 100-action limit does not depend on a timer's current state.
+   * The number of named timers in the call that currently have no scheduled event. Setting a timer takes one more
+   * action if it has a scheduled event, to cancel that event. That action is counted for these timers too, so that
+   * whether a transaction fits the 100-action limit does not depend on a timer's current state.
    */
   readonly idleTimers?: number
 }
 
 /**
  * Throws `INVALID_TRANSACTION` if the transaction has too many actions, is too large, or targets an item twice. The
- * message shows the calculation. Some cases cannot be seen in the request, and are left to DynamoDB: an `Update` that
- * makes an item too large, and two different `Put`s with the same key if no action reveals the key schema.
+ * message shows the calculation.
+ *
+ * Two mistakes cannot be seen in the request, and are left for DynamoDB to reject. One is an `Update` that makes an
+ * item too large. The other is two different `Put`s with the same key, when no other action shows which attributes form
+ * that table's key.
  */
 export function checkTransaction(parts: TransactionParts): void {
   const { writes, guards, rows, numbered, idleTimers = 0 } = parts
@@ -202,8 +206,8 @@ export function checkForm(write: ClientWrite, index: number, kind?: ClientKind):
       path,
       'must have AttributeValues such as { S: "text" }, because the outbox was created with `client`. For native values, as ElectroDB makes them, create it with `documentClient`',
     )
-  // Detect an item that is already marshalled: all its values look like `{ S: 'text' }`. A plain item never looks like
-  // that, because DynamoDB does not allow a map as a key attribute.
+  // A document client needs plain values, so reject an item whose values all look like `{ S: 'text' }`. A valid plain
+  // item is never mistaken for one, because its key attributes cannot be objects.
   if (kind === 'documentClient' && isAttributeItem(item))
     throw invalidWrite(
       path,

@@ -20,14 +20,16 @@ export type CommitRequest = {
    */
   readonly guards?: readonly InternalWrite[]
   /**
-   * Use this if the guards must record which events the transaction writes. It is called with those events, and its
-   * result replaces `guards`. `lastDeliverAt` is their latest scheduled delivery time, in epoch milliseconds.
+   * Builds `guards`, the conditional actions on this package's tables, when they must record which events the
+   * transaction writes. It is called with those events, and its result replaces `guards`. `lastDeliverAt` is the
+   * events' latest scheduled delivery time, in epoch milliseconds.
    */
   readonly guardsFor?: (written: readonly WrittenEvent[], lastDeliverAt?: number) => readonly InternalWrite[]
   readonly events: readonly NewEvent[]
   /**
-   * The event being handled, if a handler is committing. If a named timer fired this event, the handler can reschedule
-   * that timer only if no other caller has rescheduled or cleared it since.
+   * The event being handled, if a handler is committing. It matters when this event came from a named timer, and the
+   * handler sets that timer again. If another caller has rescheduled or cleared the timer in the meantime, that
+   * caller's change wins.
    */
   readonly handled?: Pick<Event, 'id' | 'source' | 'timer'>
   /** Events with `deliverAt` to cancel in the same transaction. */
@@ -59,10 +61,13 @@ export type EnqueuedEvent = {
   /** The event's sequence number within its group. */
   readonly sequence?: number
   /**
-   * The state of the stored event. Only `pending` and `waiting` (scheduled) events are still to be sent. `stored` means
-   * that the event is a duplicate in a group, and its exact state was not read. `skipped` means that it was not
-   * written, because the call was a duplicate or a replay. `superseded` means that a handler tried to reschedule the
-   * timer that triggered it, but another caller had already rescheduled or cleared that timer.
+   * The state of the stored event. Only `pending` and `waiting` (scheduled) events are still to be sent. Three values
+   * need explaining:
+   *
+   * - `stored`: the event belongs to a group and is a duplicate. The state of the original event was not read.
+   * - `skipped`: the event was not written, because the call was a duplicate or a replay.
+   * - `superseded`: a handler tried to set the timer that triggered it again. The event was not written, because
+   *   another caller had already rescheduled or cleared that timer.
    */
   readonly state?: 'pending' | 'waiting' | 'relayed' | 'dead' | 'canceled' | 'stored' | 'skipped' | 'superseded'
   /**
@@ -94,16 +99,17 @@ export type CommitResult = {
   /** One result for each entry in `cancels`, in the same order. Missing if the call has no `cancels`. */
   readonly cancels?: readonly CancelResult[]
   /**
-   * The events that could not be canceled because it was too late. Prefer `cancels`, because this list does not
-   * distinguish canceled events from `unknown` ones.
+   * The events that could not be canceled because it was too late. Prefer `cancels`, which also tells you whether each
+   * of the other events was canceled or did not exist.
    */
   readonly tooLate: readonly EventKey[]
 }
 
 type Unproven = {
   /**
-   * The result to report if the transaction was committed after all. Only set if a request with `guards` got no
-   * response. The caller can find out by checking whether a guard's update is stored.
+   * The result to report if the transaction turns out to have been committed. It is set only if a request with `guards`
+   * got no response. The caller can find out by reading the item that one of its guards updates, such as the ledger
+   * row.
    */
   readonly ifApplied?: CommitResult
 }

@@ -53,11 +53,12 @@ type Native<Action> = {
 export type ClientWrite = AttributeWrite | DocumentWrite
 
 /**
- * Lets you pass an action whose body is typed `Record<string, any>`. ElectroDB's `.params()` has that type when you
- * store it in a variable or spread it.
+ * Lets you pass a transaction action whose body is typed `Record<string, any>`. ElectroDB's `.params()` has that type
+ * when you store it in a variable or spread it.
  *
- * The check for `Record<string, undefined>` detects such a body, because `any` is assignable to `undefined`. In a mock
- * of the function, this type resolves to `never`, so the mock's actions stay typed.
+ * The type detects such a body by testing it against `Record<string, undefined>`, which works because `any` is
+ * assignable to `undefined`. When a test mocks a function such as `transact`, this type resolves to `never`, so the
+ * mock's arguments keep their strict types.
  * @opaque
  */
 export type Untyped<Given> = Given &
@@ -140,7 +141,7 @@ export function marshalNative(write: ClientWrite, options: MarshallOptions = {})
 
 /**
  * Returns whether an action is already marshalled: every value in its `Item` or `Key` looks like `{ S: 'text' }`. A
- * plain item never looks like that, because DynamoDB does not allow a map as a key attribute.
+ * valid plain item is never mistaken for a marshalled one, because its key attributes cannot be objects.
  */
 export function isAttributeWrite(write: ClientWrite): write is AttributeWrite {
   return isAttributeItem(write.Put?.Item ?? (write.Update ?? write.Delete ?? write.ConditionCheck)?.Key)

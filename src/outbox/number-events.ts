@@ -8,8 +8,9 @@ export type Numbering = {
   /** The group's highest stored sequence number, or 0 if there is none. */
   readonly highest: number
   /**
-   * Sequence numbers that the transaction must check are unused. Usually empty. Numbers jump to a new range at midnight
-   * UTC, so around that time a producer with a skewed clock could choose one of these instead of `next`.
+   * Sequence numbers that must be unused for the transaction to succeed. Usually empty. Automatic numbers jump to a new
+   * range at midnight UTC. Around that time, a concurrent producer with a skewed clock could choose one of these
+   * numbers instead of `next`, and the two writes would not conflict.
    */
   readonly others: readonly number[]
 }
@@ -27,8 +28,8 @@ const LOWEST_AUTO = 1e13
  * Chooses a group's next sequence number: the highest stored number plus one, but at least today's first number. Each
  * day starts a higher range, so numbers are never reused even after a group's rows have expired.
  *
- * Around midnight UTC, two producers may therefore choose different numbers. Each also checks that the other candidate
- * is unused, so only one of them succeeds:
+ * Around midnight UTC, two concurrent producers may therefore choose different numbers, so that their writes would not
+ * conflict. To prevent that, each transaction also checks that the other day's number is unused. Only one succeeds:
  *
  *     A, 23:59  reads: highest 57 ── writes 58, if the new day's first number is unused ───────▶ fails, reads again
  *     B, 00:01  reads: highest 57 ───── writes the new day's first number, if 58 is unused ──▶ committed

@@ -43,8 +43,8 @@ export type Findings = {
   /** The events that are already stored, by index in `drafts`. The next attempt omits them. */
   readonly stored: ReadonlyMap<number, StoredEvent>
   /**
-   * The indexes in `drafts` of events whose key was canceled before they were written. These events overwrite the
-   * placeholder row that the cancellation left.
+   * The events that were canceled by key before they were written, by index in `drafts`. Such a cancellation leaves a
+   * row under the event's key, which the next attempt overwrites.
    */
   readonly canceled: ReadonlySet<number>
   /**
@@ -138,8 +138,9 @@ function eventActions(call: Call, findings: Findings, event: number, place: Plac
     return { event, path, holds, key: { pk: item.pk, sk: item.sk }, write: { Put } }
   }
   if (isCanceledBefore(call, findings, event)) return [put(asCanceled(row), 'key')]
-  // This Put overwrites a placeholder left by an earlier cancellation, so the stream records a MODIFY, not the INSERT
-  // that invokes the relay. Only the sweeper will send this row, so make it due immediately.
+  // This event's key was canceled before the event was written, and the cancellation left a row that this Put
+  // overwrites. DynamoDB Streams records that as a MODIFY, which does not invoke the relay as an INSERT would. So let
+  // the sweeper send the row without the usual delay (`due`).
   if (replacesCancel && place === undefined) return [put({ ...row, due: call.created }, 'key')]
   if (place === undefined) return [put(row, content.key === undefined ? 'own' : 'key')]
   const own = put(row, content.sequence === 'auto' ? 'number' : 'own')
@@ -183,8 +184,9 @@ export function buildRow(
 }
 
 /**
- * Returns a new row's keys in the GSI `pending`. A row for a worker is due immediately. A row for the relay is due only
- * after a grace period, so that the relay can send it before the sweeper does.
+ * Returns a new row's keys in the GSI `pending`. The sort key `due` is the time from which a worker or the sweeper may
+ * pick up the row. A worker may do so immediately. The sweeper must wait for `GRACE_MS`, so that the relay can send the
+ * row first. For a scheduled event, `due` is its `deliverAt`.
  */
 function indexKeys(
   key: RowKey,

@@ -5,8 +5,8 @@ import type { InternalWrite } from './item-forms.ts'
 export type RowAction = {
   readonly key: RowKey
   /**
-   * The part of the caller's input that this action came from, such as `events[1]`. Undefined for the ConditionCheck
-   * that a sequence number is unused.
+   * The part of the caller's input that this action came from, such as `events[1]`. Undefined for a ConditionCheck that
+   * this package adds to verify that a sequence number is unused.
    */
   readonly path?: string
   /** The index in `call.drafts` of the event that this action writes. */
@@ -23,8 +23,11 @@ export type RowAction = {
    */
   readonly holds: 'key' | 'number' | 'cancel' | 'pointer' | 'replaced' | 'own'
   /**
-   * The value that the action's condition expects, which depends on `holds`. For `cancel`, it is the row's state. For
-   * `pointer`, it is the id of the call that last changed the timer. For `replaced`, it is the event's id.
+   * The value that the action's condition expects, which depends on the row's role (`holds`):
+   *
+   * - `cancel`: the state of the event to cancel.
+   * - `pointer`: the id of the call that last changed the named timer.
+   * - `replaced`: the id of the timer's previous event.
    */
   readonly expected?: string | undefined
   readonly write: InternalWrite

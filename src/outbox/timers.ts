@@ -16,9 +16,9 @@ import type { TimerUse } from './timer-uses.ts'
 export type StoredTimer = TimerUse & { readonly pointer: TimerRow | undefined; readonly state: CancelState }
 
 /**
- * Reads each named timer's pointer row, and then the event row that it points to. Both reads use `TransactGetItems`.
- * During another producer's transaction, plain reads could return the new pointer but not yet its event, and that event
- * would then never be canceled.
+ * Reads each named timer's pointer row, which identifies the timer's current event, and then reads that event's row.
+ * Both reads use `TransactGetItems`. During another producer's transaction, plain reads could return the new pointer
+ * but not yet its event. The event would then seem to be gone, and this call would fail to cancel it.
  */
 export async function readTimers(session: Session, { tableName, timers }: Call): Promise<readonly StoredTimer[]> {
   const read = async (wanted: readonly RowKey[]): Promise<Map<string, Record<string, unknown> | undefined>> => {
@@ -48,12 +48,13 @@ function eventOf({
 }
 
 /**
- * Returns true if a handler must not reschedule the timer that triggered it, because another caller has rescheduled or
- * cleared the timer since it fired. That change is newer, so it wins. The transaction needs no condition for this,
- * because a timer's pointer row never goes back to an earlier event.
+ * Returns whether to ignore a handler's request to set the timer that triggered it again. The request is ignored if
+ * another caller has rescheduled or cleared the timer since it fired, because that change is newer. The timer's pointer
+ * row then no longer refers to the handled event. It never goes back to an earlier event, so the transaction need not
+ * recheck this.
  *
- * Returns false if the pointer row has expired, for example while the event was a dead letter. Another caller's change
- * would have extended the row's TTL.
+ * The pointer row may have expired, for example while the event was a dead letter. In that case no other caller has
+ * changed the timer, because a change would have extended the row's TTL. So the result is false.
  */
 export function isSuperseded(call: Call, timer: StoredTimer): boolean {
   return isOwnTimer(call, timer) && timer.pointer !== undefined && timer.pointer.eventId !== call.request.handled?.id
@@ -65,8 +66,9 @@ export function isOwnTimer({ request: { handled } }: Call, { source, timer, even
 }
 
 /**
- * Builds the actions that update a named timer's pointer row, and cancel the timer's previous event. The update is
- * conditional on the id of the call that last wrote the pointer, so only one of two concurrent calls succeeds:
+ * Builds the actions that set or clear a named timer. They update the timer's pointer row, which identifies its current
+ * event, and cancel its previous event. The update is conditional on the id of the call that last wrote the pointer, so
+ * only one of two concurrent calls succeeds:
  *
  *     A: reads pointer to e0 ── cancels e0, writes e1, updates pointer ──▶ committed
  *     B: reads pointer to e0 ───── cancels e0, writes e2, updates pointer ──▶ fails, reads again, and cancels e1
@@ -98,9 +100,10 @@ function nextPointer({ id, created, drafts }: Call, timer: StoredTimer): TimerRo
   const { event, pointer, state } = timer
   const draft = event === undefined ? undefined : drafts[event]
   const now = Math.ceil(created / 1000)
-  // If the timer has fired, keep its pointer row longer, so that the fired event's handler can still see this change.
-  // Do the same when clearing a timer that has no pointer row: the row may have expired while the fired event is still
-  // a dead letter.
+  // If the timer has already fired, the fired event's handler must still be able to see this change when it runs. So
+  // give the timer's pointer row a longer TTL.
+  // A timer that is cleared and has no pointer row may have fired too: its row may have expired while the fired event
+  // waits as a dead letter.
   const mayHaveFired = state === 'too-late' || (pointer === undefined && draft === undefined)
   const keepUntil = mayHaveFired ? now + KEEP_SUPERSEDED_SECONDS : pointer?.keepUntil
   const dataUntil = pointer === undefined ? 0 : (pointer.dataUntil ?? now + KEEP_CANCELED_SECONDS)

@@ -7,28 +7,32 @@ import { keyText, type RowKey, type RowState, rowState } from '../table/row.ts'
 import { readImages } from './read-images.ts'
 import type { RelayRun } from './run.ts'
 
-/** How many groups one `BatchGetItem` checks. Each group needs up to two of the 100 allowed keys. */
+/**
+ * How many groups one `BatchGetItem` request checks. A request allows 100 keys, and each group needs up to two: its
+ * first new row and the row before it.
+ */
 const GROUPS_PER_READ = 50
 /**
- * How many low-traffic groups may bypass the hand-over queue while the table is throttled. A group with a backlog
- * normally goes to that queue. But throttling gives even quiet groups a backlog, and they would wait there behind
- * hundreds of busy groups. So the stream invocation sends the quietest ones itself.
+ * The number of low-traffic groups that a stream invocation sends itself while the outbox table is throttled.
+ *
+ * A group with a backlog is normally passed to another relay invocation through an SQS queue (the hand-over queue). But
+ * throttling gives even quiet groups a backlog, and they would wait in that queue behind hundreds of busy groups.
  */
 const MAX_INLINE_GROUPS = 4
 /**
- * After DynamoDB throttles the relay's writes, the relay assumes for this many milliseconds that its hand-over queue
- * has a backlog.
+ * For this many milliseconds after a throttled write, the relay assumes that its SQS queue for busy groups (the
+ * hand-over queue) is backed up.
  */
 const SLOW_MS = 60_000
 /**
- * The sample size for estimating a group's traffic: the longer ago its last 8 events began, the quieter the group. With
- * a smaller sample, some busy groups would look quiet by chance.
+ * The relay estimates a group's traffic from the age of the event this many sequence numbers back. The older that
+ * event, the quieter the group. With a smaller number, some busy groups would look quiet by chance.
  */
 const QUIET_ROWS = 8
 
 /**
- * Consecutive rows of a group, taken from stream records. They can be sent if the table shows that `first` is still
- * pending and that `before` is relayed or dead.
+ * Consecutive new rows of one group, taken from stream records. They can be sent if the outbox table shows that the
+ * first of them (`first`) is still pending, and that the row before it (`before`) is relayed or dead.
  */
 export type KnownRows = GroupRows & {
   readonly first: RowKey
@@ -37,15 +41,16 @@ export type KnownRows = GroupRows & {
 }
 
 /**
- * Whether a group's new rows can be sent. `next`: they are next in order. `behind`: the previous row is still pending,
- * so the group should go to the hand-over queue.
+ * Whether a group's new rows can be sent now. `next`: yes, they are next in order. `behind`: no, the group's previous
+ * row is still pending, so the group should be passed to another relay invocation.
  */
 export type Readiness = 'next' | 'behind'
 
 /**
- * Uses batch reads to decide whether each group's new rows can be sent directly, or must go to the hand-over queue.
- * This avoids querying the group, and costs one read unit per group regardless of its size. Never rejects: undecided
- * groups are omitted from the result, and the caller queries them individually.
+ * Decides for each group whether its new rows can be sent now, or whether the group has a backlog and must be passed to
+ * another invocation. This uses `BatchGetItem` instead of one Query per group, and costs one read unit per group
+ * regardless of its size. Never rejects: undecided groups are omitted from the result, and the caller queries them
+ * individually.
  */
 export async function checkReadiness(
   run: RelayRun,
@@ -70,18 +75,19 @@ export async function checkReadiness(
   await Promise.allSettled(chunksOf(starts, GROUPS_PER_READ).map(look))
   const behind = starts.filter((rows) => readiness.get(rows) === 'behind')
   const isThrottled = run.clock.now() < (run.hints.throttledAt ?? Number.NEGATIVE_INFINITY) + SLOW_MS
-  // Groups with a backlog normally go to the hand-over queue. If the table is throttled and many groups are behind,
-  // that queue is probably slow, so this invocation sends the quietest groups itself. Skip that if a destination has a
-  // backlog: it may hang, which would block the whole stream shard.
+  // A group with a backlog is normally passed to another invocation through an SQS queue. If the table is throttled and
+  // many groups have a backlog, that queue is probably slow. This invocation then sends the quietest groups itself.
+  // It does not do so while a destination is catching up after an outage. That destination may still hang, which would
+  // block the whole stream shard.
   if (!isThrottled || behind.length <= MAX_INLINE_GROUPS || isDestinationBehind) return readiness
   for (const rows of await findQuietest(run, behind)) readiness.delete(rows)
   return readiness
 }
 
 /**
- * Returns the `MAX_INLINE_GROUPS` groups with the least traffic. For each group, it reads the row `QUIET_ROWS`
- * positions back: the older that row, the quieter the group. A group without such a row counts as quietest. Ties go to
- * the lower sequence number.
+ * Returns the `MAX_INLINE_GROUPS` groups with the least traffic. For each group, it reads the row `QUIET_ROWS` sequence
+ * numbers back: the older that row, the quieter the group. A group without such a row counts as quietest. In a tie, the
+ * group whose new rows have the lower sequence number wins.
  */
 async function findQuietest(run: RelayRun, groups: readonly KnownRows[]): Promise<readonly KnownRows[]> {
   const earlierKey = ({ first: { pk, sk } }: KnownRows): RowKey => ({

@@ -252,9 +252,9 @@ export function outgoingMessage(row: PendingRow): OutgoingMessage {
 }
 
 /**
- * Creates a function that returns a hash for each destination that has received a row. The relay stores these hashes
- * when it marks the row as relayed. They cover the row's current destinations, plus any that accepted it before the
- * routes changed.
+ * Creates a function that lists the destinations that have received a row, each as a hash. The relay stores that list
+ * when it marks the row as relayed, for the `verify` command. The list has the row's current destinations, plus any
+ * that accepted the row before the routes changed.
  */
 export function createSentTo({ publishers, destinationsOf }: Routing): (row: PendingRow) => readonly string[] {
   const hashes = new Map<string | undefined, readonly string[]>()

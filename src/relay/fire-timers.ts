@@ -10,14 +10,14 @@ import { createRowPages } from './row-pages.ts'
 import type { RelayRun } from './run.ts'
 
 /**
- * Because of clock skew, a timer's wake-up message may arrive up to this many milliseconds early. The relay then sleeps
- * until the timer is due.
+ * A delayed SQS message invokes the relay when a timer is due. Because of clock skew, it may arrive early. If it is
+ * early by at most this many milliseconds, the relay sleeps until the timer is due.
  */
 const EARLY_MS = 1_000
 
 /**
- * The primary key of a scheduled row. `due` is its delivery time in epoch milliseconds, which is known if the key came
- * from the index.
+ * The primary key of a scheduled outbox row. `due` is its delivery time in epoch milliseconds. It is set only if the
+ * key came from the GSI `pending`.
  */
 type TimerKey = RowKey & { readonly due?: number }
 type Timer = ExpectedRow & { readonly due: number; readonly image: RowImage }
@@ -49,8 +49,8 @@ export async function fireTimers(run: RelayRun, keys: readonly TimerKey[]): Prom
  * deadline has passed or the read fails.
  */
 async function readPage(run: RelayRun, keys: readonly RowKey[]): Promise<readonly RowImage[] | undefined> {
-  // Check only the deadline. `run.over()` would also stop when all destinations are down, but timers must still become
-  // pending then. Otherwise the alarms on pending events would miss them.
+  // Check only the deadline, not `run.over()`, which is also true when all destinations are down. A due timer must
+  // become pending even during such an outage, so that the alarms on pending events count it.
   if (run.timeIsUp()) return undefined
   return run
     .ask((store, signal) => store.readRows(keys, signal, 'consistent'))
@@ -58,9 +58,11 @@ async function readPage(run: RelayRun, keys: readonly RowKey[]): Promise<readonl
 }
 
 /**
- * Returns the row as a timer if it is still scheduled, is due, and belongs to one of this relay's Regions. Otherwise
- * returns undefined. A row without a Region is invalid, but is returned too: firing it turns it into a dead letter that
- * reports the problem.
+ * Returns an outbox row as a timer to fire if it is still scheduled, is due, and belongs to one of this relay's
+ * Regions. Otherwise returns undefined.
+ *
+ * A scheduled row without a Region is malformed, but is fired too. It then becomes a dead letter, which brings the
+ * problem to an operator's attention.
  */
 function dueTimer({ regions, clock }: RelayRun, image: RowImage): Timer | undefined {
   const key = keyOf(image)

@@ -7,19 +7,22 @@ import { mergeHints, readHint } from './hints/hint.ts'
 import type { RelayRun } from './run.ts'
 
 /**
- * Rate-limits the search through a group's older rows for missed events. If rows stay pending after a search, the next
- * search waits this many milliseconds per row read, so 50 s after 1,000 rows. That caps wasted reads at 20 rows per
- * second for each group and process.
+ * After an outage, the relay searches a group's older rows for events that a destination missed. If the destination is
+ * still down, those reads are wasted. So after a search that leaves rows pending, the next long search waits this many
+ * milliseconds per row read: 50 s after 1,000 rows. That caps wasted reads at 20 rows per second for each group and
+ * process.
  */
 const WAIT_PER_ROW_MS = 50
 
 /**
- * Processes messages from the relay's internal queues: sends the groups that were handed over, and fires the timers
- * that are due.
+ * Processes messages from the relay's internal SQS queues. It sends the busy groups that a stream invocation has passed
+ * on, and fires the timers that are due.
  *
  * Never rejects, so that SQS does not redeliver a message. A failed message would block its message group for minutes,
- * and the sweeper finds any unsent rows anyway. This function never sends to those queues itself, because Lambda's
- * recursive loop detection would stop the function.
+ * and the sweeper finds any unsent rows anyway.
+ *
+ * It never sends to those queues itself. The relay would then invoke itself in a chain, which Lambda's recursive loop
+ * detection would stop.
  */
 export async function receiveHints(run: RelayRun, bodies: readonly string[]): Promise<void> {
   const hints = bodies.flatMap((body) => readHint(body) ?? [])
@@ -32,10 +35,11 @@ export async function receiveHints(run: RelayRun, bodies: readonly string[]): Pr
 }
 
 /**
- * Sends a group that arrived through the hand-over queue. Unlike a stream invocation, this one blocks no shard, so it
+ * Sends a busy group that a stream invocation has passed on through SQS. This invocation blocks no stream shard, so it
  * has time to search the group's older rows for events that a destination missed during an outage.
  *
- * If rows stay pending, that search is suspended for this group. The more rows it read, the longer the cooldown.
+ * If rows stay pending anyway, the destination is probably still down, and the long search is suspended for this group.
+ * The more rows the search read, the longer the suspension.
  */
 async function takeOver(run: RelayRun, pk: string, sequences: readonly number[]): Promise<void> {
   const { nearUntil } = run.hints

@@ -62,8 +62,9 @@ export async function relayInserts(run: RelayRun, records: readonly StreamRecord
     relayGroups(run, groups, readAt),
   ])
   await run.marker.flush()
-  // If marking a sent row as relayed fails, the sweeper normally finds the row in the GSI `pending`. A row that another
-  // program wrote without `due` is not in that index, so pass it to `report`, which adds it.
+  // If a row was sent but could not be marked as relayed, the sweeper normally finds it in the GSI `pending`. But
+  // another program may write rows without that index's sort key, `due`. Pass such rows to `report`, which adds them to
+  // the index.
   const hidden = all.filter(({ key, notInIndex }) => notInIndex !== undefined && run.marker.failed(key))
   return report(run, [...left.flat(), ...hidden.map((insert) => ({ insert, why: 'other' as const }))])
 }
@@ -112,11 +113,11 @@ async function relayGroups(run: RelayRun, inserts: readonly InsertedRow[], readA
 }
 
 /**
- * Sends a group's rows, or passes the group to another invocation through the hand-over queue. A group's events are
- * sent one at a time, so a busy group would block the whole stream shard.
+ * Sends a group's rows, or, if the group is busy, passes it to another relay invocation through SQS. A group's events
+ * are sent one at a time, so sending a busy group here would block the whole stream shard.
  *
- * A group is busy if it has many rows in this batch, or if earlier rows are still pending. During throttling,
- * `checkReadiness` exempts a few quiet groups from the second rule.
+ * A group is busy if it has many rows in this batch, or if its earlier rows are still pending. While the table is
+ * throttled, a few quiet groups are sent here despite pending earlier rows (see `checkReadiness`).
  */
 async function relayOrHandOver(
   run: RelayRun,
@@ -125,14 +126,14 @@ async function relayOrHandOver(
 ): Promise<LeftRecord[]> {
   const start = readiness === 'next' ? known : undefined
   const work = { pk, sequences, start, bounded: true }
-  // Do not hand over a row that is missing from the GSI `pending`. If the hand-over message were lost, the sweeper
-  // could not find that row.
+  // Pass the group to another invocation only if all its new rows are in the GSI `pending`. If the SQS message is lost,
+  // the sweeper must find the rows through that index.
   const mayHandOver = run.hints.handOver !== undefined && records.every(({ notInIndex }) => notInIndex === undefined)
   const isBusy = mayHandOver && (sequences.length > CHUNK_ROWS || readiness === 'behind')
   let end = isBusy ? undefined : await relayGroup(run, { ...work, onlyIfNear: mayHandOver })
   if (end === undefined || end.behind) {
-    // Mark the rows sent so far as relayed before handing over. Otherwise the other invocation would see them as
-    // pending, and send them again.
+    // Before passing the group to another invocation, mark the rows sent so far as relayed. Otherwise that invocation
+    // would see them as pending, and send them again.
     if (end?.settled.size) await run.marker.flush()
     if (await handOver(run, pk, sequences)) return []
     end = await relayGroup(run, { ...work, start: isBusy ? start : undefined })
@@ -143,7 +144,7 @@ async function relayOrHandOver(
     .map((insert) => ({ insert, why: unsent ? 'unsent' : 'other' }))
 }
 
-/** The records of one group in a batch, in order. */
+/** The stream records of one group in a batch, sorted by the events' sequence numbers. */
 type GroupPlan = {
   readonly pk: string
   readonly records: readonly InsertedRow[]
@@ -194,8 +195,8 @@ async function report(run: RelayRun, left: readonly LeftRecord[]): Promise<reado
 }
 
 /**
- * Sets `due` on rows that another program wrote without it, which adds them to the GSI `pending`. Otherwise the sweeper
- * would never find them. Returns the records for which this write failed.
+ * Adds rows that another program wrote to the GSI `pending`, by setting its sort key `due` where it is missing.
+ * Otherwise the sweeper would never find these rows. Returns the stream records for which this write failed.
  */
 async function addRowsToIndex(run: RelayRun, left: readonly LeftRecord[]): Promise<LeftRecord[]> {
   const failed = await Promise.all(

@@ -59,8 +59,8 @@ export function relayOn(wire: WiredRelay): Relay {
 export async function relayBatch(run: RelayRun, records: readonly StreamRecord[]): Promise<StreamResponse> {
   const hints = records.flatMap((record) => (typeof record?.body === 'string' ? record.body : []))
   const timers = records.flatMap((record) => readTimer(record, run.regions) ?? [])
-  // Send wake-up messages only for timers that are due within `NEAR_MS` of now. The sweeper will find later timers in
-  // time, and has already found those that are long overdue.
+  // For each new timer that is due within `NEAR_MS` of now, send a delayed SQS message that invokes the relay at the
+  // due time. The sweeper will find later timers in time, and has already found those that are long overdue.
   const near = timers.filter(({ due }) => Math.abs(due - run.clock.now()) <= NEAR_MS)
   const [unsent, unrestored] = await Promise.all([
     relayInserts(run, records),

@@ -21,7 +21,8 @@ export async function restoreReplaced(run: RelayRun, records: readonly StreamRec
 }
 
 async function restore(run: RelayRun, row: ReplacedRow): Promise<boolean> {
-  // Count before attempting the write, so that the alarm fires even if the write fails or its response is lost.
+  // Count the metric before attempting the write, so that the alarm on `ReplacedRows` fires even if the write fails or
+  // its response is lost.
   run.telemetry.count('replacedRows')
   try {
     await run.ask((store, signal) => store.restore(row, run.clock.now(), signal))

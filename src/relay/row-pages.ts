@@ -4,7 +4,10 @@ import type { RowImage } from '../table/read-row.ts'
 import type { RowKey } from '../table/row.ts'
 
 const CONCURRENT_PAGES = 3
-/** The batch size while rows may be large. At up to 400 KB per row, three concurrent batches stay under 40 MB. */
+/**
+ * The number of rows per `BatchGetItem` before any row has been read, or once a large row has been seen. At up to 400
+ * KB per row, three concurrent batches stay under 40 MB.
+ */
 const LARGE_ROWS = 30
 /**
  * The maximum length of an event body that counts as small. While all rows read so far are small, each `BatchGetItem`

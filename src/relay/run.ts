@@ -39,8 +39,8 @@ export type RelayOptions = {
    * How long an event is kept after it was sent, in seconds: 1–365 days. While it is kept, its `key` cannot be written
    * again. Default: 604,800, which is 7 days.
    *
-   * The minimum is one day, because otherwise a group's rows could expire and its `auto` sequence numbers be reused
-   * within the same day.
+   * The minimum is one day because `auto` sequence numbers start in a new range each day. If all rows of a group
+   * expired within a day, its numbering would restart in the same range, and numbers would be reused.
    */
   readonly keepRelayedSeconds?: number
   /** The clock to use. Set it in tests. Default: the system clock. */
@@ -124,7 +124,10 @@ export type RelayDeps = {
   readonly keepSeconds: number
 }
 
-/** The context of one relay or sweeper invocation. It extends the generic `Run`, which workers use too. */
+/**
+ * The context of one relay or sweeper invocation. It extends `Run`, the context for sending rows that the relay shares
+ * with workers.
+ */
 export type RelayRun = HintingRun & {
   readonly regions: ReadonlySet<string>
   readonly senders: readonly Sender[]

@@ -23,8 +23,8 @@ type SendOutcome = PublishOutcome | { readonly status: 'unsent'; readonly reason
 export type Sender = {
   readonly name: string
   /**
-   * Sends a message. Never throws. A message that is still queued after `notAfter` (epoch milliseconds) is not sent,
-   * because its row was read too long ago and may be stale.
+   * Sends a message. Never throws. A message that is still queued after `notAfter` (epoch milliseconds) is not sent.
+   * Its outbox row was read too long ago, and another process may have sent it since.
    */
   readonly send: (message: OutgoingMessage, notAfter: number) => Promise<SendOutcome>
   /** True while the destination's circuit breaker is open. The sender then makes no requests to it. */
@@ -80,7 +80,7 @@ export function createSender({ publisher, pause, clock, budget, telemetry, logge
     scheduled = false
     const room = (pause.onTrial() ? 1 : CONCURRENT_REQUESTS) - inFlight
     const end = pause.paused() ? 'paused' : budget.over() ? 'time' : undefined
-    // All request slots are in use. `flush` runs again when the next response arrives.
+    // The maximum number of requests is already in flight. `flush` runs again when the next response arrives.
     if (end === undefined && room <= 0) return
     const now = clock.now()
     const sendable: QueuedMessage[] = []
@@ -295,13 +295,13 @@ export function createPause({ now }: Pick<Clock, 'now'>): DestinationPause {
       if (!timedOut && lastAnswer > begun) return
       silentRequests += 1
       for (const id of ids) if (silent.size < PAUSE_AFTER) silent.add(id)
-      // A single timeout may just be a dropped connection. Treat the destination as hanging if a timeout follows
-      // another failure, and no request has succeeded meanwhile. That opens the circuit breaker early, because each
-      // timeout delays the whole batch.
+      // A single timeout may just be a dropped connection. The destination counts as hanging if a timeout follows
+      // another failure, and no request has succeeded meanwhile. The circuit breaker then opens without waiting for a
+      // third failure, because each timeout delays the whole batch.
       const hangs = timedOut && silentRequests > 1 && lastAnswer < begun
       const isDown = silentRequests >= PAUSE_AFTER && silent.size >= PAUSE_AFTER
-      // After a failed probe, count the next pause from when the probe started. Probes are then 30 seconds apart,
-      // whether they fail fast or time out.
+      // A probe is the test request that a half-open circuit breaker lets through. If it fails, reopen the breaker for
+      // 30 seconds from when the probe started. Probes are then 30 seconds apart, whether they fail fast or time out.
       if (until > 0) until = Math.max(until, begun + PAUSE_MS)
       else if (hangs || isDown) until = now() + PAUSE_MS
     },

@@ -53,9 +53,9 @@ export type StreamResponse = { batchItemFailures: { itemIdentifier: string }[] }
  * - `group`: the row belongs to a group, and must be sent in order.
  * - `image`: the row has no group, and is sent directly from the record's `NewImage`.
  * - `read-back`: the row has no group, and must be read from the table first, because the record is too old or has no
- * image.
+ *   image.
  *
- * `reading` is the parsed `NewImage`. It is set only if the record is recent enough to be trusted.
+ * `reading` is the parsed `NewImage`. It is not set for an old record, because the sweeper may have sent the row since.
  */
 export type InsertedRow = {
   readonly key: RowKey
@@ -102,8 +102,8 @@ export function readRecord(record: StreamRecord, at: { regions: ReadonlySet<stri
   if (image === undefined) return { ...taken, kind: isOrderedKey(key) ? 'group' : 'read-back' }
   const reading = readRow(keyOf(image) === undefined ? { ...change.Keys, ...image } : image, at.regions)
   if (reading.kind === 'settled' || reading.kind === 'passed' || reading.kind === 'elsewhere') return { kind: 'skip' }
-  // Measure the record's age from the row's `created` or the stream's timestamp, whichever is earlier, because the
-  // producer's clock may be wrong.
+  // An old record's image may be outdated. Measure the record's age from the row's `created` or the stream's timestamp,
+  // whichever is earlier. `created` alone is not enough, because the producer's clock may be ahead.
   const created = numberOf(image['created']) ?? at.now
   const recorded = (change.ApproximateCreationDateTime ?? at.now / 1000) * 1000
   const isFresh = at.now - Math.min(created, recorded) <= GRACE_MS

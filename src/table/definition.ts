@@ -175,17 +175,22 @@ export function wantedKeys({
 }
 
 export function isRightIndex({ keys, includes }: IndexFacts, index: NonNullable<TableDefinition['index']>): boolean {
-  // Projecting `id` is optional. Without it, a search by event id reads the rows from the base table instead.
+  // An index that does not project `id` is acceptable too. A search by event id then has to read the rows from the base
+  // table.
   const needed = index.include.filter((attribute) => attribute !== 'id')
   const hasAll = includes.includes('*') || needed.every((attribute) => includes.includes(attribute))
   return hasAll && keys.join() === wantedKeys(index).join()
 }
 
 /**
- * The alarm for new dead letters also watches DynamoDB's own metric for this operation on the ledger table, so one such
- * request raises the alarm. Never use `TransactGetItems` on that table for anything else.
+ * The DynamoDB operation that a consumer sends to its ledger table purely as a signal, to raise the dead-letter alarm
+ * when it cannot send to the DLQ. The alarm watches DynamoDB's CloudWatch metric for this operation, and a single
+ * request raises it. So never use `TransactGetItems` on the ledger table for anything else.
  */
 export const ALARM_OPERATION = 'TransactGetItems'
 
-/** Partition key of the verifier's item in the outbox table. Its sort key is the Region. */
+/**
+ * The partition key of the outbox table items in which the verifier (the daily check for lost events) stores its state.
+ * The sort key of its main item is the Region.
+ */
 export const VERIFIER_PK = 'H#verifier'

@@ -19,8 +19,8 @@ export type ExpectedRow = RowKey & {
    */
   readonly storedId?: string | null | undefined
   /**
-   * The Region that the row must still have. It is checked only for a row without an `id`, where nothing else would
-   * reveal that another Region has overwritten the row. Undefined skips the check.
+   * The Region that the row must still have. Normally a changed `id` reveals that replication from another Region has
+   * overwritten the row. So the Region is checked only for a row without an `id`. Undefined skips the check.
    */
   readonly region?: string | undefined
   /**
@@ -34,8 +34,8 @@ export type ExpectedRow = RowKey & {
    */
   readonly redrivesStored?: boolean | undefined
   /**
-   * If true, the update fails if the `forget` command has erased the event's data. Set it when storing a failure
-   * reason: the reason could quote the data, and so write it back after its erasure.
+   * If true, the update fails if the `forget` command has erased the event's data. Set it when the update stores a
+   * failure reason. A reason can quote the event's data, so storing it after `forget` would bring erased data back.
    */
   readonly hasData?: boolean
 }

@@ -11,8 +11,8 @@ import { itemKey, type RowKey } from './row.ts'
 export const HEARTBEAT_PK = 'H#sweeper'
 
 /**
- * The summary of the sweeper's last complete run: what it found, when it finished (`at`), and its `packageVersion`.
- * This item is stored in the outbox table, is not in the index, and never expires.
+ * The summary of the last complete sweep: what it found, when it finished (`at`), and the sweeper's `packageVersion`.
+ * It is stored as an item in the outbox table. That item is not in the GSI `pending`, and never expires.
  * @opaque
  */
 export type Heartbeat = {
@@ -23,8 +23,8 @@ export type Heartbeat = {
   /** The age of the oldest pending row, in milliseconds. */
   readonly oldestPendingMs: number
   /**
-   * The number of dead letters in the outbox at the last count, which reads at most 1 MB of each index shard.
-   * `deadCountedAt` is the time of that count, in epoch milliseconds.
+   * The number of dead letters in the outbox when the sweeper last counted them. It can be too low, because the sweeper
+   * reads at most 1 MB of each index shard. `deadCountedAt` is the time of that count, in epoch milliseconds.
    */
   readonly dead?: number
   readonly deadCountedAt?: number
@@ -40,15 +40,17 @@ export type Heartbeat = {
 }
 
 /**
- * Builds the update of the heartbeat item. It is unconditional, because the last sweep to write is also the last one to
- * finish. If `beat` has no count of dead rows, the previous count is kept.
+ * Builds the update of the sweeper's heartbeat item. It needs no condition: a sweep writes the item when it finishes,
+ * so the last write always describes the most recently finished sweep. If `beat` has no count of dead rows, the
+ * previous count is kept.
  */
 export function heartbeatUpdate(tableName: string, region: string, beat: Heartbeat): UpdateItemCommandInput {
   const { routesHash, packageVersion, ...numbers } = beat
   const set: Record<string, AttributeValue> = {}
   for (const [name, value] of Object.entries(omitUndefined(numbers))) set[name] = { N: String(value) }
-  // Store the routes hash and package version as `<at> <value>`. After a rollback, an older sweeper updates `at` but
-  // leaves these two attributes behind. Readers then see that the timestamps differ, and ignore the stale values.
+  // Prefix the routes hash and the package version with the heartbeat's timestamp: `<at> <value>`. After a rollback, an
+  // older sweeper updates the attribute `at`, but not these two values. Readers then see that the prefix differs from
+  // `at`, and ignore the stale values.
   for (const [name, text] of Object.entries(omitUndefined({ routes: routesHash, package: packageVersion })))
     set[name] = { S: `${beat.at} ${text}` }
   return asUpdate(tableName, itemKey(heartbeatKey(region)), { set })

@@ -26,7 +26,10 @@ export type GroupRange = {
  */
 export type PairKeys = { readonly pk: string; readonly before: string; readonly sk: string }
 
-/** Which entries of a shard to read, ordered by `due`. */
+/**
+ * Which entries to read from one shard of the GSI `pending`. They are ordered by `due`, the time from which a row may
+ * be picked up.
+ */
 export type IndexRange = {
   readonly shard: string
   readonly limit: number
@@ -39,7 +42,7 @@ export type IndexRange = {
 }
 
 export type IndexEntry = RowKey & {
-  /** When the row is due to be picked up, in epoch milliseconds. */
+  /** The time from which the sweeper or a worker may pick up the row, in epoch milliseconds. */
   readonly due: number
   readonly type?: string
 }

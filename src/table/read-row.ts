@@ -72,7 +72,10 @@ export type PendingRow = RowKey & {
    * True if `forget` erased the event's data before it was sent. The row is then marked as relayed without being sent.
    */
   readonly forgotten?: boolean
-  /** Replay metadata in a legacy format. See {@link noteOf}. */
+  /**
+   * Redrive or replay metadata, on a row from this package's first release or from the deprecated `outbox.pull()`. See
+   * {@link noteOf}.
+   */
   readonly note?: string | undefined
 }
 
@@ -219,8 +222,8 @@ function faultOf(image: RowImage, names: RowNames | undefined, hasContent: boole
   if (rowState(shard?.S) === 'pending' && !PENDING.has(shard?.S ?? '')) return '`shard` is not one of p#00 to p#63'
   if (textOf(region) === undefined) return '`region` is missing or not text'
   if (v !== undefined && !wholeNumber(v)) return '`v` is not a whole number'
-  // Only rows in this package's own format have a version `v`. Their primary key must contain a valid source, and a
-  // valid event key or group. Otherwise two different rows could look like the same event.
+  // A row that has a version `v` claims to be in this package's own format. Its primary key must then contain a valid
+  // source, and a valid event key or group. Rows from other programs have no `v`, and may use any primary key.
   const isOwn =
     names !== undefined && isName(names.source, 'source') && isName('key' in names ? names.key : names.group)
   if (v !== undefined && !isOwn) return 'the key is in neither of the two forms'
@@ -262,9 +265,9 @@ function hashedIdOf(image: RowImage, names: RowNames | undefined): string | unde
 }
 
 /**
- * Returns the legacy attribute `note`, which holds redrive or replay metadata. It is read only on rows from the first
- * release (which have `instance`), or from the deprecated `outbox.pull()` (which have `claims`). Returns undefined for
- * other rows.
+ * Returns an outbox row's attribute `note`, in which older code stored redrive or replay metadata. It is read on only
+ * two kinds of rows: those from the first release, which have the attribute `instance`, and those from the deprecated
+ * `outbox.pull()`, which have `claims`. Returns undefined for other rows.
  */
 export function noteOf(image: RowImage): string | undefined {
   return image['v'] && (image['instance'] ?? image['claims']) ? textOf(image['note']) : undefined

@@ -32,8 +32,9 @@ export function readReplaced(before: RowImage, after: RowImage, regions: Readonl
   if (!regions.has(region) || textOf(after['region']) === region) return undefined
   const { id: own, derivedId, source } = identify(before, key)
   if (!derivedId && own === identify(after, key).id) return undefined
-  // A row without a stored id gets one derived from its primary key, which is the same for both Regions' events. Mix in
-  // the Region, so that SQS does not drop the restored event as a duplicate.
+  // If a row has no stored event id, the id is derived from its primary key. The overwritten event and the event that
+  // replaced it would then have the same id. Mix in the Region, so that SQS does not drop the restored event as a
+  // duplicate.
   const id = derivedId ? sha256(`${own}|${region}`) : own
   return { id, image: before, key: source === undefined ? { pk: `K#${id}`, sk: '-' } : rowKey({ source, key: id }) }
 }

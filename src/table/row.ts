@@ -6,8 +6,7 @@ const DEAD_SHARDS = 8
 const WORKER_SHARDS = 8
 const WAITING_SHARDS = 8
 /**
- * The grace period after a row is created, in milliseconds, during which only the relay sends it. After that, the
- * sweeper may send it too.
+ * For this many milliseconds after a row is created, only the relay sends it. After that, the sweeper may send it too.
  */
 export const GRACE_MS = 120_000
 /** The default retention of a relayed row before its TTL expires, in seconds. */
@@ -17,8 +16,8 @@ export const KEEP_RELAYED_SECONDS = 7 * 86_400
  */
 export const KEEP_CANCELED_SECONDS = 30 * 86_400
 /**
- * If a pending row's `due` is more than this many milliseconds in the future, the producer's clock must have been
- * wrong, and the row is treated as due now.
+ * A pending row's `due` is the time from which the sweeper or a worker may pick it up. If that is more than this many
+ * milliseconds in the future, the producer's clock must have been wrong, and the row may be picked up now.
  */
 export const DUE_HORIZON_MS = 600_000
 
@@ -45,9 +44,9 @@ export type OutboxRow = RowKey & {
    */
   readonly hash?: string
   /**
-   * For a row in a group: the previous row's sequence number, as the producer saw it. With `auto` numbering it is
-   * always set, and is 0 if there was no previous row. With user-supplied numbers, it is set only if the previous row
-   * was written in the same transaction.
+   * For a row in a group: the sequence number of the group's previous row, as the producer saw it. With `auto`
+   * numbering it is always set, and is 0 if there was no previous row. With user-supplied numbers, it is set only if
+   * the previous row was written in the same transaction.
    */
   readonly prev?: number
   /**
@@ -76,12 +75,14 @@ export type OutboxRow = RowKey & {
   readonly accepted?: ReadonlySet<string>
   /**
    * The destinations that have permanently rejected the event. A rejection normally makes the row a dead letter at
-   * once. It is stored here if the row must first wait for an earlier row of its group, or for another destination.
+   * once. This attribute is written only if the row must stay pending for now, because an earlier row of its group is
+   * pending or another destination has not responded.
    */
   readonly refused?: ReadonlySet<string>
   /**
-   * For a pending row in a group: the destinations that have everything they need up to and including this event. The
-   * relay can send them later events, while this row stays pending for a destination that is down.
+   * For a pending row in a group: the destinations that are up to date, because neither this event nor an earlier one
+   * of the group remains to be sent to them. The relay can send them later events, while this row stays pending for a
+   * destination that is down.
    */
   readonly ahead?: ReadonlySet<string>
   /** Why the row is dead, or was dead before a redrive. 1–512 bytes without control characters. */
@@ -98,9 +99,9 @@ export type OutboxRow = RowKey & {
 }
 
 /**
- * An extra row that reserves the idempotency key of an event in a group. The event's main row is stored under its
- * sequence number, so it cannot make the key unique. This row is stored under `K#source/key`, just like an ungrouped
- * event. Producers read it to find the original of a duplicate.
+ * An extra row that reserves the idempotency key of an event in a group. The primary key of such an event's main row is
+ * its group and sequence number, so that row cannot enforce a unique idempotency key. The extra row is stored under
+ * `K#source/key`, just like an ungrouped event. Producers read it to find the original of a duplicate.
  */
 export type KeyRow = RowKey &
   Pick<OutboxRow, 'id' | 'v' | 'created'> & {
@@ -152,8 +153,8 @@ const VERSION_1_KEY = /^[KG]#[!-.0-~]{1,128}\/[!-~]{1,128}$/
  * Returns a row's format version `v`. It is 1 if the source and the key or group each have at most 128 visible ASCII
  * characters, and otherwise 2.
  *
- * An older relay would dead-letter a row with longer or non-ASCII names as malformed. With version 2, it leaves the row
- * pending for a newer relay instead.
+ * Older relays do not accept longer or non-ASCII names, and would dead-letter such a row as malformed. But they leave a
+ * row with an unknown version pending, so that it is sent after an upgrade.
  */
 export function rowVersion({ pk }: RowKey): number {
   return VERSION_1_KEY.test(pk) ? 1 : 2
@@ -247,8 +248,8 @@ export function workerShards(source: string): readonly string[] {
 }
 
 /**
- * Returns whether the time `due` (epoch milliseconds) has been reached. A time more than 10 minutes ahead also counts
- * as due, because the writer's clock must have been wrong.
+ * Returns whether a pending row may be picked up, because its time `due` (epoch milliseconds) has been reached. Also
+ * returns true if `due` is more than 10 minutes ahead, because the writer's clock must then have been wrong.
  */
 export function isDueAt(due: number, now: number): boolean {
   return due <= now || due > now + DUE_HORIZON_MS

@@ -6,7 +6,10 @@ export type StreamFilter = Readonly<Record<string, unknown>>
 type Selection = {
   /** The relay's own Region, followed by any Regions whose events it sends during a failover. */
   readonly regions: readonly string[]
-  /** Whether the relay has a wake-up queue for timers. If so, new scheduled rows must invoke it too. */
+  /**
+   * Whether the relay has an SQS queue for timers. If so, a new scheduled row must invoke the relay too, so that it can
+   * send a delayed message for the timer.
+   */
   readonly wakeUps: boolean
   /** Whether the table may have replicas. */
   readonly globalTable: boolean

@@ -12,8 +12,8 @@ export type TimerRow = RowKey & {
    */
   readonly call: string
   /**
-   * The scheduled event's key, or its id if it has no key. Together with the source, this gives the primary key of the
-   * event's row.
+   * The scheduled event's idempotency key, or its id if it has no key. Together with the source, this gives the primary
+   * key of the event's row.
    */
   readonly eventKey?: string
   /** The event's id. Missing when the timer was cleared. */
@@ -24,14 +24,15 @@ export type TimerRow = RowKey & {
    */
   readonly cleared?: 'canceled' | 'too-late' | 'unknown'
   /**
-   * The row must not expire before this time, in epoch seconds. It is set when a caller reschedules or clears a timer
-   * that may have fired already. The fired event's handler may run much later, and needs this row to see that it must
-   * not set the timer again.
+   * This timer row must not expire before this time, in epoch seconds. It is set when a caller reschedules or clears a
+   * timer that may have fired already. The fired event's handler may run much later and try to set the timer again.
+   * This row then shows that the timer has changed since, so that the handler does not undo the change.
    */
   readonly keepUntil?: number
   /**
-   * Older releases left the payload on an event's row when they canceled it. This is the time until which such rows of
-   * this timer may still exist, in epoch seconds. Missing if an older release wrote this pointer row.
+   * The time until which canceled events of this timer may still have their payload, in epoch seconds. Older releases
+   * did not remove the payload when they canceled an event, so it stays until the event's row expires. Missing if an
+   * older release wrote this timer row.
    */
   readonly dataUntil?: number
   /** The TTL, in epoch seconds. */
@@ -39,14 +40,15 @@ export type TimerRow = RowKey & {
 }
 
 /**
- * How long a named timer's pointer row is kept after the timer's `deliverAt`, or after the timer was cleared, in
- * seconds.
+ * How long the row that tracks a named timer is kept, in seconds. The period starts at the timer's `deliverAt`, or when
+ * the timer is cleared.
  */
 export const KEEP_TIMER_SECONDS = 30 * 86_400
 
 /**
- * How long a named timer's pointer row is kept if the timer was rescheduled or cleared after it fired, in seconds.
- * While the row exists, a late redrive of the fired event cannot restart the timer.
+ * How long the row that tracks a named timer is kept if a caller rescheduled or cleared the timer after it had fired,
+ * in seconds. The fired event may be redriven much later. While this row exists, that event's handler cannot undo the
+ * caller's change by setting the timer again.
  */
 export const KEEP_SUPERSEDED_SECONDS = 365 * 86_400
 

@@ -17,8 +17,8 @@ export type DeadLetterChange = {
   /** The failure reason: 1–512 bytes without control characters. */
   readonly reason: string
   /**
-   * The current time in epoch milliseconds. It fills in `due` and `created` if the row lacks them, because a row
-   * without `due` would not appear in the index.
+   * The current time in epoch milliseconds. It is used for `due` and `created` if the row lacks them. `due` is the sort
+   * key of the GSI `pending`, so without it the dead letter could not be listed.
    */
   readonly at: number
   /**
@@ -39,8 +39,8 @@ export type DestinationProgress = {
 }
 
 /**
- * The attributes to remove when a row is dead-lettered or redriven. They record which destinations have rejected the
- * event or moved past it, and a redrive must try those destinations again.
+ * The attributes to remove when a row is dead-lettered or redriven. `refused` lists the destinations that rejected the
+ * event, and `ahead` those that went on to the group's later events. A redrive must try those destinations again.
  */
 const OF_ONE_ROUND = ['refused', 'ahead']
 
@@ -110,8 +110,8 @@ export function pendingFrom(key: RowKey, at: number): { readonly shard: Attribut
 }
 
 /**
- * Builds the change that sets a row's `due` time. It cannot revive a row that was concurrently marked as relayed: such
- * a row has no `shard`, so the write's condition fails.
+ * Builds the change that sets a row's `due`, the time from which the sweeper or a worker may pick it up. If the row was
+ * concurrently marked as relayed, the write fails, because its condition expects the `shard` of a pending row.
  */
 export function toSchedule(due: number): Change {
   return { set: { due: number(due) }, defaults: { created: number(due) } }
@@ -160,11 +160,13 @@ export function toForget(
   const set = { forgotten: number(at), history }
   const remove = ['body', 'hash', 'failure', 'accepted']
   const state = rowState(shard)
-  // Keep the row pending, and let the relay skip it in order. If it were marked as relayed now, the relay would assume
-  // that all earlier rows of its group were sent, and later events could overtake them.
+  // Keep a pending row pending. The relay marks it as relayed, without sending it, once the earlier rows of its group
+  // are done. If it were marked now, the relay would assume that those earlier rows were sent, and later events could
+  // overtake them.
   if (state === 'pending' || state === 'worker') return { set, remove }
-  // If the event was sent, keep `due` as a rough record of when. SQS's message counts lag, so a later `forget` needs
-  // that time to know whether a queue that looks empty could still hold the message.
+  // If the event was sent, keep `due` as a rough record of when. `forget` reports whether a queue may still hold the
+  // event, but SQS's message counts lag behind. So a later `forget` trusts an empty queue only if the event was sent
+  // long enough ago.
   const wasSent = state === 'relayed' || accepted.length > 0
   return { set, defaults: { expires: expiry(at) }, remove: [...remove, 'shard', ...(wasSent ? [] : ['due'])] }
 }

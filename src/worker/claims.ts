@@ -66,10 +66,11 @@ export type ClaimedEvent = {
 
 export type Claimer = {
   /**
-   * Claims up to `limit` due events (1–100, by default 10). From each group, you get only the next event in order.
+   * Claims up to `limit` events that are ready to be handled (1–100, by default 10). From each group, you get only the
+   * next event in order.
    *
-   * If a process crashed while handling an event, that event may have caused the crash. So you get it alone, after you
-   * have finished all your other claims.
+   * If a process crashed while handling an event, that event may have caused the crash. So it is returned alone, once
+   * you have finished all your other claimed events.
    *
    * Returns no events while the handler is paused, or while its pause state cannot be read. Throws AWS SDK errors
    * unchanged.
@@ -82,7 +83,8 @@ const CLAIM_OPTIONS = { limit: true } as const
 const LIMIT = { min: 1, max: 100, default: 10, unit: 'events' }
 
 /**
- * Creates a claimer for your own loop. It works like {@link runWorker}. Throws `INVALID_SETTING` for wrong options.
+ * Creates a claimer, with which your own loop claims events from the outbox table and acknowledges them. Attempts,
+ * retries and order work as in {@link runWorker}. Throws `INVALID_SETTING` for wrong options.
  *
  * @example
  * import { createClaimer } from 'dynamodb-outbox/worker'
@@ -112,8 +114,8 @@ export function createClaimer(options: ClaimerOptions): Claimer {
   /** The claim token of an event that is being retried in isolation after a crash. */
   let single: string | undefined
   /**
-   * An event that a crash interrupted, and that must run in isolation. No new events are claimed until all open claims
-   * finish, and then this one is claimed first.
+   * An event that was running when a process crashed. It may have caused the crash, so it must run alone. While this is
+   * set, `claim` returns no events until all unfinished claims have ended, and then returns this one.
    */
   let suspect: IndexEntry | undefined
   let nameCheck: Promise<void> | undefined
@@ -141,8 +143,9 @@ export function createClaimer(options: ClaimerOptions): Claimer {
   }
 
   /**
-   * Decides what happens to an outbox row whose event is not returned from `claim`. If the event was already handled,
-   * the row is `accepted`. If it has no attempts left, it becomes a dead letter. Otherwise it stays pending.
+   * Decides what happens to an outbox row whose event `claim` does not return to the user. If the event was already
+   * handled, the row is marked as relayed (`accepted`). If the event has no attempts left, the row becomes a dead
+   * letter. Otherwise it stays pending.
    */
   const answer = async (row: PendingRow, outcome: TaskOutcome): Promise<DeliveryResult> => {
     switch (outcome.status) {
@@ -243,8 +246,8 @@ export function createClaimer(options: ClaimerOptions): Claimer {
       try {
         for (const work of due) if (!isFull()) await claimWork(run, work)
       } catch (error) {
-        // If some events are already claimed, return them instead of throwing. Their leases would otherwise expire,
-        // which would look like a crash.
+        // If some events are already claimed, return them instead of throwing. Otherwise nobody would handle them,
+        // their leases would expire, and the ledger would take that for a crash.
         if (found.length === 0) throw error
       }
       return found.map((one) => hand(run, one))

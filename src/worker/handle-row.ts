@@ -25,18 +25,18 @@ const SOON_MS = 250
 /** How long this worker ignores an event that it cannot handle now. Other workers can take it at once. */
 const IGNORE_MS = 5000
 /**
- * The timeout for ledger calls. Without it, a request from a client that has no timeouts could occupy a concurrency
- * slot forever.
+ * The timeout for ledger calls. The user's client may have no timeouts, and a hanging request would then use up part of
+ * the worker's concurrency forever.
  */
 const LEDGER_MS = 30_000
 
 export type Worker = WorkerTable & {
   readonly registry: Registry
-  /** Aborts when no more handlers may start. */
+  /** Aborts when the worker is shutting down, so that no more handlers may start. */
   readonly stop: AbortSignal
-  /** Whether another event is waiting for a concurrency slot. */
+  /** Whether the worker is at its concurrency limit, and another event is waiting to run. */
   readonly isWanted: () => boolean
-  /** Called when the rate limit postpones an event, with its due time in epoch milliseconds. */
+  /** Called when a handler's rate limit postpones an event. `due` is when the event may run, in epoch milliseconds. */
   readonly onTurn: (due: number) => void
 }
 
@@ -46,8 +46,9 @@ type OpenEvent = {
   readonly id: string
   readonly event: Event | undefined
   /**
-   * For a legacy event whose id is a hash of its key: its creation time. A later event can reuse the key and thus the
-   * id, so the ledger uses this time to tell them apart. Undefined for other events.
+   * For an event from this package's first release: its creation time. Such an event's id is a hash of its key, so a
+   * later event with the same key has the same id. The ledger uses this time to tell the two apart. Undefined for other
+   * events.
    */
   readonly life: number | undefined
   readonly jobs: readonly Job[]
@@ -83,9 +84,10 @@ export function createHandlerDestination(worker: Worker): Destination {
         })
         return postpone(worker, row, clock.now() + IGNORE_MS)
       }
-      // Read the ledger before claiming, which usually saves a failed write if another worker is handling the event.
-      // Ignore the row's redrive count here (round 0), so that handlers that succeeded before a redrive still count as
-      // done.
+      // Read the ledger before claiming the event. If another worker is handling it, that saves a claim that would
+      // fail.
+      // Look the event up as a first delivery, even if the row was redriven. A handler that succeeded before the
+      // redrive then counts as done, and does not run again.
       const time = { lease: clock.now() + leaseMs, deadline: 0, signal: stop }
       const arrival = { id, event, round: roundFrom(life, 0), redriven: false }
       const taskOf = (job: Job): Task => ({ job, arrival, time, alone: false })
@@ -108,8 +110,8 @@ export function createHandlerDestination(worker: Worker): Destination {
       const runNext = async (): Promise<void> => {
         for (const { name } of next) ends.delete(name)
         for (const job of next) {
-          // On shutdown, leave the remaining handlers to another worker. Check the signal twice, because it can abort
-          // during the read.
+          // On shutdown, leave the remaining handlers to another worker. The stop signal is checked twice, because it
+          // can abort while `isCurrent` rereads the outbox row.
           if (stop.aborted || !(await worker.isCurrent(row)) || stop.aborted) return
           ends.set(job.name, await runJob(worker, open, job, alone))
         }
@@ -143,8 +145,8 @@ async function runJob(
 ): Promise<TaskOutcome> {
   const { clock, leaseMs } = worker
   const { lease, deadline, signal, sleepMs, end } = beginInvocation(clock, leaseMs)
-  // On shutdown, a claimed event normally still runs. Stop early only if its handler has a rate limit, because waiting
-  // for that limit would delay the shutdown.
+  // On shutdown, an event that is already claimed normally still runs. The exception is a handler with a rate limit,
+  // because waiting for that limit would delay the shutdown.
   const isStopped = (): boolean => rateOf(job) !== undefined && worker.stop.aborted
   const time = { lease, deadline, signal, sleepMs, isStopped }
   const arrival = { id, event, round: roundFrom(life, row.redrives), redriven: row.redrives > 0 }
@@ -156,8 +158,8 @@ async function runJob(
   })
   const outcome = await withinTime(clock, leaseMs + LEDGER_MS, running, giveUp).finally(end)
   if (outcome.status !== 'retry' || outcome.because === 'page') return outcome
-  // If the handler is paused, back off exponentially: an event that is 10 s old is checked again in 10 s, then in 20 s,
-  // and so on, until the pause ends.
+  // If the handler is paused, wait as long as the event is old before checking it again, but no longer than the pause.
+  // That is an exponential backoff: an event that is 10 s old is checked again in 10 s, then in 20 s, and so on.
   const age = clock.now() - (row.created ?? 0)
   const pauseEnd = worker.ledger.pauses.until(job.name)
   return { ...outcome, due: Math.max(outcome.due, Math.min(clock.now() + age, pauseEnd)) }
@@ -181,15 +183,17 @@ function withinLease({ clock, leaseMs }: Worker, job: Job): Job {
 }
 
 /**
- * Combines the handlers' outcomes into a result for the outbox row. The row is accepted if all handlers are done,
- * postponed if any needs a retry, and otherwise becomes a dead letter.
+ * Combines the outcomes of an event's handlers into a result for its outbox row. If all handlers are done, the row is
+ * marked as relayed (`accepted`). If any handler needs a retry, the row is postponed. Otherwise a handler has given up,
+ * and the row becomes a dead letter.
  */
 async function settle(worker: Worker, { row, id, life, jobs }: OpenEvent, ends: Outcomes): Promise<DeliveryResult> {
   const { clock, ledger, telemetry } = worker
   const finished = [...ends].flatMap(([name, { status }]) => (status === 'handled' || status === 'done' ? [name] : []))
   if (finished.length === jobs.length) {
-    // A redriven event may have been a dead letter because no handler took its type. The ledger lists such events under
-    // `<consumer>/-`, so close that entry. Ignore errors, because the entry expires anyway.
+    // This event may have been redriven after it became a dead letter because no handler took its type. The ledger
+    // lists such a dead letter under the handler name `<consumer>/-`. The event is now handled, so mark that ledger row
+    // as resolved. Ignore errors, because the row expires anyway.
     const unhandled = { id, name: `${worker.registry.name}/-` }
     const closing = row.redrives > 0 && ledger.letters.closeMoved(unhandled, roundFrom(life, row.redrives))
     if (closing) await withinTime(clock, LEDGER_MS, closing, () => {}).catch(() => {})
@@ -208,7 +212,8 @@ async function settle(worker: Worker, { row, id, life, jobs }: OpenEvent, ends: 
   for (const [name, end] of ends) {
     if (end.status === 'dead') refusals.push(gaveUp(name))
     if (end.status !== 'exhausted') continue
-    // A crash here loses nothing, because the outbox row stays pending until it is marked as dead too.
+    // Mark the event as dead in the ledger first. If the process crashes before the outbox row is marked as dead too,
+    // that row is still pending, so a worker picks it up again.
     const marked = await withinTime(clock, LEDGER_MS, ledger.markDead(end.exhausted), () => NO_ANSWER)
     if (marked.status !== 'written')
       return postpone(worker, row, marked.status === 'stale' ? 0 : dueAfterNoAnswer(worker, id, marked))
@@ -228,8 +233,8 @@ async function settle(worker: Worker, { row, id, life, jobs }: OpenEvent, ends: 
  * but not logged.
  */
 export function gaveUp(handler: string, failure = 'gave up; `show` has the error'): DeliveryResult {
-  // The stored reason has a size limit, and the handler's name makes it longer. Split off the cause, so that truncation
-  // does not remove it.
+  // The stored reason has a size limit, and prefixing the handler's name may exceed it. Split the text into the error
+  // and its root cause, so that `reasonWithCause` can shorten the error and keep the cause.
   const [error = '', ...causes] = (handler + AFTER_HANDLER + failure).split(CAUSED_BY)
   const reason = reasonWithCause(causes.length === 0 ? [error] : [error, causes.join(CAUSED_BY)])
   return { status: 'refused', reason, logged: `${handler} gave up` }

@@ -2,9 +2,9 @@ type Task<Result> = () => Promise<Result>
 type Lock = Readonly<Record<'beside' | 'alone', <Result>(task: Task<Result>) => Promise<Result>>>
 
 /**
- * A read-write lock: `beside` runs tasks concurrently, and `alone` runs a task exclusively. An event that a crash
- * interrupted runs exclusively, because it may crash the process again. Every task must finish in bounded time, because
- * others wait for it.
+ * A read-write lock: `beside` runs tasks concurrently, and `alone` runs a task exclusively. A worker uses `alone` to
+ * retry an event that was running during a crash, because that event may crash the process again. Every task must
+ * finish in bounded time, because other tasks wait for it.
  */
 export function createLock(): Lock {
   const running = new Set<Promise<unknown>>()

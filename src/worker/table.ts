@@ -78,20 +78,20 @@ export const TABLE_OPTIONS = {
 export type WorkerTable = AttemptDependencies & {
   readonly leaseMs: number
   /**
-   * Warns if the last worker that started on this source had a different name. Such workers compete for the source's
-   * events, instead of each getting all of them. Never rejects.
+   * Logs a warning if the last worker that started on this source had a different name. Two names suggest that each
+   * worker is meant to get all events, but in fact they compete for them. Never rejects.
    */
   readonly checkName: (name: string) => Promise<void>
   /** Parses the event in an outbox row. */
   readonly contentOf: (row: PendingRow) => DecodedBody
   /**
-   * Starts a run of the delivery engine that sends rows to `destination`. The run starts no more rows once `isOver`
-   * returns true.
+   * Creates the context for passing outbox rows to `destination` with the relay's delivery code. No more rows are
+   * started once `isOver` returns true.
    */
   readonly begin: (destination: Destination, isOver: () => boolean) => Promise<Run>
   /**
-   * Polls for due work. The result is shuffled, so that workers rarely pick the same rows and a large backlog cannot
-   * starve other groups.
+   * Polls the GSI `pending` for groups and ungrouped rows that are ready to be handled. The result is shuffled, so that
+   * workers rarely pick the same rows and a large backlog cannot starve other groups.
    */
   readonly look: (run: Run) => Promise<readonly Work[]>
   /**
@@ -122,8 +122,9 @@ const MAX_WORK = 100
 /** Delays up to this length are tracked in memory, because they are not worth a DynamoDB write. */
 const SHORT_WAIT_MS = 5000
 /**
- * The maximum delay to write to an outbox row's `due`, in milliseconds. For a longer wait, a worker rechecks the ledger
- * after this time and postpones the row again. The cap keeps a worker with a skewed clock from blocking an event.
+ * The longest that a worker postpones an outbox row at a time, in milliseconds. If the event must wait longer, a worker
+ * rechecks the ledger after this time and postpones the row again. The cap keeps a worker with a skewed clock from
+ * postponing an event for too long.
  */
 const LONGEST_WAIT_MS = 300_000
 
@@ -193,8 +194,8 @@ export function openTable(options: TableOptions): WorkerTable {
     },
     look: async (run) => {
       const { entries, next } = await queryShards(run, cursors)
-      // If a shard has more rows, resume there in the next poll. Otherwise a large blocked group would hide the rows
-      // after it.
+      // If an index shard has more rows than one query returns, continue from there in the next poll. Otherwise a group
+      // with many blocked rows could fill the first page in every poll, and hide the rows after it.
       cursors = shards.map((first) => next.find(({ shard }) => shard === first.shard) ?? first)
       const now = clock.now()
       for (const [name, until] of held) if (until <= now) held.delete(name)
@@ -226,7 +227,8 @@ export function openTable(options: TableOptions): WorkerTable {
       try {
         await budget.call((signal) => store.schedule(row, Math.min(due, now + LONGEST_WAIT_MS), signal))
       } catch (error) {
-        // This failure only causes extra reads of the row. The ledger still enforces the delay.
+        // The row was not postponed, so workers will read it again too early. That only costs reads, because the ledger
+        // still enforces the delay.
         logger.warn('event could not be postponed', { eventId: row.id, reason: errorName(error) })
       }
     },

@@ -6,11 +6,12 @@ import { keyOf, type PendingRow, type RowImage } from '../table/read-row.ts'
 import { isOrderedKey, type RowKey } from '../table/row.ts'
 
 /**
- * The length of a time slice, in milliseconds. After this time, a group gives up its concurrency slot if other events
- * are waiting. So does a handler that processes one event in many steps with `ctx.cursor`.
+ * The length of a time slice, in milliseconds. If the worker is at its concurrency limit and other events are waiting,
+ * a group runs only this long before it lets them run. The same applies to a handler that processes one event in many
+ * pages with `ctx.cursor`.
  */
 export const SLICE_MS = 1000
-/** How many events a group may handle before it yields its concurrency slot to waiting events. */
+/** How many of a group's events a worker handles in a row before it lets waiting events of other groups run. */
 const SLICE_EVENTS = 25
 /** The maximum number of groups whose resume position is cached. */
 const MAX_GROUPS = 10_000
@@ -19,8 +20,8 @@ const MAX_GROUPS = 10_000
 export type RunTimeSlice = (run: Run, pk: string, entries: readonly RowKey[]) => Promise<void>
 
 /**
- * Creates the function that runs a group for one time slice. The group yields only if `isWanted` reports that another
- * event is waiting for a concurrency slot.
+ * Creates the function that handles a group's events for one time slice. When the slice is used up, the group stops
+ * only if `isWanted` reports that another event is waiting to run.
  */
 export function createTimeSlices(isWanted: () => boolean): RunTimeSlice {
   /**
@@ -64,12 +65,15 @@ const FIRST_ROWS = 4
 const MAX_ROWS = 256
 
 /**
- * Returns the sequence number of the earliest pending row before a redriven row. After a redrive, a finished row no
- * longer implies that all earlier rows are finished, and the GSI may not show those rows yet:
+ * Returns the sequence number of a group's earliest pending row before a redriven row, if there is one.
+ *
+ * Normally a finished row proves that all earlier rows of its group are finished. A redrive breaks that rule, and the
+ * GSI may not show the redriven rows yet. Here, row 2 is finished, but row 3 must still wait for row 1:
  *
  *     1 redriven ── 2 handled long ago ── 3 redriven
  *
- * The search stops at a finished row from the same redrive, because the rows before it were checked when that row ran.
+ * So this reads the group backward. It stops early at a finished row that the same `redrive` command made pending,
+ * because this search already ran for that row.
  */
 async function findEarlier(run: Run, { pk, sk }: PendingRow): Promise<number | undefined> {
   await run.marker.flush()
@@ -93,8 +97,8 @@ async function findEarlier(run: Run, { pk, sk }: PendingRow): Promise<number | u
 }
 
 /**
- * Returns the timestamp of the last operator action on a row. It identifies the CLI run, because one run writes the
- * same timestamp to all its rows.
+ * Returns the timestamp of the last operator action on an outbox row, such as a redrive. One CLI command writes the
+ * same timestamp to all rows that it changes, so equal timestamps mean the same command.
  */
 function lastActAt({ history }: RowImage): string | undefined {
   return (history as AttributeValue | undefined)?.L?.at(-1)?.M?.['at']?.N

@@ -163,7 +163,10 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
       if (isOrderedKey(key)) await start(workName(key), () => takeShare(run, key.pk, work))
     }
   }
-  /** Starts all events that are due and not running yet. Returns how many groups and ungrouped rows it found. */
+  /**
+   * Starts all events that are ready to be handled and not running yet. Returns how many groups and ungrouped rows it
+   * found.
+   */
   const startDue = async (): Promise<number> => {
     const due = (await table.look(run)).filter(([key]) => !busy.has(workName(key)))
     for (const page of chunksOf(due, PAGE_ROWS)) if (!signal.aborted) await startPage(page)
@@ -174,8 +177,8 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
   const writeManifest = createManifestWriter(options)
   let noting: Promise<void> | undefined
   for (let quiet = 0; !signal.aborted; ) {
-    // Record this worker's handlers in the ledger (its manifest). Do not await the write, so that a hanging request
-    // cannot delay polling.
+    // Store the list of this worker's handlers in the ledger, so that the `verify` command knows which handlers should
+    // have received an event. Do not await the write, so that a hanging request cannot delay polling.
     noting ??= writeManifest(table).finally(() => (noting = undefined))
     const found = await startDue()
     quiet = found > 0 ? 0 : quiet + 1

@@ -13,22 +13,24 @@ import {
 } from './read-group.ts'
 
 /**
- * How many earlier rows the relay reads, at most, to find a group's oldest pending row. A longer backlog is left to the
- * sweeper.
+ * The maximum number of a group's earlier rows that the relay reads to find the oldest pending row. `far` applies to
+ * the long search (`looksFar`), and `near` otherwise. A longer backlog is left to the sweeper.
  */
 const MAX_LOOKBACK_ROWS = { near: 100, far: 1000 }
 /**
- * When a destination falls behind, the relay must search backward for the first event that it missed. To save reads
- * during a long outage, the relay normally does this only at every 23rd sequence number. That is often enough for a
- * busy group to recover quickly.
+ * After a destination's outage, the relay must read a group backward to find the first event that the destination
+ * missed. Those reads are wasted while the destination is still down. So the relay normally searches only when a new
+ * event's sequence number is a multiple of this value.
  *
- * The value is a prime, because user-supplied sequence numbers are often round.
+ * The value is a prime because users often supply round sequence numbers, such as 100 and 200. With a value of 20, each
+ * of those would start a search.
  */
 const SEARCH_EVERY = 23
 
 /**
- * The largest backlog of one group, in rows, that the relay sends while it processes a DynamoDB Streams batch. It
- * passes a group with a larger backlog to another invocation, through the hand-over queue.
+ * The largest backlog of one group, in rows, that the relay sends while it processes a DynamoDB Streams batch. A larger
+ * backlog would block the stream shard, so the relay passes that group to another invocation through an SQS queue (the
+ * hand-over queue).
  */
 export const MAX_INLINE_BACKLOG = 8
 
@@ -41,17 +43,20 @@ export type Search = GroupLimit & {
 }
 
 /**
- * The first rows of a group to send. Normally they may go to every destination. If a destination still needs earlier
- * rows, they may go only to the up-to-date destinations, which `ahead` lists.
+ * The first rows of a group to send. Normally `ahead` is unset, and the rows may go to every destination. If some
+ * destination still needs earlier rows, `ahead` lists the destinations that are up to date, and the rows may go only to
+ * those.
  */
 export type Start = GroupRows & { readonly ahead?: ReadonlySet<string> | undefined }
 
 /**
- * Finds where to start sending a group, so that the event numbered `sequence` does not overtake an earlier event. Rows
- * become relayed or dead in order, so sending starts right after the last such row. Usually one read finds it.
+ * Finds the row at which to start sending a group, so that the event numbered `sequence` does not overtake an earlier
+ * event. A group's rows become relayed or dead in order, so sending starts right after the newest relayed or dead row.
+ * Usually one read finds that row.
  *
- * While one destination is down, every new row stays pending, and this search would get longer and longer. So a row's
- * attribute `ahead` records which destinations are up to date, and those destinations resume from there.
+ * While one destination is down, every new row stays pending, so the search would have to go further and further back.
+ * To avoid that, a pending row lists the destinations that are up to date as of that row (attribute `ahead`). Sending
+ * to those destinations resumes at that row.
  *
  * Returns `behind` if `search.onlyIfNear` is set and more than a few earlier rows may be pending. Returns undefined if
  * the start is too far back, or the deadline has passed. Throws if the table cannot be read.
@@ -109,8 +114,8 @@ function countAhead(reading: OrderedReading | undefined): number {
 }
 
 /**
- * Returns whether the backward search through a group can stop. `seen` is the number of rows read so far. `best` is the
- * row among them that lists the most destinations as up to date (`ahead`).
+ * Returns whether the backward search for a group's oldest pending row can stop early. `seen` is the number of rows
+ * read so far. `best` is the row read so far that lists the most destinations as up to date (in its attribute `ahead`).
  */
 function isFarEnough(
   run: Run,
@@ -127,11 +132,11 @@ function isFarEnough(
 }
 
 /**
- * Finds the newest row of a group up to which all the destinations in `names` have received their events. Searches back
- * as far as the sort key `from`, and returns undefined if there is no such row.
+ * Finds a group's newest row whose event, along with all earlier events, has reached every destination in `names`.
+ * Searches back as far as the sort key `from`, and returns undefined if there is no such row.
  *
- * The sweeper resumes at that row. Otherwise it would keep rereading rows that are only pending because another
- * destination is down.
+ * This lets the sweeper skip ahead while one destination is down. Otherwise it would keep rereading pending rows that
+ * all healthy destinations have already received.
  */
 export async function findAhead(
   run: Run,

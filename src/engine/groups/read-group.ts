@@ -7,8 +7,9 @@ import type { KeyedReading } from '../relay-rows.ts'
 import type { Run } from '../run.ts'
 
 /**
- * How often to repeat a Query that misses a row of the group, which can happen while the row's transaction is still
- * being applied. After that, the group is left to the sweeper.
+ * How many times to repeat a Query whose result lacks a row of the group. A Query can miss a row while the transaction
+ * that writes the row is still being applied. If the row is still missing after these retries, the group is left to the
+ * sweeper.
  */
 export const TORN_READS = 5
 /** How many rows of a group are read and sent at a time. */
@@ -41,11 +42,14 @@ export type GroupRows = {
   /** The sort key where the next read starts. Undefined if there are no more rows. */
   readonly next: string | undefined
   /**
-   * When the read started, in epoch milliseconds. Using the start of the read ensures that the rows never seem fresher
-   * than they are.
+   * When the read started, in epoch milliseconds. The start is recorded rather than the end, so that the age of the
+   * data is never underestimated.
    */
   readonly readAt: number
-  /** Rows up to this sequence number are known not to need sending, so the check for missing rows starts after it. */
+  /**
+   * The group's rows up to this sequence number do not need to be sent. The check for gaps in the sequence (`findGap`)
+   * starts after this number.
+   */
   readonly below?: number
 }
 
@@ -84,8 +88,8 @@ export async function readAround(run: Run, group: GroupLimit, sequence: number, 
 }
 
 /**
- * Yields the rows in a range from newest to oldest, with only their state attributes. Pages overlap, so the last row of
- * each page is yielded twice.
+ * Yields a group's rows in a sort key range, from newest to oldest. Reads only the attributes that describe a row's
+ * state, not the event body. Query pages overlap, so the last row of each page is yielded twice.
  */
 export async function* readDownward(
   run: Run,

@@ -7,8 +7,8 @@ import { findAhead, findStart, type Search, type Start } from './find-start.ts'
 import { findGap, type GroupRows, needsNoRelay, type OrderedReading, readUpward, TORN_READS } from './read-group.ts'
 
 /**
- * If a row was marked as relayed within this many milliseconds, another process is probably still sending the group's
- * later rows.
+ * If a group's row was marked as relayed within this many milliseconds, the process that marked it is probably still
+ * sending the group's later rows.
  */
 export const ACTIVE_MS = 5_000
 
@@ -31,11 +31,15 @@ type GroupWork = {
    * all other groups on the stream shard.
    */
   readonly bounded: boolean
-  /** Whether to stop, and return `behind`, if more than a few rows before `sequences` may still be pending. */
+  /**
+   * Whether to give up if the group has a long backlog: more than a few rows before the first of `sequences` may still
+   * be pending. The result then has `behind: true`.
+   */
   readonly onlyIfNear?: boolean
   /**
-   * Whether to search up to 1,000 rows back for the first event that a destination has missed. By default, the relay
-   * searches up to 100 rows back, and only at every 23rd sequence number.
+   * Whether to search up to 1,000 rows back for the first event that a destination missed during an outage. By default,
+   * the relay saves reads: it searches at most 100 rows back, and only when a new event's sequence number is a multiple
+   * of 23.
    */
   readonly looksFar?: boolean
   /** Whether to stop if another process seems to be sending the same group. */
@@ -47,7 +51,7 @@ type GroupEnd = {
   readonly settled: ReadonlySet<string>
   /** True if some destination did not accept one of the rows. */
   readonly unsent: boolean
-  /** True if sending stopped because `onlyIfNear` was set and too many earlier rows may be pending. */
+  /** True if the group was not sent because its backlog is too long. This happens only with the option `onlyIfNear`. */
   readonly behind: boolean
 }
 
@@ -96,7 +100,7 @@ function laneFrom(run: Run, { ahead }: Start, settled: Set<string>): Lane {
 
 /**
  * Sends a group chunk by chunk, beginning with `start`. Returns the highest sequence number that was processed, or
- * undefined if this run can do nothing more for the group.
+ * undefined if this invocation can do nothing more for the group.
  */
 async function relayUpward(
   run: Run,
@@ -142,9 +146,10 @@ function createReader(
 ): (from: string, before: OrderedReading | undefined) => Promise<GroupRows> {
   let droppedOut = 0
   return async (from, before) => {
-    // Normally, read the next rows. Skip forward only if the read is unbounded and another destination has just failed.
-    // Never skip after a redriven row: more may follow, and they must be sent even to destinations that already have
-    // later events.
+    // Normally, read the next rows. The exception is a read without an upper bound, as in the sweeper, right after a
+    // destination has failed. It skips the rows that all healthy destinations already have.
+    // Never skip right after a redriven row. More redriven rows may follow, and even a destination that has later
+    // events still needs them.
     if (group.bounded || lane.heldBack.size === droppedOut || !isFirstRound(before)) return readUpward(run, group, from)
     droppedOut = lane.heldBack.size
     const found = await findAhead(run, { pk: group.pk, from }, reachable(run, lane))
@@ -154,9 +159,9 @@ function createReader(
 }
 
 /**
- * Whether another process seems to be sending this group. The sign is a row that another process marked as relayed in
- * the last few seconds, followed by a pending row. A row's TTL (`expires`) minus the retention period gives the time
- * when it was marked.
+ * Returns whether another process seems to be sending this group. That is assumed if another process marked a row as
+ * relayed in the last few seconds, and the next row is still pending. A row's TTL (`expires`) is set when it is marked,
+ * so the TTL minus the retention period is the time of marking.
  */
 function isBeingSent({ clock, keepSeconds }: Run, { settled }: Lane, { readings }: GroupRows): boolean {
   return readings.some(({ kind, key, expires = 0 }, n) => {

@@ -27,7 +27,10 @@ export type PullTable = {
   readonly clock: Clock
 }
 
-/** An outbox row as it was last read or claimed. `lease` is the value of its `due` attribute. */
+/**
+ * An outbox row as `outbox.pull()` last read or claimed it. `lease` is the row's `due` attribute: the time from which
+ * the row can next be claimed, in epoch milliseconds.
+ */
 export type SeenRow = {
   readonly key: RowKey
   readonly shard: string
@@ -37,12 +40,15 @@ export type SeenRow = {
 
 const PAGE_ROWS = 100
 /**
- * Exceeds the maximum backoff. A `due` further in the future must come from clock skew, so the row is treated as due
- * now.
+ * Longer than the longest retry backoff (24 hours). If a row's next attempt (`due`) is even further in the future, the
+ * cause must be clock skew, so the row can be claimed now.
  */
 const HORIZON_MS = 25 * 3_600_000
 
-/** Yields the outbox rows of a source that are due. For a group, yields only its first pending row. */
+/**
+ * Yields a source's outbox rows that can be claimed now, because their lease or retry delay (`due`) has passed. For a
+ * group, yields only its first pending row.
+ */
 export async function* dueRows(table: PullTable, source: string): AsyncGenerator<RowImage> {
   const { clock } = table
   const isDue = (row: RowImage): boolean => {
@@ -80,8 +86,9 @@ async function* indexEntries({ client, tableName, clock }: PullTable, source: st
 }
 
 /**
- * Finds a group's first pending row, by reading backward from this row until it reaches a finished one. Returns
- * undefined if this row is finished, or if an earlier row exists but was not visible to the query.
+ * Finds a group's oldest pending row. Reads backward from the given key until it reaches a row that is no longer
+ * pending. Returns undefined if the given row itself is no longer pending, or if an earlier row exists but was not yet
+ * visible to the query.
  */
 async function firstPending(table: PullTable, { pk, sk }: RowKey, limit = 2): Promise<RowImage | undefined> {
   const { client, tableName } = table

@@ -6,7 +6,7 @@ import { type RowKey, workerShard } from '../../table/row.ts'
 /** @deprecated Use `Rerun`, in which `life` is renamed to `round`. */
 export type LifeNote = Pick<Rerun, 'handlers' | 'attempts' | 'reason'> & { readonly life: number }
 
-/** What `outbox.pull()` stores in a row. */
+/** The attributes that the deprecated `outbox.pull()` stores in an outbox row. */
 export type PulledRow = {
   /** @deprecated Workers count attempts in the ledger. */
   readonly claims?: number
@@ -15,8 +15,10 @@ export type PulledRow = {
 }
 
 /**
- * Reads the attributes that the legacy `outbox.pull()` stored. A row with `claims` is a worker's row even if it stores
- * no `origin`, so `origin` is derived from its key.
+ * Reads the attributes that the deprecated `outbox.pull()` stored in an outbox row.
+ *
+ * `origin` marks a row as meant for a worker rather than for the relay, but `outbox.pull()` did not store it. So if the
+ * row has a claim count (`claims`), which only `outbox.pull()` writes, `origin` is derived from the row's key.
  */
 export function readPulledRow(image: RowImage, key: RowKey): PulledRow & { readonly origin?: string } {
   const claims = image['v'] && numberOf(image['claims'])

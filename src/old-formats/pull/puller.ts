@@ -40,7 +40,7 @@ export type PulledEvent = Pick<Hold, 'claims' | 'lease'> & {
   readonly hold: Hold
 }
 
-/** @deprecated `fail` of a `ClaimedEvent` returns whether the failure was stored. */
+/** @deprecated Use `ClaimedEvent`, whose `fail` method returns whether the failure was stored. */
 export type FailOutcome =
   | { readonly status: 'retrying'; readonly due: number }
   | { readonly status: 'dead' }

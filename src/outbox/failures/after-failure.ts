@@ -98,8 +98,9 @@ async function resolveUnknownOutcome(session: Session, failed: Failed): Promise<
     const decision = decideCancellation({ ...cancellation, rows })
     const outcome = outcomeOf(decision, failed, rows)
     if (outcome !== undefined) return outcome
-    // If another call's event occupies one of our keys, our transaction was not committed. Timer pointers and canceled
-    // rows are no such proof, because another call can overwrite them after our commit. So leave them out.
+    // If another call's event occupies one of our keys, our transaction was not committed. Look only at event rows for
+    // this. A named timer's row or a canceled row proves nothing, because another call may have overwritten it after
+    // our commit.
     const lasting = rows.filter(({ event, holds }) => event !== undefined || holds === 'number')
     if (decideCancellation({ ...cancellation, rows: lasting }).kind === 'change')
       return { status: 'busy', reason: classifyError(cause, 0).name, cause }
@@ -134,8 +135,8 @@ async function afterCancellation(
       rows = await readStoredRows(session, call, rows)
     } catch (error) {
       const { kind, name: reason } = classifyError(error, attempt.actions.length)
-      // The read was throttled, or conflicted with another transaction on the same rows. That transaction may be
-      // writing the same events, so retry.
+      // Our read of the outbox rows was throttled, or conflicted with another transaction on the same rows. That
+      // transaction may be writing the same events, so the outcome cannot be decided yet. Retry our transaction.
       if (kind === 'cancelled' || kind === 'busy') return { pace: 'busy', reason, maybeApplied }
       if (maybeApplied) return unknown(session, failed)
       return explainUnavailable(session, { ...failed, error }, reason)
@@ -162,9 +163,9 @@ async function afterCancellation(
     case 'change':
       return { pace: 'busy', reason: FAILED, maybeApplied: false, findings: addFindings(attempt.findings, rows) }
     case 'again':
-      // The conflicting transaction has probably taken our sequence number. Returning `findings` makes the caller
-      // rebuild the transaction with a new number. Omit them if an earlier request may have been committed, because the
-      // retry must then be identical.
+      // The conflicting transaction has probably taken our sequence number. Including `findings` tells the caller to
+      // rebuild the transaction, which picks a new number. But if an earlier request may have been committed, the retry
+      // must be identical, so `findings` is left out.
       return {
         pace: 'busy',
         reason: decision.code,
@@ -180,9 +181,11 @@ async function afterCancellation(
 type SeenRow = RowAction & { readonly code: string } & Partial<Seen>
 
 /**
- * Pairs each action with its code from DynamoDB's `CancellationReasons`, as input for `decideCancellation`. If
- * `failure` is omitted, every code is `None`. If the error has no readable reasons, every outbox action gets
- * `ConditionalCheckFailed`, which makes the caller read their rows.
+ * Builds the input for `decideCancellation`, by pairing each action of the transaction with its code from DynamoDB's
+ * `CancellationReasons`. If `failure` is omitted, every code is `None`.
+ *
+ * If the error has no readable reasons, it is unknown which action failed. Each action on the outbox table is then
+ * assumed to have failed its condition, so that the caller reads those rows to find out.
  */
 function describe({ call, attempt, maybeApplied }: Failed, failure?: SendFailure) {
   const { writes, guards = [], onExisting } = call.request
@@ -233,8 +236,9 @@ function addFindings(before: Findings, rows: readonly SeenRow[]): Findings {
 }
 
 /**
- * Builds the `INVALID_TRANSACTION` error. DynamoDB's message may contain customer data, so unless it is known to be
- * safe, the error only says where to find it in `cause`.
+ * Builds the `INVALID_TRANSACTION` error for a request that DynamoDB rejected. DynamoDB's message may contain customer
+ * data, so it is quoted only if it is known to be safe. Otherwise the error says where to find the message in
+ * `error.cause`.
  */
 function invalid({ call, attempt, error: cause }: Failed, reason: string, index?: number): OutboxError {
   const reasons = propertyOf(cause, 'CancellationReasons')

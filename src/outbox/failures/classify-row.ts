@@ -16,8 +16,8 @@ export type Seen = { readonly found: RowAtKey; readonly stored?: StoredEvent; re
 type Item = Readonly<Record<string, unknown>>
 
 /**
- * Classifies the existing item at an action's key, for example as this call's own write, a duplicate or a conflict. The
- * item may have plain values or AttributeValues.
+ * Classifies the existing outbox row at a key that the transaction writes to, for example as this call's own write, a
+ * duplicate or a conflict. The item may have plain values or AttributeValues.
  */
 export function classifyRow(call: Call, action: RowAction, item: Item | undefined): Seen {
   const { holds, expected } = action

@@ -2,24 +2,24 @@ import type { OnExisting } from '../commit.ts'
 import type { RowAction } from '../row-action.ts'
 
 /**
- * What already exists at a key that this call writes to:
+ * What already exists in the outbox table at a key that this call writes to:
  *
  * - `absent`: nothing.
  * - `own`: a row that this call wrote, which proves that its transaction was committed.
  * - `equal`: another call's row, with the same key and content.
- * - `canceled`: only a placeholder, left by canceling the event before it was written.
+ * - `canceled`: a row without an event, which records that the event was canceled before it was written.
  * - `other`: anything else.
  *
- * When the call updates a timer's pointer row or cancels an event, `absent` instead means that the row is in the
- * expected state.
+ * An action that changes a named timer or cancels an event usually expects a row to exist. For such an action, `absent`
+ * means that the row is as expected.
  */
 export type RowAtKey = 'absent' | 'own' | 'equal' | 'canceled' | 'other'
 
 /** What is known about a canceled transaction. */
 export type Cancellation = {
   /**
-   * DynamoDB's cancellation reason codes for the caller's writes and for the guards, in order. `None` means that the
-   * action did not fail.
+   * DynamoDB's cancellation reason codes, in order: `writes` for the caller's own actions, and `guards` for this
+   * package's conditional actions, such as the ledger update. `None` means that the action did not fail.
    */
   readonly writes: readonly string[]
   readonly guards: readonly string[]
@@ -60,7 +60,8 @@ const FAILED = 'ConditionalCheckFailed'
 const INVALID: ReadonlySet<string> = new Set(['ValidationError', 'ItemCollectionSizeLimitExceeded'])
 
 /**
- * Decides what to do after DynamoDB has canceled a transaction. The first matching rule applies:
+ * Decides what to do after DynamoDB has canceled a transaction. The first matching rule applies. `again` means
+ * to resend the same actions, and `change` means to rebuild the transaction first:
  *
  *     a row has this call's own id ─────────── committed: an earlier attempt succeeded
  *     a guard on the ledger failed ─────────── guard-failed: the handler has lost its claim on the event
@@ -72,27 +73,28 @@ const INVALID: ReadonlySet<string> = new Set(['ValidationError', 'ItemCollection
  *     some event keys exist, same content ──── conflict. With `onExisting: 'commit'`, those events are omitted
  *     the caller's own condition failed ────── condition-failed
  *     a sequence number is already used ────── change: use the next number. If the caller chose the number, conflict
- *     an event to cancel is sent or missing ── change: omit the cancellation, or write a placeholder for the event
- *     an event was canceled in advance ─────── change: overwrite the placeholder row with the event
+ *     an event to cancel is sent or missing ── change: omit the cancellation, or store it ahead of the event
+ *     an event was canceled in advance ─────── change: overwrite the stored cancellation with the event
  *     a timer was rescheduled or has fired ─── change: read the timer again
  *
- * DynamoDB may not report every reason. If an unreported row could change the decision, this returns `look`, so that
- * the rows are read first.
+ * DynamoDB's error may not show what is stored at every key. If an unknown row could change the decision, this returns
+ * `look`, which tells the caller to read the rows first.
  */
 export function decideCancellation({ writes, guards, rows, onExisting, maybeApplied }: Cancellation): Decision {
   if (rows.some(({ found }) => found === 'own')) return { kind: 'committed' }
   const look = rows.some(({ found }) => found === undefined) ? ({ kind: 'look' } as const) : undefined
   const guard = guards.indexOf(FAILED)
   if (guard >= 0) return look ?? { kind: 'guard-failed', index: guard }
-  // Duplicates are normally detected by the event's `key`. Legacy events with a hashed id are identified by their
-  // sequence number instead. So if the call repeats a legacy event, treat its sequence numbers as keys too.
+  // Duplicates are normally detected by the event's `key`. In this package's first release, an event in a group was
+  // identified by its sequence number instead. So if the call repeats such an old event, treat the call's sequence
+  // numbers as keys too.
   const bySequence = rows.some(({ holds, found }) => holds === 'own' && found === 'equal')
   const keys = rows.filter(({ holds }) => holds === 'key' || (bySequence && holds === 'own'))
   const equal = keys.filter(({ found }) => found === 'equal')
   const mayCancel = equal.length > 0 && onExisting === 'cancel'
   if (mayCancel && equal.length === keys.length) {
-    // The call is a duplicate, but its result must still say which `cancels` were too late. If we have not seen those
-    // rows yet, `look` asks the caller to read them.
+    // The call is a duplicate, but its result must still say which of its `cancels` came too late. That takes the rows
+    // of the events to cancel. If those rows are not known yet, return `look`, which asks the caller to read them.
     const isSeen = rows.every(({ holds, found }) => holds !== 'cancel' || found !== undefined)
     return isSeen ? { kind: 'duplicate' } : { kind: 'look' }
   }
@@ -111,13 +113,14 @@ export function decideCancellation({ writes, guards, rows, onExisting, maybeAppl
     )
   const write = writes.indexOf(FAILED)
   if (write >= 0) return look ?? { kind: 'condition-failed', index: write }
-  // Exclude duplicates from the check for sequence number conflicts, because the stored original naturally has the same
-  // number.
+  // Check whether a sequence number that the caller chose is already taken. Skip events that are duplicates, because
+  // their number is taken by their own original.
   const isStored = ({ event }: Cancellation['rows'][number]) => equal.some((key) => key.event === event)
   const taken = rows.find((row) => row.holds === 'own' && row.found === 'other' && !isStored(row))
   if (taken !== undefined) return look ?? conflict(`The sequence of ${taken.path} is taken. Use the next one`)
-  // An earlier request of ours may have been committed, and another call may then have overwritten the timer's pointer
-  // row. So before retrying, read the remaining rows to see whether we wrote them.
+  // An earlier request of ours may have been committed. A named timer's row cannot rule that out, because another call
+  // may have overwritten the row since. So before retrying, read the transaction's other outbox rows, to see whether we
+  // wrote them.
   if (look && maybeApplied && rows.some(({ holds }) => holds === 'pointer')) return look
   const isTaken = equal.length > 0 || rows.some(({ found }) => found === 'other' || found === 'canceled')
   return isTaken ? { kind: 'change' } : { kind: 'again', code: 'TransactionCanceledException' }

@@ -117,8 +117,8 @@ function noConnection(address: string): string {
 }
 
 /**
- * Host and port that Node could not connect to. If a name has several addresses, Node gives one error for each. The
- * first one is enough.
+ * Returns the host and port that Node could not connect to. If a host name resolves to several addresses, Node reports
+ * one error for each, and this uses the first.
  */
 function addressOf(error: unknown): string | undefined {
   const errors = propertyOf(error, 'errors')
@@ -136,9 +136,9 @@ function tablesOf({ request, tableName }: Pick<Call, 'request' | 'tableName'>): 
 }
 
 /**
- * Returns a session that can explain its failures with troubleshooting advice. The default ledger does not use this
- * wrapper, because `ctx.commit` has its own error messages. That keeps the advice code out of a small consumer's
- * bundle.
+ * Adds troubleshooting advice for failed requests to a `Session`, the producer's access to DynamoDB. By default, a
+ * consumer's ledger does not use this wrapper, because `ctx.commit` has its own error messages. That keeps the advice
+ * code out of a small consumer's bundle.
  */
 export function withAdvice(session: Session): Session {
   return {

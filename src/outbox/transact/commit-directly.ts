@@ -58,9 +58,9 @@ function customSend(send: SendTransaction, kind: ClientKind): CustomSend {
 }
 
 function checkWrites({ writes, guards, send }: CommitRequest, kind: ClientKind): void {
-  // Writes must normally match the client: plain values or AttributeValues. `ctx.commit`, recognized by its `guards`,
-  // accepts both, because its type cannot know the client. That does not apply with a custom `send`, which gets the
-  // writes unconverted.
+  // Writes must normally be in the client's format: plain values or AttributeValues. `ctx.commit` accepts both formats,
+  // because a handler's types cannot know which client is used. Its requests are the ones that have `guards`. A custom
+  // `send` function gets the writes unconverted, so with one, the format must always match.
   const takesBothForms = guards !== undefined && send === undefined
   for (const [n, write] of writes.entries()) checkForm(write, n, takesBothForms ? undefined : kind)
 }

@@ -18,13 +18,14 @@ import { isOwnTimer, readTimers } from '../timers.ts'
 /**
  * Commits one transaction, and retries it after a conflict, throttling or a lost response.
  *
- * AWS does not document whether DynamoDB caches a cancellation under its `ClientRequestToken`. If it did, every retry
- * with that token would fail too. So a retry after a cancellation gets a new token. The old token is kept only if a
- * request with it may have been committed, or if the caller passed `token` or `send` and may rely on a stable token.
+ * A retry of a canceled transaction normally gets a new `ClientRequestToken`. DynamoDB might cache the cancellation
+ * under the old token (AWS does not say), and every retry would then fail too. The old token is kept if a request with
+ * it may have been committed. It is also kept if the caller passed `token` or `send`, and so may rely on a stable
+ * token.
  *
- * Some retries need different actions, for example to omit a duplicate or to use a new sequence number, and that
- * requires a new token too. A delayed copy of the old request must not be committed as well. So the actions change only
- * after DynamoDB has canceled the old request, and one of these is true:
+ * Some retries need different actions, for example to omit a duplicate or to use a new sequence number. That requires a
+ * new token, so DynamoDB could commit both the retry and a delayed copy of the old request. To rule that out, the
+ * actions change only after DynamoDB has canceled the old request, and one of these is true:
  *
  * - The old request was sent only once, so no copy can be in flight.
  * - Another call's row occupies one of its keys, so any copy would fail.
@@ -48,8 +49,9 @@ function checkBeforeReads(call: Call): void {
   const { writes, guards = [] } = request
   const keyRows = drafts.filter(({ event }) => event.key !== undefined && event.group !== undefined)
   const canceled = new Set(cancels.flatMap((cancel) => ('timer' in cancel ? [] : rowKey(cancel).pk)))
-  // A handler needs two actions to reschedule the timer that triggered it. Both are dropped if another caller has
-  // changed that timer, so leave them out of this minimum count.
+  // This check counts only the actions that are certain to be sent. A handler needs two actions to reschedule the timer
+  // that triggered it, but both are dropped if another caller has changed that timer in the meantime. So do not count
+  // those two.
   const optional = timers.some((timer) => isOwnTimer(call, timer)) ? 2 : 0
   checkActionCount({
     writes: writes.length,
@@ -117,7 +119,10 @@ async function sendCall(deps: CommitDeps, call: Call, rejoin?: () => Promise<voi
   }
 }
 
-/** Returns the actions that this package appends to the caller's writes: the guards, and then the outbox actions. */
+/**
+ * Returns the actions that this package appends to the caller's writes: first the `guards`, such as a handler's ledger
+ * update, and then the actions on the outbox table.
+ */
 function ownWrites({ guards, actions }: WriteAttempt): readonly InternalWrite[] {
   return [...guards, ...actions.map(({ write }) => write)]
 }
@@ -224,17 +229,19 @@ function marshalWrite(session: Session, write: ClientWrite, n: number): Attribut
 export const MAX_TRIES: Readonly<Record<Resend['pace'], number>> = { busy: 25, unanswered: 8, refused: 4 }
 
 /**
- * The maximum time for which a call is retried, in milliseconds. At midnight UTC, `auto` sequence numbers jump to a new
- * range, and producers guard against races for 5 minutes on either side (see number-events.ts). A call's duration plus
- * the clock skew must stay within those 5 minutes.
+ * The maximum time for which a call is retried, in milliseconds. A call must not commit long after it chose its `auto`
+ * sequence numbers. Those numbers jump to a new range at midnight UTC, and producers check for the resulting race only
+ * within 5 minutes of midnight (see number-events.ts). So a call's duration plus the clock skew must stay under 5
+ * minutes.
  */
 const LONGEST_CALL_MS = 120_000
 
 type Wait = (pace: Resend['pace']) => Promise<boolean>
 
 /**
- * Returns a function that sleeps before the next retry, or returns false immediately if attempts or time have run out.
- * If a `deadline` (epoch milliseconds) is given, `busy` retries are limited only by time, not by their count.
+ * Returns a function that sleeps before the next retry. If the attempts or the time have run out, that function returns
+ * false immediately. With a `deadline` (epoch milliseconds), retries after conflicts and throttling (`busy`) are
+ * limited only by time, not by their count.
  */
 function createWait(clock: Clock, deadline: number | undefined): Wait {
   const tries = { busy: 0, unanswered: 0, refused: 0 }

@@ -235,7 +235,8 @@ export function createCommitter(options: CommitterOptions): Committer {
 }
 
 /**
- * Returns a committer for user code. It validates each request's options, and adds troubleshooting advice to failures.
+ * Returns a committer (the object that sends transactions) for use by user code. It validates each request's options,
+ * and adds troubleshooting advice to failures.
  */
 export function directCommitterOf(chosen: ChosenClient, clock: Clock): Committer {
   const session = withAdvice(createSession(chosen))

@@ -24,20 +24,22 @@ export type HintQueues = {
 }
 
 /**
- * The relay's internal queues, with state that persists across invocations. After a send fails, that queue is not used
- * until `pausedUntil` (epoch milliseconds).
+ * The relay's two internal SQS queues, with state that this process keeps across invocations. After a send to one of
+ * the queues fails, that queue is not used until its `pausedUntil` time (epoch milliseconds).
  */
 export type Hints = HintQueues & {
   readonly pausedUntil: Record<Hint['kind'], number>
   /**
    * When this process was last throttled while marking rows as relayed, in epoch milliseconds. Recent throttling
-   * suggests that the hand-over queue is backed up.
+   * suggests that the relay's SQS queue for busy groups is backed up.
    */
   throttledAt?: number
   /**
-   * A cooldown for each group: maps its partition key to the end of the cooldown, in epoch milliseconds. After a
-   * hand-over, the relay normally searches far back in the group for missed events. If rows stay pending anyway, it
-   * searches only nearby rows until this time, to save reads.
+   * Maps a group's partition key to the end of its search cooldown, in epoch milliseconds.
+   *
+   * An invocation that receives a busy group through SQS normally searches up to 1,000 rows back for events that a
+   * destination has missed. If the destination is still down, those reads are wasted. So until the cooldown ends, only
+   * a short search is made for that group.
    */
   readonly nearUntil: Map<string, number>
 }
@@ -72,8 +74,8 @@ export function readHint(body: string): Hint | undefined {
 }
 
 /**
- * Merges a batch of hand-over and wake-up messages. Returns the sorted sequence numbers of each group, and the keys of
- * the timers without duplicates.
+ * Merges a batch of messages from the relay's internal queues. Each message names either a busy group's rows or some
+ * due timers. Returns the sorted sequence numbers of each group, and the keys of the timers without duplicates.
  */
 export function mergeHints(hints: readonly Hint[]): {
   readonly groups: readonly { readonly pk: string; readonly sequences: readonly number[] }[]

@@ -8,14 +8,15 @@ import type { IndexEntry } from '../../table/queries.ts'
 import type { Hint, Hints } from './hint.ts'
 
 /**
- * The context of a relay or sweeper invocation, plus its hand-over and wake-up queues (`hints`). `timeIsUp()` checks
- * only the deadline. The inherited `over()` is also true when all destinations are down.
+ * The context of a relay or sweeper invocation, plus the internal SQS queues for busy groups and timers (`hints`).
+ * `timeIsUp()` is true when the Lambda timeout is near. The inherited `over()` is true then too, but also when all
+ * destinations are down.
  */
 export type HintingRun = Run & Pick<TimeBudget, 'call'> & { readonly hints: Hints; readonly timeIsUp: () => boolean }
 
 /**
- * A timer gets a delayed SQS wake-up message once it is due within this many milliseconds. The sweeper runs every 60 s,
- * and the extra 10 s allow for a sweep that starts late.
+ * Once a timer is due within this many milliseconds, a delayed SQS message is sent, which invokes the relay at the due
+ * time. The sweeper looks for such timers every 60 s, and the extra 10 s allow for a sweep that starts late.
  */
 export const NEAR_MS = 70_000
 /**
@@ -24,14 +25,15 @@ export const NEAR_MS = 70_000
  */
 const PAUSE_MS = 30_000
 /**
- * The maximum number of row keys in one wake-up message. With the longest possible keys, the message is about 200 KB.
+ * The maximum number of timer row keys in one of the delayed SQS messages that invoke the relay. With the longest
+ * possible keys, the message is about 200 KB.
  */
 const WAKE_UP_KEYS = 100
 const CONCURRENT_REQUESTS = 10
 
 /**
- * Asks another relay invocation to send these rows of a group, through the hand-over queue. Returns false if that was
- * not possible, and the caller must then send the rows itself.
+ * Asks another relay invocation to send these rows of a group, through the relay's SQS queue for busy groups. Returns
+ * false if that was not possible, and the caller must then send the rows itself.
  */
 export async function handOver(run: HintingRun, pk: string, sequences: readonly number[]): Promise<boolean> {
   const send = run.hints.handOver

@@ -7,7 +7,7 @@ export type SqsHintsOptions = {
   readonly client: SQSClient
   /**
    * The URL of a FIFO queue through which the relay passes busy groups to its other invocations. Connect it to the
-   * relay with a batch size of 1. If you set a maximum concurrency on that event source mapping, use 10 instead.
+   * relay with a batch size of 1. If that event source mapping has a maximum concurrency, use a batch size of 10.
    * Default: none, so a busy group delays other events.
    */
   readonly handOverQueueUrl?: string | undefined
@@ -24,8 +24,9 @@ const OPTIONS = { client: true, handOverQueueUrl: true, wakeUpQueueUrl: true } s
 >
 
 /**
- * Creates the `hints` option for the relay and the sweeper. Throws `INVALID_SETTING` if the hand-over queue is not a
- * FIFO queue, or the wake-up queue is not a standard queue.
+ * Creates the `hints` option for the relay and the sweeper: the SQS queues through which they pass busy groups and due
+ * timers to a relay invocation. Throws `INVALID_SETTING` if `handOverQueueUrl` is not a FIFO queue, or `wakeUpQueueUrl`
+ * is not a standard queue.
  */
 export function createSqsHints(options: SqsHintsOptions): HintQueues {
   checkOptions('createSqsHints', options, OPTIONS)

@@ -80,8 +80,8 @@ function messageBytes({ body, rerun }: OutgoingMessage): number {
 
 /**
  * Builds the `SendMessageBatch` entry for a message. A FIFO queue orders messages by `MessageGroupId`. A standard queue
- * uses it only as the tenant id for fair queuing. So on a standard queue, ungrouped events use their source as that id,
- * instead of each being a tenant of its own.
+ * uses it only as the tenant id for fair queuing, where a separate tenant for each event would be useless. So on a
+ * standard queue, an ungrouped event gets its source as `MessageGroupId`, instead of its id.
  */
 function createEntry(message: OutgoingMessage, isOrdered: boolean): Omit<SendMessageBatchRequestEntry, 'Id'> {
   const { body: MessageBody, rerun, groupId, deduplicationId, source = '' } = message
@@ -137,8 +137,8 @@ const TOO_LONG = /must be shorter than|cannot be longer than|too long/i
 /**
  * Classifies an SQS error as permanent (`refused`) or retryable (`failed`). Only forbidden characters and oversized
  * messages are permanent. Every other error is treated as an outage: a missing queue, a missing permission, invalid
- * keys, throttling, and unknown codes. `SenderFault` cannot make this distinction, because it is also true for a
- * revoked permission or a disabled key.
+ * keys, throttling, and unknown codes. SQS's flag `SenderFault` is not used, because it is also true for fixable
+ * problems such as a revoked permission or a disabled KMS key.
  */
 function classifyFailure(name: string, message: string): PublishOutcome {
   const code = plainCode(name)

@@ -5,7 +5,8 @@ import { itemKey } from '../../table/row.ts'
 import { type RouteOutline, routesUpdate } from '../../table/stored-routes.ts'
 
 /**
- * The DynamoDB requests with which the sweeper maintains its heartbeat item. Each method rejects if its request fails.
+ * The DynamoDB requests with which the sweeper maintains its heartbeat item, from which the CLI learns when the sweeper
+ * last ran. Each method rejects if its request fails.
  */
 export type HeartbeatStore = {
   /**

@@ -14,7 +14,8 @@ import type { RelayRun } from '../run.ts'
 const CONCURRENT_MOMENTS = 3
 /**
  * If a timer is overdue by less than this many milliseconds, the relay is probably firing it right now. The sweeper
- * then only sends another wake-up message, instead of firing the timer itself.
+ * then does not fire the timer itself. It only sends the relay another SQS message about the timer, in case the first
+ * was lost.
  */
 const WAKING_MS = 2_000
 const PAGE_ENTRIES = 500
@@ -31,8 +32,9 @@ const MAX_AWAITED = 200_000
 type SweptTimers = { readonly unread: number; readonly overdueMs: number }
 
 /**
- * Fires overdue timers, and sends delayed wake-up messages to the relay for timers that are due before the next sweep.
- * If the wake-up queue is missing or fails, the sweeper waits for those timers and fires them itself.
+ * Fires overdue timers. For a timer that is due before the next sweep, it sends a delayed SQS message, which invokes
+ * the relay at the due time. If the queue for those messages is missing or fails, the sweeper waits for such timers and
+ * fires them itself.
  */
 export async function sweepTimers(run: RelayRun): Promise<SweptTimers> {
   const until = run.hints.wakeUp === undefined ? run.end : run.clock.now() + NEAR_MS
@@ -85,8 +87,8 @@ async function fireWhenDue(run: RelayRun, timers: readonly IndexEntry[]): Promis
     const now = run.clock.now()
     const end = left.findIndex(({ due }) => due > now)
     const due = left.splice(0, end === -1 ? left.length : end)
-    // Do not await the writes that mark the rows as relayed, because throttling would delay the next timers.
-    // `sweepTimers` awaits them at the end.
+    // Do not await the writes that mark the fired rows as relayed. If DynamoDB throttled those writes, the next timers
+    // would be late. `sweepTimers` awaits the writes at the end.
     await pool.start(() => fireTimers(run, due).then(() => void run.marker.flush()))
   }
   await pool.idle()

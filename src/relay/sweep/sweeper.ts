@@ -68,36 +68,39 @@ export function createSweeper(options: RelayOptions): Sweeper {
  */
 const CONCURRENT_GROUPS = 100
 /**
- * With a hand-over queue, a sweep starts no new sends after this many milliseconds, so that it is idle before the next
- * sweep begins. An overlap would cause two problems. Both sweeps would send the same ungrouped rows. And the next sweep
- * would skip this sweep's groups as still being sent, although this sweep is about to exit.
+ * A sweep starts no new sends after this many milliseconds, so that it is idle before the next sweep begins. The limit
+ * applies only if the relay has its SQS queue for busy groups.
+ *
+ * Overlapping sweeps would cause two problems. Both would send the same ungrouped rows. And the new sweep would skip
+ * the groups that the old one is sending, although the old one is about to exit and leave them unfinished.
  */
 const SENDING_MS = 58_000 - ACTIVE_MS
 /**
- * A timer is reported as overdue only if it is more than this many milliseconds late. Before that, its wake-up message
- * may be about to arrive.
+ * A timer is reported as overdue only if it is more than this many milliseconds late. Until then, the delayed SQS
+ * message that makes the relay fire it may be about to arrive.
  */
 const OVERDUE_MS = 10_000
 
-/** The report of one sweep. At most 500 pending rows are counted in each partition of the index. */
+/** The report of one sweep. The count of pending rows stops at 500 for each partition of the GSI `pending`. */
 export type SweepReport = {
-  /** Rows that were pending when the run started. */
+  /** The number of outbox rows that were pending when the sweep started. */
   readonly pending: number
   /** The age of the oldest pending row, in ms. */
   readonly oldestPendingMs: number
-  /** Rows that this run relayed. */
+  /** The number of outbox rows that this sweep relayed. */
   readonly relayed: number
-  /** The number of rows that became dead letters in this run. */
+  /** The number of outbox rows that became dead letters in this sweep. */
   readonly dead: number
   /**
-   * The total number of dead letters in the outbox. Only set if this run counted them, which happens every 15 minutes.
+   * The total number of dead letters in the outbox. Only set if this sweep counted them, which happens every 15
+   * minutes.
    */
   readonly deadTotal?: number
   /**
    * How late the most overdue scheduled event was, in milliseconds. Missing if no event was more than 10 seconds late.
    */
   readonly overdueTimerMs?: number
-  /** True if the deadline passed before everything was sent. The next run sends the rest. */
+  /** True if the deadline passed before everything was sent. The next sweep sends the rest. */
   readonly timeIsUp: boolean
   /** The names of the destinations whose circuit breaker is open, because they stopped responding. */
   readonly paused: readonly string[]
@@ -106,8 +109,8 @@ export type SweepReport = {
 /**
  * Runs one sweep: sends the pending rows that the relay has missed, and fires due timers.
  *
- * If part of the index cannot be read, the sweep processes the rest, and then throws `UNAVAILABLE`. The count and age
- * of pending rows are not reported from an incomplete read, because they could be too low.
+ * If part of the GSI `pending` cannot be read, the sweep processes the rest, and then throws `UNAVAILABLE`. It then
+ * reports no metrics for the count and age of pending rows, because they could be too low.
  */
 export async function sweep(run: RelayRun, region: string, heartbeats: HeartbeatStore): Promise<SweepReport> {
   const sendingEnd = run.hints.handOver === undefined ? run.end : run.clock.now() + SENDING_MS
@@ -143,8 +146,8 @@ export async function sweep(run: RelayRun, region: string, heartbeats: Heartbeat
 }
 
 /**
- * Returns the index shards in an order that rotates every minute. Otherwise, repeatedly failing events in the first
- * shards could delay all other events in every sweep.
+ * Returns the shards of the GSI `pending` in an order that rotates every minute. Otherwise, repeatedly failing events
+ * in the first shards could delay all other events in every sweep.
  */
 function rotated(now: number): readonly ShardCursor[] {
   const first = Math.floor(now / 60_000) % ALL_CURSORS.length
@@ -175,9 +178,9 @@ async function drain(
     result.stopped ||= run.clock.now() >= sendingEnd
     return result.stopped || run.over()
   }
-  // Tracks the groups that this sweep has started, so that each starts only once. A group that is skipped because its
-  // destinations are down can still start later: the next index page may have one of its rows for a healthy
-  // destination.
+  // The groups that this sweep has started to send, so that each starts only once. A group that is skipped because its
+  // destinations are down is not added. The next index page may have a row of that group for a healthy destination, and
+  // the group starts then.
   const begun = new Set<string>()
   const startGroups = async (groups: SweepWork['groups']): Promise<void> => {
     for (const [pk, entries] of groups) {
@@ -230,8 +233,8 @@ async function sweepPage(run: RelayRun, keys: readonly RowKey[]): Promise<readon
 }
 
 /**
- * Sends a group's pending rows, starting from the `entries` that were found in the index. Returns false if the table
- * could not be read.
+ * Sends a group's pending rows, starting from the `entries` that were found in the GSI `pending`. Returns false if the
+ * table could not be read.
  */
 async function sweepGroup(run: RelayRun, pk: string, entries: readonly IndexEntry[]): Promise<boolean> {
   const sequences = entries.map(({ sk }) => Number(sk)).toSorted((a, b) => a - b)

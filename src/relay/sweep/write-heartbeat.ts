@@ -7,14 +7,15 @@ import type { RelayRun } from '../run.ts'
 import type { HeartbeatStore } from './dynamo-heartbeats.ts'
 
 /**
- * Dead rows are counted only every 15 minutes, because their number rarely changes. The interval is 30 seconds shorter
- * than that, since sweeps do not start exactly on time.
+ * Dead rows are counted only every 15 minutes, because their number rarely changes. The value is 30 seconds less than
+ * that, so that a sweep that starts slightly early still counts them.
  */
 const COUNT_DEAD_EVERY_MS = 14.5 * 60_000
 
 /**
- * Writes the sweeper's heartbeat item. Every 15 minutes, it also counts the dead rows and returns their number. A
- * failure is only logged, because an outdated heartbeat already reveals the problem.
+ * Writes the sweeper's heartbeat item, from which the CLI learns when the sweeper last ran. Every 15 minutes, it also
+ * counts the dead rows and returns their number. A failure is only logged, because the CLI will show that the heartbeat
+ * is outdated.
  */
 export async function writeHeartbeat(
   run: RelayRun,
