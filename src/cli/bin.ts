@@ -3,8 +3,8 @@ import { setFlagsFromString } from 'node:v8'
 import { PACKAGE_VERSION } from '../base/version.ts'
 import { runCli } from './run-cli.ts'
 
-// Make V8 collect garbage sooner. Otherwise the heap of a command that sends many requests would grow to several times
-// the memory in use.
+// Make V8 collect garbage sooner. With the default settings, a command that sends many requests grows its heap to
+// several times the size of its live objects.
 setFlagsFromString('--semi-space-growth-factor=1')
 setFlagsFromString('--heap-growing-percent=50')
 

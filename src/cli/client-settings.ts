@@ -24,16 +24,17 @@ export function beginCommand(io: Io, profile: string | undefined): void {
 /**
  * Returns the config for every AWS client of the CLI: credentials, proxy and a request timeout.
  *
- * The SDK has no timeout by default, so `status` could hang a script. With the timeout, the CLI reports after three
- * attempts that AWS is not responding. The SDK's `requestTimeout` is not enough, because it covers only the response
- * headers and misses a body that stalls.
+ * The SDK has no timeout by default, so `status` could hang a script. With our timeout, the CLI reports after three
+ * attempts that AWS is not responding. We do not rely on the SDK's `requestTimeout` option, because it stops counting
+ * once the response headers arrive, and so misses a body that stalls.
  */
 export function withTimeout(): Access & Connections {
   return { ...command.access, ...connections(command.env) }
 }
 
 /**
- * Creates the SDK's request handler. Only `https:` requests use the proxy, because an `http:` endpoint is an emulator.
+ * Creates the SDK's request handler. Only `https:` requests use the proxy. AWS endpoints use HTTPS, so an `http:`
+ * endpoint is taken to be an emulator.
  */
 function connections(env: Io['env']): Connections {
   return { requestHandler: clientSettings(REQUEST_MS, (pool) => createProxyAgent(pool, env)).requestHandler }

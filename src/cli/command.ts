@@ -56,15 +56,19 @@ type Run<Options> = (
 
 type SystemUse<Options> = {
   /**
-   * Set if the command changes data, or previews a change in a dry run. The CLI then skips consumers that might belong
-   * to another outbox, unless the user adds them with `--with-consumer`.
+   * Set if the command changes data, or previews a change in a dry run. An account can hold several outboxes, and it is
+   * not always clear which outbox a consumer belongs to. Such a command skips the doubtful consumers, unless the user
+   * names them with `--with-consumer`.
    */
   readonly changes?: true | ((options: Options) => boolean)
   /**
    * Which of `--relay` and `--sweeper` to show in `--help`. List a flag if the command inspects that Lambda function.
    */
   readonly reads?: readonly ('--relay' | '--sweeper')[]
-  /** Worker flags that have no effect on the command. They are accepted, but hidden from `--help`. */
+  /**
+   * Flags about workers (consumers that run in containers) that have no effect on this command. The command accepts
+   * these flags, but hides them from `--help`.
+   */
   readonly ignores?: readonly ('--worker-source' | '--ledger-table')[]
 }
 
@@ -82,8 +86,8 @@ export function systemCommand<Options extends object>(
       ? { ...typed, handler: handler.map((name) => ownName(found.system, io, name)) }
       : typed
     const report = await run({ ...found, options, args, io }).catch((error: unknown) => {
-      // The CLI skips consumers that might belong to another outbox. List them, because that may be why the command
-      // failed.
+      // The command may have failed because the CLI skipped a consumer that might belong to another outbox in this
+      // account. So list the skipped consumers before the error.
       printToStderr(io, describeLeftAlone(found.target))
       throw error
     })

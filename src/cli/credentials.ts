@@ -15,8 +15,8 @@ const RENEW_MS = 300_000
  */
 export function createCredentials(io: Io, profile: string | undefined, clientConfig: object): Credentials {
   const mfaCodeProvider = (serial: string): Promise<string> => askForCode(io, serial)
-  // Use `fromIni` for an explicit profile. If the name is misspelled, the default provider chain would fall back to the
-  // machine's IAM role.
+  // If the user names a profile, read only that profile (`fromIni`). With a misspelled name, the default provider chain
+  // would silently fall back to the machine's IAM role.
   const provide =
     profile === undefined
       ? defaultProvider({ mfaCodeProvider, clientConfig })

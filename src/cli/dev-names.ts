@@ -8,9 +8,9 @@ import type { Io } from './io.ts'
 import { consumerTitle } from './target.ts'
 
 /**
- * Under the `dev` command, replaces each consumer's provisional name with the `name` from its `createConsumer` options.
- * `dev` passes consumer names in environment variables, and uses the file name for a module that has not loaded yet.
- * Outside `dev`, returns `found` unchanged.
+ * Corrects the consumer names when the CLI is used with the local `dev` command. `dev` passes those names in
+ * environment variables, and uses the file name for a consumer module that has not loaded yet. This function replaces
+ * each name with the real one, the `name` option of `createConsumer`. Outside `dev`, it returns `found` unchanged.
  */
 export async function withDevNames(found: FoundSystem, { env }: Io): Promise<FoundSystem> {
   const { system, target } = found

@@ -23,7 +23,10 @@ export const SCAN_HELP = 'search whole tables, if nothing else leads to the even
 const NOT_FOUND =
   'Event not found. It was never written, or it has expired, or only a scan finds it: add --scan, or use its source and key.'
 
-/** Returns {@link NOT_FOUND}, plus a hint if the input is invalid UTF-8 or looks like a list of several events. */
+/**
+ * Returns the "Event not found" message. Adds advice if the input is invalid UTF-8 or looks like a list of several
+ * events.
+ */
 export function notFound(args: readonly string[], { key = '', group = '' }: NameFlags): string {
   const names = [...args, key, group]
   if (names.some((name) => name.includes('\uFFFD')))

@@ -54,7 +54,8 @@ export type FoundSystem = {
   /** The flags to append to a suggested command, so that it targets the same system. */
   readonly systemFlags: string
   /**
-   * Like `systemFlags`, but always includes the Region and the outbox, so that the command also works in another shell.
+   * The flags for a suggested command that must also work in another shell. Unlike `systemFlags`, they always include
+   * the Region and the outbox.
    */
   readonly wholeSystemFlags: string
 }
@@ -67,11 +68,15 @@ export function declaredTypesOf({ consumers }: DeployedOutbox, kind: 'takes' | '
 type DeployedConsumer = DeployedOutbox['consumers'][number]
 
 /**
- * Finds the system to work on. In order of precedence, it uses: table or queue flags, `--system`, table or queue
- * environment variables, `DYNAMODB_OUTBOX_SYSTEM`, or the only deployed outbox.
+ * Finds the outbox and the consumers to work on. The first of these that is present decides:
+ * - flags that name tables or queues
+ * - `--system`
+ * - environment variables that name tables or queues
+ * - `DYNAMODB_OUTBOX_SYSTEM`
+ * - the only outbox in this account and Region
  *
- * Deployed systems are discovered from the SSM parameters that the constructs write under `/dynamodb-outbox/` in this
- * account and Region. Throws a usage error unless exactly one outbox matches.
+ * Deployed outboxes are discovered from the SSM parameters that the CDK constructs write under `/dynamodb-outbox/`.
+ * Throws a usage error unless exactly one outbox matches.
  */
 export async function findSystem(options: SystemOptions, io: Io, purpose: 'read' | 'change'): Promise<FoundSystem> {
   const region = omitUndefined({ region: options.region })
@@ -115,8 +120,9 @@ export async function findSystem(options: SystemOptions, io: Io, purpose: 'read'
     })),
   }
   const dynamo = new DynamoDBClient({ ...withTimeout(), ...region })
-  // The CLI prints follow-up commands to paste. Give them explicit flags for settings that came from environment
-  // variables, because a prefix such as `AWS_PROFILE=prod` applies to only one command.
+  // The CLI suggests follow-up commands for the user to paste. Turn settings that came from environment variables into
+  // explicit flags for those commands. If the user typed `AWS_PROFILE=prod dynamodb-outbox ...`, the variable is gone
+  // when the next command runs.
   const profile = options.profile ?? (io.env['AWS_PROFILE'] || undefined)
   const naming = {
     ...options,
@@ -135,15 +141,16 @@ export async function findSystem(options: SystemOptions, io: Io, purpose: 'read'
 }
 
 /**
- * Returns the consumers that a data-changing command must skip, because they might belong to another outbox (`untied`).
- * The user can include them with `--with-consumer`, whose values are in `wanted`.
+ * Returns the consumers that a data-changing command must skip. An account can hold several outboxes, and a consumer
+ * marked `untied` is not known to belong to the selected one. The user can include such a consumer with
+ * `--with-consumer`, whose values are in `wanted`.
  */
 function leftAlone({ consumers }: DeployedOutbox, wanted: readonly string[] = []): readonly DeployedConsumer[] {
   const loose = consumers.filter(({ untied }) => untied !== undefined)
   const named = wanted.flatMap((text) => {
     const fitting = loose.filter(({ untied = '' }) => covers(text, untied))
-    // If all consumers are known to belong to this outbox, ignore `--with-consumer`, so that scripts that still pass it
-    // keep working.
+    // If every consumer is known to belong to this outbox, `--with-consumer` has nothing to add. Ignore it instead of
+    // failing, so that scripts that pass it keep working.
     if (fitting.length > 0 || loose.length === 0) return fitting
     const known = loose.map(({ untied }) => untied).join(', ')
     throw usageError(`--with-consumer must be one of: ${known}. For several, repeat the flag.`)
@@ -192,9 +199,9 @@ function consumerIn(env: Io['env']): readonly string[] {
 }
 
 /**
- * Selects a deployed outbox by the `--system` value `wanted`. That is the outbox's name, or the SSM parameter name of
- * the outbox or one of its consumers. Without `wanted`, every outbox matches. Throws a usage error unless exactly one
- * matches.
+ * Selects a deployed outbox by `wanted`, the value of `--system`. The value can be the outbox's name, the name of its
+ * SSM parameter, or the name of the SSM parameter of one of its consumers. Without a value, every outbox matches.
+ * Throws a usage error unless exactly one outbox matches.
  */
 function choose(parameters: Parameters<typeof readDeployedOutboxes>[0], wanted: string | undefined): DeployedOutbox {
   const entries = readDeployedOutboxes(parameters)

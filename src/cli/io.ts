@@ -14,7 +14,7 @@ export type Io = {
   readonly ask?: (question: string) => Promise<string>
   /** The width of the output. */
   readonly columns: number
-  /** Aborted by Ctrl-C. The work stops between two requests. */
+  /** Aborted by Ctrl-C. The command then stops after its current AWS request. */
   readonly signal: AbortSignal
   /** Sets the exit code. */
   readonly finish: (code: ExitCode) => void
@@ -42,8 +42,9 @@ export function usageError(message: string): Error {
 type ProgressBar = { readonly seen: (amount: number) => void; readonly end: () => void }
 
 /**
- * Shows a counter on a terminal, or a bar if `total` is known. It starts with the first update, so that earlier
- * messages keep their own lines. It leaves the cursor visible, so the terminal stays usable if the process is killed.
+ * Shows a counter on a terminal, or a bar if `total` is known. Nothing is drawn until the first update, so that the
+ * counter does not share a line with an earlier message. The cursor is never hidden, because it would stay hidden if
+ * the process were killed.
  */
 export function showProgress(io: Io, what: string, total?: number): ProgressBar {
   if (!io.isTerminal) return { seen: () => {}, end: () => {} }

@@ -56,8 +56,9 @@ function createReader(client: CloudWatchClient, queueUrl: string): Reader {
 }
 
 /**
- * Estimates how long messages have been stuck in a standard queue, using the same rule as the MessagesStuck alarm.
- * `ApproximateAgeOfOldestMessage` is not enough, because it ignores messages that were received three times.
+ * Estimates how long messages have been stuck in a standard queue. Like the MessagesStuck alarm, it looks for periods
+ * in which messages are in flight but hardly any are deleted. `ApproximateAgeOfOldestMessage` is not enough, because it
+ * ignores messages that were received three times.
  */
 async function readStuckMs(read: Reader): Promise<number> {
   const range = { windowMs: 86_400_000, periodMs: STUCK.periodMinutes * 60_000 }

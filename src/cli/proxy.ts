@@ -7,8 +7,8 @@ import type { Environment } from '../deployment/settings.ts'
 import { usageError } from './io.ts'
 
 /**
- * The timeout for connecting to the proxy. It is shorter than the request timeout, which cannot abort a request that
- * has no socket yet.
+ * The timeout for connecting to the proxy. The general request timeout cannot abort a request that has no socket yet,
+ * so this shorter one has to fire first.
  */
 const CONNECT_MS = 10_000
 
@@ -26,7 +26,8 @@ export function proxyFor(host: string, port: number, env: Environment): URL | un
   }
   if (address === '' || exceptions.some(isException)) return undefined
   const url = URL.parse(address.includes('://') ? address : `http://${address}`)
-  // Ignore unsupported proxy protocols such as SOCKS. The variable is then assumed to be meant for other programs.
+  // If `HTTPS_PROXY` has an unsupported protocol such as SOCKS, assume that it is meant for other programs, and connect
+  // directly.
   return url?.protocol === 'http:' || url?.protocol === 'https:' ? url : undefined
 }
 

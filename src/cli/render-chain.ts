@@ -72,8 +72,11 @@ const isTroubled = ({ state, handlers }: ChainEvent): boolean =>
   state === 'dead' || handlers.some((row) => !isDone(row) && !isClaimed(row) && !plannedWait(row))
 
 /**
- * Returns true if the event may be lost: a handler has skipped it, or it was sent but an expected handler (`owedBy`)
- * has no ledger row for it. An event that is still in SQS has no ledger row either, so it also returns true.
+ * Returns true if the event may be lost. There are two signs:
+ * - The event arrived while a handler was not deployed (`skippedBy`).
+ * - The event was sent, but a handler that should get it (`owedBy`) has no ledger row for it.
+ *
+ * The second sign can be a false alarm, because an event that is still in SQS has no ledger row either.
  */
 function isUnaccounted({ state, handlers, owedBy, skippedBy = [] }: ChainEvent): boolean {
   const isSent = state === undefined || state === 'relayed'

@@ -34,7 +34,7 @@ export function printReport(io: Io, report: Report, { json = false, systemFlags 
   if (err !== '') io.err(err)
 }
 
-/** Escapes all control characters, because a terminal would execute them. */
+/** Formats a value as one line of JSON. Escapes all control characters, because a terminal would interpret them. */
 function jsonLine(value: object | undefined): string {
   return value === undefined ? '' : `${JSON.stringify(value).replace(/\p{Cc}/gu, unicodeEscape)}\n`
 }

@@ -28,7 +28,7 @@ Exit codes:
 For options and examples: dynamodb-outbox <command> --help
 `
 
-/** Shows commands without their options. */
+/** Makes the top-level `--help` list each command by its name only, without its options. */
 const HELP = { subcommandTerm: (command: Command) => command.name(), minWidthToWrap: 20 }
 
 /** Runs a command and returns its exit code. Never throws. */
@@ -89,7 +89,7 @@ export async function runCli(argv: readonly string[], given: Omit<Io, 'finish'>,
     await program.parseAsync([...argv], { from: 'user' })
     return code
   } catch (error) {
-    // Commander has printed the error. It also throws after `--help` and `--version`.
+    // Commander has already printed the error. It also throws after `--help` and `--version`, with exit code 0.
     return error instanceof CommanderError && error.exitCode === 0 ? EXIT.ok : EXIT.refused
   }
 }

@@ -56,9 +56,9 @@ function commaHint(flag: string, value: string, lists: Lists): string {
 }
 
 /**
- * Returns the values of a filter flag that match none of the `items`, so that the CLI can warn about them. A single
- * value needs no warning, because the result is then visibly empty. The exception is a value such as `a,b`, which the
- * user probably meant as a list.
+ * Returns the values of a filter flag that match none of the `items`, so that the CLI can warn about them. If the flag
+ * has only one value, that value is not returned, because the empty result speaks for itself. A single value with a
+ * comma, such as `a,b`, is still returned, because the user probably meant it as a list.
  */
 export function unmatchedIn<Item>(
   items: readonly Item[],
@@ -78,7 +78,7 @@ const FILTER_FLAGS: Readonly<Record<keyof Filter, readonly [value: string, help:
   group: ['group', 'only events of this group'],
 }
 
-/** Adds a flag for each of these filters. */
+/** Adds the filter flags in `names` to a command. The default is `--handler`, `--failure`, `--source` and `--group`. */
 export function addFilter(command: Command, lists: Lists = 'repeat', names = FILTER_NAMES): Command {
   for (const name of names) {
     const [value, help] = FILTER_FLAGS[name]
@@ -95,7 +95,8 @@ export function filterOf(flags: Filter): Filter {
 
 /**
  * Returns a warning for each value of `--handler`, `--failure`, `--source` or `--group` that matches none of the
- * `items`. A flag that was given only once gets no warning, unless its value looks like a comma-separated list.
+ * `items`. A flag with a single value needs no warning, because the empty result speaks for itself. But a value such as
+ * `a,b` gets one, because the user probably meant it as a list.
  */
 export function filterHints(flags: Filter, items: readonly Selectable[], lists: Lists): readonly string[] {
   const unmatched = FILTER_NAMES.map((flag) => [
@@ -105,7 +106,7 @@ export function filterHints(flags: Filter, items: readonly Selectable[], lists: 
   return unmatchedHints(Object.fromEntries(unmatched), lists)
 }
 
-/** The flag `--cause`. */
+/** Creates the flag `--cause <id>`, which selects an event and all its follow-up events. */
 export function causeOption(command: Command): Option {
   return new Option('--cause <id>', 'only this event and all its effects').argParser(onlyOnce(command, 'cause'))
 }

@@ -34,7 +34,10 @@ export function describeTarget(target: Target, tally: Tally): Block {
   return [`System: ${target.system}. Region: ${target.region}.`, indented(handlers), describeLeftAlone(target)]
 }
 
-/** Warns about each excluded consumer. The flag that would include it is printed unwrapped, for copying. */
+/**
+ * Warns about each consumer that the command skipped because it may belong to another outbox. The flag that would
+ * include that consumer is printed without line wrapping, so that it can be copied.
+ */
 export function describeLeftAlone({ leftAlone }: Target): Block {
   return leftAlone.map(({ name, flag }) => [
     `! Consumer ${name} is left alone: it may belong to another outbox. To include it, add:`,

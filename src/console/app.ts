@@ -34,9 +34,14 @@ export type ConsoleOptions = {
   readonly page: URL
   /** Describes an error in one line, without event data. */
   readonly explain: (error: unknown) => string
-  /** Reads the deployed AWS resources, so that the console can show routes and `doctor` findings. */
+  /**
+   * Reads the deployed AWS resources, so that the console can show the routes, and the problems that `doctor` finds.
+   */
   readonly deployment?: () => Promise<Deployment>
-  /** The CLI's AWS profile. It is added to the fix commands shown with `doctor` findings. */
+  /**
+   * The CLI's AWS profile. The console adds it to the commands that it suggests for fixing problems that `doctor`
+   * finds.
+   */
   readonly profile?: string | undefined
   /** The event types that each deployed handler subscribes to, for the system map. */
   readonly declared?: DeclaredTypes
@@ -63,7 +68,9 @@ const HEADERS = {
   'x-content-type-options': 'nosniff',
 } as const
 
-/** The page size for dead letters. The counts per kind of failure cover only the current page. */
+/**
+ * How many dead letters the console lists per page. Its counts per kind of failure cover only the page that is shown.
+ */
 const DEAD_LETTERS = 1000
 const RETRIES = 500
 const MAX_REQUEST_BYTES = 2_000_000
@@ -144,7 +151,8 @@ function addReads(
 const by = 'console'
 
 async function rejectTooLarge(c: Context): Promise<Response> {
-  // If the body stayed unread, the server would reset the connection, and the page's next request could fail.
+  // Read and discard the request body. If it stayed unread, the server would reset the connection, and the browser's
+  // next request on that connection could fail.
   await c.req.raw.body?.pipeTo(new WritableStream()).catch(() => {})
   return c.json({ error: TOO_LARGE }, 413)
 }
@@ -155,7 +163,10 @@ function actionsOf(app: Hono): (name: string, run: (input: never) => unknown) =>
     app.post(`/api/${name}`, limit, async (c) => c.json((await run((await c.req.json()) as never)) ?? {}))
 }
 
-/** Adds the `verify` endpoints. A run is read-only, but it scans the whole table, so starting one requires a POST. */
+/**
+ * Adds the endpoints for `verify`. Running `verify` changes nothing, but it scans the whole outbox table, so starting
+ * it requires a POST.
+ */
 function addVerify(app: Hono, { dev }: ConsoleOptions, runs: VerifyRuns): void {
   app.get('/api/verify', (c) => c.json(omitUndefined({ run: runs.latest() }) satisfies Answers['verify']))
   app.get('/api/verify-estimate', async (c) =>

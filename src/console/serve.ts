@@ -6,7 +6,7 @@ import { getRequestListener } from '@hono/node-server'
 import { type ConsoleOptions, createConsoleApp } from './app.ts'
 
 export type RunningConsole = {
-  /** The address of a page, with the token after `#`. */
+  /** Returns the URL of a console screen, with the access token after `#`. */
   readonly url: (path?: string) => string
   readonly stop: () => Promise<void>
 }
@@ -28,7 +28,8 @@ export async function serveConsole(
     if (port !== undefined) throw error
     return listen(0)
   })
-  // Compute the `Host` header to expect. Browsers omit port 80 from it, and so does `URL`.
+  // Compute the `Host` header that requests must have. Use `URL` for this, because it omits the default port 80, as
+  // browsers do.
   const { host } = new URL(`http://127.0.0.1:${(server.address() as AddressInfo).port}`)
   const token = randomBytes(24).toString('base64url')
   const closing = new AbortController()

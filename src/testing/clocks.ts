@@ -5,8 +5,8 @@ import { invalidSetting } from '../base/options.ts'
 /** A clock that moves only when you call `advance`. */
 export type ManualClock = Clock & {
   /**
-   * Advances the clock by `ms`. Every `sleep` that is due in that interval resolves at its due time, in order. This
-   * includes calls to `sleep` that are made while the clock advances.
+   * Advances the clock by `ms`. Every `sleep` that is due in that interval resolves at its due time, in order. If the
+   * woken code calls `sleep` again and that is also due in the interval, it resolves too.
    */
   readonly advance: (ms: number) => Promise<void>
   /**

@@ -46,8 +46,8 @@ export function clientSettings<Handle>(service: string, handle: Handle) {
     credentials: { accessKeyId: 'fake', secretAccessKey: 'fake' },
     signer: { sign: async <Signed>(request: Signed): Promise<Signed> => request },
     maxAttempts: 1,
-    // Set these options explicitly, so that the SDK does not read them from the shared config files before its first
-    // request. A test's fake clock could advance during that file I/O.
+    // Set these options explicitly. Otherwise the SDK reads them from `~/.aws/config` before its first request, and a
+    // test's fake clock could advance during that real file I/O, which would make the test's timing unpredictable.
     retryMode: 'standard',
     accountIdEndpointMode: 'disabled' as const,
     authSchemePreference: [],

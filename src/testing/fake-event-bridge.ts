@@ -152,7 +152,10 @@ function entryFault(entry: Entry): ServiceFault | undefined {
   return isReadable(entry.Detail ?? '') ? undefined : { code: 'MalformedDetail', message: 'Detail is malformed.' }
 }
 
-/** EventBridge accepts only a JSON object with integers up to 64 bits and at most 1,000 levels. */
+/**
+ * Whether EventBridge would accept `text` as an event's `Detail`. It must be a JSON object, with integers of at most 64
+ * bits and at most 1,000 levels of nesting.
+ */
 function isReadable(text: string): boolean {
   const integers = (_: string, value: unknown, { source = '' }: { source?: string } = {}): unknown => {
     const beyond = /^-?\d+$/.test(source) && (BigInt(source) < INT64.min || BigInt(source) > INT64.max)

@@ -20,9 +20,9 @@ export type GapWatch = {
   readonly replaceParts: (outline: ConsumerOutline, own: OwnParts) => void
   readonly addUnhandled: (type: string) => void
   /**
-   * Creates the callback through which one consumer function reports its handlers and commits. `variables` holds
-   * environment variables such as `SHOP_TABLE`. The `dev` command sets them automatically, but on AWS the user has to
-   * set them.
+   * Creates the callback through which one consumer's Lambda function reports its handlers and commits. `variables`
+   * holds the environment variables, such as `SHOP_TABLE`, that `dev` sets automatically. A warning reminds the user to
+   * set them on AWS too.
    */
   readonly reporter: (variables?: Variables) => Reporter
   /**
@@ -72,9 +72,9 @@ export function createGapWatch(tool: 'dev' | 'kit', say: (line: string) => void)
   }
 
   /**
-   * Lists the tables that a commit uses, for a warning about the IAM grants needed on AWS. A consumer's handlers share
-   * one role, so each entry has all the actions that the consumer has used on that table so far. The warning then
-   * repeats only when a new action appears.
+   * Lists the tables that a commit uses, for a warning about the IAM permissions that the consumer needs on AWS. All
+   * handlers of a consumer share one role, so each entry lists every action that the consumer has used on that table so
+   * far. That keeps the warning's text the same, and so prevents a repeat, until a new action appears.
    */
   const tablesOf = (consumer: string, user: string, { items }: Committed, variables: Variables): KnownTable[] => {
     const uses = items.flatMap((item) => Object.entries(item)).filter(([, action]) => action?.TableName)
@@ -101,8 +101,9 @@ export function createGapWatch(tool: 'dev' | 'kit', say: (line: string) => void)
         if ('outline' in report) {
           const { outline } = report
           outlines.set(outline.name, outline)
-          // Register the consumer now. If `startConsumer` was given a Lambda function, the test kit only discovers its
-          // handlers on the first invocation.
+          // Register the consumer now if it is still unknown. A test can pass `startConsumer` a finished Lambda
+          // function instead of a list of handlers, and the test kit then learns the handlers only at the first
+          // invocation.
           if (tool === 'kit' && !known.some(({ name }) => name === outline.name)) setConsumers([...known, outline])
         }
         const outline = 'sent' in report && outlines.get(report.handler.split('/')[0])

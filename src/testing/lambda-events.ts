@@ -3,8 +3,8 @@ import { checkOptionsLeniently } from '../base/lenient-options.ts'
 import { omitUndefined } from '../base/options.ts'
 
 /**
- * The events that Lambda passes to functions. They are defined here, so that users do not need `@types/aws-lambda`.
- * Handlers with those types accept them too.
+ * The types of the events that Lambda passes to functions. They are defined here, so that users do not need
+ * `@types/aws-lambda`. They are compatible with the event types of that package.
  */
 
 /** An attribute value in a stream record. Binary values are Base64 strings, and numbers are strings. */

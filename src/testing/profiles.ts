@@ -21,8 +21,9 @@ export function withoutProfiles(): Record<string, string> {
 }
 
 /**
- * If the shell has `AWS_PROFILE` set, `withoutProfiles` overrides it with an empty string. boto3 and the AWS CLI then
- * look for a profile named `""`, and fail. So this creates a temporary config file that defines that profile.
+ * Creates a temporary AWS config file that defines a profile with an empty name. If the shell has `AWS_PROFILE` set,
+ * the test kit overrides it with an empty string. boto3 and the AWS CLI then look for a profile named `""`, and would
+ * fail without this file.
  */
 export function createEmptyProfile(): { readonly env: Record<string, string>; readonly remove: () => void } {
   if (profileVariablesOfShell().length === 0) return { env: {}, remove: () => {} }

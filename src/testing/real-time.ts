@@ -7,7 +7,10 @@ const REAL = { start: setTimeout, end: clearTimeout }
 /** How often a sleep checks whether the test has advanced its fake timers, in milliseconds. */
 const LOOK_MS = 20
 
-/** Waits for `ms` of real time, also under fake timers. Rejects with the reason of the signal if it aborts first. */
+/**
+ * Waits for `ms` of real time, even under a test runner's fake timers. Rejects with the signal's reason if the signal
+ * aborts first.
+ */
 export function realSleep(ms: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {
     if (signal?.aborted) return reject(signal.reason)

@@ -19,8 +19,8 @@ export type Takes = ConsumerOutline | 'everything'
 
 export type TypeRouter = {
   /**
-   * Registers a consumer's queue. Returns a function that sets the consumer's event types, and then sends the consumer
-   * any buffered events of those types.
+   * Registers a consumer's queue. Returns a function to call whenever the consumer's event types become known or
+   * change. That function also sends the consumer any events of those types that the router was holding back.
    */
   readonly add: (queue: Publisher) => (takes: Takes) => Promise<void>
   /** Returns the routes to give to the relay. Call it after adding all queues. */
@@ -30,9 +30,11 @@ export type TypeRouter = {
 }
 
 /**
- * Routes events to local consumers by event type, as a deployment would. An event is buffered if no consumer subscribes
- * to it, or if a consumer's types are not known yet. That way it is still delivered after the developer adds or fixes a
- * handler.
+ * Routes events to local consumers by event type, as a deployment would.
+ *
+ * The router buffers an event in memory if no consumer subscribes to its type, or if a consumer's types are not known
+ * yet, for example because its code does not load. The event is then still delivered after the developer adds or fixes
+ * a handler.
  */
 export function createTypeRouter(
   onUnhandled: (notice: string) => void,
@@ -40,7 +42,10 @@ export function createTypeRouter(
 ): TypeRouter {
   const queues: Publisher[] = []
   const known = new Map<Publisher, { readonly takes: Takes; readonly routing: Routing }>()
-  /** The buffered messages, by deduplication id. `open` lists the queues that may still need the message. */
+  /**
+   * The messages that are buffered until a consumer subscribes to their type, by deduplication id. `open` lists the
+   * queues that may still need the message.
+   */
   const kept = new Map<string, { readonly message: OutgoingMessage; readonly open: Set<Publisher> }>()
   const wasKept = new Set<string>()
   /** For each deduplication id, the queues to which the message was sent immediately, without being buffered. */
@@ -66,8 +71,8 @@ export function createTypeRouter(
   }
 
   /**
-   * Returns the buffered messages that no consumer subscribes to. The list is empty until every consumer has reported
-   * its event types.
+   * Returns the buffered messages that no consumer subscribes to. Until every consumer has reported its event types,
+   * that cannot be known, so the list is empty.
    */
   const unhandled = (): readonly OutgoingMessage[] =>
     known.size < queues.length
@@ -120,8 +125,10 @@ export function createTypeRouter(
   const steps = createPool(1)
   /**
    * Creates the local relay's only destination, which forwards each event to the consumers' queues. It has the same
-   * batch limits as the given SQS publisher. `forwardedTo` tells the `verify` command which queues got an event. If the
-   * event was buffered, that list includes the forwarder itself.
+   * batch limits as the given SQS publisher.
+   *
+   * The relay records where each event went (`forwardedTo`), so that `verify` knows which consumers should have handled
+   * it. A buffered event may reach more queues later, so for such an event the list also names this forwarder.
    */
   const forwarderLike = ({ queueUrl: _, ...limits }: Publisher): Forwarder => {
     const forwarder: Forwarder = {

@@ -27,7 +27,7 @@ type Watched = {
 
 /**
  * Polls `probe` until it returns a value other than false or undefined, and returns that value. Throws `TIMED_OUT`
- * after the timeout. The `describe` option returns what you were waiting for, for the error message.
+ * after the timeout. To improve that error's message, pass a `describe` function that says what you are waiting for.
  *
  * @example
  * import { waitFor } from 'dynamodb-outbox/testing'
@@ -53,8 +53,8 @@ export async function waitFor<Value>(
 
 /**
  * Resolves when all streams are fully read, all queues are empty, no function is running and no outbox row is pending.
- * If a record arrives or an invocation finishes during the check, the check starts over. So it also waits for events
- * that handlers emit.
+ * If a stream record arrives or an invocation finishes during the check, the check starts over, because a handler may
+ * have written follow-up events that must be waited for too.
  */
 export async function waitUntilIdle({ sources, activity, explain }: Watched, options: WaitOptions = {}): Promise<void> {
   checkOptionsLeniently('idle', options, OPTIONS)

@@ -41,8 +41,8 @@ export function consoleCommand(io: Io): Command {
 }
 
 /**
- * Returns the console's URL path for the event or group in the arguments. The lookup is left to the browser, so that
- * the console also opens for an event that does not exist yet.
+ * Returns the console's URL path for the event or group in the arguments. It does not check that the event exists, so
+ * that the console also opens for an event that has not been written yet.
  */
 function pathOf(args: readonly string[], flags: NameFlags): string {
   if (args.length === 0 && (flags.key ?? flags.group ?? flags.sequence) === undefined) return '/'

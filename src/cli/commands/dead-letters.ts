@@ -91,8 +91,8 @@ function dataLine({ body, ...names }: DeadLetters['items'][number]): string {
 export const SEE_ALL = '`dead-letters` without a selection shows the names and failures of all.'
 
 /**
- * Input for the listing's summary. `each` and `cause` come from the flags `--each` and `--cause`. `seen` counts all
- * rows and messages that were read, whether or not they matched the filter.
+ * Input for the summary below the list of dead letters. `each` and `cause` come from the flags `--each` and `--cause`.
+ * `seen` counts all ledger rows and DLQ messages that were read, whether or not they matched the filter.
  */
 type Asked = { readonly each: boolean; readonly seen: number; readonly cause: string | undefined }
 
@@ -128,8 +128,8 @@ function describeSummary(found: DeadLetters, { each, seen, cause }: Asked): Bloc
 }
 
 /**
- * Returns notes that explain why the DLQ holds more messages than the listing shows. `hidden` counts the messages that
- * SQS did not return. `leftover` counts those whose dead letter is already resolved.
+ * Returns lines that explain why a DLQ holds more messages than the CLI lists. `hidden` counts the messages that SQS
+ * did not return. `leftover` counts the messages of dead letters that have already been redriven or discarded.
  */
 export function queueNotes({ hidden, leftover = 0 }: Pick<DeadLetters, 'hidden' | 'leftover'>): Block {
   return [

@@ -43,7 +43,8 @@ function isWhole(figures: DemoFigures): boolean {
   const { deadLettered, redriven, paid, unpaid, canceled } = figures
   const isDelivered = handled === orders && delivered === events && lost + doubled + outOfOrder === 0
   const isRepaired = deadLettered === 1 && redriven === 1
-  // Each unpaid order adds one event that `events` does not count: the scheduled event that cancels the order.
+  // `verify` also counts the timer that cancels each unpaid order, while `events` does not. So expect one extra event
+  // per unpaid order.
   const isVerified = figures.verified === events + unpaid
   return isDelivered && isVerified && isRepaired && canceled === unpaid && paid + canceled === orders
 }

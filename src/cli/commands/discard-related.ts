@@ -42,8 +42,9 @@ export async function discardRelatedReport(
   })
     .finally(progress.end)
     .catch((error: unknown) => {
-      // A rethrown error exits with code 2, which means "nothing was changed". That is true for a dry run or invalid
-      // input. With --yes, some writes may have succeeded, so print the error here and exit with 1.
+      // Rethrowing makes the CLI exit with code 2, which means "nothing was changed". That is correct for a dry run or
+      // invalid input. After any other error with --yes, some events may already be discarded, so print the error here
+      // and exit with 1.
       if (!yes || io.signal.aborted || isOutboxError(error, 'INVALID_SETTING')) throw error
       io.err(`error: ${explainError(error)} The fan-out may not be stopped. Run the same command again.\n`)
     })

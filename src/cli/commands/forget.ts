@@ -43,8 +43,9 @@ export function forgetCommand(io: Io): Command {
     )
     const tally = tallyOf(report)
     if (yes) {
-      // The CLI skips consumers that might belong to another outbox (`leftAlone`), and they may still have the data. So
-      // report success only if none was skipped, or if the operator chose the consumers with --with-consumer.
+      // The CLI skips consumers that might belong to another outbox (`leftAlone`), and a skipped consumer may still
+      // have the data. So report success only if no consumer was skipped, or if the operator chose the consumers with
+      // --with-consumer.
       const isChosen = target.leftAlone.length === 0 || options.withConsumer !== undefined
       const isWhole = (report.remains ?? report.unchecked) === undefined && isChosen
       const asked = { mayBeMany: isGroup(ref) || related === true, none: notFound(args, options) }
@@ -87,8 +88,8 @@ function tallyOf({ events = [] }: ForgetReport): Tally {
 }
 
 /**
- * Returns true if the event is in an SQS queue, and is not running, retrying, waiting or parked in any handler.
- * `forget` needs --undelivered for other unfinished events, but not for these.
+ * Returns true if the event is only sitting in an SQS queue: no handler is running it, retrying it or deferring it.
+ * `forget` erases such an event without --undelivered, although it requires that flag for other unfinished events.
  */
 function isOnlyQueued({ queuedFor = [], handlers = [] }: NamedEvent): boolean {
   return queuedFor.length > 0 && !handlers.some(({ state }) => OPEN.includes(state))
@@ -97,8 +98,8 @@ function isOnlyQueued({ queuedFor = [], handlers = [] }: NamedEvent): boolean {
 const OPEN: readonly string[] = ['running', 'retrying', 'waiting', 'parked']
 
 /**
- * Warns that events which are already in a queue will still be handled with their full data, unless --undelivered is
- * set.
+ * Warns that `forget` cannot change the messages that are already in an SQS queue, so handlers will still receive the
+ * full data. There is no warning with --undelivered, which stops those handlers from running.
  */
 function describeQueued({ events = [] }: ForgetReport, { undelivered, yes }: Options): Block {
   if (undelivered) return false

@@ -66,8 +66,8 @@ export function listCommand(io: Io): Command {
       )
       if (options.state.includes('waiting')) printToStderr(io, ABOUT_WAITING)
       const lists: [RowState, RowList][] = []
-      // `--after` paginates only the retries. Skip the outbox rows in that case, because the first page has already
-      // listed them.
+      // `--after` asks for a later page of `--state retrying`. The other states are outbox rows, which were printed
+      // with the first page, so do not list them again.
       for (const state of after === undefined ? states : []) {
         const progress = showProgress(io, 'rows read')
         const consent = omitUndefined({ onEstimate: options.scan ? consentToScan(io) : undefined })
@@ -81,7 +81,8 @@ export function listCommand(io: Io): Command {
       const isWhole = retries !== undefined && (retries.next ?? after) === undefined
       const onlyQueued = isWhole ? await readOnlyQueued(system, handler, retries.items) : []
       const pending = lists.find(([state]) => state === 'pending')?.[1].rows ?? []
-      // The routes are needed only to warn about unrouted rows, so a failure to read them is ignored.
+      // The routes are needed only to warn about pending events that no route matches, so a failure to read the routes
+      // is ignored.
       const routes =
         pending.length === 0 ? undefined : await readRoutes(checkSystem('list', system)).catch(() => undefined)
       const unrouted = pending.filter((row) => lacksRoute(row, routes))
@@ -124,8 +125,9 @@ export function listCommand(io: Io): Command {
 type RowState = (typeof ROW_STATES)[number]
 
 /**
- * Converts a stored row state to the name that `--state` accepts. That is normally the display name, such as
- * `scheduled` for `waiting`. The exception is `worker`, which is displayed as "pending".
+ * Converts the state stored in an outbox row to the name that `--state` accepts. That is normally the name that the CLI
+ * displays: the stored `waiting` becomes `scheduled`. The state `worker` keeps its stored name, because its display
+ * name, "pending", already selects another state.
  */
 function flagValue(state: RowState): string {
   return state === 'worker' ? state : nameInOutbox({ state })
@@ -168,11 +170,12 @@ const NAMES = ['type', 'source', 'key', 'group', 'sequence'] as const
 export function describeRows({ rows, more }: RowList): Block {
   if (rows.length === 0) return more ? 'Found no rows in this state, but there may be some.' : 'No rows in this state.'
   const isScheduled = rows[0]?.state === 'waiting'
-  // Normally all rows have the requested state, so the table needs no state column. But rows that an operator has
-  // discarded or forgotten are listed under another state, such as `relayed`. Add the column to mark them.
+  // Normally all listed rows have the requested state, so the output needs no state column. But a row that an operator
+  // has discarded or erased with `forget` is stored under an ordinary state, such as `relayed`. If the list has such a
+  // row, add the column to mark it.
   const isMixed = rows.some((row) => nameInOutbox(row) !== nameInOutbox({ state: row.state }))
-  // Show no event key for a row in a group. Such a row is keyed by its sequence number, and the event key is only in
-  // `body`, which `list` does not read.
+  // Show no event key (the producer's idempotency key) for an event in a group. Its outbox row is keyed by sequence
+  // number instead. The event key is only in the row's `body` attribute, which `list` does not read.
   const named = rows.map((row): Names => ({ ...row, ...(row.group !== undefined && { key: '', ...rowNames(row) }) }))
   const names = NAMES.filter((name) => named.some((one) => one[name]))
   const head = ['event', isScheduled ? 'due' : 'created', ...names, ...(isMixed ? ['state'] : [])]

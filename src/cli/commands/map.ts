@@ -94,8 +94,8 @@ async function readSystem(options: Options, io: Io): Promise<MapFacts> {
   const [takes, emits] = [declaredTypesOf(entry), declaredTypesOf(entry, 'emits')]
   const facts = await readMapFacts(checkSystem('map', system), deployment, takes, emits)
   if (!io.env[DEV_VARIABLE]) return facts
-  // Under `dev`, derive the routes from the handlers. The local relay has only one destination, which forwards events
-  // to the consumers by type.
+  // Under `dev`, the relay's routes do not show which consumer gets which event: the local relay sends everything to
+  // one destination, which then dispatches by event type. So derive the routes from the handlers.
   const note = 'It has had no event yet, so its handlers are not known. To see them, give `map` its file.'
   return deriveMap(facts.consumers.map(({ note: _, ...one }) => (one.isWhole ? one : { ...one, note })))
 }

@@ -37,8 +37,9 @@ export function pauseCommand(io: Io): Command {
       const until = options.until === undefined ? undefined : timeOption(io, '--until', options.until, 'future')
       const request = { name, by: operatorName(options.by, io), ...omitUndefined({ reason, until }) }
       const isKnown = consumerOf(system, { name }) !== undefined
-      // The CLI skips consumers that might belong to another outbox. Reject a name that refers to one of them.
-      // Otherwise `pause` would treat the name as unknown, and store the pause in every other consumer's ledger table.
+      // The CLI skips consumers that might belong to another outbox, so refuse to pause one of them. Without this
+      // check, `pause` would not recognize the name. It stores the pause for an unrecognized name in all the ledger
+      // tables that it knows, which would be the wrong ones here.
       if (!isKnown && isLeftAlone(target, name) && !(await pause(system, { ...request, dryRun: true })).confirmed)
         throw usageError(`${name} was not paused, because its consumer may belong to another outbox.`)
       const report = await pause(system, { ...request, dryRun: !yes })
@@ -49,8 +50,8 @@ export function pauseCommand(io: Io): Command {
         yes ? 'The pause takes effect within 10 seconds. To end it:' : 'Add --yes to do it.',
       ]
       const { tally, open } = await countOpen(system, name)
-      // Exit with 1 for an unknown handler name, which is probably a typo. But a consumer records its handler names
-      // only when it gets its first event, so accept any name until then.
+      // Exit with 1 for an unknown handler name, which is probably a typo. A consumer that has not received an event
+      // yet has not recorded its handler names in the ledger, so accept any handler name for that consumer.
       const isPlausible = confirmed || (handlers.length === 0 && isKnown)
       return {
         json: withTarget({ ...report, ...open }, target, tally),
@@ -99,8 +100,9 @@ export function resumeCommand(io: Io): Command {
 }
 
 /**
- * Counts the unfinished events of a handler or consumer. The pause or resume has already been applied, so a read error
- * is reported in `unchecked` instead of thrown.
+ * Counts the unfinished events of a handler or consumer, for the output of `pause` and `resume`. A read error must not
+ * fail the command, because the change has already been applied. So the error is returned in `unchecked` instead of
+ * thrown.
  */
 async function countOpen(
   system: OutboxSystem,
@@ -121,8 +123,9 @@ async function countOpen(
 }
 
 /**
- * Returns true if `name` is paused in a consumer that the CLI skipped because it might belong to another outbox. If IAM
- * or another error prevents reading those consumers' ledger tables, assumes a pause if `name` refers to one of them.
+ * Returns true if the handler or consumer `name` is paused in a consumer that the CLI skipped because it might belong
+ * to another outbox. Reading the ledger tables of the skipped consumers can fail, for example if IAM denies it. The
+ * result is then true if `name` belongs to a skipped consumer.
  */
 async function isPausedElsewhere(system: OutboxSystem, target: Target, name: string): Promise<boolean> {
   const ledgerTables = target.leftAlone.map(({ ledgerTable }) => ledgerTable)

@@ -82,8 +82,9 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
       const ids = args.length === 0 ? undefined : await resolveIds(system, args, searchOptions(io, options))
       const cause = await readCause(system, options, io)
       if (yes) announce(io, target)
-      // If the user typed id prefixes, print the full ids for a rerun. An interrupted run may have discarded an event
-      // without unblocking its group, and a prefix may no longer find a discarded event.
+      // If the user typed id prefixes, print the full ids in case the command must be run again. An interrupted
+      // `discard` may have discarded a dead letter without releasing the events that wait behind it. A second run
+      // finishes that, but a prefix may no longer find the discarded event.
       if (yes && name === 'discard' && ids?.some((id) => args.some((typed) => id !== typed && id.startsWith(typed))))
         io.err(`If it is interrupted, run it again with: ${ids.map(shellWord).join(' ')}\n`)
       const outcomes: RedriveOutcome[] = []
@@ -101,8 +102,8 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
         .catch((error: unknown) => reportPart(io, error, outcomes, done))
       if (summary === undefined) return { ok: false }
       const left = name === 'redrive' && !isNarrowed ? 'dead again' : 'not selected'
-      // `left` counts the dead letters that did not match the selection. Report 0 if the user gave ids, because only
-      // those events were read.
+      // `left` counts the dead letters that did not match the selection. If the user gave ids, the other dead letters
+      // were never read, so there is nothing to count: report 0.
       const counts = { ...summary, left: ids === undefined ? summary.left - totalOf(summary.spared) : 0 }
       const advice = [
         ...(summary.warnings ?? []).map((warning) => `! ${warning}`),
@@ -182,8 +183,8 @@ function tallyOf(outcomes: readonly RedriveOutcome[]): Tally {
 }
 
 /**
- * Counts the selected events by type for a dry run. The printed list is truncated, so the operator could otherwise miss
- * that the filter matches more than intended.
+ * For a dry run, counts the selected events by type. The list of events is cut off after 50, so without these counts
+ * the operator could miss that the filter matches more than intended.
  */
 function describeTypes(outcomes: readonly RedriveOutcome[]): Block {
   const types = new Map<string, number>()
@@ -198,7 +199,8 @@ function totalOf(counts: HandlerCounts = {}): number {
 }
 
 /**
- * Describes the matching events that `discard` skipped because of their state, and the flag that would include them.
+ * Describes the events that matched the selection but that `discard` skipped, because they are not dead letters (for
+ * example, they are still being retried). Also names the flag that would discard them too.
  */
 function sparedNotes(spared: HandlerCounts = {}, byId: boolean): readonly string[] {
   return Object.entries(spared).flatMap(([handler, states]) =>
@@ -275,8 +277,9 @@ function describeOvertaken(outcomes: readonly RedriveOutcome[], repair: Repair):
 }
 
 /**
- * Builds the `replay` command for the group of a redriven event. Returns undefined if the handler is unknown, as for a
- * dead outbox row or a message that SQS itself moved to the DLQ.
+ * Builds the `replay` command for the group of a redriven event. `replay` needs a handler name, so this returns
+ * undefined if the dead letter has none. That is the case for an event that the relay could not send, and for a message
+ * that SQS itself moved to the DLQ.
  */
 function replayOf(outcome: RedriveOutcome, { as, consumers }: Repair): string | undefined {
   const { source = '', group = '' } = outcome

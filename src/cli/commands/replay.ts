@@ -207,8 +207,9 @@ function describeSummary(summary: ReplaySummary, asked: Asked): Block {
 }
 
 /**
- * Formats `--from` and `--to` as absolute times, for resuming a replay. A relative time such as `2h` would resolve
- * differently in the next run, and so start a new replay.
+ * Formats `--from` and `--to` as absolute times, for the command that resumes an interrupted replay. A replay resumes
+ * only if its time range is the same. A relative time such as `2h` would give a different range in the next run, and so
+ * start a new replay.
  */
 function exactTimes({ from, to }: Omit<Asked, 'yes'>): string {
   const flags = Object.entries(omitUndefined({ from, to })).map(

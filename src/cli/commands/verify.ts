@@ -20,8 +20,8 @@ type Options = ActFlags & {
 }
 
 /**
- * Creates the `verify` command, which checks for lost events. It exits with 1 if an event may be lost, even if
- * `--repair` has just resent it: the event counts as unaccounted until it is handled.
+ * Creates the `verify` command, which checks for lost events. It exits with 1 if an event may be lost. It also does so
+ * right after `--repair` has resent that event, because the event has not been handled yet.
  */
 export function verifyCommand(io: Io): Command {
   const about = {

@@ -20,14 +20,15 @@ export async function readFinalState({ dynamo, outboxTable, ledgerTable }: Local
   }
   const events = (await scan(outboxTable)).flatMap((row): StoredEvent[] => {
     const decoded = decodeBody(String(row['body']))
-    // Skip the `order.unpaid` timers. The audit checks their effect through the `canceled` attribute of the order item.
+    // Skip the `order.unpaid` timers, which cancel unpaid orders. The audit checks those timers separately, by counting
+    // the order items that have a `canceled` attribute.
     if (!decoded.ok || decoded.event.type === 'order.unpaid') return []
     return [{ event: decoded.event, created: Number(row['created']), relayed: row['shard'] === undefined }]
   })
   return { events, shop: await scan(SHOP_TABLE), ledger: await scan(ledgerTable) }
 }
 
-/** How many rows of the ledger are dead. */
+/** Counts the dead letters in the ledger. */
 export function countDead({ ledger }: FinalState): number {
   return ledger.filter(({ status }) => status === 'dead').length
 }

@@ -15,8 +15,8 @@ import type { DemoSettings } from './demo-consumer.ts'
 export const SPEED = 25
 export const SHOP_TABLE = 'outbox-demo-shop'
 /**
- * The consumer's Lambda timeout, in simulated milliseconds. After its process is killed, the groups it was handling
- * wait up to this long.
+ * The consumer's Lambda timeout, in simulated milliseconds. When the demo kills the consumer's process, the events that
+ * it was handling can wait up to this long for their retry, and so can the rest of their groups.
  */
 const FUNCTION_MS = 100_000
 
@@ -25,7 +25,10 @@ const logger = { info: () => {}, warn: () => {}, error: () => {} }
 export type ShopOptions = { readonly random: () => number; readonly killAfterMail: readonly string[] }
 export type Shop = Awaited<ReturnType<typeof openShop>>
 
-/** The sample shop on a local AWS. Relay and sweeper run in this process, and the consumer in its own processes. */
+/**
+ * Starts the sample shop on the local emulators. The relay and the sweeper run in this process. The consumer that the
+ * demo kills runs in child processes.
+ */
 export async function openShop(aws: LocalAws, { random, killAfterMail }: ShopOptions) {
   const { clock } = aws
   const orders = await aws.createQueue('orders', { deadLetter: true, visibilityTimeoutSeconds: 900 })

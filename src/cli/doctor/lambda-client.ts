@@ -3,8 +3,8 @@ import { systemClock } from '../../base/clock.ts'
 import { withTimeout } from '../client-settings.ts'
 
 /**
- * The minimum interval between requests. Lambda's control plane allows 15 requests per second per account and Region,
- * and using 10 leaves room for deployments.
+ * The minimum interval between requests, which allows 10 per second. Lambda's control plane allows 15 per second per
+ * account and Region, so this leaves room for deployments.
  */
 const GAP_MS = 100
 /** Allows extra SDK retries with backoff, in case other callers use up Lambda's request quota. */
@@ -17,8 +17,8 @@ const MAX_ATTEMPTS = 6
 let line: Promise<void> = Promise.resolve()
 
 /**
- * Waits until the next request may be sent. The interval counts from when the previous request was actually released,
- * so that a blocked event loop does not cause a burst.
+ * Waits until the next request may be sent. The interval starts when the previous request actually left the queue. With
+ * send times planned in advance, a blocked event loop would release several requests at once.
  */
 function awaitGap(): Promise<void> {
   const free = line

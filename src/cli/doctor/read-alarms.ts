@@ -44,7 +44,7 @@ function metricsOf(alarm: MetricAlarm): readonly Metric[] {
   return [alarm, ...(alarm.Metrics ?? []).flatMap(({ MetricStat }) => MetricStat?.Metric ?? [])]
 }
 
-/** The enabled actions of an alarm, and of the composite alarms that it is a part of. */
+/** Returns the enabled actions of an alarm, plus those of every composite alarm that includes it. */
 function actionsOf(alarm: MetricAlarm, composites: readonly CompositeAlarm[]): string[] {
   const chain = new Set<MetricAlarm | CompositeAlarm>([alarm])
   for (const { AlarmName, AlarmArn } of chain) {

@@ -73,8 +73,9 @@ function watchedNames({ outboxTable, consumers }: DeployedOutbox): readonly stri
 }
 
 /**
- * Lists the Lambda functions that `doctor` cannot check because no flag gave their names. The relay and the sweeper are
- * not listed if `--worker-source` is set, because workers poll the table without them.
+ * Lists the Lambda functions that `doctor` cannot check because no flag gave their names. With `--worker-source`, the
+ * relay and the sweeper are not listed. That flag means that workers (consumers in containers) poll the outbox table
+ * directly, so neither function is needed.
  */
 function unnamedParts(names: DeployedOutbox, { workerSources = [] }: OutboxSystem): readonly Unchecked[] {
   const reason = 'you did not name it'
@@ -98,8 +99,8 @@ function unnamedParts(names: DeployedOutbox, { workerSources = [] }: OutboxSyste
 }
 
 /**
- * How many consumers are read concurrently. Lambda API calls are rate-limited anyway, and a low value leaves few calls
- * queued after an error.
+ * How many consumers are read concurrently. A higher value would not be faster, because our Lambda client paces its
+ * requests. It would only leave more requests queued when one of them fails.
  */
 const CONCURRENT_CONSUMERS = 3
 
@@ -151,9 +152,9 @@ async function readNamedFunction(lambda: LambdaClient, FunctionName: string | un
 }
 
 /**
- * Finds a consumer's Lambda function through its queue's event source mappings, for users who deploy the function with
- * their own tool. Our generated IAM policy for operators does not include that function, so reading it may be denied.
- * Then only the mappings are returned.
+ * Finds a consumer's Lambda function through its queue's event source mappings. This is for users who deploy that
+ * function with their own tool. The IAM policy that we generate for operators does not cover such a function, so
+ * reading its configuration may be denied. In that case only the mappings are returned.
  */
 async function findFunction(lambda: LambdaClient, queue: QueueFacts | undefined): Promise<Reader> {
   const all = queue === undefined ? [] : await listMappings(lambda, { EventSourceArn: queue.arn })
@@ -178,9 +179,11 @@ function deniedFunctions(consumers: readonly ConsumerFacts[]): readonly Unchecke
 }
 
 /**
- * Reads how many days the verifier's last complete check for lost events took (`passDays`). That field is undefined if
- * no check has finished or the next one is overdue. Returns undefined if the verifier's stored state is missing or
- * unreadable.
+ * Reads the saved state of the verifier, the Lambda function that runs `verify` on a schedule. Returns undefined if
+ * that state is missing or unreadable.
+ *
+ * `passDays` is the number of days that the verifier's last complete check took. It is undefined if no check has
+ * finished, or if the next check is overdue.
  */
 async function readVerifier(system: OutboxSystem): Promise<Deployment['verifier']> {
   const { state } = (await readVerifierState(checkSystem('doctor', system)).catch(() => undefined)) ?? {}

@@ -6,8 +6,9 @@ import { type Block, fields } from '../report.ts'
 const UNKNOWN = { older: `older than ${FIRST_RECORDED}`, 'no-record': 'no record', unread: 'not read' } as const
 
 /**
- * Prints each package version with the components that run it, followed by caveats about missing or outdated version
- * records.
+ * Prints each deployed version of this package, with the components (relay, sweeper, consumers) that run it. A consumer
+ * records its version only when it receives events, so a note follows if a consumer's version is missing or may be out
+ * of date.
  */
 export function describeVersions(versions: readonly PartVersion[], now: number): Block {
   const isOld = ({ lastSeen = now }: PartVersion): boolean => now - lastSeen >= RECENT_MS

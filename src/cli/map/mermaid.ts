@@ -68,8 +68,8 @@ function label(text: string): string {
 }
 
 /**
- * Whether the receiver's routes filter by event type but not by source. This is the usual case, so its arrow gets no
- * label.
+ * Whether the routes to this consumer or destination (the receiver) filter by event type but not by source. This is the
+ * usual case, so the arrow gets no label.
  */
 function isRoutedByTypeOnly(map: EventMap, { status, routes }: Receiver): boolean {
   if (status === 'worker' || status === 'route-unknown' || status === 'indirect') return false

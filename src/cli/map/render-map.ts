@@ -41,8 +41,9 @@ export function describeGaps(map: EventMap): Block {
 }
 
 /**
- * Placeholder for the event types in a warning, so that types with the same problem share one warning. NUL never occurs
- * in a shell-quoted name.
+ * Stands in for the event types in a warning's text. Types with the same problem then get identical texts, which are
+ * merged into one warning that lists all those types. NUL is safe for this, because it never occurs in a shell-quoted
+ * name.
  */
 const TYPES = '\0'
 

@@ -40,8 +40,8 @@ function readResources(path: string): Resources | undefined {
 }
 
 /**
- * Warns about queues and tables whose logical id is missing from the new template. Even a renamed id makes
- * CloudFormation create a new, empty resource.
+ * Warns about queues and tables whose logical id is in the previous template but not in the new one. A mere rename of
+ * the id is a loss too, because CloudFormation then creates a new, empty resource.
  */
 function describeLostStores(before: Resources, after: Resources): readonly string[] {
   const isStore = (id: string): boolean => /^AWS::(SQS::Queue|DynamoDB::\w*Table)$/.test(before[id]?.Type ?? '')

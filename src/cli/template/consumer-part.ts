@@ -8,21 +8,25 @@ export type DeclaredConsumer = OwnParts & {
   readonly timeLimit: DeclaredTimeLimit | undefined
 }
 
-/** A consumer in the generated template. `id` replaces `Consumer` in the logical ids of the prebuilt template. */
+/**
+ * One of the user's consumers in the generated CloudFormation template. Its resources are copied from a prebuilt
+ * template, and `id` replaces the word `Consumer` in their logical ids.
+ */
 export type TemplateConsumer = DeclaredConsumer & { readonly id: string; readonly archive: string }
 
 /**
- * The construct id of the placeholder consumer in the prebuilt CloudFormation template. Its resources are copied for
- * each of the user's consumers.
+ * The package ships a prebuilt CloudFormation template with one sample consumer, whose resources are copied for each of
+ * the user's consumers. This is the construct id of that sample consumer.
  */
 export const BUILT_ID = 'Consumer'
 /** Matches `BUILT_ID` in logical ids and in the titles of dashboard graphs. */
 const BUILT_IDS = /\b(Outbox)?Consumer(?=[A-Z]\w*[0-9A-F]{8}\b|: )/g
 
 /**
- * Gives each consumer a zip file name and an `id` for its CloudFormation logical ids: `send-mail` becomes `SendMail`.
- * The consumer named by `--keep` gets the default id `Consumer` instead, so that it takes over the queue and ledger
- * table of a stack that was deployed with the default template.
+ * Gives each consumer a zip file name, and an `id` for its CloudFormation logical ids: `send-mail` becomes `SendMail`.
+ *
+ * The consumer named by `--keep` gets the id `Consumer` instead. A template that was generated without consumer files
+ * uses that id, so this consumer keeps the queue and ledger table of a stack that was deployed that way.
  */
 export function nameConsumers(declared: readonly DeclaredConsumer[], keep: string | undefined): TemplateConsumer[] {
   const names = declared.map(({ outline }) => outline.name)
@@ -42,9 +46,9 @@ export function nameConsumers(declared: readonly DeclaredConsumer[], keep: strin
 }
 
 /**
- * Returns a consumer's CloudFormation output key: `ConsumerQueue` becomes `ShippingQueue`. A consumer named `writer` or
- * `operator` gets a key such as `WriterConsumerPolicy`, because the outbox already has the outputs `WriterPolicy` and
- * `OperatorPolicy`.
+ * Returns a consumer's CloudFormation output key: for the consumer `shipping`, `ConsumerQueue` becomes `ShippingQueue`.
+ * For a consumer named `writer` or `operator`, that rule would collide with the outbox's own outputs `WriterPolicy` and
+ * `OperatorPolicy`. So its key is `WriterConsumerPolicy` or `OperatorConsumerPolicy`.
  */
 export function outputKey({ id }: Pick<TemplateConsumer, 'id'>, builtKey: string): string {
   const key = builtKey.replace(BUILT_ID, id)
@@ -52,8 +56,8 @@ export function outputKey({ id }: Pick<TemplateConsumer, 'id'>, builtKey: string
 }
 
 /**
- * Returns true if a fragment of the prebuilt CloudFormation template mentions the placeholder consumer, in a logical id
- * or a dashboard title.
+ * Returns true if a fragment of the prebuilt CloudFormation template mentions that template's sample consumer, in a
+ * logical id or a dashboard title. Such a fragment has to be copied for each of the user's consumers.
  */
 export function isAboutConsumer(part: unknown): boolean {
   return JSON.stringify(part).search(BUILT_IDS) >= 0
@@ -68,7 +72,10 @@ export function copyFor<Part>({ id, archive }: TemplateConsumer, part: Part): Pa
   return JSON.parse(text)
 }
 
-/** Replaces each element that refers to the prebuilt template's consumer with one copy for each of `consumers`. */
+/**
+ * Expands a list from the prebuilt template, such as the resources of an IAM statement. Each element that refers to the
+ * template's sample consumer is replaced with one copy for each of `consumers`.
+ */
 export function repeatIn<Part>(parts: readonly Part[], consumers: readonly TemplateConsumer[]): Part[] {
   return parts.flatMap((part) => (isAboutConsumer(part) ? consumers.map((one) => copyFor(one, part)) : [part]))
 }

@@ -1,6 +1,7 @@
 /*
- * The template embeds JSON documents, such as the routes and the dashboard, as `Fn::Join` expressions with deploy-time
- * values. To parse and edit such a document, each of those values is replaced with a placeholder string.
+ * The CloudFormation template embeds JSON documents, such as the routes and the dashboard. They contain values that are
+ * known only at deployment, so they are `Fn::Join` expressions and not valid JSON. To parse and edit such a document,
+ * this module replaces each `Ref` and `Fn::GetAtt` in it with a placeholder string.
  */
 
 /** Captures one placeholder. Its delimiters are Unicode private-use characters, which never occur in names. */

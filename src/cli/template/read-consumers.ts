@@ -21,7 +21,7 @@ import type { DeclaredConsumer } from './consumer-part.ts'
 
 const LOAD_MS = 60_000
 const MAX_STDERR_LENGTH = 10_000
-/** How long to wait for the rest of a failed process's output. */
+/** How long to wait for the rest of the child process's stderr after the process has exited. */
 const DRAIN_MS = 1000
 
 /**
@@ -70,17 +70,21 @@ type Answer = {
   readonly stderr?: string
 }
 
-/** The consumers whose options a file exports. Throws a usage error if it has none, or cannot be loaded. */
+/**
+ * Returns the consumers whose `createConsumer` options a file exports. Throws a usage error if the file exports none,
+ * or cannot be loaded.
+ */
 export async function readConsumers(file: string, signal: AbortSignal): Promise<readonly DeclaredConsumer[]> {
   const { declarations = [] } = await read(file, signal, 'options')
   return declarations.map((one) => ({ outline: outlineOf(one), timeLimit: longestTimeLimit(one), ...ownPartsOf(one) }))
 }
 
 /**
- * Like {@link readConsumers}, but also accepts a file that exports only its Lambda `handler`, as `dev` does.
+ * Returns the name, handlers and event types (the outline) of each consumer in a file. The file may export the options
+ * of `createConsumer`, or only its Lambda `handler`.
  *
- * `outlines` is empty if the handler was not built with `createConsumer`, because its event types are then unknown.
- * `mayHaveMore` is true if other exported functions may be consumers too.
+ * `outlines` is empty if that handler was not built with `createConsumer`, because its event types are then unknown.
+ * `mayHaveMore` is true if the file exports other functions, which may be consumers too.
  */
 export async function readOutlines(
   file: string,
@@ -112,7 +116,7 @@ async function read(file: string, signal: AbortSignal, wanted: Exports): Promise
  */
 function describeLoadError(file: string, error: string, stderr = ''): string {
   const text = stderr === '' ? error : `${error}\nIt printed:\n${stderr}`
-  // The CLI would print the control characters of colors, tabs and Windows line endings as question marks.
+  // Remove color codes, tabs and carriage returns. The CLI prints control characters as question marks.
   const cause = stripVTControlCharacters(text).replaceAll('\r\n', '\n').replaceAll('\t', '  ')
   const advice = [
     'If it has start-up code, set the variables that this needs, or export the options from a file of their own.',

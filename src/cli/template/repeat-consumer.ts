@@ -61,8 +61,8 @@ export function repeatConsumer(
 }
 
 /**
- * The name of the zip file with the routes. The name changes whenever the routes do, so that CloudFormation updates the
- * layer.
+ * The name of the zip file for the Lambda layer that holds the routes. The name changes whenever the routes do, so that
+ * CloudFormation updates the layer.
  */
 export function archiveOf({ name }: RoutesFile): string {
   return name.replace(/json$/, 'zip')
@@ -81,9 +81,9 @@ function addOutput({ Outputs }: Template, formerKey: string, key: string, output
 }
 
 /**
- * Completes a resource that was copied for one consumer. The SSM parameter gets the consumer's name, handlers and event
- * types. The Lambda function gets a `DependsOn` on the relay and the sweeper (`senders`). Other resources are
- * unchanged.
+ * Fills in the details of a CloudFormation resource that was copied from the prebuilt template for one consumer. The
+ * SSM parameter gets the consumer's name, handlers and event types. The Lambda function gets a `DependsOn` on the relay
+ * and the sweeper (`senders`). Other resources are unchanged.
  */
 function declare(resource: Resource, { outline, timeLimit }: TemplateConsumer, senders: readonly string[]): Resource {
   const { Type, Properties, DependsOn = [] } = resource
@@ -189,9 +189,11 @@ function setRoutes(
   set(JSON.stringify(routesWith((url) => url)))
   if (environments.every((variables) => environmentBytes(variables) <= MAX_ENVIRONMENT_BYTES)) return undefined
 
-  // Move the routes to a file in a Lambda layer. Generated queue names are known only at deployment, so they stay in
-  // the environment variable. That needs no size check: the outbox's SSM parameter lists the same queues, and would
-  // exceed its own limit first.
+  // The routes are too large for the environment variable, so move them to a file in a Lambda layer. Only the queue
+  // names stay in the variable, because CloudFormation generates them at deployment.
+  //
+  // The variable needs no second size check. The outbox's SSM parameter lists the same queues, and with too many queues
+  // its size check fails first.
   const file = splitRoutes(routesWith(byName), PLACEHOLDER)
   set(file.variable)
   const S3Key = { 'Fn::Join': ['/', [{ Ref: 'CodeFolder' }, archiveOf(file)]] }

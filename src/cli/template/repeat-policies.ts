@@ -4,10 +4,16 @@ export type PolicyDocument = { readonly Statement: readonly { readonly Resource:
 
 /** IAM's limit for a managed policy. */
 const MAX_POLICY_CHARACTERS = 6144
-/** The mean length of the ARNs in an operator's policy, for a stack whose name has up to 30 characters. */
+/**
+ * The assumed length of an ARN, for estimating a policy's size before deployment. It is the mean in the IAM policy for
+ * operators, for a stack name of up to 30 characters.
+ */
 const ARN_CHARACTERS = 130
 
-/** Extends the statements that cover the prebuilt template's consumer to the resources of all `consumers`. */
+/**
+ * Extends an IAM policy from the prebuilt template, which has one sample consumer. Each statement that covers a
+ * resource of that consumer gets the matching resources of all `consumers` instead.
+ */
 export function repeatInPolicy(document: PolicyDocument, consumers: readonly TemplateConsumer[]): PolicyDocument {
   const Statement = document.Statement.map((one) =>
     isAboutConsumer(one) ? { ...one, Resource: repeatIn([one.Resource].flat(), consumers) } : one,
@@ -16,8 +22,9 @@ export function repeatInPolicy(document: PolicyDocument, consumers: readonly Tem
 }
 
 /**
- * Like `repeatInPolicy`, but respects the size limit of a managed policy. Consumers that do not fit go into additional
- * policies, which contain only their resources.
+ * Extends an IAM managed policy from the prebuilt template to all `consumers`, and splits it if it would exceed IAM's
+ * size limit. The consumers that do not fit go into additional policies, which cover only the resources of those
+ * consumers.
  */
 export function splitPolicy(document: PolicyDocument, consumers: readonly TemplateConsumer[]): PolicyDocument[] {
   let fitting = consumers.length

@@ -7,12 +7,12 @@ import { DEAD_LETTER_QUEUE } from '../../testing/lambda/connection.ts'
 const QUEUE_URL = /^https?:\/\/[^/]+\/\d{12}\/([^/]+)\/?$/
 
 /**
- * Creates the app's own queues, and returns environment variables with their URLs, such as `JOBS_QUEUE_URL` for `jobs`.
- * Throws `INVALID_SETTING` if a consumer's queue has the same name, because the app's messages would reach the
- * handlers.
+ * Creates the app's own SQS queues in the emulator, and returns environment variables with their URLs, such as
+ * `JOBS_QUEUE_URL` for `jobs`. Throws `INVALID_SETTING` if a consumer's queue has the same name, because the app's
+ * messages would reach the handlers.
  *
- * Existing variables that hold a URL with the same queue name are overridden too, because the AWS SDK sends to the
- * URL's host and ignores `AWS_ENDPOINT_URL_SQS`.
+ * An existing variable may hold the real AWS URL of a queue with that name. It is overridden too. Otherwise the SDK
+ * would send to AWS, because it uses the host of the queue URL and ignores `AWS_ENDPOINT_URL_SQS`.
  */
 export async function createAppQueues(
   { sqs }: LocalAws,

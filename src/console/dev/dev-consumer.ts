@@ -136,8 +136,8 @@ async function storeManifest(
 ): Promise<void> {
   const running = describeRunning(outline)
   const latest = (await readManifests(ledger)).find((one) => one.queueUrl === queueUrl)
-  // Write the manifest (the consumer's list of handlers) only if it has changed. The running consumer stores a fuller
-  // copy that includes rate limits, and overwriting that copy would lose them.
+  // Write the consumer's list of handlers (its manifest) only if the list has changed. The running consumer writes the
+  // same ledger item, but adds its rate limits. Writing it again here would erase those.
   if (latest?.version !== running.version) await createLedger(ledger).noteManifest?.({ ...running, queueUrl })
 }
 
@@ -148,8 +148,8 @@ function onlyInDev(env: Readonly<Record<string, string>>): Record<string, string
 }
 
 /**
- * Builds a consumer's environment variables as the CDK constructs would. App table names that are already set in the
- * shell are kept.
+ * Builds a consumer's environment variables as the CDK constructs would. If a `*_TABLE` variable for one of the app's
+ * tables is already set in the shell, the shell's value is kept.
  */
 function environmentOf({ env, outboxTable }: LocalAws, resources: ConsumerResources): Record<string, string> {
   const isSet = (variable: string): boolean => variable.endsWith('_TABLE') && process.env[variable] !== undefined

@@ -3,16 +3,17 @@ import type { Runner } from '../../testing/lambda/function.ts'
 import type { SqsEvent } from '../../testing/lambda-events.ts'
 
 /**
- * How many invocations share one child process. On Lambda, a process gets a batch of up to 10 messages. `dev` invokes
- * the consumer once per message, to show each event's output and duration, so it simulates a batch with 10 concurrent
- * invocations.
+ * How many concurrent invocations share one child process. On Lambda, a process handles a batch of up to 10 messages at
+ * once. `dev` invokes the consumer with only one message, so that it can show each event's output and duration. Running
+ * 10 invocations per process imitates Lambda's batch.
  */
 export const PER_PROCESS = 10
 export const CONCURRENCY = 5 * PER_PROCESS
 
 /**
- * After a process crash, retries the affected messages one at a time on the runner `alone`. The consumer relies on this
- * isolation to find the event that caused the crash. Otherwise innocent events would use up attempts.
+ * A crash kills all invocations that share a process, so it is unclear which event caused it. This wrapper retries the
+ * affected messages (the suspects) one at a time, in a separate process (`alone`). Otherwise the faulty event would
+ * keep crashing the others, and they would use up their attempts too.
  */
 export function isolateSuspects(shared: Runner<SqsEvent>, alone: Runner<SqsEvent>): Runner<SqsEvent> {
   const suspects = new Set<string | undefined>()

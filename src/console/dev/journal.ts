@@ -45,7 +45,7 @@ type Request = HandlerRun & {
 export type Journal = {
   /** Wraps the consumer's Lambda handler, so that each invocation's duration and outcome are recorded. */
   readonly observe: (run: Run<SqsEvent>) => Run<SqsEvent>
-  /** Records and prints the output of the function. */
+  /** Records and prints what the consumer's code has written to stdout or stderr. */
   readonly addOutput: (text: string, requestId?: string) => void
   /**
    * Returns an event's invocations, newest first. Omits those in which no handler ran because the event had to wait.
@@ -74,11 +74,12 @@ export function createJournal(
   const recording = new Map<string, Promise<unknown>>()
 
   /**
-   * Finds the handlers that ran during an invocation, by returning the ledger rows whose fencing token or state has
-   * changed.
+   * Finds the handlers that ran during an invocation, by returning the event's ledger rows whose fencing token or state
+   * has changed.
    *
-   * A row that is still `running` normally means that its handler crashed. If the invocation returned normally
-   * (`hasAnswered`), such rows are skipped: either another invocation owns them, or their result could not be stored.
+   * A row that is still `running` normally means that its handler crashed. But if the invocation returned normally
+   * (`hasAnswered`), nothing crashed, so such a row is skipped. Either another invocation is running that handler, or
+   * the handler's result could not be stored.
    */
   const changedRows = async (
     requestId: string,
@@ -92,8 +93,9 @@ export function createJournal(
     const before = requestsOf(eventId).flatMap(({ rowVersions = [] }) => rowVersions)
     change(requestId, { rowVersions: rows.map(versionOf) })
     if (before.length > 0) return rows.filter((row) => !before.includes(versionOf(row)))
-    // There is no earlier invocation to compare with, but one may have been evicted from the in-memory history. Skip
-    // rows that last changed during the evicted period, because their results were already printed.
+    // The in-memory history has no earlier invocation of this event to compare with. But the history is limited, so
+    // there may have been one that was evicted. Skip ledger rows that have not changed since the last evicted
+    // invocation ended, because their results were already printed.
     return rows.filter(({ changed }) => changed >= at || changed > droppedUntil)
   }
   const change = (requestId: string, changes: Partial<Request>): void => {
@@ -141,8 +143,8 @@ export function createJournal(
       onReport?.(said)
       if ('sent' in said) committer = said.handler
       if ('ms' in said) committer = undefined
-      // Ignore reports about other events. With `onDeadLetter: 'hold'`, an invocation can also run the group's parked
-      // events.
+      // Ignore reports about other events. One invocation can run several: with `onDeadLetter: 'hold'`, it also runs
+      // the events of the group that were waiting behind a dead letter.
       if ('committed' in said && said.id === eventId) commits.set(said.handler, said.committed)
       if ('threwAfterCommit' in said && said.id === eventId) threw.add(said.handler)
       if ('ms' in said && said.id === eventId) times.set(said.handler, (times.get(said.handler) ?? 0) + said.ms)
@@ -163,8 +165,9 @@ export function createJournal(
         0,
         [...times.values()].reduce((left, used) => left - used, ms),
       )
-      // While one handler commits, the consumer already marks the next handler's ledger row as running. If the process
-      // crashes at that point, the next handler has not started, so do not report it as crashed.
+      // To save time, the consumer marks the next handler's ledger row as running while the current handler is still
+      // committing. If the process crashes at that point, the next handler has not really started, so do not report it
+      // as crashed.
       const hasStarted = (row: LedgerRow): boolean => !isFirstClaim(row) || row.name === (committer ?? row.name)
       const handlers = (await changedRows(requestId, request, hasAnswered)).filter(hasStarted).map((row) => {
         const result = describeState(row, { timedOut, threwAfterCommit: threw.has(row.name) })

@@ -41,8 +41,8 @@ const LOAD_MS = 10_000
 const QUIET = { info: () => {}, warn: () => {}, error: () => {} }
 
 /**
- * Starts DynamoDB, SQS, relay, sweeper, the handlers of the modules and the console on this machine. Throws
- * `ENGINE_MISSING` if no DynamoDB engine is installed.
+ * Starts everything that `dev` runs on this machine: the DynamoDB and SQS emulators, the relay, the sweeper, the user's
+ * consumers and the console. Throws `ENGINE_MISSING` if no DynamoDB emulator is installed.
  */
 export async function startDev(options: DevOptions): Promise<Pick<RunningConsole, 'url' | 'stop'>> {
   const { files, tables, queues = [], port, command, explain, page } = options
@@ -51,7 +51,8 @@ export async function startDev(options: DevOptions): Promise<Pick<RunningConsole
   const { print } = terminal
   const consumers: DevConsumer[] = []
   /**
-   * Returns the consumer name to print with a function error. The test kit reports such errors under the queue's name.
+   * Maps a queue name to its consumer's name. The local Lambda emulation reports a function's errors under the queue
+   * name, but the user knows the consumer name.
    */
   const shownName = (name: string): string =>
     consumers.find((_, n) => nameOf(files[n] ?? '', files) === name)?.resources.name ?? name
@@ -121,8 +122,9 @@ export async function startDev(options: DevOptions): Promise<Pick<RunningConsole
 }
 
 /**
- * Stops the emulators. With an external database (`DYNAMODB_ENDPOINT`), first deletes the extra ledger tables, because
- * the test kit cleans up only its own tables.
+ * Stops the emulators. An external database (`DYNAMODB_ENDPOINT`) outlives `dev`, so its tables must be deleted.
+ * `aws.stop()` deletes only the tables that it created, so first delete the ledger tables that `dev` added for further
+ * consumers.
  */
 async function stopAws(aws: LocalAws, addedLedgers: readonly string[]): Promise<void> {
   try {

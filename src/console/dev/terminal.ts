@@ -11,7 +11,7 @@ import { createRepeats } from './repeats.ts'
  */
 export type Terminal = {
   readonly print: (text: string) => void
-  /** Prints how a handler has ended. */
+  /** Prints the outcome of one handler for one event, such as done, retrying or dead. */
   readonly result: (eventId: string, ms: number, result: HandlerResult) => void
   readonly stop: () => void
 }
@@ -25,13 +25,14 @@ const STACK_MS = 60_000
 /**
  * Creates the terminal output of the `dev` command. If `folds` is true, repeated lines are collapsed into a count.
  *
- * If it is false, each handler result gets its own line, because scripts may wait for that line. Only routine "waiting"
- * results, such as for a rate limit, are still collapsed.
+ * If `folds` is false, each handler result gets its own line, because scripts may wait for that line. Routine "waiting"
+ * results, such as for a rate limit, are collapsed in both cases.
  */
 export function createTerminal(clock: Clock, write: (text: string) => void, folds: boolean): Terminal {
   let isStopped = false
   const print = (text: string): void => {
-    // Escape only bidirectional control characters. Loggers need the other control characters for colors.
+    // Escape Unicode's bidirectional control characters, which can reorder the displayed text. Leave other control
+    // characters alone, because loggers use them for colors.
     if (!isStopped) write(escapeBidi(text))
   }
   const repeats = createRepeats(clock, print)
@@ -46,12 +47,12 @@ export function createTerminal(clock: Clock, write: (text: string) => void, fold
     // Collapse only complete single lines, because a chunk of output may end mid-line.
     print: (text) => (folds && isOneLine(text) ? repeats.print(text.trimEnd(), text) : print(text)),
     result: (eventId, ms, { name, text, textWithoutPages = text, failure, thrown, stateName }) => {
-      // Print `done` instead of `handled`, as earlier releases did, because users' scripts wait for `: done`.
+      // Print the state `handled` as `done`, because users' scripts wait for `: done` in this output.
       const printed = (result: string): string =>
         stateName === 'handled' ? `done${result.slice(stateName.length)}` : result
       const why = failure === undefined ? '' : `: ${failure}`
-      // Print the error's class separately if the stored failure message lacks it, as for a subclass of `Error` that
-      // sets no `name`.
+      // Print the error's class on its own line if the failure message does not start with it. That happens with a
+      // subclass of `Error` that sets no `name`.
       const { name: kind = 'Error' } = thrown ?? {}
       const thrownAs = /^(Outbox)?Error$/.test(kind) || failure?.startsWith(kind) ? '' : `  thrown as ${kind}\n`
       const line = `${eventId.slice(0, 8)} ${name} (${ms} ms): ${printed(text)}${why}\n${thrownAs}`

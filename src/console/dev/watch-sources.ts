@@ -14,7 +14,10 @@ const QUIET_MS = 100
 const POLL_MS = 250
 
 export type Watcher = {
-  /** Also watches a file that a handler has loaded, such as one of another package. */
+  /**
+   * Also watches a file that the consumer's code has imported, even outside the watched folder, such as in another
+   * package of a monorepo.
+   */
   readonly add: (file: string) => void
   readonly stop: () => Promise<void>
 }

@@ -12,7 +12,8 @@ import { isTypeScript, tsconfigOf } from './tsconfig-of.ts'
 export function loaderOf(file: string): readonly string[] {
   const tsx = findTsx(file)
   if (tsx === undefined) return []
-  // `TSX_TSCONFIG_PATH` selects one tsconfig for all files, so skip the per-package lookup.
+  // If the user has set `TSX_TSCONFIG_PATH`, that tsconfig applies to all files. So load plain tsx, without our wrapper
+  // that looks up each package's own tsconfig.
   if (process.env['TSX_TSCONFIG_PATH']) return ['--import', tsx]
   const register = pathToFileURL(join(import.meta.dirname, `register-tsx${extname(import.meta.filename)}`))
   return ['--import', `${register}?${new URLSearchParams({ tsx, file: realpathSync(file) })}`]
@@ -26,7 +27,10 @@ function findTsx(file: string): string | undefined {
   }
 }
 
-/** What to try after a file could not be loaded, if its encoding, a missing tsx or an old Node may be the cause. */
+/**
+ * Returns advice for a user's file that failed to load. It covers three possible causes: UTF-16 encoding, a missing
+ * tsx, and an old Node.js version.
+ */
 export function loadAdvice(file: string): readonly string[] {
   if (isUtf16(file)) return [`${file} is saved as UTF-16, which Node cannot load. Save it as UTF-8.`]
   if (!isTypeScript(file)) return []

@@ -2,9 +2,11 @@ import { dirname, isAbsolute, resolve } from 'node:path'
 import { isFileIncluded, resolvePathAlias, type TsconfigResult } from 'get-tsconfig'
 
 /**
- * Builds a single tsconfig for a monorepo, because tsx compiles all files with the same one. It extends the `root`
- * tsconfig with the syntax options, such as decorators or JSX, from the tsconfig of the package that contains `file`
- * (`own`). It never disables syntax that the root enables. Returns undefined if the root tsconfig is enough.
+ * Builds a single tsconfig for a monorepo, because tsx compiles all files with the same one.
+ *
+ * The result extends `root`, the tsconfig in the working directory. It adds the syntax options, such as decorators or
+ * JSX, from `own`, the tsconfig of the package that contains `file`. It never disables syntax that `root` enables.
+ * Returns undefined if `root` alone is enough.
  */
 export function mergeTsconfigs(
   file: string,

@@ -59,7 +59,7 @@ function aliasTargets(specifier: string, importer: string): readonly string[] {
   try {
     return resolvePathAlias(tsconfig, specifier).filter((path) => !/\.d\.[cm]?ts$/.test(path))
   } catch {
-    // Invalid `paths` must not break the imports that need no alias.
+    // The tsconfig's `paths` option is invalid. Ignore it, so that imports which use no alias still work.
     return []
   }
 }
@@ -85,5 +85,5 @@ const resolve: ResolveHookSync = (specifier, context, next) => {
 const own = packageTsconfigOf(file)
 const merged = own && mergeTsconfigs(file, own, root)
 await (merged === undefined ? import(tsx) : importTsxWith(merged))
-// Node has these hooks since 22.15.
+// `registerHooks` exists only in Node.js 22.15 and later.
 module.registerHooks?.({ resolve })

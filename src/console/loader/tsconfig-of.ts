@@ -4,7 +4,10 @@ export function isTypeScript(file: string): boolean {
   return /\.[cm]?tsx?$/.test(file)
 }
 
-/** The nearest `tsconfig.json`, with `extends` resolved. Like tsx, this ignores one that cannot be read. */
+/**
+ * Returns the `tsconfig.json` nearest to a folder, with `extends` resolved. A tsconfig that cannot be read is ignored,
+ * as it is by tsx.
+ */
 export function tsconfigOf(folder: string): TsconfigResult | undefined {
   try {
     return getTsconfig(folder, { typescriptVersion: false })

@@ -4,7 +4,7 @@ import { firstAndUrgent } from '../views/fold.ts'
 
 /* Components that collapse long content and truncate long lists. */
 
-/** Renders its content only while it is open. */
+/** A collapsible section, which renders its content only while it is open. */
 export function Folded({
   summary,
   children,
@@ -25,7 +25,7 @@ export function Folded({
 }
 
 export type Bounds<Item> = {
-  /** How many are shown at first. Default: 10. */
+  /** How many items are shown at first. Default: 10. */
   readonly most?: number
   /** Marks items to show even if they are further down the list. Up to `most` urgent items are shown. */
   readonly isUrgent?: (item: Item) => boolean

@@ -36,7 +36,10 @@ export function Time({ at }: { readonly at: number | undefined }) {
   )
 }
 
-/** Shows when a handler runs next. A past time means that the event is waiting for a free Lambda invocation. */
+/**
+ * Shows when a handler will next run an event. If that time has passed, the event is due, and is waiting for a Lambda
+ * invocation to pick it up.
+ */
 export function Due({ at }: { readonly at: number | undefined }) {
   if (at === undefined) return null
   return (
@@ -249,7 +252,7 @@ export function Table<Row>({ rows, columns, empty, ...bounds }: TableProps<Row>)
   )
 }
 
-/** Leads to the next page of a listing. */
+/** A link to the next page of a list. */
 export function NextPage({ path, after }: { readonly path: string; readonly after: string | undefined }) {
   return after === undefined ? null : (
     <p>

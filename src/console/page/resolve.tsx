@@ -8,7 +8,10 @@ import { ActionButton, Command, useAbout } from './parts.tsx'
 import { act } from './server.ts'
 
 type Action = 'redrive' | 'discard'
-/** Which events to discard in addition to dead letters. */
+/**
+ * Which events to discard in addition to dead letters: those that are still being retried (`retrying`), and those that
+ * wait behind a dead letter of their group (`parked`).
+ */
 type Also = { readonly retrying?: boolean; readonly parked?: boolean }
 type Chosen = Pick<Selection, 'ids'> & { readonly handler?: string; readonly failure?: string }
 type Plan = Pick<RedriveSummary, 'planned' | 'counts' | 'spared'> & {

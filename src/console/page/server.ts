@@ -38,7 +38,9 @@ export type Loaded<Data> = {
 type Query = Readonly<Record<string, string | undefined>>
 
 type Reading = {
-  /** Reads again after this time, in ms, while the page is visible. Default: reads once. */
+  /**
+   * The polling interval in ms. Polling stops while the browser tab is hidden. Default: no polling, only one request.
+   */
   readonly every?: number | undefined
   readonly query?: Query
 }
@@ -70,7 +72,8 @@ export function useAnswer<Name extends keyof Answers>(
       clearTimeout(timer)
       const begun = performance.now()
       await again()
-      // Poll less often when responses are slow, because under `dev` the server competes with the handlers for CPU.
+      // Wait at least as long as the last request took. Under `dev`, the console's server shares the CPU with the
+      // handlers, so fast polling of a slow endpoint would slow them down.
       const rest = Math.max(every ?? 0, performance.now() - begun)
       if (every !== undefined && !ended && !document.hidden) timer = setTimeout(read, rest)
     }

@@ -11,8 +11,9 @@ export const StatusContext = createContext<{
 }>({})
 
 /**
- * Returns the count shown next to *Retries*. Events that wait by design (`planned`), such as for a rate limit, count
- * only if their handler has failed or postponed them (`putOff`).
+ * Returns the count shown next to *Retries* in the navigation. An event that is merely waiting for a rate limit or for
+ * its handler's next page (`planned`) is not counted. It is counted if the handler has already failed on it, or
+ * deferred it with `retryLater` (`putOff`).
  */
 export function retriesIn(status: Status): number {
   const { retrying, waiting } = totalsOf({ ...status, planned: [] })

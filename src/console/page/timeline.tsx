@@ -67,7 +67,7 @@ function HandlerTimeline({ id, handler }: { readonly id: string; readonly handle
           Its next run gets this <code>ctx.cursor</code>: <code>{cursor}</code>
         </p>
       )}
-      {/* Hide the run count for a handler that works in pages, because the page count is already shown. */}
+      {/* Hide the run count for a handler that commits a long job in pages. Its heading shows the page count. */}
       {runs !== undefined && !steps.some(({ hasPages }) => hasPages) && (
         <p class="note">It has run {count(runs, 'time')}. Not all runs are listed.</p>
       )}
@@ -78,7 +78,8 @@ function HandlerTimeline({ id, handler }: { readonly id: string; readonly handle
 }
 
 /**
- * Shows timeline steps, merging those with the same result. Only the last step's stack trace is expanded by default.
+ * Shows the steps (attempts and operator actions) of a timeline, and merges steps with the same result. Only the last
+ * step's stack trace is expanded by default.
  */
 function Steps({ steps }: { readonly steps: readonly Step[] }) {
   if (steps.length === 0) return null

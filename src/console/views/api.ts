@@ -26,21 +26,21 @@ export type About = {
   readonly options: string
 }
 
-/** One invocation of the function for an event, in `dev`. */
+/** One Lambda invocation of a consumer for one event, as recorded by the `dev` command. */
 export type HandlerRun = {
   /** When the invocation started, in epoch milliseconds. */
   readonly at: number
-  /** How long it took. */
+  /** How long the invocation took, in milliseconds. */
   readonly ms: number
   /** The text that the handlers printed. */
   readonly output: string
-  /** The error if no handler could report one, because the module did not load or the process crashed. */
+  /** The error of the invocation itself, as opposed to a handler's: the module did not load, or the process crashed. */
   readonly error?: string
   /** The result and duration of each handler that ran. */
   readonly handlers: readonly (HandlerResult & { readonly ms?: number })[]
 }
 
-/** A module that `dev` runs. `error`: why its current code does not load. */
+/** A consumer module that `dev` runs. `error` is set if its current code does not load, and says why. */
 export type DevFile = {
   readonly name: string
   readonly file: string
@@ -79,7 +79,7 @@ export type EventLine = Names & {
    * unknown.
    */
   readonly handled?: string
-  /** Why it is dead or retrying, if that is known. */
+  /** The error message of a dead or retrying event, if it is known. */
   readonly failure?: string
 }
 
@@ -119,13 +119,13 @@ export type EventList = MaybeUnchecked & {
 export type ChainSummary = {
   readonly kinds: readonly EventKind[]
   /**
-   * How many events are known only from their parent's ledger row, because the request budget ran out. Their own
-   * follow-up events are unknown.
+   * How many follow-up events were found but not read, because the console limits its DynamoDB requests per event tree.
+   * Their states and their own follow-up events are unknown.
    */
   readonly unread: number
-  /** The chain has more events than were counted. */
+  /** True if there are more related events than the console counts. */
   readonly isCut: boolean
-  /** True if some of the unread events could be dead or retrying. */
+  /** True if some of the related events that were not read could be dead letters or retrying. */
   readonly mayHideFailures: boolean
   /** The id of the event that caused the timeline's first event. */
   readonly earlier?: string
@@ -153,8 +153,8 @@ export type HandlerStory = Pick<HandlerResult, 'name' | 'state' | 'stateName' | 
   /** The rate limit that the handler is waiting for. */
   readonly turn?: Rate
   /**
-   * Why the handler is waiting although it has not failed. `turn`: it has reached its rate limit. `page`: it has
-   * committed one part of a long job, and will run again for the next part.
+   * Why the handler is waiting although it has not failed. `turn` means that it has reached its rate limit. `page`
+   * means that it has committed one part of a long job, and will run again for the next part.
    */
   readonly planned?: 'turn' | 'page'
   /** The handler's total number of runs. Present only if `steps` does not list them all. */
@@ -164,7 +164,7 @@ export type HandlerStory = Pick<HandlerResult, 'name' | 'state' | 'stateName' | 
    * the event's payload.
    */
   readonly cursor?: string
-  /** The oldest first. */
+  /** The handler's attempts and the operators' actions, oldest first. */
   readonly steps: readonly Step[]
 }
 
@@ -172,7 +172,7 @@ export type HandlerStory = Pick<HandlerResult, 'name' | 'state' | 'stateName' | 
 export type EventStory = EventLine & {
   readonly depth: number
   readonly writtenBy?: string
-  /** The steps that belong to no handler, such as changes to the outbox row. */
+  /** The timeline entries that belong to no handler, such as changes to the outbox row. */
   readonly steps: readonly Step[]
   readonly handlers: readonly HandlerStory[]
 }
@@ -180,8 +180,10 @@ export type EventStory = EventLine & {
 export type EventDetails = EventView & {
   readonly runs: readonly HandlerRun[]
   /**
-   * The events to show in detail. Without related events, this is only the requested event. Otherwise it is the current
-   * page of `chain` or, if `summary` is set, the events that were not collapsed into that summary.
+   * The events that the timeline shows in detail. There are three cases:
+   * - The event has no causes or follow-up events: only the event itself.
+   * - `chain` is set: the current page of its related events.
+   * - `summary` is set: the related events that are not merely counted in that summary.
    */
   readonly timeline: readonly EventStory[]
   readonly summary?: ChainSummary

@@ -32,8 +32,8 @@ type Status = Pick<
 >
 
 /**
- * Problems by severity: event loss, then a full outage, then a partial outage, then problems that may resolve
- * themselves.
+ * The order of problems in the status banner, most severe first: event loss, a full outage, a partial outage, and
+ * problems that may resolve themselves.
  */
 const WORST_FIRST = [
   'unaccounted',
@@ -55,11 +55,14 @@ const WORST_FIRST = [
 
 type Ranked = Cause & {
   readonly rank: (typeof WORST_FIRST)[number]
-  /** The number of affected events. Among causes of equal rank, the higher number is listed first. */
+  /**
+   * The number of affected events. Among problems of the same severity (`rank`), the one with more events is listed
+   * first.
+   */
   readonly events?: number
   /**
-   * The names of the handlers and consumers that this problem delays. A warning about old messages in their queues is
-   * listed as a symptom of this problem.
+   * The names of the handlers and consumers whose events this problem holds up. If their SQS queues have old messages,
+   * the banner lists that as a symptom of this problem, and not as a separate one.
    */
   readonly delays?: readonly string[]
 }
@@ -82,8 +85,8 @@ const KINDS = {
 } as const satisfies Record<Kind, readonly [several: string, next: Cause['next']]>
 
 /**
- * Groups the problems in a status by root cause, most severe first. Every entry of `status.concerns` is covered by some
- * cause.
+ * Groups the problems that `status` has found (`concerns`) by root cause, most severe first. No problem is dropped:
+ * each one is covered by one of the returned causes.
  */
 export function findCauses(status: Status): readonly Cause[] {
   const own = [...aboutFailures(status), ...aboutFailedWaits(status), ...aboutPauses(status)]
@@ -111,21 +114,21 @@ export function findCauses(status: Status): readonly Cause[] {
 }
 
 /**
- * Whether a concern is redundant, because the banner lines for failing handlers and pauses already report it with more
- * detail.
+ * Whether a problem from `status` can be left out of the banner, because the lines for failing handlers and pauses
+ * already report it in more detail.
  */
 function isReportedByHandlers(concern: Concern, { concerns, handlers, consumers, dead }: Status): boolean {
   if (concern.kind === 'retrying' || concern.kind === 'held' || concern.kind === 'paused') return true
-  // If the outbox table has dead rows, the first `dead` concern reports them. Keep it, because no handler's line covers
-  // those rows.
+  // Events that the relay could not send are dead letters in the outbox table, so no handler's line covers them. If
+  // there are any, the first problem of kind `dead` reports them, and must stay in the banner.
   if (concern.kind !== 'dead' || (dead.count > 0 && concern === concerns.find(({ kind }) => kind === 'dead')))
     return false
   return messagesIn(consumers.map(({ deadLetters }) => deadLetters)) <= sum(handlers.map(deadOf))
 }
 
 /**
- * For a concern about old messages in a queue, finds the problem that explains them, such as a failing or paused
- * handler of that consumer.
+ * Finds the root cause of a warning about old messages in a consumer's queue, such as a failing or paused handler of
+ * that consumer.
  */
 function causeOf({ kind, consumer }: Concern, causes: readonly Ranked[], concerns: readonly Concern[]) {
   if (kind !== 'queue' || consumer === undefined) return undefined
@@ -136,8 +139,8 @@ function causeOf({ kind, consumer }: Concern, causes: readonly Ranked[], concern
 }
 
 /**
- * Returns true if a stopped sweeper would explain this problem: events are overdue in the outbox table. Events for
- * polling workers do not count, because the sweeper never sends those.
+ * Returns true if the problem is that events are overdue in the outbox table, which a stopped sweeper would explain.
+ * Events for workers (consumers that poll the table) do not count, because the sweeper never sends them.
  */
 function isUnswept({ kind, about }: NotedConcern): boolean {
   return kind === 'overdue' && about !== 'workers'
@@ -163,8 +166,8 @@ function nextOf(command: string): Cause['next'] {
 }
 
 /**
- * A failing handler's status. If its dead letters and its retries have different errors, the handler gets one entry for
- * each, with `only` set to `'letters'` or `'retries'`.
+ * A failing handler's status. A handler's dead letters can have a different error than its current retries. The handler
+ * then gets two entries: one with `only: 'letters'` for the dead letters, and one with `only: 'retries'`.
  */
 type Failing = HandlerStatus & { readonly only?: 'letters' | 'retries' }
 
@@ -175,12 +178,13 @@ type Failing = HandlerStatus & { readonly only?: 'letters' | 'retries' }
 function aboutFailures({ handlers, holds, pauses }: Status): readonly Ranked[] {
   const failing = handlers.flatMap((handler): readonly Failing[] => {
     const { name, failure, ofDead, dead, parked } = handler
-    // Pick the error to show for the dead letters, preferably their own (`ofDead`). Fall back to the handler's
-    // `failure` only if no event is retrying or waiting, because otherwise it describes those events.
+    // Pick the error to show for the handler's dead letters: `ofDead` if it is set, and otherwise the handler's general
+    // `failure`. But while events are retrying or waiting, `failure` is the error of those events, so show no error
+    // then.
     const why = ofDead ?? { failure: openOf(handler) > 0 ? '' : failure }
     const letters: Failing = { ...handler, retrying: 0, waiting: 0, overdue: 0, ...why, only: 'letters' }
-    // If an operator has paused the handler, report only its dead and parked events here. Its retrying and waiting
-    // events appear in the banner line for the pause.
+    // If an operator has paused the handler, report only its dead letters and the events that are blocked behind them
+    // (parked). Its retrying and waiting events appear in the banner line for the pause.
     if (pauses.some((pause) => pause.operator !== undefined && covers(pause.name, name)))
       return dead + parked > 0 ? [letters] : []
     if (ofDead === undefined || failureKind(ofDead.failure) === failureKind(failure)) return [handler]
@@ -239,7 +243,7 @@ function aboutFailedWaits({ planned = [], pauses }: Status): readonly Ranked[] {
 
 const NAMED_HOLDS = 5
 
-/** Whether one of these handlers has paused itself, because of its failure. */
+/** Whether `pause` was set by one of these handlers itself, in reaction to a failure, and not by an operator. */
 function isOwnPause(pause: PauseState, handlers: readonly HandlerStatus[]): boolean {
   return pause.operator === undefined && handlers.some(({ name }) => name === pause.name)
 }

@@ -16,14 +16,14 @@ import { limitText } from './limit-text.ts'
 export type HandlerResult = Pick<LedgerRow, 'name' | 'token'> & {
   /**
    * The machine-readable state. Its values differ from `stateName` for backward compatibility. `closed` means that an
-   * operator discarded, erased or moved the event.
+   * operator discarded the event, erased it with `forget`, or redrove it to a renamed handler.
    */
   readonly state: 'done' | 'failed' | 'dead' | 'waits' | 'parked' | 'crashed' | 'running' | 'closed'
   /** The display name of the state. */
   readonly stateName: NameInHandler
   /** A description of the state for display. It starts with `stateName`. */
   readonly text: string
-  /** `text` without the "N pages written" suffix. Absent if the handler has committed no pages. */
+  /** `text` without its suffix "N pages written". Present only for a handler that commits a long job in pages. */
   readonly textWithoutPages?: string
   /** Why the handler failed or is waiting. Absent once it has succeeded, even if an earlier attempt failed. */
   readonly failure?: string
@@ -35,8 +35,8 @@ export type HandlerResult = Pick<LedgerRow, 'name' | 'token'> & {
 }
 
 /**
- * How an invocation ended, which is known only under `dev`. Without this, a handler that has stored no result is
- * assumed to be still running.
+ * How a Lambda invocation ended. Only `dev` can observe this. For a deployed system it is absent, so a handler that has
+ * started but stored no result is assumed to be still running.
  */
 export type Ending = { readonly timedOut: boolean; readonly threwAfterCommit: boolean }
 
@@ -140,7 +140,10 @@ export function isFailed(stateName: string): boolean {
   return stateName === 'dead' || stateName === 'retrying'
 }
 
-/** The error that has put an event into this state. */
+/**
+ * Returns the handler error that explains why an event has the state `stateName`. Undefined if that state involves no
+ * failure.
+ */
 export function failureOf(results: readonly HandlerResult[], stateName: string): string | undefined {
   if (stateName === 'waiting') return results.find(({ failedBefore }) => failedBefore)?.failedBefore
   return isFailed(stateName) ? results.find((one) => one.stateName === stateName)?.failure : undefined

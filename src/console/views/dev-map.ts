@@ -8,8 +8,8 @@ import { readLocalTables } from './local-events.ts'
 export async function readDevMap(system: CheckedSystem, files: readonly DevFile[]): Promise<SystemMap> {
   const { ledgerRows: rows } = await readLocalTables(system)
   const consumers = files.map(({ name, file, outline }) => {
-    // Normally the consumer's code declares its handlers and event types (`outline`). If it does not, infer them from
-    // the ledger rows of the events that it has handled.
+    // Normally the consumer's code reports its handlers and event types (`outline`). If that list is not available,
+    // infer the handlers and types from the consumer's ledger rows.
     const handlers = outline ? handlersIn(outline) : handlersSeen(rows.filter((row) => row.name.startsWith(`${name}/`)))
     return { name, detail: file, handlers: handlers.map((handler) => withWrites(rows, handler)) }
   })

@@ -17,9 +17,9 @@ import { readWholeChain } from './whole-chain.ts'
 type Query = Readonly<Record<string, string | undefined>>
 
 /**
- * Reads an event, with a timeline of its causes and follow-up events. By default the timeline is paginated with
- * `?page=`. With `?fold=yes` it covers the whole tree, and collapses frequent event types into counts. Returns
- * undefined if the event is not found.
+ * Reads an event, with a timeline of the events that caused it and of its follow-up events. By default the timeline is
+ * paginated with `?page=`. With `?fold=yes` it covers all related events, but only counts those of frequent types.
+ * Returns undefined if the event is not found.
  */
 export async function readEventDetails(
   system: CheckedSystem,

@@ -23,13 +23,15 @@ const MAX_LINES = 200
  * The maximum number of timers listed. Each costs an extra read, because a timer's name is stored in the event body.
  */
 const MAX_TIMERS = 100
-/** The maximum number of events searched in each unfinished state. */
+/** The maximum number of events that a search reads for each state, such as pending, retrying or dead. */
 const MAX_SEARCHED = 1000
 
 /**
- * Implements the console's search box. It matches `text` as a substring of each event's id, type, source, key or group,
- * and returns the newest first. In a deployed system, that covers only unfinished events. If nothing matches, it tries
- * a direct lookup by full id, by key, or by "source key".
+ * Implements the console's search box. Returns the events whose id, type, source, key or group contains `text`, newest
+ * first. In a deployed system, only unfinished events are searched this way.
+ *
+ * If nothing matches, `text` is looked up directly: as a full event id, as an event key, or as a source and a key with
+ * a space between them.
  */
 export async function findEvents(system: CheckedSystem, text: string, dev: DevTools | undefined): Promise<EventList> {
   const { events, ...searched } = await (dev === undefined ? listOpenEvents(system) : listLocalEvents(system, dev))
@@ -45,7 +47,7 @@ export async function findEvents(system: CheckedSystem, text: string, dev: DevTo
   return { ...searched, events: found.slice(0, MAX_LINES), more, isCut: searched.more, kinds: countKinds(found) }
 }
 
-/** Scheduled events, the next one first. */
+/** Lists the scheduled events (timers), the soonest first. */
 export async function listTimers(system: CheckedSystem): Promise<EventList> {
   const { rows, more } = await listRows(system, { state: 'waiting', limit: MAX_TIMERS })
   const named = async (row: RowSummary): Promise<EventLine> => ({
@@ -110,8 +112,9 @@ async function listOpenEvents(system: CheckedSystem): Promise<EventList> {
 }
 
 /**
- * The maximum number of words in the source of a "source key" search. Both parts can contain spaces, so "a b c" is
- * tried with the source "a" and with the source "a b".
+ * A user can search for an event by typing its source, a space and its key. Both can contain spaces, so "a b c" is
+ * tried with the source "a" and with the source "a b". This is the maximum number of words that are tried as the
+ * source.
  */
 const SOURCE_WORDS = 4
 

@@ -38,12 +38,12 @@ export async function readLocalPreviews(
 
 type OpenEvent = Omit<EventPreview, 'effects'> & { readonly id: string; readonly names: EventNames | undefined }
 
-/** The maximum number of dead entries, and of retrying entries, read from each ledger. */
+/** The maximum number of rows read from each ledger table. It applies separately to dead letters and to retries. */
 const MAX_OPEN = 5000
 
 /**
- * Reads the events that are dead, parked, retrying or waiting in a handler, most severe first. `isWhole` is true if the
- * list is complete.
+ * Reads the events that have failed or are waiting in a handler, including those blocked behind a dead letter. The most
+ * severe come first. `isWhole` is true if the list is complete.
  */
 export async function readOpenEvents(
   system: CheckedSystem,

@@ -33,8 +33,9 @@ export function awaitedHandlers(
 export function storyOf(event: ChainEvent, own: readonly Step[], dev: DevTools | undefined): EventStory {
   const runs = dev?.runs(event.id).toReversed() ?? []
   const isUntouched = event.handlers.length === 0
-  // List the handlers that have yet to start. Under `dev`, if none has started, take them from the currently loaded
-  // code. The user may have just added a handler, and `dev` then delivers the events that had no subscriber.
+  // List the handlers that have yet to start on this event. Under `dev`, if no handler has started, take the list from
+  // the currently loaded code. The user may have added the first handler for this type after the event was written, and
+  // `dev` then still delivers the event.
   const awaited =
     dev !== undefined && isUntouched && event.state === 'relayed'
       ? awaitedHandlers(dev.files(), event.type, []).map((name) => ({ name, text: 'not started' }))
@@ -69,7 +70,8 @@ export function storyOf(event: ChainEvent, own: readonly Step[], dev: DevTools |
 }
 
 /**
- * Returns the timeline steps that belong to no handler: those of the outbox row, and dead letters without a ledger row.
+ * Returns the timeline steps that belong to no handler. These are the changes to the event's outbox row, and any DLQ
+ * message for the event that has no matching ledger row.
  */
 export function ownSteps({ row, deadLetters, handlers }: EventView): readonly Step[] {
   const steps = deadLetters
@@ -87,7 +89,8 @@ export function ownSteps({ row, deadLetters, handlers }: EventView): readonly St
 
 function handlerStory(row: HandlerState, runs: readonly HandlerRun[]): HandlerStory {
   const seen = runs.flatMap(({ at, ms, output, handlers }) =>
-    // Output is captured per invocation, so show it only under the invocation's first handler.
+    // Console output is captured per invocation, and one invocation can run several handlers. Show the output only
+    // under the first of them, so that it is not repeated.
     handlers.flatMap((result, n) =>
       result.name === row.name ? [{ ms, ...result, at, output: n === 0 ? output : '' }] : [],
     ),
@@ -100,8 +103,8 @@ function handlerStory(row: HandlerState, runs: readonly HandlerRun[]): HandlerSt
   const attempts =
     seen.length > 0 ? seen.map(({ thrown, ...step }) => ({ ...step, stack: stackOf(thrown) })) : storedSteps(row)
   const nextAt = stored.stateName === 'retrying' || stored.stateName === 'waiting' ? nextRunOf(row) : undefined
-  // Check whether some runs are missing from the steps: `dev` keeps only recent invocations, and the ledger only recent
-  // errors.
+  // Check whether the timeline lacks some of the handler's runs. That can happen because `dev` remembers only recent
+  // invocations, and the ledger stores only recent errors.
   const isCut = (seen.length > 0 ? seen.length : row.errors === undefined ? row.runs : attempts.length) < row.runs
   return {
     name,

@@ -7,7 +7,7 @@ import type { CountedEvent, EventKind, Step } from './api.ts'
 
 /* Groups repeated events, steps and lines for display. These functions are pure, and also run in the browser. */
 
-/** The state shown for a follow-up event whose rows were not read, to limit DynamoDB requests. */
+/** The state that the console shows for a follow-up event that it did not look up, to limit its DynamoDB requests. */
 export const NOT_READ = 'not read'
 
 /** The states that need an operator's attention, most severe first. */
@@ -18,7 +18,9 @@ export function needsAttention(stateName: string): boolean {
   return NEED_ATTENTION.includes(stateName)
 }
 
-/** Sorts states: first those that need attention, then other unfinished ones. */
+/**
+ * Orders event states for display: those that need attention first, then other unfinished states, then finished ones.
+ */
 export function byAttention(one: string, other: string): number {
   const rank = (name: string): number =>
     needsAttention(name) ? NEED_ATTENTION.indexOf(name) : NEED_ATTENTION.length + FINISHED.indexOf(name) + 1

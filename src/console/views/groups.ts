@@ -22,15 +22,16 @@ export async function readGroup(
 }
 
 /**
- * The maximum number of words in the source of a "source group" search. Both parts can contain spaces, so "a b c" is
- * tried with the source "a" and with the source "a b".
+ * A user can search for a group by typing its source, a space and its name. Both can contain spaces, so "a b c" is
+ * tried with the source "a" and with the source "a b". This is the maximum number of words that are tried as the
+ * source.
  */
 const SOURCE_WORDS = 4
 const MAX_SOURCES = 20
 
 /**
- * Finds groups by parsing `text` as "source group". If nothing matches, tries the whole text as a group name in each
- * known source.
+ * Finds the groups that match the text in the search box. It first reads the text as a source and a group name, with a
+ * space between them. If nothing matches, it tries the whole text as a group name in each known source.
  */
 export async function findGroups(system: CheckedSystem, text: string): Promise<Answers['groups']> {
   if (text === '') return { groups: [] }
@@ -51,8 +52,8 @@ export async function findGroups(system: CheckedSystem, text: string): Promise<A
 }
 
 /**
- * Collects source names from the routes, the workers, and the first 1 MB of the outbox table, because no complete list
- * is stored.
+ * Returns the known values of the events' `source`, such as `shop`. No complete list is stored, so they are collected
+ * from the routes, from `--worker-source`, and from the first 1 MB of the outbox table.
  */
 async function knownSources(system: CheckedSystem, unchecked: Unchecked): Promise<readonly string[]> {
   const readSample = async (): Promise<readonly string[]> => {

@@ -9,8 +9,11 @@ import { sinceFirstFailure } from './failing-since.ts'
 import type { VerifyRun } from './verify-runs.ts'
 
 /**
- * Returns the result of `status`, grouped by root cause, plus any unaccounted events from the console's latest `verify`
- * run. Under `dev`, it adds load errors and unhandled event types, and omits advice about deployments.
+ * Returns the result of `status`, with its problems grouped by root cause. If the console's latest `verify` run found
+ * events that may be lost, that is added as a problem.
+ *
+ * Under `dev`, it also reports modules that do not load and event types that have no handler, and it omits advice about
+ * deployments.
  */
 export async function readHealth(
   system: CheckedSystem,
@@ -24,8 +27,9 @@ export async function readHealth(
   const lost: readonly Concern[] = unaccounted > 0 ? [{ kind: 'unaccounted', text, command: 'verify' }] : []
   const status = { ...read, concerns: [...lost, ...read.concerns] }
   const handlers = await sinceFirstFailure(system, read.handlers)
-  // Append flags such as `--system` and `--region` to the CLI commands that the notes suggest. The browser does that
-  // for other commands, but it receives notes as plain text.
+  // Some of the informational messages (`notes`) suggest a CLI command. Append flags such as `--system` and `--region`
+  // to those commands here. The browser appends them to all other commands, but it cannot find a command inside a
+  // message's plain text.
   const named = status.notes.filter(({ isGuess }) => !isGuess).map((note) => noticeText(note, systemFlags))
   if (dev === undefined) return { ...asResult(status), notes: named, causes: findCauses({ ...status, handlers }) }
   const broken = dev

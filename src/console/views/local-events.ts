@@ -18,8 +18,8 @@ export type LocalTables = {
   /** The outbox table has more rows than were read. */
   readonly more: boolean
   /**
-   * The rows of all ledger tables. A row's `wrote` lists all follow-up events of its handler, even if they were written
-   * over several commits.
+   * The rows of all ledger tables. Each row's `wrote` lists all follow-up events that its handler wrote for that event,
+   * even if the handler wrote them over several commits.
    */
   readonly ledgerRows: readonly LedgerRow[]
 }

@@ -8,7 +8,7 @@ import { checkVerify, type VerifyOptions, type VerifyResult, verify } from '../.
 export type VerifyRun = {
   readonly afterSeconds: number
   readonly began: number
-  /** How many rows and stored messages the run has read. */
+  /** How many outbox rows and dead letters this `verify` run has read so far. */
   readonly seen: number
   /** When the run ended. Once this is set, so is either `result` or `error`. */
   readonly ended?: number
@@ -20,16 +20,16 @@ type Check = { readonly afterSeconds?: number }
 export type VerifyAct = Check & { readonly reason?: string; readonly dryRun?: boolean }
 
 export type VerifyRuns = {
-  /** The latest run. It is kept in memory, so asking for it sends no request. */
+  /** Returns the latest `verify` run. It is kept in memory, so this makes no AWS request. */
   readonly latest: () => VerifyRun | undefined
   /** Estimates the size of a run's table scan. Returns undefined if there is no outbox table. */
   readonly estimate: () => Promise<ScanEstimate | undefined>
-  /** Starts a read-only run in the background, unless one is already in progress. */
+  /** Starts a read-only `verify` run in the background, unless one is already in progress. */
   readonly start: (check: Check) => void
   readonly stop: () => void
   /**
-   * Runs `verify` with `repair` or `accept`, or previews it with `dryRun`. Waits for the result, which also becomes the
-   * latest run.
+   * Runs `verify --repair` or `verify --accept`, or only previews it if `dryRun` is set. Waits for the result, and also
+   * keeps it as the `latest` run.
    */
   readonly act: (action: 'repair' | 'accept', request: VerifyAct & { readonly by: string }) => Promise<VerifyResult>
 }
@@ -38,8 +38,8 @@ const CHECK = { afterSeconds: true } satisfies Record<keyof Check, true>
 const ACT = { ...CHECK, reason: true, dryRun: true, by: true } satisfies Record<keyof VerifyAct | 'by', true>
 
 /**
- * Manages the console's `verify` runs. A run scans the whole table, so it continues after the HTTP request that started
- * it. `closed` aborts it.
+ * Manages the console's `verify` runs. A run scans the whole outbox table, which takes long, so it continues in the
+ * background after the HTTP request that started it. The signal `closed` aborts it when the server stops.
  */
 export function createVerifyRuns(
   system: CheckedSystem,

@@ -13,7 +13,7 @@ import { type EventPreview, readLocalPreviews, readOpenEvents } from './event-pr
 import { storyOf } from './event-story.ts'
 import { countKinds, NOT_READ } from './fold.ts'
 
-/** An event in the tree of causes and effects. */
+/** A node in the tree of related events, in which each event's children are its follow-up events. */
 type Member = {
   readonly id: string
   readonly names: EventNames | undefined
@@ -29,19 +29,26 @@ type Member = {
 
 const MAX_CAUSES = 25
 const MAX_COUNTED = 20_000
-/** The request budget for one tree. Each event costs one request per ledger, plus one for its outbox row. */
+/**
+ * The maximum number of DynamoDB requests for reading one tree of related events. Each event costs one request per
+ * ledger table, plus one for its outbox row.
+ */
 const MAX_REQUESTS = 600
 const MIN_READ = 50
 const CONCURRENCY = 25
 /** Under `dev`, a tree with more events than this is read with a table scan instead of individual requests. */
 const LOCAL_READS = 12
-/** If a tree has more events of one type than this, they are counted instead of listed. */
+/**
+ * If a tree of related events has more events of one type than this, the console shows their count instead of listing
+ * them.
+ */
 const MAX_ALIKE = 3
 const MAX_DETAILED = 50
 
 /**
- * Reads the tree of an event's causes and follow-up events. `events` lists those to show in detail, depth first: the
- * event, its causes, and events of rare types. `summary` counts the rest.
+ * Reads the tree of events related to `event`: the events that caused it, and all follow-up events. The result's
+ * `events` are shown in detail, depth first. They are `event` itself, its causes, and events of types that are rare in
+ * the tree. `summary` counts the rest.
  */
 export async function readWholeChain(
   system: CheckedSystem,
@@ -82,8 +89,9 @@ function counted({ id, names, state = { stateName: NOT_READ } }: Member): Counte
 type Walked = Pick<ChainSummary, 'unread' | 'isCut' | 'mayHideFailures'> & { readonly members: readonly Member[] }
 
 /**
- * Reads the states and descendants of the events in `path`, which runs from the oldest ancestor to the requested event.
- * It starts at the requested event, so that its descendants are read before the budget of DynamoDB requests runs out.
+ * Reads the states of the events in `path` and of all their follow-up events. `path` is the chain of causes, from the
+ * oldest down to the event that the user asked for. The number of DynamoDB requests is limited, so the walk starts at
+ * that last event, whose follow-up events matter most.
  */
 async function walk(
   system: CheckedSystem,
@@ -131,7 +139,8 @@ async function walk(
 
   const unread = [...members.values()].filter(({ effects }) => effects === undefined)
   if (unread.length === 0 && !isCut) return { members: [...members.values()], unread: 0, isCut, mayHideFailures: false }
-  // Some events were not read, and may have failed. Look for them in the ledgers' indexes of unfinished events.
+  // The request limit was reached, so some related events were not read. Any of them may have failed. To find those
+  // cheaply, query each ledger's GSI of unfinished events.
   const { open, isWhole } = await readOpenEvents(system)
   for (const { id, names, ...state } of open) {
     const cause = members.get(names?.cause ?? '')
@@ -152,9 +161,12 @@ function typeByType(members: readonly Member[]): readonly Member[] {
 }
 
 /**
- * Chooses the events that the timeline shows individually, in depth-first order. These are the requested event and its
- * ancestors (`path`), plus events whose type occurs at most `MAX_ALIKE` times. For descendants of the requested event,
- * only occurrences among those descendants count.
+ * Chooses the events that the timeline shows individually, in depth-first order. These are the requested event and the
+ * chain of its causes (`path`), plus events of rare types. A type is rare if it occurs at most `MAX_ALIKE` times in the
+ * tree.
+ *
+ * Below the requested event, types are counted in that subtree only. So its follow-up events are shown even if their
+ * type is frequent elsewhere in the tree.
  */
 function chooseDetailed(path: readonly Member[]): ReadonlySet<Member> {
   const typesBelow = (top: Member | undefined): ReadonlyMap<string | undefined, readonly Member[]> => {

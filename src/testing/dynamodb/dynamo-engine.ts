@@ -101,9 +101,9 @@ export function engineFor(platform: string, arch: string): { readonly package: s
 }
 
 /**
- * Finds the DynamoDB emulator's binary, searching from this package and from the current project. The binary is in a
- * platform-specific dependency of `dynoxide`. Some package managers do not hoist that dependency, so it is resolved
- * relative to `dynoxide`.
+ * Finds the binary of the DynamoDB emulator `dynoxide`, searching from this package and from the current project. The
+ * binary is in a platform-specific package that `dynoxide` depends on. Some package managers do not hoist that package,
+ * so it is resolved from the folder of `dynoxide`.
  */
 export function findEngine(folders = [import.meta.dirname, process.cwd()]): string {
   const engine = engineFor(process.platform, process.arch)

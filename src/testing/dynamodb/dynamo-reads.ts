@@ -155,8 +155,8 @@ export function createReads({ now, luck, tableOf }: DynamoState) {
       .filter(({ place }) => Number.parseInt(place, 16) % TotalSegments === Segment)
       .sort((one, other) => (one.place < other.place ? -1 : 1))
     const isAfter: Found['isAfter'] = (item, start) => placeOf(item) > placeOf(start)
-    // DynamoDB may end a Scan page at any item, so simulate a random page size of 1–6 items. By default, the random
-    // source `luck` always returns 0, which turns this off.
+    // DynamoDB may end a Scan page at any item. To simulate that, a test can pass a random number generator as the
+    // option `luck`, and pages then have 1–6 items. The default `luck` always returns 0, which turns this off.
     const whim = luck('page', count)
     const Limit = whim === 0 ? input.Limit : Math.min(1 + Math.floor(whim * 6), input.Limit ?? 6)
     const found = { items: mine.map(({ item }) => item), isAfter, keyNames, shows: source.shows }

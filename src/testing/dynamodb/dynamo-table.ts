@@ -13,15 +13,15 @@ const MAX_KEY_BYTES = { HASH: 2048, RANGE: 1024 }
 /** The fake table's storage for one primary key: the current item, its previous version, and any write in progress. */
 export type Slot = {
   readonly key: string
-  /** The value of the sort key. */
+  /** The value of the item's sort key. */
   readonly sort: AttributeValue | undefined
   item: DynamoItem | undefined
   /** The item before the last change. Eventually consistent reads can still return it. */
   before: DynamoItem | undefined
   changedAt: number
   /**
-   * The write of a transaction that is still in progress. A Query can see the new item from the time `visibleAt`. Other
-   * writes to this key fail with a transaction conflict.
+   * The write that a transaction in progress is making to this key. A Query can see the new item from the time
+   * `visibleAt`. Until the transaction ends, other writes to this key fail with a transaction conflict.
    */
   pending:
     | { readonly item: DynamoItem | undefined; readonly visibleAt: number; readonly done: Promise<void> }
@@ -37,8 +37,8 @@ export type Source = {
    */
   readonly shows: ReadonlySet<string> | undefined
   /**
-   * The stored items (slots) by partition key. An index is cleaned up lazily, so it may still list items that no longer
-   * belong to it.
+   * The stored items by partition key. For an index, entries are removed lazily, so this may still list items that have
+   * left the index.
    */
   readonly partitions: Map<string, Set<Slot>>
   /**
@@ -73,9 +73,9 @@ export type StoredTable = {
   /** Throws a `ValidationException` if the item is over 400 KB, or has an invalid index key or set. */
   readonly check: (item: DynamoItem) => void
   /**
-   * The first step of a write: adds the new item to the indexes, and notifies the `onChange` listeners. `store`
-   * completes the write. During a slow transaction, a listener can therefore learn of an item that reads do not return
-   * yet.
+   * The first step of a write: adds the new item to the indexes, and notifies the `onChange` listeners. The second
+   * step, `store`, makes the item readable. In a slow transaction the two steps are apart, so a listener can learn of
+   * an item that reads do not return yet.
    */
   readonly announce: (slot: Slot, after: DynamoItem | undefined) => void
   readonly store: (slot: Slot, item: DynamoItem | undefined) => void
@@ -190,7 +190,8 @@ function place(source: Source, slot: Slot, item: DynamoItem): void {
 export function slotsOf({ base, now }: StoredTable, source: Source, partition: string): readonly Slot[] {
   const slots = source.partitions.get(partition) ?? new Set()
   if (source !== base) {
-    // Drop items that no longer belong to the index, once even a stale read can no longer return them.
+    // Drop the items that have left the index, for example because they were deleted. Keep them for `MAX_LAG_MS` first,
+    // because an eventually consistent read may still return them.
     for (const slot of slots) {
       const { item, pending, changedAt } = slot
       if (!pending && now() - changedAt > MAX_LAG_MS && !(item && isIn(source, item))) slots.delete(slot)
@@ -210,7 +211,10 @@ export function keyText(item: DynamoItem, keyNames: readonly string[]): string {
   return keyNames.map((name) => valueText(item[name] ?? { NULL: true })).join('\0')
 }
 
-/** Compares by the sort key, and then by the table's key, so that the order is always the same. */
+/**
+ * Returns a comparator for the items of a table or index. It compares by sort key, and breaks ties by the table's
+ * primary key, so that the order is deterministic.
+ */
 export function compareItems({ sort = '' }: Source, keyNames: readonly string[]) {
   return (one: DynamoItem, other: DynamoItem): number => {
     const order = orderOf(one[sort], other[sort])

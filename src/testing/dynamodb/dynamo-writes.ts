@@ -118,8 +118,10 @@ export function createWrites({ now, sleep, luck, tableOf }: DynamoState) {
 
   /**
    * Implements `TransactWriteItems`. While the transaction is in progress, a Query can see it partially applied, and
-   * other writes to its items conflict. Repeating a successful request with the same `ClientRequestToken` writes
-   * nothing. Reusing a token for different items is rejected, even if the first transaction was canceled.
+   * other writes to its items conflict.
+   *
+   * Repeating a successful request with the same `ClientRequestToken` writes nothing. Reusing a token for different
+   * items is rejected, even if the first transaction was canceled.
    */
   const transact = async (input: TransactWriteItemsInput): Promise<object> => {
     const { TransactItems = [], ClientRequestToken: name } = input

@@ -33,9 +33,10 @@ export type FakeDynamoOptions = {
   readonly failRequest?: (action: string, input: object) => ServiceFault | undefined
   /**
    * Called for each statement or key of a batch request. Return an error to fail only that entry. `part` is the entry's
-   * zero-based index, and `statement` is set for PartiQL. DynamoDB uses such per-statement errors for a missing
-   * permission (`AccessDenied`), bad syntax (`ValidationError`) and a missing table (`ResourceNotFound`), so the SDK
-   * does not throw in these cases.
+   * zero-based index, and `statement` is set for PartiQL.
+   *
+   * In a PartiQL batch, real DynamoDB reports even these errors per statement, so the SDK does not throw: a missing
+   * permission (`AccessDenied`), bad syntax (`ValidationError`) and a missing table (`ResourceNotFound`).
    */
   readonly failPart?: (action: string, part: number, statement?: BatchStatementRequest) => PartFault | undefined
 }
@@ -47,7 +48,7 @@ const OPTIONS = { clock: true, luck: true, failRequest: true, failPart: true } s
 
 /** Lets a test read and change a fake table directly, without going through the SDK client. */
 export type FakeTable = {
-  /** The committed item with this key. */
+  /** Returns the committed item with this key, or undefined if there is none. */
   readonly get: (partition: string, sort?: string) => DynamoItem | undefined
   readonly items: () => DynamoItem[]
   /**
@@ -81,7 +82,7 @@ export type FakeDynamo = {
    * client. @hidden
    */
   readonly execute: (action: string, input: object, failPart?: FailPart) => Promise<object>
-  /** All requests of the client, in order. */
+  /** All requests that `client` has sent, in order. */
   readonly requests: readonly { readonly action: string; readonly input: object }[]
 }
 

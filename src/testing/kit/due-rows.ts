@@ -6,8 +6,11 @@ import { OUTBOX_TABLE } from '../../table/definition.ts'
 import type { Source } from '../wait.ts'
 
 /**
- * Sends overdue pending outbox rows while a test waits in `idle`, as the sweeper would within a minute. This covers
- * rows for which the stream does not trigger the relay: redriven events, and events that overwrote a canceled row.
+ * Sends overdue pending outbox rows while a test waits in `aws.idle()`. On AWS, the sweeper would send them within a
+ * minute.
+ *
+ * The relay misses these rows because it reacts only to INSERT stream records. A row can also become pending through an
+ * update: when it is redriven, or when a new event overwrites a canceled one.
  */
 export function sendDueRows(
   options: RelayOptions & { readonly client: DynamoDBClient; readonly clock: Clock },

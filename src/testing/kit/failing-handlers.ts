@@ -6,8 +6,8 @@ import { isClaimed, stateOf } from '../../ledger/state.ts'
 import { isOfRunHandler } from './run-handler.ts'
 
 /**
- * Describes each handler that has retrying or waiting events, with one example event and its last error. Used to
- * explain why `idle` timed out.
+ * Describes each handler that has retrying or waiting events, with one example event and its last error. The test kit's
+ * `aws.idle()` uses this to explain why it timed out.
  */
 export async function describeFailingHandlers(table: LedgerTable): Promise<readonly string[]> {
   const examples = new Map<string, LedgerKey>()
@@ -20,8 +20,8 @@ export async function describeFailingHandlers(table: LedgerTable): Promise<reado
 function describeRow(row: LedgerRow): string {
   const { id, name, failure, errors } = row
   if (stateOf(row) === 'waiting') return `The handler ${name} lets event ${id} wait: ${failure}`
-  // The handler is running and has never failed. Do not print `failure`, which here only holds the reason why the event
-  // was last deferred.
+  // The handler is running and has never failed. The ledger row's `failure` may still be set, to the reason why the
+  // event was last deferred. That is not an error, so do not print it.
   if (isClaimed(row) && !errors?.length) return `The handler ${name} is running for event ${id}`
   const frames = errors?.at(-1)?.frames ?? []
   return [`The handler ${name} has failed for event ${id}: ${failure}`, ...frames].join('\n    at ')

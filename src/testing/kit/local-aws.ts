@@ -84,15 +84,18 @@ export type LocalAws = AsyncDisposable &
     /**
      * Resolves when all events have been processed: the streams are fully read, the connected queues are empty, and no
      * function is running. If you called `startRelay`, it also waits until no outbox row is pending. It does not wait
-     * for the next run of a schedule. On timeout, throws `TIMED_OUT` with a message that lists the remaining work and
-     * the errors of failing handlers.
+     * for the next run of a scheduled function, such as the sweeper.
+     *
+     * On timeout, throws `TIMED_OUT` with a message that lists the remaining work and the errors of failing handlers.
      */
     readonly idle: (options?: WaitOptions) => Promise<void>
     /**
-     * Fast-forwards to the next scheduled event (one with `deliverAt`). Waits as `idle` does, advances the clock to the
-     * event's delivery time, sends the event, and waits until it is handled. Returns false if no event is scheduled.
-     * Requires an earlier call to `deliverTo`, or to `startRelay` with `queue` or `routes`. The clocks of other
-     * processes do not advance.
+     * Fast-forwards to the next scheduled event (one with `deliverAt`). It waits as `idle` does, advances the clock to
+     * the event's delivery time, sends the event, and waits until the event is handled. Returns false if no event is
+     * scheduled.
+     *
+     * First call `deliverTo`, or `startRelay` with `queue` or `routes`, so that the event has a destination. Only this
+     * process's clock advances.
      */
     readonly skipToNextEvent: (options?: WaitOptions) => Promise<boolean>
     readonly stop: () => Promise<void>
@@ -230,8 +233,8 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
     sqs,
     ...tables,
     clock,
-    // The order matters: if the app has a table named `ledger`, `LEDGER_TABLE` must still refer to this package's
-    // ledger table, as it does on AWS.
+    // The app's table variables come first, so that ours override them. An app table named `ledger` would also set
+    // `LEDGER_TABLE`, which must refer to this package's ledger table, as it does on AWS.
     env: { ...tableVariables(appTables), ...connectionEnvironment(address), ...profile.env },
     ...connections,
     ...createStarters(connection, {

@@ -10,8 +10,8 @@ import type { Source } from '../wait.ts'
 export type HintUrls = Readonly<Record<HintSetting, string>>
 
 /**
- * Creates the relay's two internal queues, for busy groups (hand-overs) and for timers (wake-ups). Their names begin
- * with `prefix`.
+ * Creates the two SQS queues through which the relay invokes itself. The hand-over queue passes a busy group to another
+ * invocation. The wake-up queue invokes the relay when a timer is due. Both names begin with `prefix`.
  */
 export async function createHintQueues({ sqs }: Pick<LocalAwsConnection, 'sqs'>, prefix: string): Promise<HintUrls> {
   const create = async (setting: HintSetting): Promise<string> => {
@@ -39,9 +39,11 @@ export function connectHints(
 }
 
 /**
- * Creates the `hints` option for a local relay, which sends to its internal queues. Once the test has skipped the clock
- * ahead, it drops timer wake-up messages. The app still computes times from the real `Date.now()`, so after skipping a
- * day, a timer set for "in one hour" would already look due.
+ * Creates the client through which a local relay sends SQS messages to itself (its `hints` option). Some of these are
+ * delayed messages that invoke the relay when a timer is due.
+ *
+ * Those are dropped once the test has skipped the clock ahead. The app still computes times from the real `Date.now()`,
+ * so after a skip of one day, a new timer for "in one hour" would look overdue and fire at once.
  */
 export function createRelayHints({ sqs }: LocalAwsConnection, urls: HintUrls, hasSkipped: () => boolean): HintQueues {
   const hints = createSqsHints({ client: sqs, ...urls })
@@ -54,8 +56,8 @@ export function createRelayHints({ sqs }: LocalAwsConnection, urls: HintUrls, ha
 }
 
 /**
- * Lets a local sweeper send timer wake-up messages to the running relay's queue, if there is one. It also tracks these
- * delayed messages, so that `aws.idle()` waits until the last one is due.
+ * Lets a local sweeper send the delayed SQS messages that invoke the relay when a timer is due. If no relay is running,
+ * nothing is sent. It also tracks these messages, so that `aws.idle()` waits until the last one is due.
  */
 export function createSweeperHints(
   { sqs, clock }: LocalAwsConnection,

@@ -67,9 +67,9 @@ const NO_QUEUE: ConsumerQueue = {
 export const isOfRunHandler = (name: string): boolean => /^test-[0-9a-f-]{36}\//.test(name)
 
 /**
- * Implements `runHandler`: runs the handler in a real consumer against the local tables, without retries. If the
- * handler passes a `next` cursor to `ctx.commit`, it runs again with that cursor until it is done. Rejects if the
- * handler does not finish the event.
+ * Implements `aws.runHandler`: runs one handler in a real consumer against the local tables, without retries. A handler
+ * that works in pages passes a `next` cursor to `ctx.commit`, and is run again with that cursor until it is done.
+ * Rejects if the handler does not finish the event.
  */
 export async function runOneHandler(
   aws: LocalAwsConnection & { readonly report: Reporter },
@@ -92,11 +92,12 @@ export async function runOneHandler(
   const documentClient = nativeClient(dynamo)
   const outbox = createOutbox({ documentClient, tableName: outboxTable, clock: aws.clock })
   if (timer !== undefined) {
-    // First cancel any event that is already scheduled under this timer name. The code below overwrites the timer's
-    // pointer row, after which that event could no longer be rescheduled or canceled.
+    // Each timer name has a pointer row in the outbox table, which refers to the timer's scheduled event. The code
+    // below overwrites that row, after which an existing event could never be rescheduled or canceled. So cancel that
+    // event first.
     await outbox.transact({ cancels: [{ source, timer }] })
-    // Point the named timer at the test event, as if the timer had just fired. A handler may only reschedule its own
-    // timer if the pointer row refers to the event being handled.
+    // Make the timer's pointer row refer to the test event, as if the timer had just fired. Otherwise the handler could
+    // not reschedule its own timer, because that requires the pointer row to refer to the event being handled.
     const Item = marshalItem({ ...timerRowKey({ source, timer }), call: id, eventKey: id, eventId: id })
     await dynamo.send(new PutItemCommand({ TableName: outboxTable, Item }))
   }
@@ -126,7 +127,8 @@ export async function runOneHandler(
   }
   const run: Handler['run'] = (own, context) => handler.run(own, { ...context, ...omitUndefined({ lambdaContext }) })
   const handlers = [handler.when || lambdaContext ? { ...handler, run, ...(handler.when && { when }) } : handler]
-  // Use a unique consumer name for each run, so that a paused handler or held group from one run cannot block the next.
+  // Use a unique consumer name for each `runHandler` call. The ledger remembers pauses and blocked groups by consumer
+  // name, so with a shared name, one call could block the next.
   const name = `test-${id}`
   const ledger = withoutWaits(createLedger({ documentClient, tableName: ledgerTable, clock }), clock)
   const consumer = createConsumer({ name, handlers, around, clock, queue: NO_QUEUE, ledger, outbox })
@@ -168,8 +170,9 @@ function withoutWaits(ledger: Ledger, clock: Clock): Ledger {
 }
 
 /**
- * Simulates a handler timeout. After `afterMs` of real time, skips the clock to the timeout, and then past the
- * handler's two-second grace period. Rejects if the `ended` signal aborts first.
+ * Simulates a handler timeout without waiting for it. After `afterMs` of real time, skips the clock to the timeout. It
+ * then skips past the two seconds that the consumer gives a timed-out handler to react to its abort signal. Rejects if
+ * the `ended` signal aborts first.
  */
 async function skipToLimit(clock: SkippingClock, limitMs: number, afterMs: number, ended: AbortSignal): Promise<void> {
   const end = clock.now() + limitMs

@@ -79,10 +79,12 @@ type HandlersStart = Omit<ConsumerOptions, 'ledger' | 'queue' | 'clock'> & {
 
 export type Starters = {
   /**
-   * Starts the relay, and starts each consumer on its own queue, which receives the event types that the consumer
-   * handles. Call it only once. For each consumer, pass either the options for `createConsumer`, or the Lambda handler
-   * that it returned. A Lambda handler keeps its own clock, so the `speed` option does not apply to it. Dead letters go
-   * to the queue `dead-letters.fifo`.
+   * Starts the whole local pipeline: the relay, and each consumer on its own queue, which receives the event types that
+   * the consumer handles. Call it only once. Dead letters go to the queue `dead-letters.fifo`.
+   *
+   * For each consumer, pass either the options for `createConsumer`, or the Lambda handler that `createConsumer`
+   * returned. Such a Lambda handler already has its own clock, so the `speed` option of `startLocalAws` does not apply
+   * to it.
    */
   readonly deliverTo: (...consumers: readonly (FunctionCode<SqsEvent> | HandlersStart)[]) => Promise<void>
   /**
@@ -91,10 +93,13 @@ export type Starters = {
    */
   readonly unhandled: () => readonly Event[]
   /**
-   * Runs one handler for one event against the local tables, and returns what it committed. A handler that splits its
-   * work into pages runs once per page. Rejects with the handler's own error if it fails. Rate limits cause no delay,
-   * and by default a handler with `timeoutSeconds` times out after at most two seconds of real time. If the handler's
-   * `when` filter skips the event, the result has `declined: true`.
+   * Runs one handler for one event against the local tables, and returns what it committed. Rejects with the handler's
+   * own error if it fails.
+   *
+   * - A handler that splits its work into pages runs once per page.
+   * - Rate limits cause no delay.
+   * - By default, a handler with `timeoutSeconds` times out after at most two seconds of real time.
+   * - If the handler's `when` filter skips the event, the result has `declined: true`.
    *
    * @example
    * import type { Handler } from 'dynamodb-outbox/consumer'
@@ -112,15 +117,17 @@ export type Starters = {
     options?: RunHandlerOptions,
   ) => Promise<Committed & { readonly declined?: true }>
   /**
-   * Starts the relay. Set one of `queue`, `routes` or `handler`. Also creates the relay's internal queues for busy
-   * groups and timers, unless you set `handler` or `hints`.
+   * Starts the relay. Set one of `queue`, `routes` or `handler`.
+   *
+   * It also creates the two SQS queues through which the relay invokes itself, to continue a busy group and to send a
+   * timer when it is due. They are not created if you set `handler`, or pass your own queues in `hints`.
    */
   readonly startRelay: (options?: RelayStart) => Promise<StreamSource>
   /** Starts the sweeper, which runs every minute. Set `queue`, `routes` or `handler`. */
   readonly startSweeper: (options?: SweeperStart) => Schedule
   /**
-   * Starts a consumer. Set `name` and `handlers`, or your own `consumer`. The queue must have been created with
-   * `deadLetter: true`.
+   * Starts a consumer on `queue`. Set `name` and `handlers`, or pass your own Lambda handler as `consumer`. The queue
+   * must have been created with `deadLetter: true`.
    */
   readonly startConsumer: (options: ConsumerStart) => QueueSource
 }
@@ -131,8 +138,9 @@ const SWEEPER_TIMEOUT_MS = SWEEPER.timeoutSeconds * 1000
 const CONSUMER_TIMEOUT_MS = 60_000
 
 /**
- * Returns the same stream event filter as a deployed relay uses. It matches new pending rows from the relay's Region,
- * and also scheduled rows if `wakeUps` is true.
+ * Returns the stream event filter that a deployed relay uses. It matches new pending outbox rows that were written in
+ * the relay's Region. If `wakeUps` is true, it also matches scheduled rows, so that the relay can arrange to be invoked
+ * when they are due.
  */
 export function relayFilter(wakeUps: boolean): FilterPattern {
   return streamFilters({ regions: [LOCAL_REGION], wakeUps, globalTable: false })[0] as FilterPattern
@@ -202,8 +210,8 @@ export function createStarters(
 
   let router: TypeRouter | undefined
   /**
-   * The URLs of the most recently started relay's internal queues. As on AWS, these queues keep triggering the relay
-   * even if its stream mapping is stopped.
+   * The URLs of the SQS queues through which the most recently started relay invokes itself. As on AWS, these queues
+   * keep triggering the relay even if its stream event source mapping is stopped.
    */
   let hintUrls: HintUrls | undefined
   let relays = 0
@@ -234,7 +242,8 @@ export function createStarters(
     return stream
   }
   const buildSweeper = (options: RelayOptions): FunctionCode<ScheduledEvent> => {
-    // Create the sweeper up front, even if this instance goes unused, so that invalid options throw immediately.
+    // Create a sweeper now, so that invalid options throw immediately. Without the `hints` option, this instance serves
+    // only as that check, and each run creates a new one below.
     const sweeper = createSweeper(options)
     if (options.hints !== undefined) return sweeper
     const hints = createSweeperHints(connection, () => hintUrls)
@@ -327,7 +336,7 @@ const isConsumer = (consumer: FunctionCode<SqsEvent> | HandlersStart): boolean =
 
 /**
  * Chooses how to validate options. Unknown options normally throw. If the user passes their own Lambda function
- * (`own`), they only cause a warning, because earlier releases ignored them in that case.
+ * (`own`), unknown options only cause a warning, for backward compatibility.
  */
 function checkFor(own: unknown): typeof checkOptions {
   return own === undefined ? checkOptions : checkOptionsLeniently
@@ -350,8 +359,8 @@ function watchPendingRows(client: DynamoDBClient, tableName: string): Source {
 }
 
 /**
- * Returns the due times, in epoch milliseconds, of the outbox rows whose `shard` attribute starts with the prefix
- * `shards`. Scans the whole GSI, which is small in tests.
+ * Returns the due times, in epoch milliseconds, of the outbox rows in one state. `shards` is the prefix that the GSI
+ * partition key `shard` has in that state, such as `p#` for pending. Scans the whole GSI, which is small in tests.
  */
 export async function readDues(client: DynamoDBClient, TableName: string, shards: string): Promise<readonly number[]> {
   const dues: number[] = []

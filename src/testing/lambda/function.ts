@@ -21,7 +21,9 @@ export type Run<Event> = (invocation: Invocation<Event>) => Promise<unknown>
 
 /** Runs a handler in this process, or in a child process. */
 export type Runner<Event> = {
-  /** Loads the code, like Lambda's init phase. This time does not count for the timeout. */
+  /**
+   * Loads the code, like Lambda's init phase. The time that this takes does not count toward the function's timeout.
+   */
   readonly prepare: () => Promise<Run<Event>>
   readonly stop: () => Promise<void>
 }
@@ -67,8 +69,8 @@ type Dependencies<Event> = {
  * Emulates a Lambda function, including its timeout and concurrency limit. The event and the response make a round trip
  * through JSON. `invoke` never rejects.
  *
- * An in-process handler cannot be stopped at the timeout, so it keeps running concurrently with the next invocation. If
- * that matters, use {@link processFunction}, which kills the handler's process.
+ * A handler that runs in the test's own process cannot be stopped at the timeout, so it keeps running concurrently with
+ * the next invocation. If that matters, use {@link processFunction}, which kills the handler's process.
  */
 export function createFunction<Event>(
   options: FunctionOptions,

@@ -31,7 +31,10 @@ const OPTIONS = { module: true, export: true, env: true, nodeArgs: true, onOutpu
   true
 >
 
-/** A handler that runs in child processes. Use it wherever you can pass a handler. */
+/**
+ * A Lambda handler that runs in child processes. The test kit accepts it wherever it accepts an ordinary Lambda
+ * handler.
+ */
 export type ProcessFunction = {
   /** @hidden */
   readonly createRunner: <Event>(scale: TimeScale, env: Readonly<Record<string, string>>) => Runner<Event>
@@ -60,7 +63,10 @@ type Sandbox = {
   requestId?: string
   /** The number of invocations that this process is running, or is about to run. */
   taken: number
-  /** Resolves when the process has tried to import the module. If that failed, the first invocation reports the error. */
+  /**
+   * Resolves when the child process has tried to import the handler's module, even if the import failed. The first
+   * invocation then reports that error.
+   */
   readonly loaded: Promise<void>
   /** The callbacks that are waiting for a response from the child process, by request id. */
   readonly waiting: Map<string, (answer: Answer) => void>

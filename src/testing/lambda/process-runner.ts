@@ -2,9 +2,10 @@ import { CONSUMER_MARK, DEV_VARIABLE } from '../../deployment/settings.ts'
 import { REPORT } from '../../handler/local-report.ts'
 
 /**
- * Extra code for the child processes of the `dev` command. It reports each loaded file to the parent process, and tags
- * stdout and stderr output with the invocation's request id. Node before 22.15 lacks `registerHooks`, so there only
- * CommonJS files are reported.
+ * Extra code for the child processes of the `dev` command. It tags stdout and stderr output with the invocation's
+ * request id. It also reports each loaded file to the parent process, which watches those files for changes.
+ *
+ * Reporting ES modules needs `registerHooks`, so before Node.js 22.15 only CommonJS files are reported.
  */
 const FOR_DEV = `
 const tell = (file) => /[\\\\/]node_modules[\\\\/]/.test(file) || process.send({ file })

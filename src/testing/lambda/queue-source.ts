@@ -42,7 +42,11 @@ export type QueueSettings = {
   readonly filter?: FilterPattern | readonly FilterPattern[]
 }
 
-/** A running consumer. `stop()` ends it, and waits for its invocations. @opaque */
+/**
+ * A function that is connected to a local queue, such as a running consumer. `stop()` disconnects it, and waits for its
+ * running invocations.
+ * @opaque
+ */
 export type QueueSource = Source & { readonly function: LocalFunction<SqsEvent> }
 
 type QueueSourceDependencies = {

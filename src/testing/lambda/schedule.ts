@@ -5,7 +5,11 @@ import type { InvokeOutcome, LocalFunction } from './function.ts'
 /** The event that a scheduled function receives. It is a subset of the event that EventBridge Scheduler sends. */
 export type ScheduledEvent = { readonly source: 'aws.scheduler'; readonly time: string }
 
-/** A running schedule. `run()` invokes its function now, and `stop()` ends it. @opaque */
+/**
+ * A function that runs on a schedule, such as the sweeper. `run()` invokes it immediately, and `stop()` ends the
+ * schedule.
+ * @opaque
+ */
 export type Schedule = Source & {
   readonly function: LocalFunction<ScheduledEvent>
   /** Invokes the function now. The schedule does not change. */
@@ -18,7 +22,10 @@ type ScheduleDependencies = {
   readonly onActivity: () => void
 }
 
-/** Invokes a function every `everyMs` of the local clock, even if the last invocation is still running. */
+/**
+ * Invokes a function every `everyMs` milliseconds on the test kit's clock, even if the last invocation is still
+ * running.
+ */
 export function createSchedule(
   everyMs: number,
   { clock, function: target, onActivity }: ScheduleDependencies,

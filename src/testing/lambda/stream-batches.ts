@@ -48,7 +48,9 @@ export type DiscardedRecords = {
   readonly records: readonly StreamRecord[]
 }
 
-/** Passes records to a function, one batch after the other. */
+/**
+ * Passes stream records to a function, one batch at a time. With a parallelization factor of N, there are N such lanes.
+ */
 export type StreamLane = {
   readonly push: (record: StreamRecord) => void
   /** Returns how many records are queued or still being processed. */
@@ -194,7 +196,10 @@ export function judgeStreamResponse(batch: readonly StreamRecord[], response: un
   return { status: 'partial', from }
 }
 
-/** The identifiers in a partial batch response of a stream or a queue. Undefined if the response is invalid. */
+/**
+ * Returns the `itemIdentifier` values in a partial batch response, for a stream or a queue. Returns undefined if the
+ * response is invalid.
+ */
 export function failureItems(response: unknown): string[] | undefined {
   if (typeof response !== 'object' || response === null)
     return response === undefined || response === null || response === '' ? [] : undefined
@@ -230,11 +235,11 @@ type NextStep =
 
 /**
  * Decides whether a stream batch is done, retried or discarded. A partially failed batch resumes at its first failed
- * record. With `bisect`, a completely failed batch is split in half, and a retry that shrinks the batch does not count
- * toward `maxRetries`.
+ * record. With `bisect`, a completely failed batch is split in half. Also with `bisect`, a retry of a smaller batch
+ * does not count toward `maxRetries`.
  *
- * AWS does not document whether a smaller batch starts with a fresh retry count. This emulation assumes the stricter
- * behavior, and keeps the count.
+ * AWS does not document whether the smaller batch inherits the retries already used, or starts from zero. This
+ * emulation assumes the stricter behavior, and lets it inherit them.
  */
 export function nextStep(attempt: BatchTry, verdict: StreamVerdict, { maxRetries, bisect }: RetryRules): NextStep {
   const { records, retries } = attempt

@@ -10,7 +10,11 @@ import { type FilterPattern, matchesFilter } from './event-filter.ts'
 import type { LocalFunction } from './function.ts'
 import { createStreamLane, type StreamLane, type StreamSettings } from './stream-batches.ts'
 
-/** A running relay, or another function on a stream. `stop()` ends it, and waits for its invocations. @opaque */
+/**
+ * A function that is connected to a local DynamoDB stream, such as a running relay. `stop()` disconnects it, and waits
+ * for its running invocations.
+ * @opaque
+ */
 export type StreamSource = Source & { readonly function: LocalFunction<StreamEvent> }
 
 type StreamSourceDependencies = {
@@ -127,8 +131,10 @@ function laneOf(record: StreamRecord, lanes: number): number {
 
 /**
  * Converts a record from the DynamoDB Streams API to Lambda's format, and translates its timestamp from the system
- * clock to the test kit's clock. The emulator rounds timestamps to whole seconds, so a record that is less than two
- * seconds old is treated as just created.
+ * clock to the test kit's clock.
+ *
+ * The emulator rounds timestamps to whole seconds, and an accelerated test clock would multiply that error. So a record
+ * that is less than two seconds old is treated as just created.
  */
 function toLambda(raw: RawStreamRecord, { clock, speed, streamArn }: StreamSourceDependencies): StreamRecord {
   const { Keys, NewImage, OldImage, SequenceNumber, ApproximateCreationDateTime, StreamViewType } = raw.dynamodb
@@ -209,8 +215,8 @@ export async function openStream({
   return {
     read: async () => {
       const open = [...iterators].filter((entry): entry is [string, string] => entry[1] !== undefined)
-      // Use `allSettled`, because a successful read advances its shard's iterator. Throwing for one failed shard would
-      // lose the other shards' records. The next call retries the failed shard.
+      // Use `allSettled`, so that one failed shard does not throw away the records of the others. Their iterators have
+      // already advanced, so those records could not be read again. The next call retries the failed shard.
       const pages = await Promise.allSettled(open.map(([shardId, iterator]) => readShard(shardId, iterator)))
       const records = pages.flatMap((page) => (page.status === 'fulfilled' ? page.value : []))
       const failed = pages.find((page) => page.status === 'rejected')

@@ -73,7 +73,7 @@ export function createFakeSqs(options: FakeSqsOptions = {}): FakeSqs {
   }
 }
 
-/** Uses a real client, so that the SDK validates and serializes requests as usual. */
+/** Creates a real SDK client for the in-memory SQS, so that the SDK validates and serializes requests as usual. */
 function clientOf(respond: SqsService['respond']): SQSClient {
   type Request = { readonly headers: Record<string, string>; readonly body?: unknown }
   const handle = async ({ headers, body }: Request) => {

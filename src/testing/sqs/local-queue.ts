@@ -16,7 +16,7 @@ import {
 import type { QueueRules, WireEntry } from './sqs-rules.ts'
 
 export type LocalQueueOptions = {
-  /** Whether it is a FIFO queue. Then `.fifo` is added to the name. Default: true. */
+  /** Whether to create a FIFO queue. If so, `.fifo` is appended to the name. Default: true. */
   readonly fifo?: boolean
   /** How long a received message is hidden, in seconds. Default: 900. */
   readonly visibilityTimeoutSeconds?: number
@@ -63,14 +63,16 @@ export type LocalQueue = {
   /** The counts that `GetQueueAttributes` reports. The same as `depth`, unless you call `setCountLag`. */
   readonly reportedDepth: () => QueueDepth
   /**
-   * From now on, `GetQueueAttributes` shows each change only after this many milliseconds. On AWS, its counts can be out
-   * of date for a minute or longer. 0 ends the lag.
+   * Makes the message counts of `GetQueueAttributes` lag behind the queue by this many milliseconds. On AWS, they can
+   * be out of date for a minute or longer. Pass 0 to turn the lag off.
    */
   readonly setCountLag: (ms: number) => void
   /**
    * Returns when the next in-flight or delayed message becomes visible, in epoch milliseconds, or undefined if there is
-   * none. For `since`, pass the time just before your last `receive`. If a message has become visible in the meantime,
-   * the result is in the past, so you do not miss it.
+   * none. A poller uses this to decide how long to sleep.
+   *
+   * For `since`, pass the time just before your last `receive`. If a message has become visible after that, the result
+   * is in the past, so the poller does not sleep through it.
    * @hidden
    */
   readonly nextVisibleAt: (since: number) => number | undefined
@@ -103,7 +105,7 @@ type QueueOptions = {
   readonly arn: string
   readonly attributes: Readonly<Record<string, string>>
   readonly clock: Clock
-  /** Finds the dead-letter queue. */
+  /** Finds another local queue by its ARN. Used to find this queue's dead-letter queue. */
   readonly findByArn: (arn: string) => LocalQueue | undefined
 }
 

@@ -21,7 +21,7 @@ export type StoredMessage = {
   receiveCount: number
   firstReceivedAt?: number
   receivedAt?: number
-  /** Nobody can receive the message before this time. */
+  /** The message cannot be received before this time, because it is delayed or in flight. */
   visibleAt: number
   /** The receipt handle of the latest receive. */
   handle?: string
@@ -76,15 +76,15 @@ const LONGEST_INVISIBLE_MS = 12 * 3_600_000
 type Group = { readonly id: string; readonly number: number; readonly messages: StoredMessage[] }
 
 /**
- * Added to the rank of a message group that is being redelivered, so that groups on their first delivery go first. It
- * must be larger than any group's `number`.
+ * Message groups are delivered in the order of their `number`. This offset is added for a group that is being
+ * redelivered, so that groups on their first delivery go first. It must be larger than any group's `number`.
  */
 const AFTER_NEW_GROUPS = 2 ** 48
 
 /**
  * Stores a queue's messages, and implements SQS's visibility and ordering rules. In a FIFO queue, an in-flight or
- * delayed message blocks all later messages of its group. The visible messages before it can be received together, in
- * order. In a standard queue, each message is treated as its own group.
+ * delayed message blocks all later messages of its group. Visible messages at the front of a group can be received
+ * together, in order. In a standard queue, each message is treated as its own group.
  *
  * Each operation touches only the messages that it changes, so a large backlog does not slow it down.
  */
@@ -234,10 +234,10 @@ export function createQueueState({ fifo }: { readonly fifo: boolean }): QueueSta
   }
 }
 
-/** SQS remembers a deduplication id for this time. */
+/** SQS's deduplication interval: how long a FIFO queue remembers a deduplication id. */
 export const DEDUPLICATION_MS = 5 * 60_000
 
-/** Remembers a value for each id, for five minutes. */
+/** Remembers a value for each deduplication id, for SQS's five-minute deduplication interval. */
 type DeduplicationWindow<Value> = {
   readonly get: (key: string, now: number) => Value | undefined
   readonly set: (key: string, value: Value, now: number) => void

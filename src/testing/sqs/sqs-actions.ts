@@ -74,7 +74,7 @@ export const SQS_ACTIONS: Readonly<Record<string, SqsAction>> = {
 
 const DONE: SqsAnswer = { body: {} }
 
-/** Creates a queue. If it exists with the same attributes, returns it. */
+/** Implements `CreateQueue`. If the queue already exists with the same attributes, returns its URL. */
 export function createQueue(queues: QueueRegistry, { QueueName = '', Attributes = {} }: SqsInput): SqsAnswer {
   const fifo = Attributes['FifoQueue'] === 'true'
   if (!(fifo ? /^[\w-]{1,75}\.fifo$/ : /^[\w-]{1,80}$/).test(QueueName)) {

@@ -74,8 +74,8 @@ export type SqsService = {
 }
 
 /**
- * Creates an SQS in memory. It has the same limits, validation, deduplication, message groups and receipt handles as
- * SQS.
+ * Creates an in-memory emulation of SQS. It follows the real service's limits, validation, deduplication, message
+ * groups and receipt handles.
  */
 export function createSqsService({ clock, endpoint, refuseRequest, refuseEntry }: SqsServiceOptions): SqsService {
   const queues = createQueueRegistry(clock, endpoint)

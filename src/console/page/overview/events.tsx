@@ -3,7 +3,10 @@ import { Kinds } from '../kinds.tsx'
 import { EventLink, Failure, groupAddress, nameOf, State, Table, Time, Unchecked, useAbout } from '../parts.tsx'
 import { useAnswer } from '../server.ts'
 
-/** Above this number of events the table is truncated, so a summary by type and state is shown too. */
+/**
+ * If a search finds more events than this, the list on screen is truncated, so a summary by type and state is shown
+ * too.
+ */
 const MANY = 12
 
 export function Events() {

@@ -3,7 +3,7 @@ import { Bounded } from '../folds.tsx'
 import { Failure, State } from '../parts.tsx'
 import { useAnswer } from '../server.ts'
 
-/** Shows the findings of `doctor`. */
+/** Shows the misconfigurations that `doctor` has found in the deployed resources. */
 export function Findings() {
   const { data, error } = useAnswer('findings')
   const findings = data.value?.findings

@@ -1,6 +1,6 @@
 /**
- * A connector from one row of the map to the rows that receive its events. `lane` is the vertical track next to the
- * rows in which it is drawn.
+ * An arrow on the system map, from one row (a source or handler) to the rows of the handlers that receive its events.
+ * Arrows run in vertical tracks beside the rows, and `lane` is the number of this arrow's track.
  */
 export type Line = { readonly from: number; readonly to: readonly number[]; readonly lane: number }
 

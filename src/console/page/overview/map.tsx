@@ -159,7 +159,10 @@ function ConsumerRow({ consumer: { name, detail, note }, pulse }: ConsumerProps)
 
 const MAX_TYPES = 6
 
-/** Lists a source's event types, or only their number if there are many. The consumers' rows show the full lists. */
+/**
+ * Lists a source's event types, or only their number if there are many. Further down the map, each handler lists its
+ * own types.
+ */
 function typesText(types: readonly string[]): string {
   return types.length > MAX_TYPES ? `${types.length} types` : types.join(', ') || 'all types'
 }

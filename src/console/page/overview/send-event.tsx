@@ -32,8 +32,8 @@ export function SendEvent({ types }: { readonly types: readonly string[] }) {
     data: field('data').value,
   })
   /**
-   * Prefills the form from an earlier event, but keeps the fields that the user has edited. `replaces` lists edited
-   * values that may be overwritten anyway, such as those that were just sent.
+   * Prefills the form from an earlier event, but keeps the fields that the user has edited. An edited field is
+   * overwritten anyway if it still has the value in `replaces`, which is usually the event that was just sent.
    */
   const fill = (type: string, earlier: Answers['last-event'], replaces?: Draft): void => {
     const now = current()
@@ -58,7 +58,7 @@ export function SendEvent({ types }: { readonly types: readonly string[] }) {
   }
   const pick = (type: string, replaces: Draft | undefined = lastSent.current): Promise<void> => {
     field('type').value = type
-    // Clear a key that was already used, because the next event would be treated as a duplicate.
+    // Clear the event key if it was just used. With the same key, the next event would be dropped as a duplicate.
     if (field('key').value === lastSent.current?.key) field('key').value = ''
     return choose(type, replaces)
   }
@@ -138,8 +138,8 @@ export function SendEvent({ types }: { readonly types: readonly string[] }) {
 }
 
 /**
- * Parses the payload as JSON. Unsafe integers become strings to avoid rounding, which is also how a handler would
- * receive them.
+ * Parses the payload as JSON. An integer that is too large for a JavaScript number becomes a string, so that it is not
+ * rounded. A handler receives such an integer as a string too.
  */
 function parseData(text: string): unknown {
   const exact = (_: string, value: unknown, { source = '' } = {}): unknown =>

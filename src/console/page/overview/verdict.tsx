@@ -13,7 +13,7 @@ const STEPS = {
   '/retries': 'Open Retries',
 } satisfies Record<Screen, string>
 
-/** Longer lists are collapsed, so that the rest of the page stays visible. */
+/** The banner lists this many problems and collapses the rest, so that the content below it stays visible. */
 const MAX_CAUSES = 8
 const MAX_NOTES = 2
 

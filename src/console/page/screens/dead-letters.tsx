@@ -22,9 +22,9 @@ import { useAnswer } from '../server.ts'
 import { StatusContext } from '../status.ts'
 
 /**
- * The screen that lists dead letters. Loading the list receives messages from the DLQ, which briefly hides them from
- * the CloudWatch alarm on visible messages. So the screen does not poll, and reloads when the number of dead letters
- * changes.
+ * The screen that lists dead letters. It reloads only when the number of dead letters changes, and does not poll. The
+ * reason is that loading the list receives messages from the DLQ. That briefly makes them invisible, so polling could
+ * hide them from the CloudWatch alarm on visible messages.
  */
 export function DeadLettersScreen() {
   const { status, error } = useContext(StatusContext)

@@ -28,7 +28,8 @@ import { Timeline } from '../timeline.tsx'
 
 export function EventScreen() {
   const { url } = useLocation()
-  // Remount when the URL changes, so that each event's payload starts out hidden.
+  // Remount when the URL changes, to reset the "Show the data" button. A payload that the user revealed for one event
+  // must not stay revealed for the next.
   return <EventOf key={url} />
 }
 
@@ -196,8 +197,8 @@ function Facts({ event: { id, event, row, forgotten, owedBy } }: { readonly even
 }
 
 /**
- * Pretty-prints the event's `data`. Falls back to the raw body if it has no `data`, or contains a number that
- * `JSON.parse` could round.
+ * Pretty-prints the event's `data`. Returns the raw body instead if it has no `data`, or if it contains a number so
+ * long that `JSON.parse` could round it.
  */
 function pretty(body: string | undefined): string {
   if (body === undefined) return 'The data is not stored any more.'

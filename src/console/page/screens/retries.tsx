@@ -71,8 +71,8 @@ export function RetriesScreen() {
 }
 
 /**
- * Shows each handler's retry totals above the paginated list. Without them, a real failure could go unnoticed on a
- * later page, behind thousands of rate-limited events.
+ * Shows each handler's totals across all pages of the retry list. Without these totals, a real failure could go
+ * unnoticed on a later page, behind thousands of events that only wait for a rate limit.
  */
 function Totals() {
   const { handlers = [], planned = [] } = useContext(StatusContext).status ?? {}

@@ -12,8 +12,8 @@ import { RunResult, StoredResult } from '../verify/results.tsx'
 const AGES = [0, 10, 60, 600, 3600, 21_600, 86_400]
 
 /**
- * The screen for `verify`. The table scan starts only when the user asks for it. Polling for progress reads only the
- * server's memory.
+ * The screen for `verify`. The scan of the outbox table starts only when the user asks for it. Polling for its progress
+ * costs no AWS requests, because the console's server keeps the progress in memory.
  */
 export function VerifyScreen() {
   const { isDev } = useAbout()
@@ -79,7 +79,8 @@ function Progress({ run: { seen }, estimate, again }: ProgressProps) {
     const timer = setInterval(again, 300)
     return () => clearInterval(timer)
   }, [])
-  // DynamoDB's item count can be hours old, so `seen` may exceed this estimate.
+  // The estimate comes from DynamoDB's item count, which can be hours old. So the number of rows read (`seen`) may
+  // exceed it.
   const rows = estimate?.rows ?? 0
   return (
     <div class="buttons">

@@ -44,8 +44,8 @@ export function RunResult({ run, again }: { readonly run: VerifyRun; readonly ag
 }
 
 /**
- * Chooses the color and headline of a `verify` result. It is green only if nothing is unaccounted and everything could
- * be checked.
+ * Chooses the color and headline of a `verify` result. It is green only if no event appears to be lost (unaccounted)
+ * and everything could be checked.
  */
 function judge({ ok, unaccounted, waiting, unknown }: VerifyResult): readonly [mood: string, headline: string] {
   if (unaccounted > 0) return ['bad', `${deliveries(unaccounted)} unaccounted`]

@@ -25,8 +25,8 @@ type SettleProps = {
   readonly afterSeconds?: number
   readonly again?: () => Promise<void>
   /**
-   * True if `verify` found no lost events, but assumed that some are still in SQS. The console then offers only Repair,
-   * in case the queue was purged.
+   * True if `verify` reported no lost events, but only because it assumed that some unfinished events are still in SQS.
+   * That is wrong if the queue was purged, so the console still offers Repair, but not Accept.
    */
   readonly isOnlyExcused?: boolean
 }
@@ -125,7 +125,10 @@ function Confirm({ plan: { action, found }, afterSeconds, close }: ConfirmProps)
 
 const MAX_GROUPS = 5
 
-/** Lists the groups whose events a repair could deliver out of order, each with a dry-run `replay` command. */
+/**
+ * Lists the groups in which `verify --repair` could resend a lost event after later events have been handled. For each
+ * group, shows the dry run of a `replay` command that would run the group again in order.
+ */
 export function Overtaken({ groups = [] }: { readonly groups: VerifyResult['overtaken'] }) {
   if (groups.length === 0) return null
   const lines = worstFirst(groups)
