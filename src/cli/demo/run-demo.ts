@@ -114,9 +114,9 @@ async function placeAll(
 }
 
 /**
- * Retries a write that fails with `TRANSACTION_BUSY`, which reports conflicts with other transactions. The outbox
- * already retries these. But the demo's clock runs fast, so those retries end after 200 ms of real time, which is too
- * soon on a busy machine.
+ * Retries a write that fails with `TRANSACTION_BUSY`, as after repeated transaction conflicts. The outbox already
+ * retries those for 5 seconds. But the demo's clock runs fast, so that is only 200 ms of real time, which is too short
+ * on a busy machine.
  */
 async function withRetries(write: () => Promise<unknown>, callsLeft = 10): Promise<void> {
   try {
