@@ -23,14 +23,17 @@ describe("the deployment test's step runner", () => {
   it.each([
     [false, 'skipped'],
     [true, 'passed'],
-  ])('skips the remaining steps of a failed suite unless --keep-going is set (%s)', async (keepGoing, later) => {
-    const { step, statuses } = setUp(keepGoing)
-    await step(['a', 'b'], 'first', fail, ['a'])
-    await step(['a', 'c'], 'later', pass)
-    await step(['a', 'b'], 'shared', pass)
-    await step(['c'], 'unwanted', fail)
-    expect(statuses()).toEqual(['first failed', `later ${later}`, 'shared passed'])
-  })
+  ])(
+    'skips the remaining steps of a failed suite unless --keep-going is set (--keep-going: %s)',
+    async (keepGoing, later) => {
+      const { step, statuses } = setUp(keepGoing)
+      await step(['a', 'b'], 'first', fail, ['a'])
+      await step(['a', 'c'], 'later', pass)
+      await step(['a', 'b'], 'shared', pass)
+      await step(['c'], 'unwanted', fail)
+      expect(statuses()).toEqual(['first failed', `later ${later}`, 'shared passed'])
+    },
+  )
 
   it('stops polling and kills all child processes when it is interrupted', async () => {
     const { step, stop, statuses } = setUp()
@@ -47,7 +50,7 @@ describe("the deployment test's step runner", () => {
   })
 })
 
-it('cleanup continues after a failure and lists the resources left behind', async () => {
+it("the deployment test's cleanup continues after a failed deletion, and lists the resources left behind", async () => {
   const removed: string[] = []
   const thing = (name: string, more: Partial<Thing> = {}): Thing => ({
     name,
@@ -59,7 +62,7 @@ it('cleanup continues after a failure and lists the resources left behind', asyn
   expect([await removeAll(all), removed]).toEqual([['stuck: Error: no'], ['stack', 'table']])
 })
 
-it('`untilTableRests` waits for a GSI to finish backfilling', async () => {
+it("the deployment test's helper `untilTableRests` waits for a GSI to finish backfilling", async () => {
   const fake = createFakeDynamo()
   fake.table('ledger').setIndexState('open', 'backfilling')
   const rests = untilTableRests(fake.client, 'ledger')
@@ -70,7 +73,7 @@ it('`untilTableRests` waits for a GSI to finish backfilling', async () => {
   await expect(untilTableRests(client, 'ledger')).rejects.toMatchObject({ name: 'AccessDeniedException' })
 })
 
-it('the report redacts account ids, credentials and user names', () => {
+it("the deployment test's report redacts account ids, credentials and user names", () => {
   const text = [
     'arn:aws:sts::123456789012:assumed-role/Admin/ann@example.com, arn:aws:iam::123456789012:user/team/ann',
     'cdk-hnb659fds-assets-123456789012-eu-central-1 at 1766692800000',
@@ -83,7 +86,7 @@ it('the report redacts account ids, credentials and user names', () => {
   expect(report).toContain('stack Shop: in <account>')
 })
 
-it("the AWS workflow's timeouts and credentials last long enough to create a GSI", () => {
+it('the timeouts and credentials of the GitHub workflow that tests on AWS last long enough to create a GSI', () => {
   const workflow = readFileSync('.github/workflows/aws.yml', 'utf8')
   const numbers = (name: string) =>
     Array.from(workflow.matchAll(new RegExp(`${name}: (\\d+)`, 'g')), ([, n]) => Number(n))
@@ -95,15 +98,15 @@ it("the AWS workflow's timeouts and credentials last long enough to create a GSI
   expect([forTest > test * 60, forCleanUp > cleanUp * 60]).toEqual([true, true])
 })
 
-it('the workflow runs its cleanup only if the deployment test started and wrote a report', () => {
+it('the GitHub workflow that tests on AWS deletes resources only if the deployment test has started', () => {
   const steps = readFileSync('.github/workflows/aws.yml', 'utf8').split(/^ +- /m)
   const deleting = steps.filter((step) => step.includes('--clean-up'))
   expect(deleting).toEqual([expect.stringContaining("if: always() && hashFiles('deploy-report.md') != ''\n")])
 })
 
 it.each([
-  ['a name is taken', 200, { Table: { TableStatus: 'ACTIVE' } }, 'these exist already'],
-  ['it may not look for the names', 400, { __type: 'AccessDeniedException' }, 'could not run'],
+  ['one of its resource names is already in use', 200, { Table: { TableStatus: 'ACTIVE' } }, 'these exist already'],
+  ['IAM denies the check for existing resources', 400, { __type: 'AccessDeniedException' }, 'could not run'],
 ])('the deployment test changes nothing and writes no report if %s', async (_, status, answer, said) => {
   const actions = new Set<unknown>()
   await using server = createServer(({ headers }, response) => {

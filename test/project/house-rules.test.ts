@@ -77,14 +77,14 @@ it('no docs page has more than 10,000 words', async () => {
   expect(lengths.filter(({ words }) => words > 10_000)).toEqual([])
 })
 
-it('no docs page links to a redirect stub', async () => {
+it("no docs page links to an old page that only points to the content's new location", async () => {
   const links = [...(await readPages())].flatMap(([page, text]) =>
     Array.from(text.matchAll(/\]\(([^)#\s]+)/g), ([, file = '']) => ({ page, target: join(dirname(page), file) })),
   )
   expect(links.filter(({ target }) => FORWARDING.includes(target))).toEqual([])
 })
 
-it('every docs page mentioned in a message or comment exists', async () => {
+it('every docs page that a message or comment in the source code mentions exists', async () => {
   const pages = await readPages()
   const named = /docs\/[\w/-]+\.md/g
   const lines = await linesLike('{src,functions,cdk}/**/*.{ts,tsx}', new RegExp(named.source))
@@ -92,7 +92,7 @@ it('every docs page mentioned in a message or comment exists', async () => {
   expect(lines.filter((line) => line.match(named)?.some((page) => !pages.has(page)))).toEqual([])
 })
 
-it('docs/architecture.md lists the folders that exist, and no others', async () => {
+it('docs/architecture.md lists exactly the folders that exist in the repository', async () => {
   const [, tables = ''] = (await read('docs/architecture.md')).split('## Where to change what')
   const listed = [...tables.matchAll(/^\| `([\w/-]+)` \|.*/gm)].flatMap(([row, folder]) => [
     folder,

@@ -40,11 +40,11 @@ it.for([
   'const { id, due } = row ?? {}',
   'function f({ name, waits }: LedgerRow) {}',
   'last.closed !== undefined',
-])('the source scan flags `%s` as a direct read of a ledger state field', (line) => {
+])("the check for code that reads a ledger row's state fields directly detects `%s`", (line) => {
   expect(faultsIn(line)).not.toEqual([])
 })
 
-it("only src/ledger reads the fields that encode a ledger row's state", async () => {
+it("only code in src/ledger reads the raw fields that encode a ledger row's state", async () => {
   const faults: string[] = []
   let checked = 0
   for await (const file of glob('src/**/*.{ts,tsx}', { cwd: ROOT })) {

@@ -98,10 +98,10 @@ beforeAll(async () => {
 })
 afterAll(() => rm(folder, { recursive: true, force: true }))
 
-it.each(Object.entries(BAD))('the linter rejects %s', (path, [says]) => {
+it.each(Object.entries(BAD))("the project's lint rules reject the bad sample file %s", (path, [says]) => {
   expect(messagesOf(path)).toContainEqual(expect.stringMatching(says))
 })
 
-it.each(Object.keys(GOOD))('the linter accepts %s', (path) => {
+it.each(Object.keys(GOOD))("the project's lint rules accept the good sample file %s", (path) => {
   expect(messagesOf(path)).toEqual([])
 })

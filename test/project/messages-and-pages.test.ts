@@ -35,7 +35,7 @@ it('docs links printed by current and past releases still resolve', () => {
   expect(REFERENCED.filter((target) => !existing.includes(target))).toEqual([])
 })
 
-it('every docs section cited in a user-facing message is listed as a permanent link', () => {
+it('every docs section that a user-facing message cites is on the list of links that must never break', () => {
   const withoutComments = source.replace(/^\s*(\/\/|\/?\*).*/gm, '')
   const sections = Array.from(
     withoutComments.matchAll(/"([^"\n]+)" in (?:the runbook|(docs\/[\w/-]+\.md))/g),
@@ -45,10 +45,13 @@ it('every docs section cited in a user-facing message is listed as a permanent l
   expect(sections.filter((section) => !REFERENCED.includes(section))).toEqual([])
 })
 
-it.each(['docs/operate/troubleshooting.md', RUNBOOK])('%s quotes only messages that are in the source', (page) => {
-  const prose = (pages.get(page) ?? '').replace(/^```.*?^```$/gms, '')
-  const quoted = [...prose.matchAll(/"([^"\n]+)"/g)].flatMap(([, text = '']) => text.toLowerCase().split('…'))
-  const searched = source.toLowerCase()
-  expect(quoted).not.toEqual([])
-  expect(quoted.filter((part) => !searched.includes(part.trim()))).toEqual([])
-})
+it.each(['docs/operate/troubleshooting.md', RUNBOOK])(
+  'every message that %s quotes exists in the source code',
+  (page) => {
+    const prose = (pages.get(page) ?? '').replace(/^```.*?^```$/gms, '')
+    const quoted = [...prose.matchAll(/"([^"\n]+)"/g)].flatMap(([, text = '']) => text.toLowerCase().split('…'))
+    const searched = source.toLowerCase()
+    expect(quoted).not.toEqual([])
+    expect(quoted.filter((part) => !searched.includes(part.trim()))).toEqual([])
+  },
+)

@@ -69,7 +69,7 @@ it.each(['transact', 'commit', 'addConsumer', 'runHandler'])(
   },
 )
 
-it('every entry point is imported by an @example', () => {
+it('every entry point of the package is imported by at least one @example', () => {
   const imported = found(renewed, /^import .* from '(.*)'$/gm)
   for (const entry of ENTRY_PAGES.flatMap(({ entries }) => entries)) expect(imported).toContain(importName(entry))
 })
@@ -83,7 +83,7 @@ it('the API reference lists required options first', () => {
   }
 })
 
-it('the API reference documents every package type used in a signature or table', () => {
+it("the API reference documents each of this package's types that appears in a signature or table", () => {
   const signatures = found(renewed, /^```typescript\n(?!import )(.*?)^```$/gms).map((code) =>
     code.replace(/\/\/.*/g, ''),
   )

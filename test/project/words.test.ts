@@ -34,7 +34,7 @@ it('docs/concepts.md explains exactly the states that the CLI and the console di
   expect(explained.toSorted()).toEqual([...new Set([...STATE_NAMES.outbox, ...STATE_NAMES.handler])].sort())
 })
 
-it('docs and messages use no legacy state names', async () => {
+it('docs and messages do not use the event state names of older releases, such as "failed event"', async () => {
   const former = /\b(events? for later|failed events?|waiting (rows?|timers?))\b/i
   expect((await shownLines()).filter((line) => former.test(line))).toEqual([])
 })

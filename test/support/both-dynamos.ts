@@ -16,7 +16,7 @@ export function describeOnBoth(
   kind: 'outboxTable' | 'ledgerTable',
   tests: (open: () => Promise<OpenTable>) => void,
 ): void {
-  describe.each(['the fake DynamoDB', 'an engine'])(`${title}, on %s`, (name) => {
+  describe.each(['the fake DynamoDB', 'an engine'])(`${title} (tested on %s)`, (name) => {
     let dynamo: Pick<TestDynamo, 'client' | 'tableName' | 'stop'>
     let tables = 0
     beforeAll(async () => {

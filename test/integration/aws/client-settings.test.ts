@@ -55,30 +55,36 @@ const CLIENTS = [
   ['your own client', () => ({ client: new DynamoDBClient({ maxAttempts: 2 }) })],
 ] as const
 
-it.each(CLIENTS)('with %s, transact succeeds after idle connections were dropped', async (_, own) => {
-  const { answer, drop, seen } = await startEndpoint()
-  const outbox = createOutbox({ tableName: 'outbox', ...own() })
-  await Promise.all([times(4, () => outbox.transact({ events: [EVENT] })), answer(4)])
-  drop()
-  await Promise.all([outbox.transact({ events: [{ ...EVENT, group: 'g' }] }), answer().then(() => answer())])
-  expect(seen.resets).toBeGreaterThan(0)
-})
+it.each(CLIENTS)(
+  'with %s, `transact` still succeeds after idle TCP connections were silently dropped',
+  async (_, own) => {
+    const { answer, drop, seen } = await startEndpoint()
+    const outbox = createOutbox({ tableName: 'outbox', ...own() })
+    await Promise.all([times(4, () => outbox.transact({ events: [EVENT] })), answer(4)])
+    drop()
+    await Promise.all([outbox.transact({ events: [{ ...EVENT, group: 'g' }] }), answer().then(() => answer())])
+    expect(seen.resets).toBeGreaterThan(0)
+  },
+)
 
 it.each([
   [1, 1],
   [60, 0],
-])('the SQS publisher recovers from connections dropped during %i s of idle time', async (seconds, resets) => {
-  const { url, answer, drop, seen } = await startEndpoint()
-  const { publish } = createSqsPublisher({ client: createSqsClient(), queueUrl: `${url}/1/q.fifo` })
-  const send = () => publish([{ body: '{}', groupId: 'g', deduplicationId: 'd' }])
-  await Promise.all([times(20, send), answer(20)])
-  await new Promise(setImmediate)
-  drop()
-  vi.setSystemTime(Date.now() + seconds * 1000)
-  void answer()
-  expect(await send()).toEqual([{ status: 'accepted' }])
-  expect(seen.resets).toBe(resets)
-})
+])(
+  'the SQS publisher still sends a message after its connections were dropped while idle for %i s',
+  async (seconds, resets) => {
+    const { url, answer, drop, seen } = await startEndpoint()
+    const { publish } = createSqsPublisher({ client: createSqsClient(), queueUrl: `${url}/1/q.fifo` })
+    const send = () => publish([{ body: '{}', groupId: 'g', deduplicationId: 'd' }])
+    await Promise.all([times(20, send), answer(20)])
+    await new Promise(setImmediate)
+    drop()
+    vi.setSystemTime(Date.now() + seconds * 1000)
+    void answer()
+    expect(await send()).toEqual([{ status: 'accepted' }])
+    expect(seen.resets).toBe(resets)
+  },
+)
 
 it.each(CLIENTS)(
   'with %s, time spent waiting for a free socket does not count toward the request timeout',

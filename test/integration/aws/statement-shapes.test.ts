@@ -134,7 +134,7 @@ async function handleEvents(): Promise<void> {
   for (const { input } of [...shop.relay.requests, ...shop.consumer.requests]) record(input)
 }
 
-describe("the deployment test's PartiQL check", () => {
+describe('the PartiQL compatibility check that the deployment test runs on AWS', () => {
   it('covers every form of statement that the library sends', async () => {
     const results = await check(createFakeDynamo())
     expect(results.filter(({ problem }) => problem !== undefined)).toEqual([])
@@ -147,7 +147,7 @@ describe("the deployment test's PartiQL check", () => {
     expect(hasNullParameter).toBe(false)
   })
 
-  it('accounts for every call site that sends PartiQL', () => {
+  it('is up to date with the list of source files that send PartiQL', () => {
     const sends = /\b(executeStatements|guardedStatement)\(|new \w*Execute(Statement|Transaction)Command/g
     const places = globSync('{src,functions}/**/*.ts', { exclude: ['src/testing/**'] }).flatMap((file) =>
       Array.from(readFileSync(file, 'utf8').matchAll(sends), () => file),
@@ -161,7 +161,7 @@ describe("the deployment test's PartiQL check", () => {
     ])
   })
 
-  it('reports a statement that DynamoDB rejects, and continues with the other cases', async () => {
+  it('reports a statement that DynamoDB rejects, and continues with the remaining statements', async () => {
     const problems = await problemsWith({
       failPart: (_action, _part, statement) =>
         statement?.Parameters?.some(({ BOOL }) => BOOL) && statement.Statement?.includes('"finished" = ?')
@@ -173,7 +173,7 @@ describe("the deployment test's PartiQL check", () => {
       expect(problem).toMatch(/^UPDATE "ledger" SET .*"finished" = \?.*\nValidationError: not today$/)
   })
 
-  it('reports a rejected statement even if the fallback syntax for local emulators works', async () => {
+  it('reports a rejected statement even if the library could fall back to a syntax for local emulators', async () => {
     const [first] = await problemsWith({
       failPart: (_action, _part, statement) =>
         statement?.Statement?.includes('attribute_not_exists') ? { code: 'ValidationError' } : undefined,
@@ -187,7 +187,7 @@ describe("the deployment test's PartiQL check", () => {
       (text) => text.replace(' AND attribute_not_exists("redrives")', ''),
       'although its condition fails',
     ],
-    ['a REMOVE', (text) => text.replace(' REMOVE "openShard"', ''), '"openShard" is not as it says'],
+    ['a REMOVE clause', (text) => text.replace(' REMOVE "openShard"', ''), '"openShard" is not as it says'],
   ])('detects a DynamoDB implementation that ignores %s', async (_, change, problem) => {
     const problems = await problemsWith({
       failRequest: (_action, input) => {

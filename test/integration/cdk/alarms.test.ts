@@ -53,7 +53,7 @@ function conditionOf({ Properties: p }: Resource): string {
 const conditions = (of: Readonly<Record<string, Resource>>) =>
   Object.entries(of).map(([id, alarm]) => `${id.replace('Alarms', ' ')}: ${conditionOf(alarm)}\n`)
 
-describe('alarms', () => {
+describe('the CloudWatch alarms', () => {
   it('cover only late events and dead letters by default', proves('oldest-pending-age'), async () => {
     const effects = conditions(byDefault)
     const causes = conditions(alarms).filter((condition) => !effects.includes(condition))
@@ -83,7 +83,7 @@ describe('alarms', () => {
     }
   })
 
-  it('suggest commands with --system and --region already filled in', () => {
+  it('suggest CLI commands in their descriptions, with --system and --region already filled in', () => {
     for (const { Properties } of Object.values(alarms))
       for (const command of textOf(Properties['AlarmDescription']).split(' Next: ')[1]?.split('; ') ?? [''])
         expect(command).toMatch(
@@ -91,7 +91,7 @@ describe('alarms', () => {
         )
   })
 
-  it("of a consumer notify the outbox's SNS topic unless overridden", () => {
+  it("of a consumer notify the outbox's SNS topic, unless the consumer has its own topic", () => {
     const other = synthesise((stack) => {
       const outbox = new TransactionalOutbox(stack, 'Outbox', { alarms: { topic: new Topic(stack, 'Pager') } })
       const consumer = (id: string, own: OutboxConsumerProps['alarms'] & {}) =>
@@ -144,7 +144,7 @@ describe('the dashboard', () => {
     for (const column of columns) expect(new Set(column.map(({ y }) => y)).size).toBe(column.length)
   })
 
-  it('uses the metric names and dimensions that the functions send', () => {
+  it('uses the same metric names and dimensions that the Lambda functions emit', () => {
     const names = new Set(Object.values(METRICS).map(({ name }) => name as string))
     const own = widgets()
       .flatMap(({ properties }) => properties.metrics)

@@ -18,39 +18,42 @@ const series = (held: readonly number[], deleted: readonly number[]): Periods =>
 
 const CASES: readonly (readonly [string, Periods, boolean])[] = [
   ['one message that is never deleted', series([1, 1, 1, 1, 1], []), true],
-  ['a few ignored messages beside stuck ones', series([9, 18, 27, 36, 45], [2, 2, 2, 2, 2]), true],
-  ['all retries of one event', series([0, 1, 1, 1, 1], []), false],
+  ['a growing backlog of which only a few messages are deleted', series([9, 18, 27, 36, 45], [2, 2, 2, 2, 2]), true],
+  ['one event that goes through its normal retries', series([0, 1, 1, 1, 1], []), false],
   ['a busy queue', series([500, 500, 500, 500, 500], [900, 900, 900, 900, 900]), false],
   ['an idle queue', series([0, 0, 0, 0, 0], []), false],
   ['a consumer that has recovered', series([5, 5, 5, 5, 5, 5], [0, 0, 0, 0, 0, 5]), false],
 ]
 
-describe('stuck messages of a standard queue', () => {
+describe('on a standard SQS queue', () => {
   const alarm = consumerAlarm('MessagesStuck', { fifo: false })
 
-  it.each(CASES)('the MessagesStuck alarm and `status` reach the same result for %s', async (_, periods, isStuck) => {
-    expect(goesOff(alarm, periods)).toBe(isStuck)
-    let now = Math.floor(Date.now() / 1000)
-    const cloudWatch = createServer(async (request, response) => {
-      const { MetricName, Statistics } = (await json(request)) as { MetricName: string; Statistics: [string] }
-      const Datapoints = periods.flatMap((values, n) =>
-        MetricName in values
-          ? [{ Timestamp: now - (periods.length - n) * 300, [Statistics[0]]: values[MetricName] }]
-          : [],
-      )
-      response.end(JSON.stringify({ Datapoints }))
-    }).listen(0, '127.0.0.1')
-    await once(cloudWatch, 'listening')
-    onTestFinished(() => void [cloudWatch.close(), vi.unstubAllEnvs()])
-    vi.stubEnv('AWS_ENDPOINT_URL_CLOUDWATCH', `http://127.0.0.1:${(cloudWatch.address() as AddressInfo).port}`)
-    for (const name of ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY']) vi.stubEnv(name, 'test')
-    const readAge = () => askCloudWatch({ region: 'eu-west-1' }, process.env)('http://127.0.0.1/1/shop')
-    expect(await readAge()).toBe(isStuck ? 1_200_000 : undefined)
-    now -= 3600
-    expect(await readAge(), 'metrics that ended an hour ago').toBeUndefined()
-  })
+  it.each(CASES)(
+    'the MessagesStuck alarm and the `status` command agree on whether messages are stuck, given %s',
+    async (_, periods, isStuck) => {
+      expect(goesOff(alarm, periods)).toBe(isStuck)
+      let now = Math.floor(Date.now() / 1000)
+      const cloudWatch = createServer(async (request, response) => {
+        const { MetricName, Statistics } = (await json(request)) as { MetricName: string; Statistics: [string] }
+        const Datapoints = periods.flatMap((values, n) =>
+          MetricName in values
+            ? [{ Timestamp: now - (periods.length - n) * 300, [Statistics[0]]: values[MetricName] }]
+            : [],
+        )
+        response.end(JSON.stringify({ Datapoints }))
+      }).listen(0, '127.0.0.1')
+      await once(cloudWatch, 'listening')
+      onTestFinished(() => void [cloudWatch.close(), vi.unstubAllEnvs()])
+      vi.stubEnv('AWS_ENDPOINT_URL_CLOUDWATCH', `http://127.0.0.1:${(cloudWatch.address() as AddressInfo).port}`)
+      for (const name of ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY']) vi.stubEnv(name, 'test')
+      const readAge = () => askCloudWatch({ region: 'eu-west-1' }, process.env)('http://127.0.0.1/1/shop')
+      expect(await readAge()).toBe(isStuck ? 1_200_000 : undefined)
+      now -= 3600
+      expect(await readAge(), 'metrics that ended an hour ago').toBeUndefined()
+    },
+  )
 
-  it("the alarm's evaluation window grows with `oldestMessage`, up to CloudWatch's maximum of one day", () => {
+  it("the MessagesStuck alarm's evaluation window grows with the `oldestMessage` threshold, up to one day", () => {
     const periodsFor = (oldestMessage: Duration) =>
       consumerAlarm('MessagesStuck', { fifo: false, alarms: { oldestMessage } }).EvaluationPeriods
     expect([Duration.hours(1), Duration.days(3)].map(periodsFor)).toEqual([13, 288])

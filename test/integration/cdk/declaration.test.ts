@@ -62,7 +62,7 @@ describe('addConsumer with the `consumer` prop', () => {
     expect(JSON.stringify(outline)).not.toMatch(/seconds/i)
   })
 
-  it("does not filter the route by the handlers' event types when `decodeFirst` is set", () => {
+  it('routes all event types to a consumer that decodes messages itself (`decodeFirst`)', () => {
     const { stack, add } = openStack()
     const consumer = { ...shipping, decodeFirst: true, ignore: ['order.viewed'] }
     expect(() => add('All', { consumer }).handledTypes()).toThrow('without `decodeFirst`')
@@ -70,7 +70,7 @@ describe('addConsumer with the `consumer` prop', () => {
     expect(deployedRoutes(resourcesIn(stack))).toEqual([{ to: ['All'] }, { type: 'legacy', to: ['Some'] }])
   })
 
-  it("records the consumer's name and handlers in SSM without changing any logical id", () => {
+  it('stores the names of the consumer and its handlers in an SSM parameter', () => {
     const [declared, plain] = [openStack(), openStack()]
     const consumer = declared.add('Billing', { consumer: shipping })
     plain.add('Billing', {})
@@ -83,28 +83,56 @@ describe('addConsumer with the `consumer` prop', () => {
   })
 
   it.each<[string, object, string]>([
-    ['a type that leaves out a handled one', { consumer: shipping, type: 'order.paid' }, 'leaves out parcel.lost'],
     [
-      'a pattern for a handled type',
+      'a `type` filter that omits an event type that the consumer handles',
+      { consumer: shipping, type: 'order.paid' },
+      'leaves out parcel.lost',
+    ],
+    [
+      'a `type` filter that uses a wildcard for an event type that the consumer handles',
       { consumer: shipping, type: ['order.paid', 'parcel.*'] },
       'leaves out parcel.lost',
     ],
-    ['a hold on a standard queue', { consumer: holding, fifo: false }, "prices/save has onDeadLetter: 'hold'"],
-    ['a second name', { consumer: shipping, consumerName: 'billing' }, 'but the consumer is "shipping"'],
-    ['a function', { consumer: async () => {} }, 'options of createConsumer, not a function'],
-    ['a function on middy', { consumer: middy(async () => {}) }, 'options of createConsumer, not a function'],
-    ['null', { consumer: null }, 'must be the options of createConsumer'],
-    ['a module', { consumer: { shipping } }, 'must be the options of createConsumer'],
-    ['no handler', { consumer: { name: 'a', handlers: [] } }, 'at least one handler'],
-    ['a plain function as handler', { consumer: { name: 'a', handlers: [handle] } }, 'handlers[0] must be made by on'],
-    ['a wrong name', { consumer: { ...shipping, name: 'a/b' } }, 'consumer.name must be 1–64 letters'],
-    ['one type to ignore', { consumer: { ...shipping, ignore: 'a' } }, 'ignore must be an array'],
+    [
+      '`onDeadLetter: hold` on a standard queue',
+      { consumer: holding, fifo: false },
+      "prices/save has onDeadLetter: 'hold'",
+    ],
+    [
+      "a `consumerName` that differs from the consumer's own name",
+      { consumer: shipping, consumerName: 'billing' },
+      'but the consumer is "shipping"',
+    ],
+    [
+      'a function instead of the consumer options',
+      { consumer: async () => {} },
+      'options of createConsumer, not a function',
+    ],
+    [
+      'a middy handler instead of the consumer options',
+      { consumer: middy(async () => {}) },
+      'options of createConsumer, not a function',
+    ],
+    ['null instead of the consumer options', { consumer: null }, 'must be the options of createConsumer'],
+    [
+      'a whole module instead of the consumer options',
+      { consumer: { shipping } },
+      'must be the options of createConsumer',
+    ],
+    ['a consumer without handlers', { consumer: { name: 'a', handlers: [] } }, 'at least one handler'],
+    [
+      'a handler that was not created with `on`',
+      { consumer: { name: 'a', handlers: [handle] } },
+      'handlers[0] must be made by on',
+    ],
+    ['an invalid consumer name', { consumer: { ...shipping, name: 'a/b' } }, 'consumer.name must be 1–64 letters'],
+    ['an `ignore` option that is not an array', { consumer: { ...shipping, ignore: 'a' } }, 'ignore must be an array'],
   ])('rejects %s', (_, props, message) => {
     const refusal = expect.objectContaining({ code: 'INVALID_SETTING', message: expect.stringContaining(message) })
     expect(() => openStack().add('Shipping', props)).toThrow(refusal)
   })
 
-  it("allows `onDeadLetter: 'hold'` only on a FIFO queue", () => {
+  it("rejects a standard queue if a handler keeps order behind dead letters (`onDeadLetter: 'hold'`)", () => {
     const { stack, add } = openStack()
     const queues = (id: string, fifo: boolean) => ({
       queue: new Queue(stack, id, { fifo }),
@@ -116,9 +144,9 @@ describe('addConsumer with the `consumer` prop', () => {
   })
 
   it.each<[string, object]>([
-    ['both declared', { consumer: shipping }],
-    ['one by consumerName', { consumerName: 'shipping' }],
-  ])('rejects two consumers with the same name, even in different stacks: %s', (_, props) => {
+    ['both named by the `consumer` prop', { consumer: shipping }],
+    ['one named by `consumerName`', { consumerName: 'shipping' }],
+  ])('rejects two consumers with the same name in different stacks (%s)', (_, props) => {
     const { app, add } = openStack()
     add('First', props)
     add('Second', { consumer: shipping }, new Stack(app, 'Other'))
@@ -145,7 +173,7 @@ describe('addConsumer with the `consumer` prop', () => {
     expect(() => app.synth()).not.toThrow()
   })
 
-  it('rejects a consumer whose handler names do not fit in its SSM parameter', () => {
+  it('fails synthesis if the list of handler names exceeds the 4 KB limit of an SSM parameter', () => {
     const { app, add } = openStack()
     const handlers = Array.from({ length: 60 }, (_, n) => on('a', String(n).padEnd(60, 'x'), handle))
     add('Many', { consumer: { name: 'many', handlers } })
@@ -153,7 +181,7 @@ describe('addConsumer with the `consumer` prop', () => {
   })
 })
 
-describe('synthesis warns of', () => {
+describe('CDK synthesis warns about', () => {
   const star = { name: 'star', handlers: [on('parcel.*', 'track', handle)], ignore: ['order.#'] }
   it.each<[string, object, readonly string[]]>([
     ['a wildcard pattern in `type`', { type: 'parcel.*' }, ['"parcel.*" looks like a pattern']],
@@ -164,11 +192,15 @@ describe('synthesis warns of', () => {
       ['{"prefix":"parcel."} looks like a pattern'],
     ],
     [
-      'a type without a handler',
+      'an event type in `type` that has no handler',
       { consumer: holding, type: ['price.changed', 'x'] },
       ['neither handles nor ignores x'],
     ],
-    ['a `consumer` that was not imported', { consumer: undefined }, ['`consumer` is undefined']],
+    [
+      'a `consumer` prop that is undefined, as after a wrong import',
+      { consumer: undefined },
+      ['`consumer` is undefined'],
+    ],
     [
       'nothing if `type` and `source` are literal values and `consumer` is omitted',
       { type: 'order.paid', source: 'https://example.org/a?b=c#d' },
@@ -180,19 +212,19 @@ describe('synthesis warns of', () => {
     expect(warningsOf(stack)).toEqual(expected.map((text) => expect.stringContaining(text)))
   })
 
-  it("wildcard patterns in a consumer's event types, even if the consumer has no route", () => {
+  it('event types that look like wildcard patterns, such as `parcel.*`, in a standalone OutboxConsumer', () => {
     const stack = new Stack(createApp(), 'Stack')
     new OutboxConsumer(stack, 'Alone', { handler: someFunction(stack), consumer: star, alarms: false })
     expect(warningsOf(stack).join()).toMatch(/"parcel\.\*" looks like a pattern.*"order\.#" looks like/)
   })
 
-  it('two consumers with the same `consumerName`, without failing', () => {
+  it('two consumers with the same `consumerName`', () => {
     const { stack, add } = openStack()
     for (const id of ['First', 'Second']) add(id, { consumerName: 'shipping' })
     expect(warningsOf(stack)).toEqual([expect.stringContaining('have the same name')])
   })
 
-  it('a handled event type that is missing from a custom route', () => {
+  it('a hand-written route that omits an event type that the consumer handles', () => {
     const warningsWith = (type: (consumer: OutboxConsumer) => string[]): string[] => {
       const { stack, outbox } = openStack()
       const props = { handler: someFunction(stack), consumer: shipping, alarms: false as const }
@@ -212,22 +244,25 @@ describe('CloudFormation deployment order', () => {
   it.each([
     [{ consumer: shipping }, ['Relay', 'Sweeper']],
     [{}, []],
-  ])('with consumer props %o, every producer function depends on %j', (props, expected) => {
-    const { stack, outbox, add } = openStack()
-    outbox.addProducer(someFunction(stack, 'Earlier'))
-    add('Emitting', { emitsEvents: true })
-    add('Shipping', props)
-    outbox.grantEnqueue(someFunction(stack, 'Later').addAlias('live'))
-    outbox.addProducer(someFunction(new NestedStack(stack, 'Inner')))
-    outbox.grantEnqueue(someFunction(stack, 'ByRole').grantPrincipal)
-    const code = { runtime: Runtime.NODEJS_24_X, handler: 'index.handler', code: Code.fromInline(' ') }
-    outbox.addProducer(new SingletonFunction(stack, 'Shared', { ...code, lambdaPurpose: 'Single', uuid: 'ton' }))
-    const resources = resourcesIn(stack)
-    const nested = 'InnerNestedStackInnerNestedStackResource'
-    for (const name of ['ByRole', 'Earlier', 'EmittingFunction', 'Later', 'Singleton', nested])
-      expect(waitsFor(resources, name), name).toEqual(expected)
-    expect(waitsFor(resources, 'ShippingFunction')).toEqual([])
-  })
+  ])(
+    'given the addConsumer props %o, every producer function is deployed after these functions: %j',
+    (props, expected) => {
+      const { stack, outbox, add } = openStack()
+      outbox.addProducer(someFunction(stack, 'Earlier'))
+      add('Emitting', { emitsEvents: true })
+      add('Shipping', props)
+      outbox.grantEnqueue(someFunction(stack, 'Later').addAlias('live'))
+      outbox.addProducer(someFunction(new NestedStack(stack, 'Inner')))
+      outbox.grantEnqueue(someFunction(stack, 'ByRole').grantPrincipal)
+      const code = { runtime: Runtime.NODEJS_24_X, handler: 'index.handler', code: Code.fromInline(' ') }
+      outbox.addProducer(new SingletonFunction(stack, 'Shared', { ...code, lambdaPurpose: 'Single', uuid: 'ton' }))
+      const resources = resourcesIn(stack)
+      const nested = 'InnerNestedStackInnerNestedStackResource'
+      for (const name of ['ByRole', 'Earlier', 'EmittingFunction', 'Later', 'Singleton', nested])
+        expect(waitsFor(resources, name), name).toEqual(expected)
+      expect(waitsFor(resources, 'ShippingFunction')).toEqual([])
+    },
+  )
 
   it("a consumer's stack depends on the outbox's stack", () => {
     const { app, stack, add } = openStack()
@@ -254,11 +289,11 @@ describe('CloudFormation deployment order', () => {
     return { writers, outbox, before }
   }
 
-  it("a producer's stack depends on the relay's stack when a third stack owns the table", () => {
+  it("a producer's stack is deployed after the relay's stack, even if the outbox table is in a third stack", () => {
     expect(withTableElsewhere().before()).toContain('Stack')
   })
 
-  it('synthesis warns instead of adding a circular dependency between stacks', () => {
+  it("synthesis warns if deploying a producer's stack after the relay's stack would create a cycle", () => {
     const { writers, outbox, before } = withTableElsewhere()
     outbox.addRoute({ to: new SqsDestination(new Queue(writers, 'Audit')) })
     expect(before()).not.toContain('Stack')
@@ -277,7 +312,7 @@ describe('CloudFormation deployment order', () => {
   })
 
   it.each(['a permission to call it', 'a queue in its nested stack'])(
-    'synthesis warns when deploying a producer last would create a cycle through %s',
+    'synthesis warns if a producer cannot be deployed after the relay because of a dependency cycle (cause: %s)',
     (way) => {
       const { stack, outbox, add } = openStack()
       add('Shipping', { consumer: shipping })
@@ -293,7 +328,7 @@ describe('CloudFormation deployment order', () => {
   )
 })
 
-it("a consumer's SSM parameter stores a hash when the event types do not fit", () => {
+it("a consumer's SSM parameter stores a hash of the event types if the full list would exceed the size limit", () => {
   const { stack, add } = openStack()
   const handlers = Array.from({ length: 100 }, (_, n) => ({ name: `send-reminder-${n}`, types: [`order.step${n}`] }))
   add('Large', { consumer: { name: 'shipping', handlers: handlers.toReversed(), decodeFirst: true } })

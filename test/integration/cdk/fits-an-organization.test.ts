@@ -23,7 +23,7 @@ const B = { account: '222222222222', region: 'eu-central-1' }
 const FUNCTIONS = ['OutboxRelay', 'OutboxSweeper']
 const ROW_KEY = 'kms:Decrypt, kms:DescribeKey, kms:Encrypt, kms:GenerateDataKey, kms:ReEncryptFrom, kms:ReEncryptTo'
 
-describe("the constructs under an organization's policies", () => {
+describe('in an organization with its own CDK rules', () => {
   it('every role has your permissions boundary, and every resource has your tags', () => {
     const template = synthesise((stack) => {
       new TransactionalOutbox(stack, 'Outbox').addConsumer('Orders', { handler: someFunction(stack) })
@@ -48,7 +48,7 @@ describe("the constructs under an organization's policies", () => {
     expect(permissionsOf(Template.fromStack(stack), 'HandlerServiceRoleDefaultPolicy')).toHaveLength(4)
   })
 
-  it('the functions can run in your VPC', () => {
+  it('the relay and the sweeper can run in your VPC', () => {
     const template = synthesise((stack) => {
       const vpc = new Vpc(stack, 'Vpc', { maxAzs: 2 }) as IVpc
       new TransactionalOutbox(stack, 'Outbox', { vpc }).addConsumer('Orders', { handler: someFunction(stack) })

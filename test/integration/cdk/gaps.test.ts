@@ -30,7 +30,7 @@ function openStack(scope: Construct = createApp(), id = 'Stack') {
   return { stack, outbox, timed, add, said }
 }
 
-it('a consumer gets the OUTBOX_TABLE variable only with `emitsEvents` or `emits`', () => {
+it('a consumer gets the OUTBOX_TABLE variable only if it is configured to write events (`emits` or `emitsEvents`)', () => {
   const { stack, add, said } = openStack()
   const emits = ['placed']
   const consumers = [
@@ -59,7 +59,7 @@ it('a consumer gets the OUTBOX_TABLE variable only with `emitsEvents` or `emits`
   expect(() => add('Wrong', { consumer: wrong })).toThrow('handlers[0].emits must be an array of types')
 })
 
-it('reports a consumer that declares `emits` but has no write access to the outbox', () => {
+it('synthesis reports a consumer that cannot write to the outbox although one of its handlers has `emits`', () => {
   const { stack, outbox, timed, add, said } = openStack()
   const emits = ['placed']
   const denied = add('Denied', { consumer: declare('denied', { emits }), emitsEvents: false })
@@ -91,7 +91,7 @@ it('synthesis warns when a handler emits an event type that has no route', () =>
 })
 
 it.each(['all types', 'a parameter'])(
-  'does not report a type in `emits` as unrouted if there is a route for %s',
+  'synthesis gives no "missing route" warning for an emitted event type that a route might match (route for %s)',
   (kind) => {
     const { stack, outbox, add, said } = openStack()
     add('Shop', { consumer: declare('shop', { emits: ['shipped'] }) })
@@ -100,7 +100,7 @@ it.each(['all types', 'a parameter'])(
   },
 )
 
-it('synthesis reports misconfigurations as info, not warnings, when no handler declares `emits`', () => {
+it('synthesis reports misconfigured consumers as info messages, not warnings, if no handler uses `emits`', () => {
   const { stack, add, said } = openStack()
   add('Alias', { handler: someFunction(stack).addAlias('live') as never, consumer: declare('alias', LIMITED) })
   add('Ledger', { consumer: declare('ledger', LIMITED, { ledger: {} }), emitsEvents: true })
@@ -114,7 +114,7 @@ it('synthesis reports misconfigurations as info, not warnings, when no handler d
   ])
 })
 
-it("synthesis does not report a missing type filter on a source's only consumer", () => {
+it('synthesis accepts a consumer without an event type filter if no other consumer receives the same events', () => {
   const [alone, apart] = [openStack(), openStack()]
   alone.add('Only', {})
   apart.add('Shop', { source: 'shop' })
@@ -122,7 +122,7 @@ it("synthesis does not report a missing type filter on a source's only consumer"
   expect([alone.said(), apart.said()]).toEqual([[], []])
 })
 
-it('synthesis reports a rate limit shared by consumers with different ledger tables', () => {
+it('synthesis reports consumers that use the same rate limit name but count it in different ledger tables', () => {
   const { stack, timed, add, said } = openStack()
   const { ledgerTable } = add('A', { consumer: declare('a', LIMITED) })
   add('B', {
@@ -135,7 +135,7 @@ it('synthesis reports a rate limit shared by consumers with different ledger tab
   expect(said()).toEqual([expect.stringMatching(/twice as often .* returns for a to the addConsumer of d\.$/)])
 })
 
-it('prints an info message when handlers share a named rate limit but configure different rates', () => {
+it('synthesis reports handlers that use the same rate limit name with different rates', () => {
   const { add, said } = openStack()
   const { ledgerTable } = add('A', { consumer: declare('a', LIMITED) })
   add('B', { consumer: declare('b', { rateLimit: { name: 'provider', runs: 100, perSeconds: 3600 } }), ledgerTable })
@@ -144,7 +144,7 @@ it('prints an info message when handlers share a named rate limit but configure 
   ])
 })
 
-it('separate copies of an app can reuse a rate limit name without a warning', () => {
+it('the dev and prod copies of an app can use the same rate limit name without a warning', () => {
   const app = createApp()
   const copies = [openStack(app, 'Dev'), openStack(app, 'Prod'), openStack(new Stage(app, 'Stage'))]
   for (const { add } of copies)

@@ -22,7 +22,7 @@ function outboxWith(props: (stack: Stack) => TransactionalOutboxProps = () => ({
   }
 }
 
-it("by default, the construct creates the relay's two internal SQS queues", () => {
+it('by default, TransactionalOutbox creates the two SQS queues through which the relay invokes itself', () => {
   expect(outboxWith()).toMatchObject({
     batches: [10, 1, 1000],
     filters: expect.stringContaining('t#'),
@@ -34,12 +34,12 @@ it("by default, the construct creates the relay's two internal SQS queues", () =
 
 it.each([
   ['hints: false', () => ({ hints: false })],
-  ['little concurrency', () => ({ reservedConcurrency: 2 })],
+  ['a reserved concurrency of 2', () => ({ reservedConcurrency: 2 })],
   [
-    'a role that takes no permissions',
+    'an immutable IAM role',
     (stack: Stack) => ({ role: Role.fromRoleName(stack, 'Role', 'relay', { mutable: false }) }),
   ],
-])("with %s, the construct omits the relay's internal SQS queues", (_, props) => {
+])('with %s, TransactionalOutbox omits the SQS queues through which the relay invokes itself', (_, props) => {
   expect(outboxWith(props)).toMatchObject({
     batches: [1000],
     filters: expect.not.stringContaining('t#'),
@@ -48,12 +48,12 @@ it.each([
   })
 })
 
-it("large routes do not displace the internal queue URLs from the sweeper's environment", () => {
+it("the sweeper's environment keeps the URLs of the relay's internal queues, even if the routes approach 4 KB", () => {
   const types = Array.from({ length: 35 }, (_, n) => String(n).padEnd(100, 'x'))
   expect(outboxWith(undefined, types).urls).toEqual(['OUTBOX_HAND_OVER_QUEUE_URL', 'OUTBOX_WAKE_UP_QUEUE_URL'])
 })
 
-it('a global table gets a stream filter and an alarm that detect overwritten outbox rows', () => {
+it('a global table gets a stream filter and an alarm that detect outbox rows overwritten by replication', () => {
   const { filters, alarms } = outboxWith(() => ({ globalTable: true }))
   expect(filters).toMatch(/MODIFY.*OldImage.*anything-but/)
   expect(alarms).toContain('ReplacedRows')

@@ -23,7 +23,7 @@ const settings = (template: ReturnType<typeof stage>) => ({
   ).length,
 })
 
-it('a stage without metrics, alarms and dashboard costs $1.31 a month, instead of $6.11', async () => {
+it('an idle outbox without metrics, alarms and dashboard costs $1.31 a month, instead of $6.11', async () => {
   const price = (props: object) => perMonth({ wiring: wiringOf(stage(props).toJSON()['Resources']) }, 0, 15)
   const [idle, usual] = [await price(IDLE), await price({})]
   expect(idle.parts).toMatchObject({ dashboard: 0, metrics: 0, alarms: 0 })
@@ -31,13 +31,13 @@ it('a stage without metrics, alarms and dashboard costs $1.31 a month, instead o
   expect(usual.total).toBeCloseTo(6.11, 1)
 })
 
-it("`metrics: false` disables the outbox's metrics, but not those that a consumer's alarms need", () => {
+it("`metrics: false` disables the metrics of the relay and the sweeper, but not those that a consumer's alarms need", () => {
   const silent = ['OutboxRelay', 'OutboxSweeper']
   expect(settings(stage({ ...IDLE, verify: true }))).toEqual({ silent: [...silent, 'OutboxVerifier'], counting: 0 })
   expect(settings(stage(IDLE, { alarms: { causes: true } }))).toEqual({ silent, counting: 1 })
   expect(settings(stage({ alarms: false, dashboard: false }))).toEqual({ silent: [], counting: 2 })
 })
 
-it('rejects `metrics: false` unless alarms are disabled too', () => {
+it('TransactionalOutbox rejects `metrics: false` unless alarms are disabled too', () => {
   expect(() => stage({ metrics: false })).toThrow('metrics: false needs alarms: false')
 })

@@ -60,15 +60,20 @@ it.each([
   [9, false],
   [11, true],
   [12, true],
-])("the relay's environment stays within 4 KB with %i consumers (routes in a Lambda layer: %s)", (count, hasLayer) => {
-  const { resources, layer } = withConsumers(count, 5, false).synthesize()
-  expectToFit(resources)
-  expect(layer !== undefined).toBe(hasLayer)
-  expect(variablesOf(resources, 'OutboxRelay')['OUTBOX_ROUTES']?.startsWith('[')).toBe(!hasLayer)
-  expect(deployedRoutes(resources, layer)).toEqual(upTo(count).map((n) => ({ type: typesOf(n, 5), to: [`Team${n}`] })))
-})
+])(
+  "the relay's environment variables stay within 4 KB with %i consumers (routes moved to a Lambda layer: %s)",
+  (count, hasLayer) => {
+    const { resources, layer } = withConsumers(count, 5, false).synthesize()
+    expectToFit(resources)
+    expect(layer !== undefined).toBe(hasLayer)
+    expect(variablesOf(resources, 'OutboxRelay')['OUTBOX_ROUTES']?.startsWith('[')).toBe(!hasLayer)
+    expect(deployedRoutes(resources, layer)).toEqual(
+      upTo(count).map((n) => ({ type: typesOf(n, 5), to: [`Team${n}`] })),
+    )
+  },
+)
 
-it('routes move to a Lambda layer when JSON escaping pushes the environment over 4 KB', () => {
+it("the relay's routes move from an environment variable to a Lambda layer if they exceed 4 KB once JSON-escaped", () => {
   const { stack, outbox, synthesize } = openStack()
   for (const n of upTo(16)) {
     const queue = Queue.fromQueueArn(stack, `Team${n}`, `arn:aws:sqs:eu-central-1:111111111111:team-${n}.fifo`)
@@ -80,13 +85,13 @@ it('routes move to a Lambda layer when JSON escaping pushes the environment over
   expect(deployedRoutes(resources, layer)).toHaveLength(16)
 })
 
-it("counts user-added environment variables toward Lambda's 4 KB limit", () => {
+it("the relay's routes leave room for the user's own environment variables within Lambda's 4 KB limit", () => {
   const { outbox, synthesize } = withConsumers(5, 5)
   outbox.sweeper.addEnvironment('NOTES', 'x'.repeat(2500))
   expectToFit(synthesize().resources)
 })
 
-it('validation fails when the routes have more than 26 queues', () => {
+it('synthesis fails if an outbox sends to more than 26 queues, because their list would not fit in an SSM parameter', () => {
   const queues = (count: number): string[] => {
     const { stack, outbox } = openStack()
     outbox.addRoute({ to: upTo(count).map((n) => new SqsDestination(new Queue(stack, `Queue${n}`))) })
@@ -97,13 +102,13 @@ it('validation fails when the routes have more than 26 queues', () => {
   expect(queues(45).join()).toMatch(/bytes of environment variables, but Lambda allows 4096\. .*Use fewer destinations/)
 })
 
-it("warns instead of failing when user-added environment variables are estimated to exceed Lambda's limit", () => {
+it("synthesis only warns if variables that the user adds to the relay might exceed Lambda's 4 KB limit", () => {
   const { stack, outbox } = withConsumers(1, 1, false)
   for (const n of upTo(30)) outbox.relay.addEnvironment(`TABLE_${n}`, outbox.table.tableName)
   Annotations.fromStack(stack).hasWarning('*', Match.stringLikeRegexp('Lambda allows 4096'))
 })
 
-it('rejects a route that an Aspect adds after the routes were written to the Lambda layer', () => {
+it('synthesis fails if a CDK Aspect adds a route after the routes have been packaged into a Lambda layer', () => {
   const { outbox, synthesize } = withConsumers(1, 200)
   Aspects.of(outbox.sweeper).add({
     visit: (node) => void (node === outbox.sweeper && outbox.addRoute({ type: 'late', to: [] })),

@@ -30,7 +30,7 @@ const warningsOf = (stack: Stack, id: string): readonly string[] =>
     .findWarning('*', Match.stringLikeRegexp(`dynamodb-outbox:${id}`))
     .map(({ entry }) => String(entry.data))
 
-describe('the queue of a consumer in another stack', () => {
+describe("the generated queue name of a consumer outside the outbox's stack", () => {
   type Place = { inStage?: boolean; id?: string; stackName?: string; queueName?: string }
   function deploy({ inStage, id = 'Billing', stackName, queueName }: Place) {
     const app = createApp()
@@ -44,8 +44,8 @@ describe('the queue of a consumer in another stack', () => {
 
   it.each<[string, Place]>([
     ['moves into a stage', { inStage: true, stackName: 'Billing' }],
-    ['gets another id', { id: 'Payments', stackName: 'Billing' }],
-  ])('triggers a warning that the generated queue name changes when the stack %s', (_, place) => {
+    ['gets a new construct id', { id: 'Payments', stackName: 'Billing' }],
+  ])("changes when the consumer's stack %s, and synthesis warns about the change", (_, place) => {
     const [before, moved] = [deploy({}), deploy(place)]
     expect(before.warnings).toEqual([])
     expect(moved.warnings).toEqual([expect.stringContaining(`'${before.name}' if it was deployed as Billing`)])
@@ -53,7 +53,7 @@ describe('the queue of a consumer in another stack', () => {
     expect(deploy({ ...place, queueName: before.name })).toEqual(before)
   })
 
-  it('has a stable generated name inside a CDK stage, and causes no warning', () => {
+  it('stays the same from release to release inside a CDK stage, and causes no warning', () => {
     expect(deploy({ inStage: true })).toEqual({ name: 'Prod-Billing-Billing-89123e0a.fifo', warnings: [] })
   })
 })
@@ -81,14 +81,14 @@ describe('an outbox that is moved into a parent construct', () => {
   }
   const data: Parts = ({ outbox, consumer }) => [outbox.table, consumer.queue, consumer.ledgerTable]
 
-  it('keeps all logical ids when the path changes from `Outbox` to `Outbox/Default`', () => {
+  it('keeps all logical ids if the parent takes over the id `Outbox` and the outbox gets the id `Default`', () => {
     const moved = deploy((stack) => new TransactionalOutbox(new Construct(stack, 'Outbox'), 'Default'))
     const ids = (stack: Stack) => Object.keys(Template.fromStack(stack).toJSON()['Resources'])
     expect(ids(moved.stack)).toEqual(ids(atFirst().stack))
     expect(warningsOf(moved.stack, 'moved-mapping')).toEqual([])
   })
 
-  it('causes a warning for each event source mapping that Lambda would reject as a duplicate', () => {
+  it('causes a warning for each event source mapping that CloudFormation would try to create a second time', () => {
     expect(moveKeeping(data)).toEqual(['EventsOutboxOrdersMapping'])
     const withMapping: Parts = (deployed) => [...data(deployed), deployed.consumer.mapping]
     expect(moveKeeping(withMapping)).toEqual([])
@@ -120,11 +120,14 @@ describe("the outbox's CloudFormation exports", () => {
     }
   }
 
-  it.each([false, true])('stay when the only consumer in another stack is removed (nested: %s)', (nested) => {
-    const { imported } = deploy({ consumer: true, nested })
-    expect(imported).toHaveLength(4)
-    expect(deploy({ nested }).exported).toEqual(imported)
-  })
+  it.each([false, true])(
+    'still exist after the last consumer that imports them is removed (outbox in a nested stack: %s)',
+    (nested) => {
+      const { imported } = deploy({ consumer: true, nested })
+      expect(imported).toHaveLength(4)
+      expect(deploy({ nested }).exported).toEqual(imported)
+    },
+  )
 
   function outputsBesideAnotherStack(create: (shop: Stack) => TransactionalOutbox): readonly string[] {
     const shop = new Stack(createApp({ context: { '@aws-cdk/core:defaultCrossStackReferences': 'strong' } }), 'Shop', {
@@ -136,36 +139,39 @@ describe("the outbox's CloudFormation exports", () => {
     return Object.keys(Template.fromStack(shop).findOutputs('*'))
   }
 
-  it('are created when `encryptionKey` is a KMS alias', () => {
+  it('are also created if `encryptionKey` is a KMS alias instead of a key', () => {
     const outputs = outputsBesideAnotherStack(
       (shop) => new TransactionalOutbox(shop, 'Outbox', { encryptionKey: new Key(shop, 'Key').addAlias('events') }),
     )
     expect(outputs).toHaveLength(3)
   })
 
-  it.each([false, true])('are not created for an outbox with a CloudFormation condition (nested: %s)', (nested) => {
-    const outputs = outputsBesideAnotherStack((shop) => {
-      const condition = new CfnCondition(shop, 'IsOn', { expression: Fn.conditionEquals(Aws.REGION, 'us-east-1') })
-      const inner = nested ? new NestedStack(shop, 'Events') : undefined
-      const outbox = new TransactionalOutbox(inner ?? shop, 'Outbox')
-      if (inner?.nestedStackResource) inner.nestedStackResource.cfnOptions.condition = condition
-      else
-        Aspects.of(outbox).add({
-          visit: (node) => {
-            if (CfnResource.isCfnResource(node)) node.cfnOptions.condition = condition
-          },
-        })
-      return outbox
-    })
-    expect(outputs).toEqual([])
-  })
+  it.each([false, true])(
+    'are not created if the outbox depends on a CloudFormation condition (outbox in a nested stack: %s)',
+    (nested) => {
+      const outputs = outputsBesideAnotherStack((shop) => {
+        const condition = new CfnCondition(shop, 'IsOn', { expression: Fn.conditionEquals(Aws.REGION, 'us-east-1') })
+        const inner = nested ? new NestedStack(shop, 'Events') : undefined
+        const outbox = new TransactionalOutbox(inner ?? shop, 'Outbox')
+        if (inner?.nestedStackResource) inner.nestedStackResource.cfnOptions.condition = condition
+        else
+          Aspects.of(outbox).add({
+            visit: (node) => {
+              if (CfnResource.isCfnResource(node)) node.cfnOptions.condition = condition
+            },
+          })
+        return outbox
+      })
+      expect(outputs).toEqual([])
+    },
+  )
 
-  it('are not created with weak cross-stack references, or in a single-stack app', () => {
+  it("are not created in a single-stack app, or if CDK's `defaultCrossStackReferences` is `weak`", () => {
     expect([deploy({ references: 'weak' }).exported, deploy({ stacks: 1 }).exported]).toEqual([[], []])
   })
 })
 
-describe('deletion protection of the tables', () => {
+describe('deletion protection of the outbox and ledger tables', () => {
   type Change = (outbox: TransactionalOutbox) => void
   const { DESTROY, RETAIN_ON_UPDATE_OR_DELETE } = RemovalPolicy
   const [KEPT, DELETED] = ['Retain, protected', 'Delete']
@@ -227,14 +233,17 @@ describe('deletion protection of the tables', () => {
     [RETAIN_ON_UPDATE_OR_DELETE, { deletionProtection: true }, 0],
     [RemovalPolicy.RETAIN, {}, 0],
     [DESTROY, {}, 0],
-  ])('synthesis warns only about retained tables that lack deletion protection: %s, %j', (policy, props, count) => {
-    const stack = new Stack(createApp(), 'Shop')
-    new TransactionalOutbox(stack, 'Outbox', props).addConsumer('Orders', { handler: someFunction(stack) })
-    RemovalPolicies.of(stack).apply(policy)
-    expect(warningsOf(stack, 'unprotected-table')).toEqual(
-      Array(count).fill(expect.stringContaining('deletionProtection: true')),
-    )
-  })
+  ])(
+    'causes a synthesis warning only if it is off for a retained table (removal policy: %s, props: %j)',
+    (policy, props, count) => {
+      const stack = new Stack(createApp(), 'Shop')
+      new TransactionalOutbox(stack, 'Outbox', props).addConsumer('Orders', { handler: someFunction(stack) })
+      RemovalPolicies.of(stack).apply(policy)
+      expect(warningsOf(stack, 'unprotected-table')).toEqual(
+        Array(count).fill(expect.stringContaining('deletionProtection: true')),
+      )
+    },
+  )
 })
 
 describe('a producer and an OutboxConsumer in a nested stack', () => {
@@ -253,7 +262,7 @@ describe('a producer and an OutboxConsumer in a nested stack', () => {
     expect(connect(shop, new NestedStack(shop, 'Inner'))).toMatch(/InnerNestedStack.*Outputs.*OrdersQueue/)
   })
 
-  it('get a route that refers to the queue by name if `queueName` is set', () => {
+  it("make the relay refer to the consumer's queue by name if `queueName` is set", () => {
     const shop = parent()
     expect(connect(shop, new NestedStack(shop, 'Inner'), { queueName: 'orders.fifo' })).toContain('/orders.fifo')
   })

@@ -23,15 +23,19 @@ const policiesOf = (stack: Stack) =>
 const warnings = (stack: Stack, text: string) =>
   Annotations.fromStack(stack).findWarning('*', Match.stringLikeRegexp(text))
 
-it('adds no topic policy to an alarm topic that uses the default SNS policy', () => {
+it('the outbox adds no topic policy to an alarm topic that uses the default SNS policy', () => {
   expect(policiesOf(createShop().shop)).toEqual([])
 })
 
 it.each<[string, TopicProps, (topic: ITopic) => unknown]>([
   ['enforceSSL', { enforceSSL: true }, () => {}],
-  ['a later grant', {}, (topic) => topic.grantPublish(new ServicePrincipal('budgets.amazonaws.com'))],
+  [
+    'a `grantPublish` call for another service',
+    {},
+    (topic) => topic.grantPublish(new ServicePrincipal('budgets.amazonaws.com')),
+  ],
   ['a policy of its own', {}, (topic) => new TopicPolicy(topic.stack, 'Own', { topics: [topic], enforceSSL: true })],
-])('lets CloudWatch publish to an alarm topic that has %s', (_, props, later) => {
+])('the outbox lets CloudWatch publish to an alarm topic that has %s', (_, props, later) => {
   const { shop, topic } = createShop(() => props)
   later(topic)
   const Condition = { StringEquals: { 'aws:SourceAccount': { Ref: 'AWS::AccountId' } } }
@@ -40,7 +44,7 @@ it.each<[string, TopicProps, (topic: ITopic) => unknown]>([
   ])
 })
 
-it('allows CloudWatch to use the KMS key of the alarm topic', () => {
+it('the outbox allows CloudWatch to use the KMS key of the alarm topic', () => {
   const { shop } = createShop((stack) => ({ masterKey: new Key(stack, 'Key') }))
   const allowed = Match.objectLike({ Principal: CLOUDWATCH, Action: ['kms:Decrypt', 'kms:GenerateDataKey*'] })
   Template.fromStack(shop).hasResourceProperties('AWS::KMS::Key', {
@@ -49,12 +53,12 @@ it('allows CloudWatch to use the KMS key of the alarm topic', () => {
   expect(warnings(shop, 'may not reach')).toEqual([])
 })
 
-it('warns if the alarm topic uses the AWS managed KMS key, whose policy cannot be changed', () => {
+it('synthesis warns if the alarm topic uses the AWS managed KMS key, which CloudWatch cannot be allowed to use', () => {
   const { shop } = createShop((stack) => ({ masterKey: Alias.fromAliasName(stack, 'Key', 'alias/aws/sns') }))
   expect(warnings(shop, 'alias/aws/sns never does')).not.toEqual([])
 })
 
-it('a consumer in another stack inherits the alarm topic unless that creates a dependency cycle', () => {
+it("the alarms of a consumer in another stack notify the outbox's SNS topic, unless that creates a dependency cycle", () => {
   const { app, outbox } = createShop()
   const [added, writing, routed] = [new Stack(app, 'Added'), new Stack(app, 'Writing'), new Stack(app, 'Routed')]
   outbox.addConsumer('Added', { handler: someFunction(added) })

@@ -81,15 +81,18 @@ describe('grantOperate for 25 consumers', () => {
     ['OtherTeam', 5120, 'Groups'],
     ['OnCall', 10_240, 'Roles'],
     ['Ann', 2048, 'Users'],
-  ])("grants every permission without exceeding IAM's policy size limits: %s", (id, inlineLimit, attachedTo) => {
-    const { template } = get()
-    const { inline, managed } = policiesOf(template, id)
-    expect(inline.map(lengthOf).reduce((sum, length) => sum + length)).toBeLessThan(inlineLimit)
-    expect(Math.max(...managed.map(lengthOf))).toBeLessThanOrEqual(6144)
-    expect(managed.length).toBeLessThanOrEqual(8)
-    for (const { Properties } of managed) expect(Properties[attachedTo]).toEqual(inline[0]?.Properties[attachedTo])
-    expect(permissionsIn(template, id)).toEqual(permissionsIn(template, 'Created'))
-  })
+  ])(
+    'grants every permission to the IAM identity "%s" without exceeding the policy size limits',
+    (id, inlineLimit, attachedTo) => {
+      const { template } = get()
+      const { inline, managed } = policiesOf(template, id)
+      expect(inline.map(lengthOf).reduce((sum, length) => sum + length)).toBeLessThan(inlineLimit)
+      expect(Math.max(...managed.map(lengthOf))).toBeLessThanOrEqual(6144)
+      expect(managed.length).toBeLessThanOrEqual(8)
+      for (const { Properties } of managed) expect(Properties[attachedTo]).toEqual(inline[0]?.Properties[attachedTo])
+      expect(permissionsIn(template, id)).toEqual(permissionsIn(template, 'Created'))
+    },
+  )
 
   it('attaches nothing to an immutable role, and does not warn', () => {
     expect(policiesOf(get().template, 'Fixed')).toEqual({ inline: [], managed: [] })
@@ -97,13 +100,13 @@ describe('grantOperate for 25 consumers', () => {
   })
 })
 
-it('grantOperate for a single consumer attaches no managed policy to an imported role', () => {
+it('grantOperate needs only an inline policy on an imported role if there is just one consumer', () => {
   const { stack, operate } = createShop(1)
   operate(Role.fromRoleName(stack, 'OnCall', 'on-call'))
   expect(policiesOf(Template.fromStack(stack), 'OnCall').managed).toEqual([])
 })
 
-it("grantOperate warns when repeated imports of one role together exceed IAM's policy limits", () => {
+it("grantOperate warns if a role that is imported several times exceeds IAM's policy limits in total", () => {
   const { stack, operate } = createShop(4)
   for (let n = 0; n < 7; n++) operate(Role.fromRoleName(stack, `OnCall${n}`, 'on-call'))
   Annotations.fromStack(stack).hasWarning('*', FULL)
@@ -118,7 +121,7 @@ it('grantOperate creates no dependency cycle for a consumer function with an imp
   )
 })
 
-it('grantOperate adds an alias condition for a KMS key imported by alias', () => {
+it('grantOperate restricts KMS permissions with an alias condition if the key was imported by its alias', () => {
   const stack = new Stack(createApp(), 'Shop', { env })
   const outbox = new TransactionalOutbox(stack, 'Outbox', { alarms: false, dashboard: false })
   const team = new Group(stack, 'Team')

@@ -122,7 +122,7 @@ describe('OutboxConsumer', () => {
     expect(ledger.Properties).not.toHaveProperty('StreamSpecification')
   })
 
-  it('notes at synthesis that your own TransactGetItems calls on the ledger can trigger an alarm', () => {
+  it('prints an info message that TransactGetItems calls on a user-supplied ledger table can trigger an alarm', () => {
     const stack = new Stack(createApp(), 'Stack')
     const ledgerTable = TableV2.fromTableName(stack, 'Shared', 'shared') as OutboxConsumerProps['ledgerTable'] & object
     new OutboxConsumer(stack, 'Given', { handler: someFunction(stack, 'A'), ledgerTable })
@@ -133,7 +133,7 @@ describe('OutboxConsumer', () => {
     annotations.hasNoWarning('*', about)
   })
 
-  it('retains resources when given the unsupported RemovalPolicy.SNAPSHOT', () => {
+  it('treats RemovalPolicy.SNAPSHOT as "retain", because its resources do not support snapshots', () => {
     const template = synthesise((stack) => {
       const outbox = new TransactionalOutbox(stack, 'Outbox', { removalPolicy: RemovalPolicy.SNAPSHOT, verify: true })
       outbox.addConsumer('Orders', { handler: someFunction(stack) })

@@ -62,7 +62,7 @@ describe('the AwsSolutions checks of cdk-nag', () => {
     expect(violationsOf(other)).toEqual([])
   })
 
-  it('do report a plain queue that has no DLQ and does not enforce TLS', () => {
+  it('report a deliberately insecure queue, which proves that the checks run', () => {
     const bare = createApp()
     new Queue(new Stack(bare, 'Stack'), 'Queue')
     const rules = violationsOf(bare).map(({ ruleName }) => ruleName)
@@ -70,7 +70,7 @@ describe('the AwsSolutions checks of cdk-nag', () => {
   })
 })
 
-it('the sample gives each function only the permissions that it needs', () => {
+it('the sample app gives each function only the permissions that it needs', () => {
   expect(permissionsOf(template, 'PlaceOrderRoleDefaultPolicy')).toEqual([
     'Allow dynamodb:ConditionCheckItem, dynamodb:GetItem, dynamodb:PutItem, dynamodb:Query, dynamodb:UpdateItem on OutboxTable.Arn',
     'Allow dynamodb:PutItem on Shop.Arn',

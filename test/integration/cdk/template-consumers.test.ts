@@ -49,7 +49,7 @@ async function write(args: readonly string[], out?: string) {
   return { ...ran, target, resources, outputs: template.Outputs as Record<string, object> }
 }
 
-it('`template` generates resources and routes for each consumer file', async () => {
+it("the `template` command generates CloudFormation resources and routes for each consumer's source file", async () => {
   const { resources, outputs, err } = await write(SERVICES)
   expect(deployedRoutes(resources)).toEqual([
     { type: ['order.placed'], to: ['Payment'] },
@@ -123,7 +123,7 @@ it('a template with 25 consumers stays within Lambda, IAM and CloudFormation lim
   for (const n of upTo(25)) expect(texts.join()).toContain(`OutboxTeam${n}Ledger`)
 })
 
-it("`template --keep` preserves the first consumer's resources when a second consumer is added", async () => {
+it("`template --keep` preserves an existing consumer's CloudFormation resources when a second consumer is added", async () => {
   const { target, resources: before } = await write([])
   const files = [
     await source('payment.mjs', `export default ${options('payment')}`),
@@ -142,7 +142,7 @@ const sortKeys = (_: string, value: unknown): unknown =>
 
 it.each<[string, (json: string) => string | Buffer, RegExp]>([
   [
-    'has sorted keys',
+    'was reformatted with sorted keys',
     (json) => JSON.stringify(JSON.parse(json), sortKeys),
     /lacks .*ConsumerQueue.*lacks the verifier/s,
   ],
@@ -155,7 +155,7 @@ it.each<[string, (json: string) => string | Buffer, RegExp]>([
   expect((await write([await source('mail.mjs', `export default ${options('mail')}`)], target)).err).toMatch(warning)
 })
 
-it('`template` exits even if a consumer file leaves a child process running', async () => {
+it("the `template` command exits even if loading a consumer's source file starts a child process that never ends", async () => {
   const code = `import { spawn } from 'node:child_process'
     import { writeFileSync } from 'node:fs'
     const { pid } = spawn(process.execPath, ['-e', 'setInterval(() => {}, 1000)'], { stdio: 'inherit' })
@@ -171,7 +171,7 @@ it('`template` names an unwritable --out path in the error message', async () =>
   expect(err).toMatch(/EEXIST.*not-a-folder.*Check this path/)
 })
 
-it('`template` suggests working fixes for misconfigured consumers', async () => {
+it('the `template` command warns about misconfigured consumers, and the suggested fixes remove the warnings', async () => {
   const linesOf = async (file: string, limits: readonly string[], more: object) => {
     const [mail, news] = limits.map((name) => ({ name: 'send', types: ['a'], rateLimit: { name } }))
     const code = `export const mail = ${options('mail', [], { handlers: [{ ...mail, emits: ['sent'] }], ledger: {}, ...more })}
@@ -241,15 +241,18 @@ it.each<[string, string | Buffer | undefined, string, ...string[]]>([
       .join('\n'),
     'SSM allows 4096',
   ],
-])('`template` rejects %s without writing any files', async (title, code, message, ...flags) => {
-  const name = `${title.replace(/\W/g, '')}.mjs`
-  const [file, out] = [code === undefined ? name : await source(name, code), join(folder, 'refused')]
-  const ran = await runCommand(['template', file, '--out', out, ...flags])
-  expect(ran).toEqual({ code: 2, out: '', err: expect.stringContaining(message) })
-  expect(existsSync(out)).toBe(false)
-})
+])(
+  'the `template` command writes no files if it cannot use the given consumer file (case: %s)',
+  async (title, code, message, ...flags) => {
+    const name = `${title.replace(/\W/g, '')}.mjs`
+    const [file, out] = [code === undefined ? name : await source(name, code), join(folder, 'refused')]
+    const ran = await runCommand(['template', file, '--out', out, ...flags])
+    expect(ran).toEqual({ code: 2, out: '', err: expect.stringContaining(message) })
+    expect(existsSync(out)).toBe(false)
+  },
+)
 
-it('`template --own-functions` replaces the consumer functions with stack outputs', async () => {
+it('`template --own-functions` omits the consumer functions, and adds stack outputs for deploying them separately', async () => {
   const declare = (name: string) => source(`${name}.mjs`, `export default ${options(name)}`)
   const files = await Promise.all(['shipping', 'mail', 'writer'].map(declare))
   const { target, resources: before } = await write(files)
@@ -279,7 +282,7 @@ it('`template --own-functions` replaces the consumer functions with stack output
   expect((await write(files, target)).err).toContain('add --own-functions')
 })
 
-it('a consumer named "operator" or "outbox" gets no access to other consumers\' resources', async () => {
+it('a consumer that is named like a built-in resource, such as "operator", gets no access to other consumers\' resources', async () => {
   const names = ['operator', 'outbox', 'verifier', ...upTo(22).map((n) => `team${n}`)]
   const file = await source('own.mjs', names.map((name, n) => `export const c${n} = ${options(name)}`).join('\n'))
   const { resources, outputs } = await write([file, '--own-functions', '--verify', '--keep', 'verifier'])
@@ -295,7 +298,7 @@ it('a consumer named "operator" or "outbox" gets no access to other consumers\' 
   expect(JSON.stringify(AlarmDescription)).toMatch(/dynamodb-outbox status.*; dynamodb-outbox doctor/)
 })
 
-it('`template --json` prints the same hash for the same input', async () => {
+it('`template --json` prints a hash of the generated template, which is the same for the same input', async () => {
   const slow = JSON.stringify({ name: 'slow', handlers: [{ name: 'all', types: ['a'], timeoutSeconds: 30 }] })
   const file = await source('slow.mjs', `export default ${slow}`)
   const runs = []
@@ -309,7 +312,7 @@ it('`template --json` prints the same hash for the same input', async () => {
   expect(parameterOf(resources, 'OutboxSlow')).toMatchObject({ timeLimit: { handler: 'slow/all', seconds: 30 } })
 })
 
-it('`template --verify` adds a verifier function that can read every ledger table', async () => {
+it('`template --verify` adds a Lambda function that runs `verify` and can read every ledger table', async () => {
   const file = await source('two.mjs', `export const a = ${options('payment')}, b = ${options('mail')}`)
   const { resources, target } = await write([file, '--verify'])
   const policy = JSON.stringify(resourceNamed(resources, 'OutboxVerifierRoleDefaultPolicy'))

@@ -18,7 +18,7 @@ beforeAll(async () => {
 })
 afterAll(() => rm(parent, { recursive: true, force: true }))
 
-it('`template` overwrites previously generated files only with --yes', async () => {
+it('the `template` command overwrites previously generated files only with --yes', async () => {
   const out = join(parent, 'infra')
   const files = ['template.json', 'relay.zip', 'sweeper.zip'].map((file) => join(out, file))
   const written = { code: 0, out: `${files.join('\n')}\n`, err: '' }

@@ -107,7 +107,7 @@ describe('TransactionalOutbox', () => {
     expect(DependsOn).toContainEqual(expect.stringMatching(/^OutboxRelayRoleDefaultPolicy/))
   })
 
-  it('deletes table, queues, ledger and logs with the stack if you set `removalPolicy`', () => {
+  it('deletes its tables, queues and logs together with the stack if `removalPolicy` is DESTROY', () => {
     const thrownAway = synthesise((stack) => {
       const outbox = new TransactionalOutbox(stack, 'Outbox', { removalPolicy: RemovalPolicy.DESTROY })
       // Without `exactOptionalPropertyTypes`, an app can pass an explicit `undefined`. That must not override the
@@ -124,7 +124,7 @@ describe('TransactionalOutbox', () => {
       expect(Properties['Replicas']).toMatchObject([{ DeletionProtectionEnabled: false }])
   })
 
-  it('applies `takeOverRegions`, `keepRelayed` and `logRetention` to the stream filter, functions and log groups', () => {
+  it('passes the props `takeOverRegions`, `keepRelayed` and `logRetention` on to the resources that it creates', () => {
     const build: Parameters<typeof synthesise>[0] = (stack) => {
       const queue = new Queue(stack, 'Queue', { fifo: true })
       new TransactionalOutbox(stack, 'Outbox', {

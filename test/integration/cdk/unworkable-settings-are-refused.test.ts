@@ -62,7 +62,7 @@ const CONSUMER: ConsumerFacts = {
   elsewhere: [],
 }
 
-it('valid settings pass every validation rule', () => {
+it('valid outbox, route and consumer settings pass all validation rules of the CDK constructs', () => {
   expect(brokenRules(OUTBOX, OUTBOX_RULES)).toEqual([])
   expect(brokenRules(ROUTES, ROUTES_RULES)).toEqual([])
   for (const facts of [{}, { ledgerDays: 28, maxConcurrency: 2 }, { visibilitySeconds: 150 }])
@@ -70,55 +70,75 @@ it('valid settings pass every validation rule', () => {
 })
 
 /** Each case violates exactly one validation rule, whose error message must explain the fix. */
-describe('invalid settings are rejected', () => {
+describe('the validation rules of the CDK constructs reject', () => {
   it.each<[string, Partial<OutboxFacts>, RegExp]>([
-    ['a table without its stream', { tableGiven: true }, /Import the table with `TableV2.fromTableAttributes/],
-    ['a key without a Region', { keyGiven: true, region: undefined }, /Set `env: \{ region \}` on the stack.*`table`/],
     [
-      'settings of a given table',
+      'an imported table whose stream is unknown',
+      { tableGiven: true },
+      /Import the table with `TableV2.fromTableAttributes/,
+    ],
+    [
+      'a KMS key in a stack without a Region',
+      { keyGiven: true, region: undefined },
+      /Set `env: \{ region \}` on the stack.*`table`/,
+    ],
+    [
+      'both an existing table and props for a new table',
       { tableGiven: true, streamKnown: true, tableSettings: ['tableName'] },
       /Set it where/,
     ],
-    ['rows kept for a minute', { keepRelayedSeconds: 60 }, /1 to 365 days, but is 60 seconds/],
-    ['rows kept for two years', { keepRelayedSeconds: 2 * 31_536_000 }, /1 to 365 days/],
-    ['a relay that waits too long', { batchingSeconds: 61 }, /at most 60 seconds, but is 61/],
-    ['a relay that never runs', { reservedConcurrency: 0 }, /at least 1/],
-    ['taking over the own Region', { takeOverRegions: ['eu-central-1'] }, /only other Regions/],
+    ['relayed rows that are kept for only a minute', { keepRelayedSeconds: 60 }, /1 to 365 days, but is 60 seconds/],
+    ['relayed rows that are kept for two years', { keepRelayedSeconds: 2 * 31_536_000 }, /1 to 365 days/],
+    ['a batching window of more than 60 seconds', { batchingSeconds: 61 }, /at most 60 seconds, but is 61/],
+    ['a reserved concurrency of 0', { reservedConcurrency: 0 }, /at least 1/],
+    ['its own Region in `takeOverRegions`', { takeOverRegions: ['eu-central-1'] }, /only other Regions/],
     ['a table in another Region', { elsewhere: true }, /import its replica/],
-  ])('outbox: %s', (_, facts, message) => {
+  ])('an outbox with %s', (_, facts, message) => {
     expect(brokenRules({ ...OUTBOX, ...facts }, OUTBOX_RULES)).toEqual([expect.stringMatching(message)])
   })
 
   it.each<[string, Partial<RoutesFacts>, RegExp]>([
     ['no route', { routes: [] }, /call addRoute or addConsumer/],
-    ['an empty list', { routes: [{ type: [], to: [QUEUE] }] }, /Leave the list out/],
+    ['an empty list of event types', { routes: [{ type: [], to: [QUEUE] }] }, /Leave the list out/],
     ['a destination without a name', to({ ...QUEUE, name: '' }), /1 to 64 characters/],
-    ['a name of 65 characters', to({ ...QUEUE, name: 'n'.repeat(65) }), /1 to 64 characters/],
-    ['one name for two queues', to(QUEUE, { ...QUEUE, queueUrl: 'Other' }), /a different `name`/],
-  ])('routes: %s', (_, facts, message) => {
+    ['a destination name of 65 characters', to({ ...QUEUE, name: 'n'.repeat(65) }), /1 to 64 characters/],
+    ['the same destination name for two queues', to(QUEUE, { ...QUEUE, queueUrl: 'Other' }), /a different `name`/],
+  ])('routing settings with %s', (_, facts, message) => {
     expect(brokenRules({ ...ROUTES, ...facts }, ROUTES_RULES)).toEqual([expect.stringMatching(message)])
   })
 
   it.each<[string, Partial<ConsumerFacts>, RegExp]>([
-    ['a key without a Region', { region: undefined }, /Set `env: \{ region \}` on the stack.*`ledgerTable`/],
+    [
+      'a KMS key in a stack without a Region',
+      { region: undefined },
+      /Set `env: \{ region \}` on the stack.*`ledgerTable`/,
+    ],
     ['a queue without its dead-letter queue', { queueGiven: true }, /set deadLetterQueue too/],
     [
-      'settings of a given queue',
+      'both an existing queue and props for a new queue',
       { queueGiven: true, deadLetterFifo: true, queueSettings: ['visibilityTimeout'] },
       /visibilityTimeout cannot change an existing queue/,
     ],
-    ['a standard dead-letter queue', { deadLetterFifo: false }, /must be a FIFO queue/],
-    ['a FIFO dead-letter queue of a standard queue', { fifo: false, deadLetterFifo: true }, /must be a standard queue/],
-    ['a ledger shorter than both queues', { ledgerDays: 27 }, /is 27 days.* for 28 days.*Increase ledgerRetention/],
-    ['half a day of ledger', { ledgerDays: 28.5 }, /whole days/],
-    ['visibility below the timeout', { visibilitySeconds: 149 }, /149 seconds, but .* timeout of 150/],
-    ['visibility over 12 hours', { visibilitySeconds: 43_201 }, /at most 12 hours/],
+    ['a FIFO queue and a standard DLQ', { deadLetterFifo: false }, /must be a FIFO queue/],
+    ['a standard queue and a FIFO DLQ', { fifo: false, deadLetterFifo: true }, /must be a standard queue/],
+    [
+      'a ledger retention below that of the queue plus the DLQ',
+      { ledgerDays: 27 },
+      /is 27 days.* for 28 days.*Increase ledgerRetention/,
+    ],
+    ['a ledger retention that is not in whole days', { ledgerDays: 28.5 }, /whole days/],
+    [
+      'a visibility timeout below the function timeout',
+      { visibilitySeconds: 149 },
+      /149 seconds, but .* timeout of 150/,
+    ],
+    ['a visibility timeout of more than 12 hours', { visibilitySeconds: 43_201 }, /at most 12 hours/],
     ['a concurrency of 1', { maxConcurrency: 1 }, /2 to 1000, but is 1\./],
     ['a concurrency of 2.5', { maxConcurrency: 2.5 }, /2 to 1000, but is 2.5/],
-    ['a batch of 11', { batchSize: 11 }, /1 to 10, but is 11/],
-    ['a function that serves another consumer', { otherConsumer: 'Stack/Other' }, /already serves Stack\/Other/],
+    ['a batch size of 11', { batchSize: 11 }, /1 to 10, but is 11/],
+    ['a function that belongs to another consumer', { otherConsumer: 'Stack/Other' }, /already serves Stack\/Other/],
     ['an outbox in another account', { elsewhere: ['outbox'] }, /^outbox must be in the account and Region/],
-  ])('consumer: %s', (_, facts, message) => {
+  ])('a consumer with %s', (_, facts, message) => {
     expect(brokenRules({ ...CONSUMER, ...facts }, CONSUMER_RULES)).toEqual([expect.stringMatching(message)])
   })
 })
@@ -156,13 +176,17 @@ describe('OutboxConsumer rejects', () => {
     expect(() => construct(props(stack), stack)).toThrow(refused)
   })
 
-  it('a ledger retention shorter than the queue and DLQ retention combined', proves('ledger-retention'), () => {
-    const short = { ledgerRetention: Duration.days(27) }
-    expect(() => construct(short)).toThrow(/is 27 days, but .* for 28 days/)
-    construct({ ledgerRetention: Duration.days(18), retentionPeriod: Duration.days(4) })
-  })
+  it(
+    'a ledger retention period that is shorter than the retention periods of the queue and the DLQ added together',
+    proves('ledger-retention'),
+    () => {
+      const short = { ledgerRetention: Duration.days(27) }
+      expect(() => construct(short)).toThrow(/is 27 days, but .* for 28 days/)
+      construct({ ledgerRetention: Duration.days(18), retentionPeriod: Duration.days(4) })
+    },
+  )
 
-  it('a function that serves another consumer', () => {
+  it('a Lambda function that already belongs to another consumer', () => {
     const stack = newStack()
     const handler = someFunction(stack)
     new OutboxConsumer(stack, 'One', { handler })
@@ -203,7 +227,7 @@ describe('TransactionalOutbox rejects', () => {
     expect(() => new TransactionalOutbox(stack, 'Outbox', props)).toThrow(wrong)
   })
 
-  it('a table in another Region, and a replica whose stream ARN is unknown', () => {
+  it('an outbox table in another Region, or a global table replica whose stream ARN is unknown', () => {
     const primary = newStack(ENV)
     const partitionKey = { name: 'pk', type: AttributeType.STRING }
     const table = new TableV2(primary, 'Table', { partitionKey, replicas: [{ region: 'us-east-1' }] })
@@ -224,7 +248,7 @@ describe('TransactionalOutbox rejects', () => {
     expect(() => Template.fromStack(stack)).toThrow(/\[Stack\/Outbox\] The outbox has no route/)
   })
 
-  it('two destinations with the same name, and a queue in another Region', () => {
+  it('two destinations with the same name, or a destination queue in another Region', () => {
     const to = (queue: IQueue, name?: string) => ({ to: new SqsDestination(queue, omitUndefined({ name })) })
     const stack = newStack(ENV)
     const [a, b] = [newQueue(stack, 'A'), newQueue(stack, 'B')]
@@ -235,7 +259,7 @@ describe('TransactionalOutbox rejects', () => {
     )
   })
 
-  it('only invalid routes, not a route to twelve imported queues', () => {
+  it('no route just because it has many destinations, such as twelve imported queues', () => {
     const stack = newStack()
     const to = Array.from({ length: 12 }, (_, n) => {
       const queueArn = Arn.format({ service: 'sqs', resource: `team-${n}.fifo` }, stack)
@@ -245,7 +269,7 @@ describe('TransactionalOutbox rejects', () => {
   })
 })
 
-it('an environment-agnostic stack can use `encryptionKey` with user-supplied tables', () => {
+it('a stack without a fixed account and Region can use `encryptionKey` if the user supplies the tables', () => {
   const stack = new Stack(createApp(), 'Anywhere')
   const encryptionKey = new Key(stack, 'Key')
   const key = (name: string) => ({ name, type: AttributeType.STRING })

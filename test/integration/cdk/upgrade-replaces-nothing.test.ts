@@ -49,7 +49,7 @@ function identityOf({ Type, Properties }: Resource): object[] {
     : [{ Type, ...Object.fromEntries(values.filter(([, value]) => value !== undefined)) }]
 }
 
-it('an upgrade replaces no resource', () => {
+it('upgrading the package does not make CloudFormation replace any deployed resource', () => {
   const stack = new Stack(createApp(), 'Stack')
   const outbox = new TransactionalOutbox(stack, 'Outbox')
   outbox.addConsumer('Orders', { handler: someFunction(stack), emitsEvents: true })

@@ -34,7 +34,7 @@ const template = withVerify(true)
 afterEach(() => vi.restoreAllMocks())
 
 describe('TransactionalOutbox with `verify: true`', () => {
-  it('adds a scheduled verifier function and three alarms without changing other resources', () => {
+  it('adds a scheduled function that runs `verify`, and three alarms, without changing other resources', () => {
     const [before, after] = [withVerify(false), template].map((one) => one.toJSON()['Resources'])
     expect(after).toMatchObject(before)
     const added = Object.keys(after).filter((id) => !(id in before))
@@ -64,7 +64,7 @@ describe('TransactionalOutbox with `verify: true`', () => {
     expect(needs('VerifierSchedule')).toContain('OutboxParameter')
   })
 
-  it('requires `keepRelayed` to be at least four days', () => {
+  it('requires relayed outbox rows to be kept for at least four days (`keepRelayed`)', () => {
     const create = (props: object) => () => new TransactionalOutbox(new Stack(createApp(), 'Stack'), 'Outbox', props)
     expect(create({ verify: true, keepRelayed: Duration.hours(95) })).toThrow(/keepRelayed of at least 4 days/)
     expect(create({ verify: 'false' })).toThrow(/verify must be true or false/)
@@ -72,7 +72,7 @@ describe('TransactionalOutbox with `verify: true`', () => {
     expect(create({ keepRelayed: Duration.days(1) })).not.toThrow()
   })
 
-  it('lets the verifier read the ledger tables of consumers in other stacks', () => {
+  it('lets the scheduled `verify` function read the ledger tables of consumers in other stacks', () => {
     const app = createApp()
     const env = { account: '123456789012', region: 'eu-west-1' }
     const stackNamed = (id: string): Stack => new Stack(app, id, { env })
@@ -106,7 +106,7 @@ describe('TransactionalOutbox with `verify: true`', () => {
   })
 })
 
-describe('the verifier Lambda function', () => {
+describe('the scheduled Lambda function that runs `verify`', () => {
   const statements = statementsIn(resourceOf(template, 'AWS::IAM::Policy', 'OutboxVerifierRoleDefaultPolicy'))
   const granted = statements.flatMap(({ Action, Resource, Condition }) =>
     [Action].flat().flatMap((action) =>
@@ -210,7 +210,7 @@ describe('the verifier Lambda function', () => {
     if (kind === 'outbox') expect(reads[0]?.limit).toBe(2)
   })
 
-  it('stops emitting the `Unverified` metric after two days without a completed scan', async () => {
+  it('stops emitting its `Unverified` metric if it has not completed a scan of the outbox for two days', async () => {
     const { world, invoke } = await openFunction()
     expect(await invoke(1000)).toBe('0')
     world.skip(2 * DAY)
@@ -218,7 +218,7 @@ describe('the verifier Lambda function', () => {
     expect(await invoke()).toBe('0')
   })
 
-  it('reports an unreadable ledger table in the `Unverified` metric', async () => {
+  it('counts a ledger table that it cannot read as a problem in its `Unverified` metric', async () => {
     const { parameters, invoke } = await openFunction()
     Object.assign(parameters[1] ?? {}, { ledgerTable: 'not-granted' })
     expect(await invoke()).toBe('1')

@@ -44,7 +44,7 @@ function consumerOf(act: Act = () => undefined, options: Omit<KitOptions, 'handl
 const group = (name: string, count: number, from = 1) =>
   Array.from({ length: count }, (_, n) => ({ group: name, n: from + n }))
 
-describe('processing an SQS batch', () => {
+describe('a consumer that processes an SQS batch', () => {
   it('handles ten messages of one group in order, one at a time', async () => {
     const { runs, most, ...kit } = consumerOf()
     await kit.send(...group('a', 10))
@@ -54,7 +54,7 @@ describe('processing an SQS batch', () => {
     expect(kit.left()).toBe(0)
   })
 
-  it('handles ten groups concurrently, with a single SQS request', async () => {
+  it('handles ten groups concurrently, and needs only one SQS request to set their visibility timeouts', async () => {
     const { most, ...kit } = consumerOf(() => new Promise((resolve) => setImmediate(resolve)))
     await kit.send(...Array.from({ length: 10 }, (_, n) => ({ group: `g${n}`, n })))
     const sent = kit.sqs.requests.length
@@ -64,7 +64,7 @@ describe('processing an SQS batch', () => {
   })
 
   it(
-    'returns only a failed message and the rest of its group to the queue',
+    'returns only the failed message and the later messages of its group to the FIFO queue',
     proves('one-failure-in-batch'),
     async () => {
       let broken = true
@@ -86,7 +86,7 @@ describe('processing an SQS batch', () => {
     },
   )
 
-  it('returns only the failed message to a standard queue', async () => {
+  it('returns only the failed message to the queue if it is a standard queue', async () => {
     const fail = (n: number) => (n === 1 ? Promise.reject(new Error('broken')) : undefined)
     const { runs, ...kit } = consumerOf(fail, { sqs: { queueName: 'queue' } })
     await kit.send({ n: 1 }, { n: 2 }, { n: 3 })
@@ -116,7 +116,7 @@ describe('processing an SQS batch', () => {
     expect(runs).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 9, 10])
   })
 
-  it('skips a message and the rest of its group if SQS rejects the receipt handle', async () => {
+  it("does not run a message or the later messages of its group if SQS rejects the message's receipt handle", async () => {
     const { runs, ...kit } = consumerOf()
     await kit.send(...group('a', 2), { group: 'b', n: 9 })
     const setVisibility: ConsumerQueue['setVisibility'] = async (_, entries) =>
@@ -130,9 +130,9 @@ describe('processing an SQS batch', () => {
   })
 })
 
-describe('when the consumer crashes', () => {
+describe('after the consumer crashes', () => {
   it(
-    'the interrupted event is retried within seconds after its lease expires',
+    'the event that was running is retried within seconds after its lease expires',
     proves('timeout-mid-handler'),
     async () => {
       let hang = true
@@ -157,7 +157,7 @@ describe('when the consumer crashes', () => {
     },
   )
 
-  it('each interrupted event is retried in a separate invocation, highest receive count first', async () => {
+  it('each event that was running is retried alone in its own invocation, highest SQS receive count first', async () => {
     let hang = true
     const { runs, ...kit } = consumerOf(() => (hang ? never : undefined))
     await kit.send({ group: 'a', n: 1 }, { group: 'b', n: 2 })
@@ -179,7 +179,7 @@ describe('when the consumer crashes', () => {
     expect([kit.counts.get('takenOver'), kit.counts.get('crashed')]).toEqual([2, undefined])
   })
 
-  it('the interrupted event does not overtake an earlier message of its group', async () => {
+  it('the retry of the event that was running does not overtake an earlier message of its group', async () => {
     const { runs, ...kit } = consumerOf(() => (runs.length === 1 ? never : undefined))
     await kit.send({ group: 'a', n: 2 })
     void kit.invoke()
@@ -197,17 +197,21 @@ describe('when the consumer crashes', () => {
     expect(runs).toEqual([2, 1, 2])
   })
 
-  it('no attempt is counted if the crash happens during startup', proves('consumer-cannot-start'), async () => {
-    const { runs, attempts, ...kit } = consumerOf()
-    await kit.send({ n: 1 })
-    for (let receives = 0; receives < 100; receives++) {
-      expect(kit.sqs.queue.receive(10)).toHaveLength(1)
-      await kit.clock.advance(900_000)
-    }
-    await kit.invoke()
-    expect([runs, attempts]).toEqual([[1], [1]])
-    expect(kit.deadLetters()).toEqual([])
-  })
+  it(
+    'an event uses up no attempt if the crash happened at startup, before any handler ran',
+    proves('consumer-cannot-start'),
+    async () => {
+      const { runs, attempts, ...kit } = consumerOf()
+      await kit.send({ n: 1 })
+      for (let receives = 0; receives < 100; receives++) {
+        expect(kit.sqs.queue.receive(10)).toHaveLength(1)
+        await kit.clock.advance(900_000)
+      }
+      await kit.invoke()
+      expect([runs, attempts]).toEqual([[1], [1]])
+      expect(kit.deadLetters()).toEqual([])
+    },
+  )
 })
 
 describe('a running handler', () => {
@@ -246,7 +250,7 @@ describe('a running handler', () => {
 })
 
 describe('a permanent error', () => {
-  it('sends the event to the DLQ without retries', proves('permanent-error'), async () => {
+  it('thrown by a handler sends the event to the DLQ without retries', proves('permanent-error'), async () => {
     const { runs, ...kit } = consumerOf(() => {
       throw permanentError('unknown customer Jane Doe')
     })

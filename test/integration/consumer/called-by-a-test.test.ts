@@ -19,9 +19,9 @@ it.each([
   ['null', null],
   ['undefined', undefined],
   ['an empty object', {}],
-  ['a mocked function', { getRemainingTimeInMillis: vi.fn() }],
-  ['a mock that has every member', new Proxy({}, { get: () => vi.fn() })],
-])('runs handlers with a mocked SQS client and %s as the Lambda context', async (_, context) => {
+  ['an object with a mocked `getRemainingTimeInMillis`', { getRemainingTimeInMillis: vi.fn() }],
+  ['a proxy that mocks every property', new Proxy({}, { get: () => vi.fn() })],
+])('a unit test can call a consumer with a mocked SQS client and %s as the Lambda context', async (_, context) => {
   const { seen, consumerWith, sqs } = open()
   const send = vi.fn()
   const queue = createSqsQueue({ client: { send } as never, deadLetterQueueUrl: sqs.deadLetterUrl })
@@ -32,7 +32,7 @@ it.each([
   expect(send.mock.calls[0]?.[0].input.Entries[0].VisibilityTimeout).toBeGreaterThan(1800)
 })
 
-it('runs no handler and logs one warning when SQS rejects the receipt handles of hand-built records', async () => {
+it('if a unit test passes made-up receipt handles that SQS rejects, the consumer logs a warning and runs no handler', async () => {
   const { seen, consumer, lines } = open()
   const { batchItemFailures } = await consumer({ Records }, { getRemainingTimeInMillis: () => 30_000 })
   expect([seen.length, batchItemFailures.length]).toEqual([0, 2])

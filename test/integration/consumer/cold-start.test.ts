@@ -56,13 +56,13 @@ describe('the first invocation of a consumer', () => {
     expect([connections.size, seen.atHandler]).toEqual([1, [1]])
   })
 
-  it('runs the handler even if writing the list of handlers to the ledger hangs', async () => {
+  it("still runs the handler if the request that registers the consumer's handlers in the ledger hangs", async () => {
     const { invoke, seen } = await open(systemClock, (handled) => handled.then(() => 200))
     await invoke('a')
     expect(seen).toMatchObject({ manifests: 1, atHandler: { length: 1 } })
   })
 
-  it('is the only invocation that waits for the list of handlers to be stored', async () => {
+  it("waits for the consumer's handlers to be registered in the ledger, but later invocations do not wait", async () => {
     const { invoke, seen } = await open(patient, async (handled) =>
       seen.manifests === 1 ? 400 : handled.then(() => 200),
     )

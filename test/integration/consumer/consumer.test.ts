@@ -15,7 +15,7 @@ const OrderPlaced = defineEvent({
 const setting = (path: RegExp) =>
   expect.objectContaining({ code: 'INVALID_SETTING', message: expect.stringMatching(path) })
 
-describe('on', () => {
+describe('`on`', () => {
   it("passes the schema's typed output to the handler", async () => {
     const seen: unknown[] = []
     const handler = on(OrderPlaced, 'reserve', ({ data, type }) => {
@@ -59,7 +59,7 @@ describe('on', () => {
     ['h', { backoff: { firstSeconds: -1 } }, /backoff.firstSeconds/],
     ['h', { retries: 3 }, /"retries" is not an option/],
     ['h', { backoff: { max: 3 } }, /"max" is not an option/],
-  ])('rejects the handler name %j with the options %j', (name, options, message) => {
+  ])('throws for an invalid handler name or option (name: %j, options: %j)', (name, options, message) => {
     expect(() => on('t', name, () => {}, options)).toThrow(setting(message))
   })
 })
@@ -99,12 +99,17 @@ describe('createConsumer', () => {
 
   it.each<[string, Around, status: string, reason?: string]>([
     ['waits for the handler', (_, __, next) => next(), 'done'],
-    ['does not wait for it', (_, __, next) => void next(), 'done'],
-    ['calls it twice', (_, __, next) => next().then(next), 'done'],
-    ['does not call it', () => {}, 'failed', 'Error: around has ended without calling next'],
-    ['throws after it', (_, __, next) => next().then(() => Promise.reject(new Error('x'))), 'failed', 'Error: x'],
+    ['does not wait for the handler', (_, __, next) => void next(), 'done'],
+    ['calls `next` twice', (_, __, next) => next().then(next), 'done'],
+    ['never calls `next`', () => {}, 'failed', 'Error: around has ended without calling next'],
+    [
+      'throws after the handler has finished',
+      (_, __, next) => next().then(() => Promise.reject(new Error('x'))),
+      'failed',
+      'Error: x',
+    ],
   ])(
-    'runs the handler at most once and records the outcome when the `around` hook %s',
+    'runs the handler at most once and records the outcome if the `around` middleware %s',
     async (_, around, status, failure) => {
       let runs = 0
       const handler = on('order.placed', 'h', async () => {
@@ -119,7 +124,7 @@ describe('createConsumer', () => {
     },
   )
 
-  it('counts a failure of the handler, even if `around` catches it', async () => {
+  it("records a handler's error as a failed attempt, even if the `around` middleware catches the error", async () => {
     const broken = on('order.placed', 'h', () => Promise.reject(new Error('broken')))
     const around: Around = (_, __, next) => next().catch(() => {})
     const kit = createConsumerKit({ handlers: [broken], consumer: { around } })

@@ -16,7 +16,7 @@ describe.each<[string, (shop: WiredShop) => Trouble]>([
   ['fails', () => refused()],
   ['is throttled', () => refused('ThrottlingException')],
   ['loses its response', () => unanswered],
-  ['is the last of its process', (shop) => followedBy(shop.crash)],
+  ['is followed by a crash', (shop) => followedBy(shop.crash)],
 ])('when any single AWS request of the consumer %s', (_, trouble) => {
   const story = (open: () => Promise<WiredShop>, check: (shop: WiredShop, where: string) => Promise<void>) =>
     atEachRequest(
@@ -52,7 +52,7 @@ describe.each<[string, (shop: WiredShop) => Trouble]>([
       },
     ))
 
-  it('a redriven event still commits exactly once', () =>
+  it('the handler of a redriven event still commits its writes exactly once', () =>
     story(
       async () => {
         const shop = openWiredShop()
@@ -79,7 +79,7 @@ describe.each<[string, (shop: WiredShop) => Trouble]>([
       },
     ))
 
-  it('a redrive in the AWS console still clears a dead letter whose type is now ignored', () =>
+  it('a dead letter whose type was since added to `ignore` is still resolved by a DLQ redrive in the AWS console', () =>
     story(
       async () => {
         const shop = openWiredShop()
@@ -107,7 +107,7 @@ describe.each<[string, (shop: WiredShop) => Trouble]>([
 const keepingOneDay = ({ direct, clock }: WiredShop) =>
   createLedger({ client: direct.dynamo, tableName: 'ledger-c', clock, keepDays: 1 })
 
-it("keeps an event's ledger row from expiring during a long `retryLater` delay", async () => {
+it("an event's ledger row does not expire during a long `retryLater` delay", async () => {
   const shop = openWiredShop()
   shop.deploy({ ledger: keepingOneDay(shop) })
   shop.handle = () => Promise.reject(retryLater({ seconds: 10 * 86_400 }))
@@ -119,7 +119,7 @@ describe('the ledger row of a dead letter does not expire', () => {
   it.each([
     ['is retried', fail],
     ['waits for ten days', () => Promise.reject(retryLater({ seconds: 10 * 86_400 }))],
-    ['has crashed', undefined],
+    ['crashes the process', undefined],
   ])('when the redriven event %s', async (_, handle) => {
     const shop = openWiredShop()
     const [id] = await shop.order([1])
@@ -131,7 +131,7 @@ describe('the ledger row of a dead letter does not expire', () => {
   })
 })
 
-it('lists an event as retrying after its handler has crashed the process twice', async () => {
+it('an event is listed as retrying after its handler has crashed the process twice', async () => {
   const shop = openWiredShop({ handler: { maxAttempts: 8 } })
   shop.handle = shop.crash
   await shop.order([1])
@@ -139,10 +139,10 @@ it('lists an event as retrying after its handler has crashed the process twice',
   expect([shop.runs.length, (await listRetries(shop.system)).items.length]).toEqual([2, 1])
 })
 
-describe('follow-up events in a replay', () => {
+describe("when an event is replayed, its handler's follow-up events", () => {
   const REPLAY = { ...ANN, source: 'shop', group: 'g', consumer: 'c', handlers: ['c/pay'], again: true }
 
-  it('are not written again, even if the replayed event needs a redrive', async () => {
+  it('are not written a second time, even if the replay fails at first and is redriven', async () => {
     const shop = openWiredShop({ handler: { maxAttempts: 2 } })
     shop.handle = followUp
     await shop.order([1], 'g')
@@ -155,7 +155,7 @@ describe('follow-up events in a replay', () => {
     expect([shop.done.filter((run) => run === 'pay 1').length, effects(shop)]).toEqual([2, 1])
   })
 
-  it('are written again with `withEvents`, even if the replayed event needs a redrive', async () => {
+  it('are written a second time if `withEvents` is set, even if the replay fails at first and is redriven', async () => {
     const shop = openWiredShop()
     shop.handle = followUp
     await shop.order([1], 'g')
@@ -168,7 +168,7 @@ describe('follow-up events in a replay', () => {
     expect(effects(shop)).toBe(2)
   })
 
-  it('are written for a discarded event that is replayed with `withDiscarded`', async () => {
+  it('are written if the event had been discarded and the replay sets `withDiscarded`', async () => {
     const shop = openWiredShop()
     await shop.order([1], 'g')
     await discard(shop.system, { ...ALL, reason: 'a test' })
@@ -178,7 +178,7 @@ describe('follow-up events in a replay', () => {
     expect(effects(shop)).toBe(1)
   })
 
-  it('are written if the handler has never finished the event before', async () => {
+  it('are written if the handler had never succeeded for that event', async () => {
     const shop = openWiredShop()
     await shop.order([1], 'g')
     shop.handle = followUp
@@ -201,7 +201,7 @@ it('the idempotency key is the same in each attempt, redrive and replay, and dif
   expect([shop.runs.length, keys.size]).toEqual([7, 2])
 })
 
-describe('pausing a handler', () => {
+describe('a pause of a handler', () => {
   const PAY = { ...ANN, name: 'c/pay' }
   const readsPauses = asks('BatchGetItem', '"pause"')
   const waitOnce = (shop: WiredShop, seconds: number) => {
@@ -233,7 +233,7 @@ describe('pausing a handler', () => {
     expect(shop.done).toEqual(['pay 1', 'pay 2'])
   })
 
-  it('with `retryLater` ends as soon as the requested delay has passed', async () => {
+  it('that was requested with `retryLater({ all: true })` ends as soon as the requested delay has passed', async () => {
     const shop = openWiredShop()
     waitOnce(shop, 2)
     await shop.order([1])
@@ -241,7 +241,7 @@ describe('pausing a handler', () => {
     expect(shop.done).toEqual(['pay 1'])
   })
 
-  it('by hand overrides a shorter pause that was set with `retryLater`', async () => {
+  it('by an operator outlasts a short pause that the handler requested with `retryLater({ all: true })`', async () => {
     const shop = openWiredShop()
     waitOnce(shop, 4)
     await shop.order([1])
@@ -250,7 +250,7 @@ describe('pausing a handler', () => {
     expect(shop.runs).toEqual(['pay 1'])
   })
 
-  it('with `retryLater` still applies in the current process if the pause cannot be stored', async () => {
+  it('that was requested with `retryLater` still applies in the same process if the ledger cannot store it', async () => {
     const shop = openWiredShop()
     waitOnce(shop, 600)
     shop.consumer.once(asks('UpdateItem', '"pause"'), refused())
@@ -261,7 +261,7 @@ describe('pausing a handler', () => {
     expect(shop.done.sort()).toEqual(['pay 1', 'pay 2'])
   })
 
-  it('with `retryLater` keeps the longer delay when another event requests a shorter one', async () => {
+  it('that was requested with `retryLater` is not shortened when another event requests a shorter delay', async () => {
     const shop = openWiredShop()
     shop.handle = async ({ event }) => {
       if (event.key === 'short') await new Promise((resolve) => setImmediate(resolve))
@@ -273,7 +273,7 @@ describe('pausing a handler', () => {
     expect(shop.runs).toHaveLength(2)
   })
 
-  it('stays in effect while the pause cannot be read from the ledger', async () => {
+  it('stays in effect while the consumer cannot read the pause state from the ledger', async () => {
     const shop = openWiredShop()
     await pause(shop.system, PAY)
     await shop.order([1])
@@ -283,7 +283,7 @@ describe('pausing a handler', () => {
   })
 })
 
-it("a stale read of the ledger does not cancel a handler's new pause", async () => {
+it('a handler stays paused if a ledger read that began before the pause returns "not paused"', async () => {
   const { clock, consumer, direct } = openWiredShop()
   const { pauses } = createLedger({ client: consumer.tap(direct.dynamo), tableName: 'ledger-c', clock })
   const until = clock.now() + HOUR
@@ -295,7 +295,7 @@ it("a stale read of the ledger does not cancel a handler's new pause", async () 
   expect(pauses?.until('c/pay')).toBe(until)
 })
 
-it('two events from different sources that share an id expire from the ledger together', () => {
+it("if events from two sources share an id, the second event extends the TTL of the first event's ledger row", () => {
   const body = (source: string) =>
     JSON.stringify({ specversion: '1.0', id: '9d1c4f0e-6a3b-4c57-8e21-0b7f5a2d9c34', source, type: 'order.placed' })
   return atEachRequest(
@@ -328,7 +328,7 @@ describe('an event is no longer listed as retrying', () => {
     expect(shop.rows.items().filter(({ openShard }) => openShard !== undefined)).toEqual([])
   })
 
-  it('once its ledger row is marked done, even if the row is still in the GSI', async () => {
+  it('once its ledger row is marked as done, even if the GSI of unfinished events still lists the row', async () => {
     const shop = openWiredShop({ handler: { maxAttempts: 2 } })
     const [id] = await shop.order([1])
     expect((await listRetries(shop.system)).items).toHaveLength(1)
@@ -337,7 +337,7 @@ describe('an event is no longer listed as retrying', () => {
   })
 })
 
-it('redriving an outdated DLQ message does not clear a newer dead letter of the same event', async () => {
+it('if an event was dead-lettered twice, redriving the older DLQ message does not resolve the newer dead letter', async () => {
   const shop = openWiredShop()
   await shop.write({ key: '1', type: 'order.paid' })
   await shop.run(HOUR)

@@ -56,7 +56,7 @@ describeOnBoth('failure tracking in the ledger', 'ledgerTable', (open) => {
     expect((await kit.rowOf(key))?.expires).toBe(Math.floor((kit.clock.now() + 30 * DAY) / 1000))
   })
 
-  it('stores an unparsable, incompressible 1 MiB message in three parts', async () => {
+  it('splits a dead letter with an incompressible 1 MiB body across three items', async () => {
     const { kit } = setup(await open())
     const body = Buffer.from(randomBytes(1_048_576).map((byte) => 32 + (byte % 95))).toString()
     kit.sqs.queue.accept({ MessageBody: body, MessageGroupId: 'g' })
@@ -68,7 +68,7 @@ describeOnBoth('failure tracking in the ledger', 'ledgerTable', (open) => {
     expect(await kit.letters(key)).toEqual([])
   })
 
-  it('stores neither the message nor the error of an event erased with `forget`', async () => {
+  it('stores neither the body nor the error message of an event that `forget` has erased', async () => {
     const { kit, key } = setup(await open())
     await transact(kit.table, tombstone(key.id, kit.clock.now()))
     await kit.send(EVENT)
@@ -98,7 +98,7 @@ describeOnBoth('failure tracking in the ledger', 'ledgerTable', (open) => {
 })
 
 describe('a dead letter', () => {
-  it('cannot be committed by a frozen process that resumes late', async () => {
+  it('is not turned into a handled event by a late `ctx.commit` from a frozen earlier attempt', async () => {
     const { kit, state, pay } = setup(undefined, 1)
     const wake = Promise.withResolvers<void>()
     pay.mockImplementation(async (_, ctx) => {
@@ -129,7 +129,7 @@ describe('a dead letter', () => {
     expect(state.effects).toBe(1)
   })
 
-  it('is cleared on redelivery if the process crashes right after committing the redriven event', async () => {
+  it('is still removed from the ledger if the process crashes right after handling the redriven event', async () => {
     const { kit, state, key } = setup()
     await kit.send(EVENT)
     await kit.drain()
@@ -143,7 +143,7 @@ describe('a dead letter', () => {
     expect([state.effects, await kit.list('dead'), await kit.letters(key)]).toEqual([1, [], []])
   })
 
-  it('is not stored if `forget` erases the event just before the write', async () => {
+  it('is not stored in the ledger if `forget` erases the event just before the consumer would store it', async () => {
     const { kit, key } = setup()
     kit.wire.around = async (action, send) => {
       if (action === 'TransactWriteItems') await transact(kit.table, tombstone(key.id, kit.clock.now()))
@@ -155,7 +155,7 @@ describe('a dead letter', () => {
     expect(JSON.stringify(await readPartition(kit.table, key.id))).not.toContain('example.com')
   })
 
-  it('is no longer retried if it is discarded after a failed redrive attempt', async () => {
+  it('that was redriven and is failing again stops being retried once an operator discards it', async () => {
     const { kit, state, key } = setup()
     await kit.send(EVENT)
     await kit.drain()
@@ -168,7 +168,7 @@ describe('a dead letter', () => {
     expect([state.effects, kit.left()]).toEqual([0, 0])
   })
 
-  it('is resolved by a redrive in the AWS console, even if `decode` now gives the event a different id', async () => {
+  it('with an unparsable body is resolved by a DLQ redrive after a `decode` function is deployed for its format', async () => {
     const { kit, state } = setup()
     kit.sqs.queue.accept({ MessageBody: 'order 7', MessageGroupId: 'g' })
     await kit.drain()
@@ -179,7 +179,7 @@ describe('a dead letter', () => {
     expect([state.effects, await kit.list('dead')]).toEqual([1, []])
   })
 
-  it('does not run again on redrive after a replay to a newly added handler', async () => {
+  it('that had no handler runs only once if it is both replayed to a new handler and redriven', async () => {
     const { kit } = setup()
     const event = { ...EVENT, type: 'order.paid' }
     await kit.send(event)
@@ -193,7 +193,7 @@ describe('a dead letter', () => {
   })
 
   it.each(['the index', 'letters and pauses', 'permission for transactions'])(
-    'can still be redriven from the DLQ when the ledger lacks %s',
+    'can still be redriven from the DLQ if the ledger is only partly set up (missing: %s)',
     async (lacks) => {
       const fake = createFakeDynamo()
       const { index: _, ...plain } = LEDGER_TABLE

@@ -27,8 +27,8 @@ async function drained(...handlers: readonly Handler[]) {
   return kit
 }
 
-describe('two handlers of one message', () => {
-  it('are independent: only the one that failed runs again', proves('two-handlers-one-fails'), async () => {
+describe('when a message has two handlers', () => {
+  it('and one of them fails, only the failed handler runs again', proves('two-handlers-one-fails'), async () => {
     const [sure, shaky] = [handler('sure'), failing('shaky', 2)]
     const kit = await drained(shaky, sure)
     expect([sure.state.runs, shaky.state.runs]).toEqual([1, 3])
@@ -37,7 +37,7 @@ describe('two handlers of one message', () => {
     expect(kit.counts.get('handled')).toBe(2)
   })
 
-  it('get the message redelivered after the shorter of their retry delays', async () => {
+  it('and both fail, SQS redelivers the message after the shorter of the two retry delays', async () => {
     const backoff = { firstSeconds: 60 }
     const kit = createConsumerKit({ handlers: [failing('late', 1, { backoff }), failing('early', 1)] })
     await kit.send(EVENT)
@@ -46,7 +46,7 @@ describe('two handlers of one message', () => {
   })
 
   it(
-    'are independent: after one dead-letters the event, only the other is retried',
+    'and one has run out of attempts, only the other handler is retried',
     proves('dead-while-other-retries'),
     async () => {
       const [doomed, shaky] = [failing('doomed', undefined, { maxAttempts: 1 }), failing('shaky', 3)]
@@ -58,7 +58,7 @@ describe('two handlers of one message', () => {
   )
 
   it(
-    'each get their own DLQ message, even within the five-minute SQS deduplication window',
+    'and both run out of attempts, the DLQ gets one message for each, despite SQS deduplication',
     proves('two-dead-of-one-message'),
     async () => {
       const doomed = ['one', 'two'].map((name) => failing(name, undefined, { maxAttempts: 1 }))
@@ -70,7 +70,7 @@ describe('two handlers of one message', () => {
 })
 
 describe('a failing handler', () => {
-  it('uses up no attempt if the error is temporary', async () => {
+  it('uses up no attempt if it throws a transient OutboxError, such as UNAVAILABLE', async () => {
     const codes = ['TRANSACTION_BUSY', 'OUTCOME_UNKNOWN', 'UNAVAILABLE', 'CLAIM_LOST'] as const
     const busy = handler('reserve', (_, run) => {
       const code = codes[run - 1]
@@ -98,7 +98,7 @@ it.each([
   [{ name: 'StripeError', message: 'card declined' }, 'StripeError: card declined'],
   [{ message: 'no name' }, 'Error: no name'],
   ['text', 'text'],
-])('stores a thrown non-Error value as a string: %j', async (thrown, reason) => {
+])('the ledger stores a readable error text if a handler throws the non-Error value %j', async (thrown, reason) => {
   const kit = await drained(handler('reserve', () => Promise.reject(thrown), { maxAttempts: 1 }))
   expect(kit.row(EVENT, 'reserve')?.failure).toBe(reason)
 })
@@ -194,7 +194,7 @@ describe('dead-lettering', () => {
     expect(records).toEqual([['color', 'raw', 'outbox'], ['outbox'], []])
   })
 
-  it('returns a message to the DLQ after every redrive if its handler no longer exists', async () => {
+  it('sends a redriven message back to the DLQ if the handler that it is meant for no longer exists', async () => {
     const kit = createConsumerKit({ handlers: [handler('sure')] })
     await kit.send({ ...EVENT, rerun: { round: 1, handlers: ['shop/gone'] } })
     await kit.drain()
@@ -205,7 +205,7 @@ describe('dead-lettering', () => {
   })
 })
 
-describe('selecting the handlers for a message', () => {
+describe('when a consumer selects the handlers for a message,', () => {
   it(
     'an event without a handler becomes a dead letter, unless its type is ignored',
     proves('unhandled-type'),
@@ -240,7 +240,7 @@ describe('selecting the handlers for a message', () => {
     },
   )
 
-  it('a dead letter that had no handler is handled when redriven after a deployment adds one', async () => {
+  it('an event that was dead-lettered for lack of a handler can be redriven to a handler that is deployed later', async () => {
     const kit = createConsumerKit({ handlers: [handler('sure')] })
     await kit.send({ ...EVENT, type: 'order.shipped' })
     await kit.drain()
@@ -260,7 +260,7 @@ describe('selecting the handlers for a message', () => {
     expect([one.state.runs, two.state.runs]).toEqual([1, 2])
   })
 
-  it('a replay is ignored if it targets another consumer, or a handler of another event type', async () => {
+  it('a replay runs nothing if it names only handlers of another consumer or of another event type', async () => {
     const [one, two] = [handler('one'), on('order.shipped', 'two', () => {})]
     const kit = createConsumerKit({ handlers: [one, two] })
     await kit.send({ ...EVENT, rerun: { round: START, handlers: ['other/one', 'shop/two'] } })
@@ -285,7 +285,7 @@ describe('selecting the handlers for a message', () => {
   })
 })
 
-describe('one queue', () => {
+describe("a consumer's queue", () => {
   it(
     'can mix CloudEvents, EventBridge, SNS and custom messages, with each event handled once',
     proves('own-format'),
@@ -364,7 +364,7 @@ describe('a consumer', () => {
     expect(kit.row(EVENT, 'sure')).toMatchObject({ status: 'done', attempts: 0 })
   })
 
-  it('counts no attempt if the ledger request to claim an interrupted event times out', async () => {
+  it('counts no attempt if, after a crash, the ledger request that claims the event again times out', async () => {
     const sure = handler('sure', (_, run) => void kit.store.faults.push(...Array(run === 1 ? 99 : 0).fill('outage')))
     const kit = createConsumerKit({ handlers: [sure] })
     const unheard = kit.consumerWith({

@@ -25,8 +25,8 @@ async function expectBothHandled(shop: OrderedGroup, withinMs: number): Promise<
   expect([shop.effects, secondRow(shop)?.['attempts']?.N]).toEqual([['pay 1', 'pay 2'], '0'])
 }
 
-describe('an event claimed early, while the previous event is still committing,', () => {
-  it('is postponed briefly if the request to confirm the claim fails', async () => {
+describe('an event that the consumer claims in advance, while the previous event of its group is committing,', () => {
+  it("is postponed briefly if the consumer's request to recheck that claim fails", async () => {
     const shop = await openOrderedGroup(2)
     afterFirstCommit(shop, () => shop.skip(251))
     shop.consumer.once(asks('BatchExecuteStatement', 'UPDATE', shop.id(2)), refused())
@@ -35,7 +35,7 @@ describe('an event claimed early, while the previous event is still committing,'
     await expectBothHandled(shop, 30_000)
   })
 
-  it('does not run after `forget`, even if the check for erased events fails', async () => {
+  it('does not run if `forget` has erased it, even if the first lookup of erased events fails', async () => {
     const shop = await openOrderedGroup(2)
     await forget(shop.direct, { source: 'shop', key: '2' }, { ...ANN, undelivered: true })
     shop.skip(MINUTE)
@@ -70,7 +70,7 @@ describe('an event claimed early, while the previous event is still committing,'
     await expectBothHandled(shop, 1000)
   })
 
-  it('is not handled twice when a frozen process resumes after a takeover', async () => {
+  it('is not handled twice if the process freezes, loses the claim to another process, and then resumes', async () => {
     const shop = await openOrderedGroup(2)
     afterFirstCommit(shop, () => {
       shop.deploy()
@@ -96,7 +96,7 @@ describe('an event claimed early, while the previous event is still committing,'
     expect(shop.consumer.requests.filter(claimOfSecond(shop))).toHaveLength(1)
   })
 
-  it('is parked behind a dead letter if a deployment adds `onDeadLetter: hold`', async () => {
+  it('waits if the previous event becomes a dead letter after a deployment has added `onDeadLetter: hold`', async () => {
     const shop = await openOrderedGroup(2, RETRIES)
     shop.handle = (run) => shop.commit(run, true)
     await shop.deliver()
@@ -109,7 +109,7 @@ describe('an event claimed early, while the previous event is still committing,'
   })
 })
 
-describe('the request to release the claim on an event that never started', () => {
+describe('if the consumer claims an event in advance but does not run it, the request that releases the claim', () => {
   async function openFailingOnce(): Promise<OrderedGroup> {
     const shop = await openOrderedGroup(2, RETRIES)
     shop.handle = (run) => shop.commit(run, shop.runs.length === 1)
@@ -136,14 +136,14 @@ describe('the request to release the claim on an event that never started', () =
   })
 })
 
-it('does not claim the next event while a paginated handler has pages left', async () => {
+it("the consumer does not claim a group's next event in advance while the current event still has pages to run", async () => {
   const shop = await openOrderedGroup(2, RETRIES)
   shop.handle = ({ ctx }) => (shop.runs.length === 1 ? ctx.commit([], { next: 2 }) : Promise.reject(new Error('down')))
   await shop.deliver()
   expect([shop.runs, secondRow(shop)]).toEqual([['pay 1', 'pay 1'], undefined])
 })
 
-it("does not reuse a paused handler's claim on an event for another handler", async () => {
+it('a claim made in advance for a handler that is then paused is not used to run a different handler', async () => {
   const shop = await openOrderedGroup(1, { names: ['pay', 'ship', 'mail'] })
   const pauseShip = () => pause(shop.direct, { ...ANN, name: 'c/ship' })
   const readPauses = async (): Promise<void> => {
@@ -159,7 +159,7 @@ it("does not reuse a paused handler's claim on an event for another handler", as
   expect(shop.effects.filter((effect) => effect.endsWith(' 1'))).toEqual(['pay 1', 'mail 1', 'ship 1'])
 })
 
-it('handles both events when two sources use the same event id', async () => {
+it("an event still runs if claiming it in advance finds the ledger row of another source's event with the same id", async () => {
   const shop = await openOrderedGroup(2)
   const [first, second] = [shop.id(1), shop.id(2)]
   shop.queue.purge()
@@ -170,7 +170,7 @@ it('handles both events when two sources use the same event id', async () => {
   expect(shop.effects).toEqual(['pay undefined', 'pay 1', 'pay 2'])
 })
 
-it('does not claim an event ahead of its turn if its id is a hash', async () => {
+it('the consumer makes no advance claim for an event whose id was derived by hashing', async () => {
   const shop = await openOrderedGroup(0, { names: ['pay', 'ship'] })
   const event = { id: hashedId('shop', ''), source: 'shop', type: 'order.placed', life: '1', data: 1 }
   shop.send(JSON.stringify({ specversion: '1.0', ...event }))
@@ -180,7 +180,7 @@ it('does not claim an event ahead of its turn if its id is a hash', async () => 
   expect(shop.consumer.requests.filter(asks('BatchExecuteStatement', 'INSERT', 'UPDATE'))).toEqual([])
 })
 
-it('an unused claim left by a crash does not delay other groups', async () => {
+it('other groups are not delayed if the consumer crashes after claiming an event in advance', async () => {
   const shop = await openOrderedGroup(2, RETRIES)
   shop.handle = (run) => shop.commit(run, run.event.key === '1')
   shop.consumer.once(WITHDRAWAL, shop.crash)

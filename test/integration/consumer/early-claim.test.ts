@@ -26,12 +26,12 @@ async function openBlocked(): Promise<OrderedGroup> {
   return shop
 }
 
-describe('the next handler run in a group', () => {
+describe('within a group, the next event or handler', () => {
   it.for([
     [3, ['pay']],
     [1, ['pay', 'ship', 'mail']],
   ] as const)(
-    'is claimed in the DynamoDB request that completes the previous run (events: %i, handlers: %j)',
+    'is claimed in the same DynamoDB request that marks the previous one as done (events: %i, handlers: %j)',
     async ([count, names]) => {
       const shop = await openOrderedGroup(count, { names })
       shop.fix()
@@ -41,7 +41,7 @@ describe('the next handler run in a group', () => {
     },
   )
 
-  it('does not start while the outcome of the previous commit is unknown', async () => {
+  it("does not start while it is unknown whether the previous event's `ctx.commit` succeeded", async () => {
     const shop = await openOrderedGroup(2)
     shop.consumer.always(COMMIT, refused())
     await shop.deliver()
@@ -51,9 +51,9 @@ describe('the next handler run in a group', () => {
 
 describe.for([
   ['discarded', (shop: OrderedGroup) => discardRelated(shop.system, SECOND, WHY)],
-  ['forgotten', (shop: OrderedGroup) => forget(shop.system, SECOND, { ...ANN, undelivered: true })],
-] as const)('an event claimed ahead of its turn and then %s does not run', ([, close]) => {
-  it('if the claim is older than 250 ms', async () => {
+  ['erased', (shop: OrderedGroup) => forget(shop.system, SECOND, { ...ANN, undelivered: true })],
+] as const)('an event that was claimed in advance and then %s by an operator does not run', ([, close]) => {
+  it('if the claim is more than 250 ms old, so that the consumer checks the ledger again', async () => {
     const shop = await openOrderedGroup(3)
     shop.consumer.once(
       claimOf(shop, 2),
@@ -81,7 +81,7 @@ describe.for([
     expect(shop.done).toEqual(['pay 1'])
   })
 
-  it("if the consumer releases the claim during the operator's command", async () => {
+  it("if the consumer releases the claim while the operator's command is running", async () => {
     const shop = await openBlocked()
     const [isRead, isWithdrawn] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
     let closing: Promise<unknown> | undefined
@@ -108,7 +108,7 @@ describe.for([
   })
 })
 
-it('skips a queued event that was erased with `forget`', async () => {
+it('the consumer skips an event in the middle of a group if `forget` erased it while it was in the queue', async () => {
   const shop = await openOrderedGroup(3)
   await forget(shop.direct, SECOND, { ...ANN, undelivered: true })
   shop.skip(MINUTE)
@@ -117,18 +117,21 @@ it('skips a queued event that was erased with `forget`', async () => {
 })
 
 it.for([
-  ['was applied', unanswered],
-  ['was not applied', refused()],
-] as const)('finishes the batch if the request to claim the next event fails and %s', async ([, trouble]) => {
-  const shop = await openOrderedGroup(2)
-  shop.consumer.once(claimOf(shop, 2), trouble)
-  await shop.deliver()
-  expect(shop.effects).toEqual(['pay 1', 'pay 2'])
-})
+  ['DynamoDB has applied the write', unanswered],
+  ['DynamoDB has not applied the write', refused()],
+] as const)(
+  'the consumer finishes the batch if its request to claim the next event in advance fails and %s',
+  async ([, trouble]) => {
+    const shop = await openOrderedGroup(2)
+    shop.consumer.once(claimOf(shop, 2), trouble)
+    await shop.deliver()
+    expect(shop.effects).toEqual(['pay 1', 'pay 2'])
+  },
+)
 
-describe('an event that was claimed ahead of its turn but never started', () => {
+describe('an event that the consumer claimed in advance but never started', () => {
   it.for(['arrived', 'was lost'])(
-    "runs without waiting for the lease to expire, if the claim's response %s",
+    'runs later without waiting for the unused lease to expire (the response to the claim %s)',
     async (response) => {
       const shop = await openBlocked()
       if (response === 'was lost') shop.consumer.once(claimOf(shop, 2), unanswered)
@@ -146,7 +149,7 @@ describe('an event that was claimed ahead of its turn but never started', () => 
     },
   )
 
-  it('is not affected by discarding all retrying events', async () => {
+  it('is not dropped when an operator discards all retrying events', async () => {
     const shop = await openBlocked()
     await shop.deliver()
     expect(Number(rowOf(shop, 2)?.['expires']?.N) * 1000).toBeLessThanOrEqual(shop.clock.now())
@@ -182,7 +185,7 @@ describe('an event that was claimed ahead of its turn but never started', () => 
     expect(shop.inTables('secret-2')).toEqual([])
   })
 
-  it('is reported as waiting, not lost, after the consumer crashes', async () => {
+  it('is reported by `verify` as waiting, not lost, after the consumer crashes', async () => {
     const shop = await openBlocked()
     shop.consumer.once(WITHDRAWAL, shop.crash)
     await shop.run(7 * HOUR)
@@ -190,7 +193,7 @@ describe('an event that was claimed ahead of its turn but never started', () => 
     expect(await verify(shop.direct, { onEstimate: () => true })).toMatchObject({ unaccounted: 0, waiting: 2 })
   })
 
-  it("does not break deduplication for another source's event with the same id", async () => {
+  it("does not cause another source's event with the same id to be handled twice", async () => {
     const shop = await openBlocked()
     const deliverOther = (): Promise<unknown> => {
       shop.deploy()
@@ -206,15 +209,15 @@ describe('an event that was claimed ahead of its turn but never started', () => 
   })
 })
 
-describe('an event that is delivered again', () => {
-  it('is not claimed ahead of its turn', async () => {
+describe('an event that SQS delivers a second time', () => {
+  it('is not claimed in advance while the previous event of its group is running', async () => {
     const shop = await openBlocked()
     await shop.run(MINUTE)
     expect(shop.runs.length).toBeGreaterThan(2)
     expect(shop.consumer.requests.filter(claimOf(shop, 2))).toHaveLength(1)
   })
 
-  it('keeps its retry state in the ledger', async () => {
+  it('does not have its attempt count and retry time overwritten by a claim made in advance', async () => {
     const shop = await openOrderedGroup(1, RETRIES)
     shop.handle = (run) => shop.commit(run, true)
     await shop.deliver()
@@ -242,7 +245,7 @@ describe('an event that is delivered again', () => {
 })
 
 it.for<[string, (shop: OrderedGroup) => unknown]>([
-  ['for a handler that holds its group', (shop) => shop.deploy({ handler: { onDeadLetter: 'hold' } })],
+  ['for a handler with `onDeadLetter: hold`', (shop) => shop.deploy({ handler: { onDeadLetter: 'hold' } })],
   [
     'for a paused handler',
     (shop) => {
@@ -259,19 +262,19 @@ it.for<[string, (shop: OrderedGroup) => unknown]>([
       })),
   ],
   [
-    'behind a handler that has failed',
+    'after a handler of the current event has failed',
     (shop) => {
       shop.deploy({ names: ['ship', 'pay'], ...RETRIES })
       shop.handle = (run) => run.handler === 'ship' && fail(run)
     },
   ],
   [
-    'without the time to run it',
+    'if the invocation has no time left to run it',
     (shop) => {
       shop.handle = () => shop.skip(30_000)
     },
   ],
-])('does not claim the next event ahead of its turn %s', async ([, prepare]) => {
+])('the consumer does not claim the next event in advance %s', async ([, prepare]) => {
   const shop = await openOrderedGroup(2)
   shop.fix()
   await prepare(shop)
@@ -285,21 +288,24 @@ it.for<[string, (ledger: Ledger, own: Pick<Ledger, 'claim' | 'complete'>) => Led
   ['extended', (ledger, own) => Object.assign(Object.create(ledger), own)],
   ['proxied', (ledger, own) => new Proxy(ledger, { get: (_, name) => Reflect.get(name in own ? own : ledger, name) })],
   ['patched', (ledger, own) => Object.assign(ledger, own)],
-])("a ledger that the user has %s gets `complete` before the next event's `claim`", async ([, wrap]) => {
-  const shop = await openOrderedGroup(2)
-  const ledger = createLedger({ client: shop.direct.dynamo, tableName: shop.ledgerTable, clock: shop.clock })
-  const { claim, complete } = ledger
-  const calls: string[] = []
-  shop.deploy({
-    handlers: [on('order.placed', 'pay', () => void calls.push('run'))],
-    ledger: wrap(ledger, {
-      claim: (request) => claim(request).finally(() => calls.push('claim')),
-      complete: (own) => complete(own).finally(() => calls.push('complete')),
-    }),
-  })
-  await shop.deliver()
-  expect(calls).toEqual(['claim', 'run', 'complete', 'claim', 'run', 'complete'])
-})
+])(
+  'a customized (%s) ledger sees no advance claims: `complete` for one event comes before `claim` for the next',
+  async ([, wrap]) => {
+    const shop = await openOrderedGroup(2)
+    const ledger = createLedger({ client: shop.direct.dynamo, tableName: shop.ledgerTable, clock: shop.clock })
+    const { claim, complete } = ledger
+    const calls: string[] = []
+    shop.deploy({
+      handlers: [on('order.placed', 'pay', () => void calls.push('run'))],
+      ledger: wrap(ledger, {
+        claim: (request) => claim(request).finally(() => calls.push('claim')),
+        complete: (own) => complete(own).finally(() => calls.push('complete')),
+      }),
+    })
+    await shop.deliver()
+    expect(calls).toEqual(['claim', 'run', 'complete', 'claim', 'run', 'complete'])
+  },
+)
 
-it('commits each event once and in order if the process is killed at any request', () =>
+it('the consumer commits each event once and in order, no matter at which AWS request its process is killed', () =>
   killAtEachRequest((shop) => shop.run(HOUR)))

@@ -38,10 +38,13 @@ describe("a JSON number that exceeds JavaScript's precision", () => {
 
   it.each([
     ['a CloudEvent', cloudEvent({}, DATA)],
-    ['a notification', fromSns(DATA)],
+    ['an SNS notification', fromSns(DATA)],
     ['an EventBridge event', `{"id":"1","source":"scale","detail-type":"weighed","detail":${DATA}}`],
-    ['data_base64', cloudEvent({ data_base64: btoa(DATA), datacontenttype: 'application/json' }, 'null')],
-  ])('in %s is passed as a string, with a single warning that omits the value', async (_, body) => {
+    [
+      'the `data_base64` field of a CloudEvent',
+      cloudEvent({ data_base64: btoa(DATA), datacontenttype: 'application/json' }, 'null'),
+    ],
+  ])('in %s reaches the handler as a string, with one warning that does not reveal the number', async (_, body) => {
     const { events, lines } = await handle([body, cloudEvent({ id: 'e-2' }, '9007199254740993')])
     expect(events.map(({ data }) => data)).toEqual([{ kg: DIGITS }, '9007199254740993'])
     expect(lines).toMatchObject([WARNING])
@@ -77,11 +80,11 @@ describe("a JSON number that exceeds JavaScript's precision", () => {
   })
 })
 
-describe('a custom `decode` function', () => {
+describe('with a custom `decode` function,', () => {
   const parse: Decode = (text) => ({ source: 's', type: 'weighed', data: {}, ...JSON.parse(text) })
 
   it.each([false, true])(
-    'is bypassed for a plain-text SNS notification that it cannot parse (decodeFirst: %s)',
+    'a plain-text SNS notification still reaches its handler if `decode` cannot parse it as JSON (decodeFirst: %s)',
     async (decodeFirst) => {
       const { events } = await handle([fromSns('two kilos')], { decode: parse, decodeFirst })
       expect(events).toMatchObject([{ id: 'n-1', type: 'weighed', data: 'two kilos' }])
@@ -89,17 +92,21 @@ describe('a custom `decode` function', () => {
   )
 
   it.each<[string, string, Decode]>([
-    ['another error', fromSns('two kilos'), () => BigInt(0.5) as never],
-    ['a SyntaxError for JSON', fromSns('{"inner":"{"}'), (text) => JSON.parse(JSON.parse(text).inner)],
+    ['an error other than SyntaxError', fromSns('two kilos'), () => BigInt(0.5) as never],
+    [
+      'a SyntaxError although the SNS message is valid JSON',
+      fromSns('{"inner":"{"}'),
+      (text) => JSON.parse(JSON.parse(text).inner),
+    ],
     ['a SyntaxError for a text that is not from SNS', 'two kilos', parse],
-  ])('dead-letters the message if it throws %s', async (_, body, decode) => {
+  ])('a message is dead-lettered if `decode` throws %s', async (_, body, decode) => {
     expect(await handle([body], { decode })).toMatchObject({
       events: [],
       reasons: [expect.stringMatching(/^decode failed/)],
     })
   })
 
-  it('may return an integer id, which is deduplicated against the same id as a string', async () => {
+  it('the ids 17 and "17" are treated as the same event', async () => {
     const { events } = await handle(['{"id":17}', '{"id":"17"}', '{"id":0}'], { decode: parse })
     expect(events.map(({ id }) => id)).toEqual(['17', '0'])
   })
@@ -111,11 +118,14 @@ describe('a custom `decode` function', () => {
     ['{"id":"1","source":7}', /a number as source; return text/],
     ['{"id":"1","type":true}', /a boolean as type/],
     ['{}', /^decode returned no id, source or type$/],
-  ])('produces a dead letter that explains the problem if it returns %s', async (body, reason) => {
-    expect((await handle([body], { decode: parse })).reasons).toEqual([expect.stringMatching(reason)])
-  })
+  ])(
+    'a message is dead-lettered with an explanation if `decode` returns the invalid fields %s',
+    async (body, reason) => {
+      expect((await handle([body], { decode: parse })).reasons).toEqual([expect.stringMatching(reason)])
+    },
+  )
 
-  it('causes the message to be dead-lettered if the function is async', async () => {
+  it('a message is dead-lettered if `decode` is async', async () => {
     const decode = (async (text: string) => JSON.parse(text)) as never
     expect((await handle(['{'], { decode })).reasons).toEqual(['decode returned a promise; it must not be async'])
   })
@@ -130,17 +140,17 @@ describe('the time of an event', () => {
     ['missing', cloudEvent(), SENT],
     ['null', cloudEvent({ time: null }), SENT],
     ['empty', cloudEvent({ time: '' }), SENT],
-    ['missing, in a notification', fromSns(cloudEvent()), '2026-01-02T03:04:05.000Z'],
-    ['missing, on a bus', onBus, '2026-03-04T05:06:07.000Z'],
-    ['missing after decode', '{}', SENT],
-    ['milliseconds after decode', '{"at":1700000000000}', '2023-11-14T22:13:20.000Z'],
-    ['given', cloudEvent({ time: '2026-05-06T07:08:09+02:00' }), '2026-05-06T07:08:09+02:00'],
+    ['missing from an event inside an SNS notification', fromSns(cloudEvent()), '2026-01-02T03:04:05.000Z'],
+    ['missing from an event inside an EventBridge envelope', onBus, '2026-03-04T05:06:07.000Z'],
+    ['missing from the result of `decode`', '{}', SENT],
+    ['returned by `decode` in epoch milliseconds', '{"at":1700000000000}', '2023-11-14T22:13:20.000Z'],
+    ['already such a string', cloudEvent({ time: '2026-05-06T07:08:09+02:00' }), '2026-05-06T07:08:09+02:00'],
   ])('is an RFC 3339 string when the time in the message is %s', (_, body, time) => {
     expect(readMessage(sqsRecord({ body, sentAt: START }), decode).content).toMatchObject({ event: { time } })
   })
 })
 
-describe('a follow-up event', () => {
+describe('when a handler writes a follow-up event,', () => {
   const TRACE = `00-${'a'.repeat(32)}-${'1'.repeat(16)}-01`
   const LONG = 'abcdefghijklmnopqrstuvwxyz'
 
@@ -165,18 +175,18 @@ describe('a follow-up event', () => {
   }
   const copy = ({ headers }: Event) => ({ headers })
 
-  it('keeps headers copied from the handled event, even if their names exceed the length limit', async () => {
+  it('headers copied from the incoming event are kept, even if their names exceed the length limit', async () => {
     const sent = { [LONG]: 'a', tenant: 'blue' }
     expect(await follow(sent, copy)).toEqual({ headers: sent, lines: [], reasons: [] })
     expect((await follow(sent, () => ({}))).headers).toEqual({})
   })
 
-  it('keeps header names that contain a phone number or email address out of the logs', async () => {
+  it('the warning about dropped headers hides header names that contain a phone number or email address', async () => {
     const { lines } = await follow({ 'seen-15555550123': 'a', 'ann@example.com': 'a' }, copy)
     expect(lines).toMatchObject([{ fields: { headers: ['…', '…'] } }])
   })
 
-  it('drops copied headers that are reserved or invalid in CloudEvents, and logs a warning', async () => {
+  it('copied headers that are reserved or invalid in CloudEvents are dropped with a warning', async () => {
     const sent = { 'X-Request-Id': 'secret', note: 'a\nb', partitionkey: 'secret', sequence: '7', tenant: 'blue' }
     const { headers, lines, reasons } = await follow(sent, copy)
     expect([headers, reasons]).toEqual([{ tenant: 'blue' }, []])
@@ -186,12 +196,12 @@ describe('a follow-up event', () => {
     expect(JSON.stringify(lines)).not.toContain('secret')
   })
 
-  it('has an email address redacted from the warning about dropped headers', async () => {
+  it('an email address used as a header name is redacted from the warning about dropped headers', async () => {
     const { lines } = await follow({ 'ann@example.com': 'a' }, copy)
     expect(lines).toMatchObject([{ fields: { headers: ['…'] } }])
   })
 
-  it('is rejected if the handler itself sets an invalid header', async () => {
+  it('the event is rejected if the handler itself sets an invalid header', async () => {
     const { reasons } = await follow({ [LONG]: 'a' }, () => ({ headers: { [LONG]: 'b' } }))
     expect(reasons).toEqual([expect.stringContaining('1–20 lower-case letters')])
   })
@@ -199,15 +209,28 @@ describe('a follow-up event', () => {
   const [SAME, OTHER] = [TRACE.replaceAll('1111', '2222'), TRACE.replaceAll('a', 'b')]
   const sent = { traceparent: TRACE, tracestate: 'vendor=1' }
   it.each([
-    ['that of the handled event', {}, undefined, sent],
-    ["the handler's span, with the state of its trace", {}, SAME, { ...sent, traceparent: SAME }],
-    ['another current trace, without that state', {}, OTHER, { traceparent: OTHER }],
-    ['its own', { headers: { traceparent: OTHER } }, SAME, { traceparent: OTHER }],
-  ])('gets the right trace context: %s', async (_, more, current, headers) => {
+    ['that of the incoming event by default', {}, undefined, sent],
+    [
+      "the handler's span, with the incoming `tracestate`, if both are in the same trace",
+      {},
+      SAME,
+      { ...sent, traceparent: SAME },
+    ],
+    ["the handler's span, without the incoming `tracestate`, if the traces differ", {}, OTHER, { traceparent: OTHER }],
+    [
+      'the `traceparent` header that the handler sets, if there is one',
+      { headers: { traceparent: OTHER } },
+      SAME,
+      { traceparent: OTHER },
+    ],
+  ])("the new event's trace context is %s", async (_, more, current, headers) => {
     expect((await follow(sent, () => more, current)).headers).toEqual(headers)
   })
 
-  it.each(['nonsense', `${TRACE}\n`])('does not inherit the malformed traceparent %j', async (traceparent) => {
-    expect(await follow({ ...sent, traceparent }, () => ({}))).toEqual({ headers: {}, lines: [], reasons: [] })
-  })
+  it.each(['nonsense', `${TRACE}\n`])(
+    "the incoming event's malformed traceparent %j is not passed on",
+    async (traceparent) => {
+      expect(await follow({ ...sent, traceparent }, () => ({}))).toEqual({ headers: {}, lines: [], reasons: [] })
+    },
+  )
 })

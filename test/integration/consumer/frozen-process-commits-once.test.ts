@@ -22,7 +22,7 @@ const receipts = ({ outboxRows }: WiredShop): string[] =>
     .map(([, key = '']) => key)
 const letters = ({ rows }: WiredShop): number => rows.items().filter(({ data }) => data !== undefined).length
 
-describe('a frozen consumer process that resumes after a takeover', () => {
+describe('a consumer process that freezes, loses its event to another process, and then resumes', () => {
   const freeze = (
     open: () => Promise<WiredShop>,
     meanwhile: (shop: WiredShop) => Promise<unknown>,
@@ -81,7 +81,7 @@ describe('a frozen consumer process that resumes after a takeover', () => {
       },
     ))
 
-  it('does not release a group that is now held by a newer dead letter', () =>
+  it('does not unblock a group that a newer dead letter has blocked in the meantime', () =>
     freeze(
       async () => {
         const shop = openWiredShop({ handler: { onDeadLetter: 'hold' } })
@@ -106,7 +106,7 @@ describe('a frozen consumer process that resumes after a takeover', () => {
 })
 
 it.each([false, true])(
-  "revokes a crashed attempt's claim before sending the event to the DLQ (ledger without stored messages: %s)",
+  'a crashed attempt loses its claim before the event goes to the DLQ, so that it cannot commit late (custom ledger: %s)',
   async (withoutLetters) => {
     const shop = openWiredShop({ withoutLetters })
     shop.handle = shop.crash

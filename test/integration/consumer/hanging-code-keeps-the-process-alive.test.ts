@@ -30,16 +30,16 @@ async function msUntilNoTimerIsLeft() {
 
 it.each([
   ['a handler', { handlers: [on('order.placed', 'ship', hang)] }],
-  ['around', { around: hang }],
-  ['a schema', { handlers: [on(placed, 'ship', () => {})] }],
-])('a consumer keeps the event loop alive past the Lambda timeout if %s hangs', async (_, options) => {
+  ['the `around` middleware', { around: hang }],
+  ['schema validation', { handlers: [on(placed, 'ship', () => {})] }],
+])('a consumer keeps the Node.js process from exiting before the Lambda timeout if %s hangs', async (_, options) => {
   const kit = createConsumerKit({ handlers: [ship], consumer: { ...options, clock: systemClock } })
   await kit.send({ n: 1 })
   void kit.invoke()
   expect(await msUntilNoTimerIsLeft()).toBeGreaterThan(FUNCTION_MS + 1000)
 })
 
-it('a consumer clears its keep-alive timer when it returns or throws', async () => {
+it('a consumer leaves no timer running after it returns or throws', async () => {
   const kit = createConsumerKit({ handlers: [ship], consumer: { clock: systemClock } })
   await kit.send({ n: 1 })
   expect(await kit.invoke()).toMatchObject({ received: 1, kept: 0 })
@@ -73,7 +73,7 @@ const outbox = () => createOutbox({ tableName: 'outbox', region: 'us-east-1' })
 
 describe.each<[string, () => Promise<unknown>]>([
   [
-    'the function of processOnce',
+    'the callback of `processOnce`',
     () => {
       const { ledger, clock } = createConsumerKit({ handlers: [ship] })
       return processOnce(ledger, { consumer: 'shop', handler: 'ship', eventId: 'e', clock }, hang)
@@ -87,16 +87,19 @@ describe.each<[string, () => Promise<unknown>]>([
       await kit.invoke()
     },
   ],
-  ['a schema in transact', () => outbox().transact({ events: [placed.create({ source: 'test', data: {} })] })],
-  ['the function of collect', () => outbox().collect(hang)],
+  [
+    'schema validation in `transact`',
+    () => outbox().transact({ events: [placed.create({ source: 'test', data: {} })] }),
+  ],
+  ['the callback of `collect`', () => outbox().collect(hang)],
 ])('if %s hangs', (_, start) => {
-  it("a timer keeps the process alive beyond Lambda's maximum timeout", async () => {
+  it('on Lambda, a timer keeps Node.js from exiting before the function times out', async () => {
     vi.stubEnv('AWS_LAMBDA_RUNTIME_API', '127.0.0.1:9')
     void start()
     expect(await msUntilNoTimerIsLeft()).toBeGreaterThan(5_400_000)
   })
 
-  it('a process outside Lambda can exit', async () => {
+  it('outside Lambda, no timer keeps Node.js from exiting', async () => {
     void start()
     expect(await msUntilNoTimerIsLeft()).toBe(0)
   })

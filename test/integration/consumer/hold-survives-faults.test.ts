@@ -18,7 +18,7 @@ const HOLDING = { handler: { onDeadLetter: 'hold' } } as const
 
 describe('a duplicate delivery of a dead letter', () => {
   it.each([false, true])(
-    'does not block the group if the dead letter predates `onDeadLetter: hold` (ledger without stored messages: %s)',
+    'does not block the group if the event failed before `onDeadLetter: hold` was enabled (with a custom ledger: %s)',
     async (withoutLetters) => {
       const shop = openWiredShop({ withoutLetters })
       const [old] = await shop.order([1], 'g')
@@ -49,7 +49,7 @@ const TROUBLES: [string, (shop: WiredShop) => Trouble][] = [
   ['fails', () => refused()],
   ['is denied', () => refused('AccessDeniedException')],
   ['loses its response', () => unanswered],
-  ['is the last of its process', (shop) => followedBy(shop.crash)],
+  ['is followed by a crash', (shop) => followedBy(shop.crash)],
 ]
 
 describe.each(TROUBLES)('when any single AWS request of the consumer %s', (_, trouble) => {
@@ -71,7 +71,7 @@ describe.each(TROUBLES)('when any single AWS request of the consumer %s', (_, tr
       },
     ))
 
-  it('all parked events still run in order after the redrive', () =>
+  it('the events that wait behind a dead letter still run in order after it is redriven', () =>
     atEachRequest(
       async () => {
         const shop = await held([1, 2], { handler: { onDeadLetter: 'hold', maxAttempts: 1 } })
@@ -91,7 +91,7 @@ describe.each(TROUBLES)('when any single AWS request of the consumer %s', (_, tr
     ))
 })
 
-it('runs the remaining parked events in a later invocation when time runs out', async () => {
+it('if Lambda runs out of time for the events that waited behind a dead letter, the rest run in a later invocation', async () => {
   const shop = await held([1, 2, 3, 4])
   shop.handle = () => shop.skip(25_000)
   await redrive(shop.system, shop.head)
@@ -101,7 +101,7 @@ it('runs the remaining parked events in a later invocation when time runs out', 
   expect(shop.done).toEqual(['pay 1', 'pay 2', 'pay 3', 'pay 4'])
 })
 
-it('the ledger items of a held group and its parked events never expire', async () => {
+it('the ledger items of a dead letter that blocks its group, and of the events waiting behind it, never expire', async () => {
   const shop = await held()
   const now = shop.clock.now() / 1000
   for (const { pk, sk, expires } of shop.rows.items())
@@ -112,7 +112,7 @@ it('the ledger items of a held group and its parked events never expire', async 
   expect(shop.done).toEqual(['pay 1', 'pay 2', 'pay 3', 'pay 4'])
 })
 
-it('a duplicate of a parked event is dropped, even under a different MessageGroupId', async () => {
+it('a duplicate of an event that waits behind a dead letter is dropped, even if it has a different MessageGroupId', async () => {
   const shop = await held()
   const row = shop.outboxRows.items().find(({ id, body }) => id?.S === shop.ids[1] && body !== undefined)
   shop.duplicate(shop.ids[1])
@@ -124,7 +124,7 @@ it('a duplicate of a parked event is dropped, even under a different MessageGrou
   expect(shop.runs).toEqual(['pay 1', 'pay 2', 'pay 3'])
 })
 
-it('does not store an event that `forget` erases while it is being parked', async () => {
+it("an event is not stored behind its group's dead letter if `forget` erases the event just before the write", async () => {
   const shop = await held([1])
   const erase = () => forget(shop.direct, { source: 'shop', key: '2' }, { ...ANN, undelivered: true })
   shop.consumer.once(asks('TransactWriteItems', '! letter'), precededBy(erase))
@@ -148,14 +148,14 @@ describe('the DLQ copy of a dead letter that blocks its group', () => {
     return shop.deadLetters.depth().visible
   }
 
-  it('is sent again when new events arrive, at most once a week', async () => {
+  it('is sent again when new events of the group arrive, at most once a week, so that it does not expire', async () => {
     const shop = await held([1])
     const counts = []
     for (const [n, days] of [6, 2, 6, 2].entries()) counts.push(await copiesAfter(shop, days * DAY, n + 2))
     expect(counts).toEqual([0, 1, 0, 1])
   })
 
-  it('is retried with the next incoming event after a failed send', async () => {
+  it("is sent again with the group's next event if the weekly resend has failed", async () => {
     const shop = await held([1])
     const end = shop.consumer.always(asks('SendMessage'), refused())
     expect(await copiesAfter(shop, 8 * DAY, 2)).toBe(0)
@@ -165,7 +165,7 @@ describe('the DLQ copy of a dead letter that blocks its group', () => {
 })
 
 describe('discarding a dead letter that blocks its group', () => {
-  it('resumes every affected group when several are discarded together', async () => {
+  it('unblocks every affected group if one command discards several dead letters', async () => {
     const shop = openWiredShop(HOLDING)
     await shop.order(['a1', 'a2'], 'a')
     await shop.order(['b1', 'b2'], 'b')
@@ -175,7 +175,7 @@ describe('discarding a dead letter that blocks its group', () => {
     expect(shop.done.sort()).toEqual(['pay a2', 'pay b2'])
   })
 
-  it('skips a parked event that is discarded in the same command', async () => {
+  it('does not run an event waiting behind it that the same command also discards', async () => {
     const shop = await held()
     await discard(shop.system, { ...WHY, select: { ids: shop.ids.slice(0, 2) } })
     await shop.run()
@@ -183,23 +183,23 @@ describe('discarding a dead letter that blocks its group', () => {
   })
 
   it.each([
-    ['its entry', entriesRefused],
+    ['the batch entry', entriesRefused],
     ['the request', refused()],
-  ])('throws if the next event cannot be queued because SQS rejects %s', async (_, trouble) => {
+  ])('throws if SQS rejects %s that would restart the group', async (_, trouble) => {
     const shop = await held()
     shop.operator.once(asks('SendMessage'), trouble)
     await expect(discard(shop.system, shop.head)).rejects.toThrow()
     expect(await shop.listed()).toEqual(['2 parked', '3 parked'])
   })
 
-  it('sends nothing in a dry run', async () => {
+  it('sends no SQS message in a dry run', async () => {
     const shop = await held()
     await discard(shop.system, { ...shop.head, dryRun: true })
     expect([shop.queue.depth().visible, await shop.listed()]).toEqual([0, ['1 dead', '2 parked', '3 parked']])
   })
 })
 
-it('discarding a parked event does not rerun the dead letter ahead of it', async () => {
+it('discarding an event that waits behind a dead letter does not rerun the dead letter', async () => {
   const shop = await held()
   await discard(shop.system, { ...WHY, select: { ids: [shop.ids[1]] } })
   expect(shop.queue.depth().visible).toBe(0)
@@ -207,13 +207,13 @@ it('discarding a parked event does not rerun the dead letter ahead of it', async
   expect([shop.runs, await shop.listed()]).toEqual([[], ['1 dead', '3 parked']])
 })
 
-it('a replay with `missing` skips dead letters and parked events', async () => {
+it('`replay --missing` skips dead letters and the events that wait behind them', async () => {
   const shop = await held()
   const options = { ...ANN, source: 'shop', group: 'g', consumer: 'c', handlers: ['c/pay'], missing: true }
   expect(await replay(shop.system, options)).toMatchObject({ replayed: 0, left: 3 })
 })
 
-it('an event delivered concurrently under two MessageGroupIds is either parked or handled, never both', () =>
+it('an event that is delivered both to a blocked and to an unblocked message group either waits or runs, never both', () =>
   atEachRequest(
     async () => {
       const shop = openWiredShop({ handler: { onDeadLetter: 'hold', maxAttempts: 2 } })
@@ -246,7 +246,7 @@ it('an event delivered concurrently under two MessageGroupIds is either parked o
     },
   ))
 
-it('a parked event that is discarded and then replayed runs after the other parked events', async () => {
+it('an event that is discarded while waiting behind a dead letter, and then replayed, runs last in its group', async () => {
   const shop = await held()
   await discard(shop.system, { ...WHY, select: { ids: [shop.ids[1]] } })
   const row = shop.outboxRows.items().find(({ body }) => body?.S?.includes('secret-2'))

@@ -48,8 +48,8 @@ function setup(table?: Parameters<typeof createFailureKit>[1]) {
   return { kit, prices, broken, before, handle, handler, deliver, fix, replay, states, key }
 }
 
-describeOnBoth('a group held behind a dead letter', 'ledgerTable', (open) => {
-  it('parks later events until the dead letter is redriven in the AWS console', async () => {
+describeOnBoth('when a dead letter blocks its group under `onDeadLetter: hold`', 'ledgerTable', (open) => {
+  it('the later events wait until the dead letter is redriven in the AWS console', async () => {
     const { kit, prices, deliver, fix, states } = setup(await open())
     await deliver(1, 2, 3)
     await deliver(4, 3)
@@ -59,7 +59,7 @@ describeOnBoth('a group held behind a dead letter', 'ledgerTable', (open) => {
     expect([prices, await states()]).toEqual([upTo(5), []])
   })
 
-  it('runs parked events and replays in arrival order after the redrive', async () => {
+  it('new and replayed events wait, and run in arrival order after the redrive', async () => {
     const { prices, deliver, fix, replay, states } = setup(await open())
     await deliver(1, 2, 3)
     await replay(1, 2, 2, 3)
@@ -69,8 +69,8 @@ describeOnBoth('a group held behind a dead letter', 'ledgerTable', (open) => {
   })
 })
 
-describe('the replay of a dead letter that blocks its group', () => {
-  it('adds no second run if the event is the last one in the group', async () => {
+describe('when a dead letter blocks its group and is also replayed,', () => {
+  it('the handler runs only once after the redrive if no other event is waiting', async () => {
     const { prices, deliver, fix, replay } = setup()
     await deliver(2)
     await replay(2)
@@ -78,7 +78,7 @@ describe('the replay of a dead letter that blocks its group', () => {
     expect(prices).toEqual([2])
   })
 
-  it('is dropped when the event is discarded', async () => {
+  it('discarding the dead letter also drops its waiting replay', async () => {
     const { kit, prices, deliver, replay, states, key } = setup()
     await deliver(1, 2)
     await replay(1, 2)
@@ -87,7 +87,7 @@ describe('the replay of a dead letter that blocks its group', () => {
     expect([prices, await states()]).toEqual([[1, 1, 3], []])
   })
 
-  it("stays parked when the ledger's stale messages are cleaned up", async () => {
+  it('the cleanup of obsolete messages in the ledger does not delete the waiting replay', async () => {
     const { kit, prices, broken, deliver, replay, states, key } = setup()
     await deliver(1, 2)
     await replay(1, 2)
@@ -106,8 +106,8 @@ describe('the replay of a dead letter that blocks its group', () => {
   })
 })
 
-describe('a group held behind a dead letter', () => {
-  it('does not stop other groups or other handlers', async () => {
+describe('when a dead letter blocks its group (`onDeadLetter: hold`),', () => {
+  it('other groups and other handlers keep running', async () => {
     const { kit, prices, handler, deliver } = setup()
     const mail = vi.fn()
     kit.deploy({ handlers: [handler, on('order.placed', 'mail', mail)] })
@@ -117,7 +117,7 @@ describe('a group held behind a dead letter', () => {
     expect([prices, mail.mock.calls.length]).toEqual([[7], 3])
   })
 
-  it('is held again if a parked event also becomes a dead letter', async () => {
+  it('the group is blocked again if a waiting event also becomes a dead letter after the redrive', async () => {
     const { kit, prices, broken, before, deliver, fix, states } = setup()
     broken.add(4)
     await deliver(...upTo(5))
@@ -136,7 +136,7 @@ describe('a group held behind a dead letter', () => {
     ).toEqual([])
   })
 
-  it('does not park a duplicate of an event that was already handled', async () => {
+  it('a duplicate of an event that was already handled is dropped instead of waiting', async () => {
     const { kit, prices, broken, deliver, key } = setup()
     await deliver(1, 2, 1, 3)
     await kit.clock.advance(40 * DAY)
@@ -146,7 +146,7 @@ describe('a group held behind a dead letter', () => {
     expect(prices).toEqual([1, 2, 3])
   })
 
-  it('parks and later runs a message that is too large for one DynamoDB item', async () => {
+  it('a later message that is too large for one DynamoDB item is still stored, and runs after the redrive', async () => {
     const { kit, before, deliver, fix } = setup()
     const data = randomBytes(700_000).toString('base64')
     await deliver(2)
@@ -157,14 +157,14 @@ describe('a group held behind a dead letter', () => {
     expect(before.mock.lastCall?.[0].data === data).toBe(true)
   })
 
-  it('does not park an event that was erased with `forget`', async () => {
+  it('a later event that `forget` has erased is dropped instead of waiting', async () => {
     const { kit, deliver, states, key } = setup()
     await transact(kit.table, tombstone(key(3).id, kit.clock.now()))
     await deliver(2, 3, 4)
     expect(await states()).toEqual(['2 dead', '4 parked'])
   })
 
-  it('resumes with the first parked event after the dead letter is discarded', async () => {
+  it('the group resumes with the first waiting event after the dead letter is discarded', async () => {
     const { kit, prices, deliver, states, key } = setup()
     await deliver(1, 2, 3, 4)
     const { hold = '' } = (await kit.rowOf(key(2))) ?? {}
@@ -177,7 +177,7 @@ describe('a group held behind a dead letter', () => {
     expect([prices, await states()]).toEqual([[1, 3, 4], []])
   })
 
-  it("stays held even if the dead letter's ledger row is deleted", async () => {
+  it("the group stays blocked even if the dead letter's ledger row is deleted", async () => {
     const { kit, prices, broken, deliver, fix, states, key } = setup()
     await deliver(2, 3)
     kit.fake.table('ledger').delete(key(2).id, key(2).name)
@@ -188,7 +188,7 @@ describe('a group held behind a dead letter', () => {
     expect(prices).toEqual([2, 3, 4])
   })
 
-  it('can still be redriven after the `onDeadLetter` option is removed', async () => {
+  it('the dead letter and the waiting events can still be redriven after the option is removed', async () => {
     const { kit, prices, handle, deliver, fix, states, key } = setup()
     await deliver(2, 3)
     kit.deploy({ handlers: [on('order.placed', 'pay', handle)] })
@@ -200,7 +200,7 @@ describe('a group held behind a dead letter', () => {
     expect([prices, await states()]).toEqual([[2, 3, 4], []])
   })
 
-  it('dead-letters a parked event that keeps crashing the process', async () => {
+  it('a waiting event that keeps crashing the process after the redrive becomes a dead letter too', async () => {
     const { kit, broken, before, deliver, states } = setup()
     await deliver(2, 3, 4)
     broken.clear()
@@ -214,7 +214,7 @@ describe('a group held behind a dead letter', () => {
     expect([kit.left(), await states()]).toEqual([0, ['3 dead', '4 parked']])
   })
 
-  it('replaces the expired DLQ message when the next event arrives', async () => {
+  it("the group's next event causes an expired DLQ message for the dead letter to be sent again", async () => {
     const { kit, deliver } = setup()
     await deliver(2, 3)
     await kit.clock.advance(15 * DAY)
@@ -225,33 +225,36 @@ describe('a group held behind a dead letter', () => {
     expect(kit.deadLetters()).toMatchObject([{ rerun: { round: 1, reason: 'no' } }])
   })
 
-  it.each(['before', 'after'])('keeps its order if the process crashes %s any single request', async (when) => {
-    for (let at = 1, isReached = true; isReached; at += TRIES_ALL ? 1 : 11) {
-      const { kit, prices, broken, states } = setup()
-      const crash = Promise.withResolvers<'crash'>()
-      isReached = false
-      kit.wire.around = async (_, send) => {
-        if (kit.wire.requests.length !== at) return send()
-        if (when === 'after') await send()
-        return new Promise(() => crash.resolve('crash'))
+  it.each(['before', 'after'])(
+    'the events stay in order if the process crashes %s any single request',
+    async (when) => {
+      for (let at = 1, isReached = true; isReached; at += TRIES_ALL ? 1 : 11) {
+        const { kit, prices, broken, states } = setup()
+        const crash = Promise.withResolvers<'crash'>()
+        isReached = false
+        kit.wire.around = async (_, send) => {
+          if (kit.wire.requests.length !== at) return send()
+          if (when === 'after') await send()
+          return new Promise(() => crash.resolve('crash'))
+        }
+        const drain = async () => {
+          if (isReached) return kit.drain()
+          isReached = (await Promise.race([kit.drain(), crash.promise])) === 'crash'
+          kit.deploy()
+          await kit.drain()
+        }
+        await kit.send(...upTo(4).map(price))
+        await drain()
+        broken.clear()
+        await kit.redriveAll()
+        await drain()
+        // Without `ctx.commit`, a crash may repeat the run that it has interrupted.
+        expect([at, prices.filter((one, n) => one !== prices[n - 1]), await states()]).toEqual([at, upTo(4), []])
       }
-      const drain = async () => {
-        if (isReached) return kit.drain()
-        isReached = (await Promise.race([kit.drain(), crash.promise])) === 'crash'
-        kit.deploy()
-        await kit.drain()
-      }
-      await kit.send(...upTo(4).map(price))
-      await drain()
-      broken.clear()
-      await kit.redriveAll()
-      await drain()
-      // Without `ctx.commit`, a crash may repeat the run that it has interrupted.
-      expect([at, prices.filter((one, n) => one !== prices[n - 1]), await states()]).toEqual([at, upTo(4), []])
-    }
-  })
+    },
+  )
 
-  it('drains up to 5,000 parked events with a constant number of requests per event', {
+  it('working off a backlog of up to 5,000 waiting events takes a constant number of requests per event', {
     timeout: 300_000,
   }, async () => {
     const requestsEach = async (parked: number) => {
@@ -275,8 +278,8 @@ describe('a group held behind a dead letter', () => {
   })
 })
 
-describe("onDeadLetter: 'hold'", () => {
-  it('throws if the option is invalid, inconsistent between handlers, or unsupported by the ledger', () => {
+describe("the option that keeps order behind a dead letter (`onDeadLetter: 'hold'`)", () => {
+  it('causes an error if it is misspelled, differs between handlers of the same name, or is unsupported by the ledger', () => {
     const { kit, handle, handler } = setup()
     const { letters: _, ...ledger } = kit.newLedger()
     expect(() => on('a', 'b', handle, { onDeadLetter: 'park' as never })).toThrow('"continue" or "hold"')
@@ -292,7 +295,7 @@ describe("onDeadLetter: 'hold'", () => {
     expect((await kit.list('dead')).map(({ row }) => row?.hold)).toEqual([undefined])
   })
 
-  it('dead-letters events from a standard queue, with a reason that asks for a FIFO queue', async () => {
+  it('makes a consumer of a standard queue dead-letter its events, with the reason that a FIFO queue is required', async () => {
     const { handler, prices } = setup()
     const kit = createFailureKit({ handlers: [handler], sqs: { queueName: 'plain' } })
     await kit.send(price(1))

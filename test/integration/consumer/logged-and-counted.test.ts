@@ -40,17 +40,22 @@ describe("the consumer's metrics and logs report", () => {
   }
   const throwing = (thrown: unknown) => () => Promise.reject(thrown)
   it.each<[string, (context: HandlerContext) => unknown, counts: object, lines: readonly object[]]>([
-    ['an error, by its kind alone', throwing(new TypeError('secret')), { failed: 1 }, [failed('TypeError')]],
-    ['one of our errors', throwing(new OutboxError('INVALID_USE', 'secret')), { failed: 1 }, [failed('INVALID_USE')]],
-    ['a text', throwing('secret'), { failed: 1 }, [failed('Error')]],
     [
-      'nothing after a commit that was refused',
+      'an error, giving its class but not its message',
+      throwing(new TypeError('secret')),
+      { failed: 1 },
+      [failed('TypeError')],
+    ],
+    ['an OutboxError', throwing(new OutboxError('INVALID_USE', 'secret')), { failed: 1 }, [failed('INVALID_USE')]],
+    ['a string', throwing('secret'), { failed: 1 }, [failed('Error')]],
+    [
+      'nothing, but failed because it ignored a rejected commit',
       ({ commit }) => void commit([], { event: 1 } as never).catch(() => {}),
       { failed: 1 },
       [failed('commit refused')],
     ],
     [
-      'what passes',
+      'a transient error, giving its cause and table',
       throwing(
         new OutboxError('UNAVAILABLE', 'later', { details: { reason: 'AccessDeniedException', table: 'orders' } }),
       ),
@@ -58,7 +63,7 @@ describe("the consumer's metrics and logs report", () => {
       [waits('AccessDeniedException', 'orders')],
     ],
     [
-      'what passes, of unknown cause',
+      'a transient error of unknown cause',
       throwing(new OutboxError('CLAIM_LOST', 'x')),
       { deferred: 1 },
       [waits('CLAIM_LOST')],
@@ -70,7 +75,7 @@ describe("the consumer's metrics and logs report", () => {
       [failed('PERMANENT'), { level: 'error', message: 'event became a dead letter', fields: { ...at, attempts: 1 } }],
     ],
     [
-      'an error after a commit that landed',
+      'an error after a successful commit',
       ({ commit }) => commit([]).then(throwing(new RangeError('x'))),
       { handled: 1, thrownAfterCommit: 1 },
       [{ ...failed('RangeError'), level: 'error', message: expect.stringMatching(/after ctx.commit.* not retried/) }],
@@ -107,7 +112,7 @@ describe("the consumer's metrics and logs report", () => {
     expect(kit.comesBackAt()).toBe(START + 5000)
   })
 
-  it('that a type has no handler', async () => {
+  it('that an event type has no handler', async () => {
     const { counts, lines, kit } = await told(on('another.type', 'reserve', () => {}))
     expect([counts, lines[0]?.message]).toEqual([{}, expect.stringContaining('no handler takes this type')])
     await kit.clock.advance(600_000)

@@ -22,7 +22,7 @@ const wrap = (detail: unknown) =>
     detail,
   })
 
-describe('reading a message', () => {
+describe("the consumer's parser for SQS messages", () => {
   it('takes the event id from the body, and the group from MessageGroupId', () => {
     const message = readMessage(sqsRecord({ body, groupId: 'test/order-1', receiveCount: 4 }))
     expect(message).toMatchObject({
@@ -50,7 +50,7 @@ describe('reading a message', () => {
     },
   )
 
-  it('does not change an event whose data looks like an EventBridge event', () => {
+  it('does not mistake an event whose payload has a `detail-type` field for an EventBridge envelope', () => {
     const odd = bodyOf({ ...EVENT, data: { 'detail-type': 'x', detail: {} } })
     expect(readMessage(sqsRecord({ body: odd })).content).toMatchObject({ event: { data: { 'detail-type': 'x' } } })
   })
@@ -66,7 +66,7 @@ describe('reading a message', () => {
     expect(readMessage(fair).group).toBe(id)
   })
 
-  it('takes the redrive round and the target handlers from the `outbox` message attribute', () => {
+  it('reads the details of a redrive or replay, such as the target handlers, from the `outbox` message attribute', () => {
     const rerun = { round: START, handlers: ['shop/reserve'], attempts: 8, reason: 'no \u{1f600} \uffff' }
     const text = encodeRerun(rerun)
     expect(text).toMatch(/^[ -~]+$/)
@@ -74,7 +74,7 @@ describe('reading a message', () => {
     expect(readMessage(sqsRecord({ body, attributes: { outbox: 'nonsense' } })).rerun).toBeUndefined()
   })
 
-  it('identifies an event of another program by its source and id', () => {
+  it('identifies a CloudEvent that another program sent by its source and id together', () => {
     const foreign = JSON.stringify({
       specversion: '1.0',
       id: '7',
@@ -106,7 +106,7 @@ describe('reading a message', () => {
     expect(read(change)).toMatchObject({ id: 'aws.s3/e-7', content: { ok: true, event } })
   })
 
-  it('understands SNS notifications, and the events in them', () => {
+  it('understands SNS notifications, and unwraps an event that a notification contains', () => {
     const TopicArn = 'arn:aws:sns:eu-west-1:123456789012:payments'
     const notify = (Message: string) => ({ Type: 'Notification', MessageId: 'n-1', TopicArn, Message, Timestamp: 't' })
     expect(read(notify('{"paid":7}')).content).toEqual({
@@ -123,7 +123,7 @@ describe('reading a message', () => {
     })
   })
 
-  it('passes unrecognized formats to `decode`', () => {
+  it("passes a body in an unrecognized format to the user's `decode` function", () => {
     const decode: Decode = (text, { messageId }) => {
       const { kind, ...data } = JSON.parse(text)
       return kind === undefined ? undefined : { id: messageId, source: 'old-shop', type: kind, data }

@@ -18,7 +18,7 @@ const inRequest =
   (event, context) =>
     handler(event as never, { ...context, awsRequestId } as never) as never
 
-describe('instrumentConsumer', () => {
+describe('the middy middleware `instrumentConsumer`', () => {
   const handlers = [on('order.placed', 'ship', (_, { logger }) => logger.info('shipped', {}))]
 
   it('emits CloudWatch metrics and adds the Lambda request id to logs', async () => {
@@ -77,11 +77,11 @@ describe("a consumer behind middy's event normalizer", () => {
 
   it.each([
     ['an event', event, { text: '{"ü":1}' }],
-    ['an event from a bus', `{"id":"e","source":"s","detail-type":"t","detail":${event}}`, { text: '{"ü":1}' }],
-    ['an event from a topic', sns(event), { text: '{"ü":1}' }],
-    ['other JSON from a topic', sns('{"a":1}'), { a: 1 }],
-    ['text from a topic', sns('hello'), 'hello'],
-    ['a list that decode reads', '[1,2]', '[1,2]'],
+    ['an event from EventBridge', `{"id":"e","source":"s","detail-type":"t","detail":${event}}`, { text: '{"ü":1}' }],
+    ['an event from SNS', sns(event), { text: '{"ü":1}' }],
+    ['other JSON from SNS', sns('{"a":1}'), { a: 1 }],
+    ['plain text from SNS', sns('hello'), 'hello'],
+    ['a JSON array that a custom `decode` reads', '[1,2]', '[1,2]'],
   ])('keeps the original message body when dead-lettering %s', async (_, MessageBody, data) => {
     const seen: unknown[] = []
     const refuse = on('order.placed', 'refuse', (handled) => {
@@ -100,7 +100,7 @@ describe("a consumer behind middy's event normalizer", () => {
   })
 })
 
-describe("the consumer under middy's early timeout", () => {
+describe("when middy's early timeout fires, the consumer", () => {
   /**
    * Triggers middy's early timeout while the first of a group's two events is being handled. `steps` lists what
    * happened, in order.
@@ -135,18 +135,18 @@ describe("the consumer under middy's early timeout", () => {
     return { steps, kept, lines: kit.lines }
   }
 
-  it('exits the process on Lambda before middy can return a response', async () => {
+  it('exits the process on Lambda, so that middy cannot return a response while a handler is still running', async () => {
     vi.stubEnv('AWS_LAMBDA_INITIALIZATION_TYPE', 'on-demand')
     expect((await timeOut()).steps.slice(0, 2)).toEqual(['handle 1', 'exit 1'])
   })
 
-  it('aborts the running handler instead of exiting when not on Lambda', async () => {
+  it('aborts the running handler instead of exiting the process when it runs outside Lambda', async () => {
     const { steps, kept, lines } = await timeOut()
     expect({ steps, kept }).toEqual({ steps: ['handle 1', 'answer'], kept: 1 })
     expect(lines[0]).toMatchObject({ level: 'error', message: expect.stringContaining('timeoutEarlyInMillis: 0') })
   })
 
-  it('declares only two parameters, because Lambda would treat a third as a callback', () => {
+  it('gets the abort signal without declaring a third parameter, which Lambda would treat as a callback', () => {
     expect(createConsumerKit({ handlers: [on('a', 'a', () => {})] }).consumer).toHaveLength(2)
   })
 })

@@ -10,13 +10,13 @@ const receipt = (key = '') => ({ Put: { TableName: 'outbox', Item: { pk: { S: `r
 describe.each([
   ['is down', refused()],
   ['throttles', refused('ThrottlingException')],
-  ['refuses the role', refused('AccessDeniedException')],
-  ['lacks the table', refused('ResourceNotFoundException')],
-  ['has a conflict', () => Promise.reject(transactionCanceled('TransactionConflict', 'None'))],
-  ['does not answer', (_: unknown, request: never) => unanswered(async () => {}, request)],
+  ['denies access', refused('AccessDeniedException')],
+  ['cannot find the table', refused('ResourceNotFoundException')],
+  ['reports transaction conflicts', () => Promise.reject(transactionCanceled('TransactionConflict', 'None'))],
+  ['does not respond', (_: unknown, request: never) => unanswered(async () => {}, request)],
 ])('while DynamoDB %s, a failed `ctx.commit` uses up no attempt', (_, trouble) => {
   it.each([
-    ['passes the error on', (error: unknown) => Promise.reject(error)],
+    ['rethrows the error', (error: unknown) => Promise.reject(error)],
     ['wraps the error', (cause: unknown) => Promise.reject(new Error('could not save', { cause }))],
     ['throws another error', () => Promise.reject(new TypeError('no result'))],
     ['throws undefined', () => Promise.reject(undefined)],

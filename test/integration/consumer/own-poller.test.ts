@@ -30,14 +30,17 @@ describe('a consumer called by a custom SQS poller', () => {
     ],
     ['messageAttributes', () => ({ messageAttributes: undefined })],
     ['messageAttributes', () => ({ messageAttributes: { tenant: { DataType: 'String', StringValue: 'a' } } })],
-  ])('warns once if %s is missing or malformed, and still handles the events (%#)', async (name, change) => {
-    const kit = setUp(change)
-    await kit.send({ group: 'g', n: 1 }, { group: 'g', n: 2 })
-    await kit.poll()
-    await kit.poll()
-    expect(kit.warnings()).toEqual([expect.stringContaining(name)])
-    expect(kit.counts.get('handled')).toBe(2)
-  })
+  ])(
+    "warns once if a record's %s is missing or malformed, and still handles the events (case %#)",
+    async (name, change) => {
+      const kit = setUp(change)
+      await kit.send({ group: 'g', n: 1 }, { group: 'g', n: 2 })
+      await kit.poll()
+      await kit.poll()
+      expect(kit.warnings()).toEqual([expect.stringContaining(name)])
+      expect(kit.counts.get('handled')).toBe(2)
+    },
+  )
 
   it('warns if the poller runs several batches concurrently', async () => {
     const kit = setUp()
@@ -67,7 +70,7 @@ describe('a consumer called by a custom SQS poller', () => {
   })
 })
 
-it('logs no custom-poller warning when an event source mapping delivers a duplicate of a dead letter', async () => {
+it("a duplicate of a dead letter from Lambda's own event source mapping causes no warning about a misconfigured poller", async () => {
   const kit = setUp(undefined, () => {
     throw permanentError('no address')
   })

@@ -12,7 +12,7 @@ async function openHeld(events: number) {
   return { shop, release: () => redrive(shop.system, { ...ANN, select: { ids: [id] } }) }
 }
 
-it('drains at least 100 parked events per minute despite short `retryLater` delays', async () => {
+it('after a redrive unblocks a group, its backlog runs at 100 events a minute or more, despite short `retryLater` delays', async () => {
   const events = volume(1000, 200)
   const { shop, release } = await openHeld(events)
   const told = new Set<unknown>()
@@ -26,7 +26,7 @@ it('drains at least 100 parked events per minute despite short `retryLater` dela
   expect(shop.done).toEqual(upTo(events).map((key) => `pay ${key}`))
 })
 
-it('backs off when the handler keeps throwing `retryLater` for parked events', async () => {
+it("after a redrive unblocks a group, repeated `retryLater` calls are slowed down to stay below SQS's maxReceiveCount", async () => {
   const { shop, release } = await openHeld(12)
   await pause(shop.system, { ...ANN, name: 'c/pay' })
   shop.skip(MINUTE)

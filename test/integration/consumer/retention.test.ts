@@ -16,7 +16,7 @@ function hang(shop: WiredShop, ms = MINUTE - 1000): void {
 const deadCount = ({ rows }: WiredShop) => rows.items().filter((row) => row['status']?.S === 'dead').length
 
 describe("when a downstream service hangs for longer than the queue's retention period", () => {
-  it('every event is dead-lettered, even if each batch runs in a new process', async () => {
+  it('every event is dead-lettered before SQS deletes it, even if each batch runs in a new process', async () => {
     const shop = openWiredShop({ names: ['pay', 'mail'] })
     hang(shop)
     const handle = shop.handle
@@ -31,7 +31,7 @@ describe("when a downstream service hangs for longer than the queue's retention 
     expect(await shop.listed()).toHaveLength(20)
   })
 
-  it('every event is dead-lettered, even if there is no time to try them all', async () => {
+  it('every event is dead-lettered before SQS deletes it, even if there is no time to try each event', async () => {
     const shop = openWiredShop({ names: ['pay', 'mail'], retentionSeconds: (4 * HOUR) / 1000 })
     hang(shop)
     await shop.order(upTo(40), 'g')
@@ -40,7 +40,7 @@ describe("when a downstream service hangs for longer than the queue's retention 
   })
 })
 
-describe('an event that SQS is about to delete', () => {
+describe('an event near the end of the SQS retention period', () => {
   const expiring = async (keys: readonly number[], options?: Parameters<typeof openWiredShop>[0]) => {
     const shop = openWiredShop(options)
     for (const key of keys) await shop.write({ key: String(key), group: 'g' })
@@ -49,14 +49,14 @@ describe('an event that SQS is about to delete', () => {
     return shop
   }
 
-  it('still runs if the previous event of its group failed quickly', async () => {
+  it('still runs after the previous event of its group has failed and been dead-lettered', async () => {
     const shop = await expiring([1, 2, 3])
     shop.handle = ({ event }) => (event.key === '1' ? Promise.reject(retryLater()) : undefined)
     await shop.run(MINUTE)
     expect([shop.done, await shop.listed()]).toEqual([['pay 2', 'pay 3'], ['1 dead']])
   })
 
-  it('is dead-lettered without running if the handler has just hung on another event', async () => {
+  it('is dead-lettered without being tried, to save time, if its handler has just hung on another event', async () => {
     const shop = await expiring([1, 2])
     hang(shop, 5000)
     await shop.run()
@@ -68,7 +68,7 @@ describe('an event that SQS is about to delete', () => {
     ])
   })
 
-  it('still runs if its handler last hung two minutes ago', async () => {
+  it('is tried as usual if its handler has not hung on any event for two minutes', async () => {
     const shop = await expiring([1, 2])
     hang(shop, 5000)
     await shop.deliver(1)
@@ -78,7 +78,7 @@ describe('an event that SQS is about to delete', () => {
     expect(shop.done).toEqual(['pay 2'])
   })
 
-  it('is still dead-lettered if a ledger outage ends at the last minute', async () => {
+  it('is still dead-lettered if a ledger outage ends one minute before SQS would delete the message', async () => {
     const shop = openWiredShop()
     shop.handle = () => Promise.reject(retryLater())
     const end = shop.consumer.always(asks('Batch'), refused())
@@ -89,7 +89,7 @@ describe('an event that SQS is about to delete', () => {
     expect(await shop.listed()).toEqual(['1 dead'])
   })
 
-  it('becomes a dead letter even if the message expires while the handler runs', async () => {
+  it('becomes a dead letter even if SQS deletes the message while the failing handler is running', async () => {
     const shop = openWiredShop({ retentionSeconds: 60 })
     await shop.write({ key: '1' })
     await shop.relayPending()
@@ -102,7 +102,7 @@ describe('an event that SQS is about to delete', () => {
   it.each([
     ['is retried in a new invocation', 600, ['pay 1', 'pay 2'], []],
     ['is dead-lettered if there is no time for a retry', 60, ['pay 1'], ['2 dead']],
-  ])('%s (after a timeout in mid-batch)', async (_, secondsLeft, done, listed) => {
+  ])('that hits the Lambda timeout partway through a batch %s', async (_, secondsLeft, done, listed) => {
     const shop = await expiring([1, 2])
     shop.skip(0.1 * DAY - secondsLeft * 1000)
     shop.handle = async ({ ctx }) => {
@@ -114,7 +114,7 @@ describe('an event that SQS is about to delete', () => {
     expect([shop.done, await shop.listed()]).toEqual([done, listed])
   })
 
-  it("is still handled in time after waiting for a crashed event's retry", async () => {
+  it('is still handled in time if it has to wait while a crashed event is retried alone', async () => {
     const shop = openWiredShop({ retentionSeconds: 600 })
     shop.handle = shop.crash
     await shop.order(['suspect'])
@@ -131,7 +131,7 @@ describe('an event that SQS is about to delete', () => {
     expect(shop.done).toEqual(['pay suspect', 'pay other'])
   })
 
-  it('is dead-lettered without the usual 10-minute grace period if its type has no handler', async () => {
+  it('whose type has no handler is dead-lettered without the usual 10-minute wait for a deployment', async () => {
     const shop = openWiredShop({ retentionSeconds: 120 })
     await shop.write({ key: '1', type: 'unknown' })
     await shop.run(HOUR)

@@ -14,9 +14,9 @@ const KEYS = Array.from({ length: 20 }, (_, n) => n)
 
 const attempts = ({ rows }: WiredShop) => rows.items().flatMap((row) => row['attempts']?.N ?? [])
 
-describe('when the ledger read that checks for paused handlers fails', () => {
+describe('when the ledger read that checks for paused handlers fails,', () => {
   it.each(['once', 'always'] as const)(
-    'a new process does not run a paused handler (the read fails %s)',
+    'a newly started process does not run a paused handler (the read fails %s)',
     async (howOften) => {
       const shop = openWiredShop()
       shop.fix()
@@ -61,7 +61,7 @@ describe('when the ledger read that checks for paused handlers fails', () => {
     expect(shop.done).toEqual(['pay 1'])
   })
 
-  it('`processOnce` releases its claim, and uses up no attempt', async () => {
+  it('`processOnce` postpones the event without using up an attempt', async () => {
     const shop = openWiredShop()
     const { clock } = shop
     const ledger = createLedger({ client: shop.consumer.tap(shop.direct.dynamo), tableName: 'ledger-c', clock })
@@ -73,7 +73,7 @@ describe('when the ledger read that checks for paused handlers fails', () => {
     expect(await once()).toEqual({ status: 'handled', result: 1 })
   })
 
-  it('the `claim` method of `createClaimer` returns no events', async () => {
+  it('a custom polling loop gets no events from `createClaimer().claim`', async () => {
     const shop = openWiredShop()
     const { clock, direct } = shop
     await createOutbox({ client: direct.dynamo, tableName: direct.outboxTable, clock, delivery: 'worker' }).transact({
@@ -90,7 +90,7 @@ describe('when the ledger read that checks for paused handlers fails', () => {
   })
 })
 
-it('does not run a handler that was paused during a slow ledger write', async () => {
+it("a handler does not run if it was paused while the consumer's slow claim request was in flight", async () => {
   const shop = openWiredShop()
   shop.consumer.once(
     asks('BatchExecuteStatement', 'INSERT'),
@@ -136,7 +136,7 @@ describe('when the consumer cannot check whether `forget` has erased an event', 
     expect(shop.done).toEqual(['pay k'])
   })
 
-  it("the handler's error message is not stored", async () => {
+  it("the handler's error message is not stored, because it could contain erased data", async () => {
     const shop = openWiredShop()
     shop.consumer.always(TOMBSTONE, refused())
     await shop.order(['k'])
@@ -144,7 +144,7 @@ describe('when the consumer cannot check whether `forget` has erased an event', 
     expect(JSON.stringify(await listRetries(shop.direct))).toContain('waits because of InternalServerError')
   })
 
-  it('a `retryLater` delay is applied, but its reason is not stored', async () => {
+  it('a `retryLater` delay is applied, but its reason is not stored, because it could contain erased data', async () => {
     const shop = openWiredShop()
     shop.handle = () => Promise.reject(retryLater({ seconds: 600, reason: 'of Zoë' }))
     shop.consumer.always(TOMBSTONE, refused())
@@ -162,19 +162,22 @@ describe('when the consumer cannot check whether `forget` has erased an event', 
 })
 
 it.each([
-  ['pauses', PAUSES],
-  ['tombstone', TOMBSTONE],
-])('dead-letters an event before SQS deletes it, even if reading the %s keeps failing', async (_, reads) => {
-  const shop = openWiredShop()
-  await shop.write({ key: 'k' })
-  await shop.relayPending()
-  shop.skip(13 * DAY)
-  shop.consumer.always(reads, refused())
-  await shop.run(DAY)
-  expect([shop.runs, await shop.listed()]).toEqual([[], ['k dead']])
-})
+  ['paused handlers', PAUSES],
+  ['erased events', TOMBSTONE],
+])(
+  'an event is dead-lettered before SQS deletes it, even if the ledger check for %s keeps failing',
+  async (_, reads) => {
+    const shop = openWiredShop()
+    await shop.write({ key: 'k' })
+    await shop.relayPending()
+    shop.skip(13 * DAY)
+    shop.consumer.always(reads, refused())
+    await shop.run(DAY)
+    expect([shop.runs, await shop.listed()]).toEqual([[], ['k dead']])
+  },
+)
 
-it('reads the pause state only for the handlers that a batch needs', async () => {
+it('the consumer checks for pauses only for the handlers of the event types in the current batch', async () => {
   const ran: string[] = []
   const handlers = KEYS.map((n) => on(`type${n}`, `h${n}`, ({ type }) => void ran.push(type)))
   const shop = openWiredShop({ handlers })

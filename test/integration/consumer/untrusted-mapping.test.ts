@@ -10,7 +10,7 @@ const OUTBOX_CONSUMER = JSON.stringify(SETTINGS)
 afterEach(() => vi.unstubAllEnvs())
 
 describe.each(['queue.fifo', 'queue'])(
-  'a consumer configured through OUTBOX_CONSUMER, reading from %s',
+  'a consumer configured through the OUTBOX_CONSUMER variable (queue name: %s)',
   (queueName) => {
     /** The second event fails once. In a FIFO queue, the third one waits behind it. */
     async function openKit() {
@@ -38,7 +38,7 @@ describe.each(['queue.fifo', 'queue'])(
       expect(kit.lines.filter(({ message }) => message.includes('ReportBatchItemFailures'))).toHaveLength(1)
     })
 
-    it('does not handle finished messages again after failing to delete them', async () => {
+    it('does not rerun the handler for finished messages that SQS redelivers because deleting them failed', async () => {
       const { kit, runs } = await openKit()
       const queue = { ...kit.options.queue, deleteMessages: () => Promise.reject(new Error('down')) }
       await expect(kit.invoke(10, kit.consumerWith({ queue }))).rejects.toMatchObject({ code: 'INVALID_SETTING' })
@@ -48,7 +48,7 @@ describe.each(['queue.fifo', 'queue'])(
     })
 
     it.each(['false', '0', ''])(
-      'throws instead of returning batch item failures if OUTBOX_BATCH_ITEM_FAILURES is "%s"',
+      'fails the whole invocation instead of returning batch item failures if OUTBOX_BATCH_ITEM_FAILURES is "%s"',
       async (value) => {
         const { kit } = await openKit()
         vi.stubEnv('OUTBOX_BATCH_ITEM_FAILURES', value)
@@ -65,7 +65,7 @@ describe.each(['queue.fifo', 'queue'])(
   },
 )
 
-it('OUTBOX_CONSUMER alone gives a consumer its ledger, its dead-letter queue and its outbox', async () => {
+it('the OUTBOX_CONSUMER variable alone tells a consumer its ledger, its dead-letter queue and its outbox', async () => {
   const aws = await startLocalAws()
   onTestFinished(() => aws.stop())
   const { LEDGER_TABLE = '', DEAD_LETTER_QUEUE_URL = '', OUTBOX_TABLE = '', ...others } = aws.env
@@ -81,7 +81,7 @@ it('OUTBOX_CONSUMER alone gives a consumer its ledger, its dead-letter queue and
   expect((await aws.events()).map(({ type }) => type).sort()).toEqual(['order.placed', 'order.shipped'])
 })
 
-it('OUTBOX_CONSUMER overrides LEDGER_TABLE but not OUTBOX_TABLE', () => {
+it('the JSON settings in OUTBOX_CONSUMER take precedence over the variable LEDGER_TABLE, but not over OUTBOX_TABLE', () => {
   const own = { LEDGER_TABLE: 'accounts', OUTBOX_TABLE: 'other' }
   expect(expandSettings({ ...own, OUTBOX_CONSUMER })).toMatchObject({ ...SETTINGS, OUTBOX_TABLE: 'other' })
   expect(expandSettings({ ...own, OUTBOX_CONSUMER, LOCAL_AWS: '{"sqsEndpoint":""}' })).toMatchObject(own)
@@ -96,7 +96,7 @@ it.each([
 })
 
 it.each(['shipping', 'true', 'null', '[]', '{}'])(
-  'the invalid value OUTBOX_CONSUMER=%s causes an error only if a required setting is missing',
+  "the invalid value OUTBOX_CONSUMER=%s causes an error only if the consumer's options lack a required setting",
   async (value) => {
     vi.stubEnv('OUTBOX_CONSUMER', value)
     const handlers = [on('order.placed', 'ship', () => Promise.reject(new Error('no')))]

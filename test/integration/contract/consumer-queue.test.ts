@@ -27,11 +27,11 @@ type Subject = {
 
 const ARN = 'arn:aws:sqs:us-east-1:000000000000:queue.fifo'
 
-const subjects: [string, () => Promise<Subject>][] = [['strict fake', fake]]
+const subjects: [string, () => Promise<Subject>][] = [['the in-memory fake of SQS', fake]]
 if (SQS_ENDPOINT !== undefined) {
   const { client, createQueue } = connectGivenSqs(SQS_ENDPOINT)
   subjects.push([
-    'SQS_ENDPOINT',
+    'the server at SQS_ENDPOINT',
     async () => subjectOf({ client, queueUrl: await createQueue(), deadLetterUrl: await createQueue() }),
   ])
 }
@@ -45,7 +45,7 @@ function subjectOf({ client, queueUrl, deadLetterUrl }: Omit<Subject, 'queue'>):
   return { queue, client, queueUrl, deadLetterUrl }
 }
 
-describe.each(subjects)("the consumer's SQS adapter (%s)", (_, create) => {
+describe.each(subjects)("the consumer's SQS adapter (tested against %s)", (_, create) => {
   let bodies = 0
 
   const setup = async () => {
@@ -102,7 +102,7 @@ describe.each(subjects)("the consumer's SQS adapter (%s)", (_, create) => {
     expect(await receive()).toMatchObject([{ MessageId: message?.MessageId }])
   })
 
-  it('returns `lost` for an invalid receipt handle', async () => {
+  it('reports a message as `lost` if its visibility timeout is changed with an invalid receipt handle', async () => {
     const { queue, send, receive } = await setup()
     await send('two')
     const [message] = await receive()
@@ -188,7 +188,7 @@ describe("the consumer's SQS adapter, given only the DLQ URL,", () => {
 })
 
 describe("errors and edge cases in the consumer's SQS adapter", () => {
-  it('`setVisibility` does not treat a failed request as an invalid receipt handle', async () => {
+  it('`setVisibility` returns `failed`, not `lost`, if the whole SQS request fails', async () => {
     const entries = [
       { receiptHandle: 'a', seconds: 1 },
       { receiptHandle: 'b', seconds: 1 },

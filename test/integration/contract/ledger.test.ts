@@ -63,7 +63,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       expect(await read(key)).toMatchObject({ status: 'running', attempts: 0, lease: until })
     })
 
-    it('lets exactly one caller claim an event after an unused claim is withdrawn', async () => {
+    it('grants only one of several concurrent claims after an earlier, unused claim on the event was released', async () => {
       const { ledger, request, claimed } = await setup()
       const early = await claimed()
       const withdraw = () => earlyClaimWritesOf(ledger)?.withdraw(early)
@@ -76,7 +76,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       expect(await withdraw()).toMatchObject({ status: 'stale' })
     })
 
-    it('treats the row of a withdrawn claim as missing in conditional writes', async () => {
+    it('treats an event whose claim was released unused as if the event had no ledger row', async () => {
       const { ledger, claimed, clock, key } = await setup()
       const discardMissing = () => transact({ ...table, clock }, toClosed(key, { as: 'discarded', now: clock.now() }))
       const early = await claimed()
@@ -85,7 +85,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       expect([await discardMissing(), await discardMissing()]).toEqual([true, false])
     })
 
-    it("still deduplicates another source's event with the same id after a claim is withdrawn", async () => {
+    it("keeps deduplicating an event after another source's event with the same id has released its claim", async () => {
       const { ledger, request, key, read } = await setup()
       const claimFrom = (source: string) => ledger.claim(request({ about: { event: { source, type: 't' } } }))
       const early = claimOf(await claimFrom('shop'))
@@ -94,14 +94,14 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       expect([await claimFrom('other'), await read(key)]).toMatchObject([{ status: 'done' }, { waits: true }])
     })
 
-    it('sets the TTL in epoch seconds, counted from the time of the claim', proves('ttl-unit'), async () => {
+    it("sets a row's TTL in epoch seconds, counted from the time of the claim", proves('ttl-unit'), async () => {
       const { claimed, clock, key, read } = await setup()
       const expires = Math.floor(clock.now() / 1000) + KEEP_SECONDS
       await claimed()
       expect((await read(key))?.expires).toBe(expires)
     })
 
-    it('grants only one of several concurrent claims on a row past its TTL', async () => {
+    it('grants only one of several concurrent claims on an event whose ledger row is past its TTL', async () => {
       const { ledger, request, claimed, clock } = await setup()
       await ledger.complete(await claimed())
       clock.advance(KEEP_SECONDS * 1000)
@@ -122,7 +122,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       expect(await read(key)).toMatchObject({ failure: 'no stock', attempts: 1 })
     })
 
-    it('uses up no attempt for a released claim', async () => {
+    it('counts no attempt if a process releases its claim on an event', async () => {
       const { ledger, request, claimed, clock } = await setup()
       const due = clock.now() + 2000
       expect(await ledger.release(await claimed(), { due, reason: 'busy' })).toEqual({ status: 'written' })
@@ -157,7 +157,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       expect(outcomes.filter(({ status }) => status === 'claimed')).toHaveLength(1)
     })
 
-    it('returns the current row when it rejects a stale write', async () => {
+    it('returns the current ledger row when it rejects a write that is based on an outdated claim', async () => {
       const { ledger, claimed, key, remove } = await setup()
       const claim = await claimed()
       await ledger.complete(claim)
@@ -177,7 +177,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
     })
 
     it(
-      'rejects a late `markDead` call once the event has been redriven',
+      'refuses to mark an event as dead if the request arrives late, after the event has been redriven',
       proves('crash-while-dead-lettering'),
       async () => {
         const { ledger, request, claimed, round } = await setup()
@@ -194,7 +194,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
     )
 
     it(
-      'counts a crash as an attempt only if the event was running in isolation',
+      'counts a crash as a failed attempt only if the event was the only one running in the process',
       proves('crashing-neighbor'),
       async () => {
         const { ledger, request, claimed, clock, key, read } = await setup()

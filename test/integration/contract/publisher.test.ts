@@ -38,7 +38,7 @@ afterAll(() => aws.stop())
 
 const subjects: [string, () => Promise<Subject>][] = [
   [
-    'the queue of the relay’s tests',
+    'the fake queue of the unit tests',
     async () => {
       const queue = createFakeQueue('q', systemClock)
       queue.refuses = ({ body }) => (body === BAD || body.length > 1_048_576 ? 'refused' : undefined)
@@ -46,14 +46,14 @@ const subjects: [string, () => Promise<Subject>][] = [
     },
   ],
   [
-    'SQS, the strict fake',
+    'SQS (in-memory fake)',
     async () => {
       const { client, queueUrl } = createFakeSqs()
       return sqs(client, queueUrl)
     },
   ],
   [
-    'SQS, the engine',
+    'SQS (emulator)',
     async () => {
       queues += 1
       return sqs(aws.sqs, (await aws.createQueue(`publisher-${queues}`)).url)
@@ -61,7 +61,7 @@ const subjects: [string, () => Promise<Subject>][] = [
   ],
   ...(SQS_ENDPOINT === undefined ? [] : [given(SQS_ENDPOINT)]),
   [
-    'EventBridge, the strict fake',
+    'EventBridge (in-memory fake)',
     async () => {
       const { config, delivered } = createFakeEventBridge({ buses: ['bus'] })
       const client = new EventBridgeClient(config)
@@ -74,7 +74,7 @@ const subjects: [string, () => Promise<Subject>][] = [
 
 function given(endpoint: string): [string, () => Promise<Subject>] {
   const { client, createQueue } = connectGivenSqs(endpoint)
-  return ['SQS_ENDPOINT', async () => sqs(client, await createQueue())]
+  return ['the server at SQS_ENDPOINT', async () => sqs(client, await createQueue())]
 }
 
 function sqs(client: LocalAws['sqs'], queueUrl: string): Subject {
@@ -92,7 +92,7 @@ const message = (n: number, more: Partial<OutgoingMessage> = {}): OutgoingMessag
   ...more,
 })
 
-describe.each(subjects)('a publisher: %s', (_, create) => {
+describe.each(subjects)("the relay's publisher for %s", (_, create) => {
   it('accepts ten messages in one request, and returns an outcome for each in order', async () => {
     const { publisher, arrived } = await create()
     const messages = Array.from({ length: 10 }, (_, n) => message(n))
@@ -100,7 +100,7 @@ describe.each(subjects)('a publisher: %s', (_, create) => {
     expect((await arrived()).sort()).toEqual(messages.map(({ body }) => body).sort())
   })
 
-  it('accepts a message with a repeated deduplication id', async () => {
+  it('reports a message with a repeated deduplication id as accepted', async () => {
     const { publisher, arrived, deduplicates } = await create()
     expect(await publisher.publish([message(1)])).toEqual([{ status: 'accepted' }])
     expect(await publisher.publish([message(1)])).toEqual([{ status: 'accepted' }])
@@ -147,13 +147,17 @@ describe.each(subjects)('a publisher: %s', (_, create) => {
 })
 
 describe('the SQS publisher against an SQS emulator', () => {
-  it('treats a missing queue as an outage', proves('outage-of-permission'), async () => {
-    const { url } = await aws.createQueue('there')
-    const publisher = createSqsPublisher({ client: aws.sqs, queueUrl: url.replace('there', 'gone') })
-    expect(await publisher.publish([message(1), message(2)])).toEqual(
-      Array(2).fill({ status: 'failed', reason: 'QueueDoesNotExist' }),
-    )
-  })
+  it(
+    'reports a missing queue as a temporary failure, not as a rejection of the message',
+    proves('outage-of-permission'),
+    async () => {
+      const { url } = await aws.createQueue('there')
+      const publisher = createSqsPublisher({ client: aws.sqs, queueUrl: url.replace('there', 'gone') })
+      expect(await publisher.publish([message(1), message(2)])).toEqual(
+        Array(2).fill({ status: 'failed', reason: 'QueueDoesNotExist' }),
+      )
+    },
+  )
 
   it(
     "rejects a body above the queue's MaximumMessageSize, and sends the rest of the batch",
@@ -166,7 +170,7 @@ describe('the SQS publisher against an SQS emulator', () => {
     },
   )
 
-  it('returns `failed` if its signal is already aborted', async () => {
+  it('returns `failed` if its AbortSignal is already aborted', async () => {
     const { url } = await aws.createQueue('aborted')
     const publisher = createSqsPublisher({ client: aws.sqs, queueUrl: url })
     expect(await publisher.publish([message(1)], AbortSignal.abort())).toMatchObject([{ status: 'failed' }])

@@ -46,29 +46,32 @@ describeOnBoth('the write condition on an outbox row', 'outboxTable', (open) => 
     [{ redrives: 1 }, { redrives: { N: '1' } }, { redrives: { N: '2' } }],
   ]
 
-  it.for(['an update', 'a statement'])('lets %s succeed only if the row still matches what was read', async (form) => {
-    const { client, tableName, put } = await open()
-    const codeOf = async (row: ExpectedRow): Promise<string | undefined> => {
-      if (form === 'a statement')
-        return (await executeStatements(client, [guardedStatement(tableName, row, CHANGE)]))[0]?.Error?.Code
-      const sent = client.send(new UpdateItemCommand(guardedUpdate(tableName, row, CHANGE)))
-      return sent.then(
-        () => undefined,
-        ({ name }) => name.replace('Exception', ''),
-      )
-    }
-    // PartiQL statements only update rows that are in the GSI, and never store an error message, so only the first
-    // state applies to them.
-    const states = form === 'an update' ? STATES : STATES.slice(0, 1)
-    for (const parts of states.flatMap((state) => IDS.flatMap((id) => ROUNDS.map((round) => [state, id, round])))) {
-      const row: ExpectedRow = Object.assign({ ...KEY }, ...parts.map(([read]) => read))
-      const item = Object.assign({ pk: { S: KEY.pk }, sk: { S: KEY.sk } }, ...parts.map(([, fits]) => fits))
-      await put({ ...item, ...parts.map(([, , differs]) => differs).findLast((one) => Object.keys(one).length > 0) })
-      expect(await codeOf(row), JSON.stringify(row)).toBe('ConditionalCheckFailed')
-      await put(item)
-      expect(await codeOf(row), JSON.stringify(row)).toBeUndefined()
-    }
-  })
+  it.for(['an update', 'a statement'])(
+    'lets a write (sent as %s) succeed only if the row has not changed since it was read',
+    async (form) => {
+      const { client, tableName, put } = await open()
+      const codeOf = async (row: ExpectedRow): Promise<string | undefined> => {
+        if (form === 'a statement')
+          return (await executeStatements(client, [guardedStatement(tableName, row, CHANGE)]))[0]?.Error?.Code
+        const sent = client.send(new UpdateItemCommand(guardedUpdate(tableName, row, CHANGE)))
+        return sent.then(
+          () => undefined,
+          ({ name }) => name.replace('Exception', ''),
+        )
+      }
+      // PartiQL statements only update rows that are in the GSI, and never store an error message, so only the first
+      // state applies to them.
+      const states = form === 'an update' ? STATES : STATES.slice(0, 1)
+      for (const parts of states.flatMap((state) => IDS.flatMap((id) => ROUNDS.map((round) => [state, id, round])))) {
+        const row: ExpectedRow = Object.assign({ ...KEY }, ...parts.map(([read]) => read))
+        const item = Object.assign({ pk: { S: KEY.pk }, sk: { S: KEY.sk } }, ...parts.map(([, fits]) => fits))
+        await put({ ...item, ...parts.map(([, , differs]) => differs).findLast((one) => Object.keys(one).length > 0) })
+        expect(await codeOf(row), JSON.stringify(row)).toBe('ConditionalCheckFailed')
+        await put(item)
+        expect(await codeOf(row), JSON.stringify(row)).toBeUndefined()
+      }
+    },
+  )
 })
 
 describe('on a DynamoDB emulator', () => {
@@ -86,7 +89,7 @@ describe('on a DynamoDB emulator', () => {
     return { ...world, read }
   }
 
-  it('a dead letter without a ledger row can be redriven or discarded, but not both', async () => {
+  it('a dead letter whose ledger row was deleted can be either redriven or discarded, but not both', async () => {
     const { write, run, read, ledger, clock } = await open(() => Promise.reject(permanentError('no')))
     const id = await write({ key: 'a' })
     await run()
@@ -100,7 +103,7 @@ describe('on a DynamoDB emulator', () => {
     expect(written).toEqual([false, true, false, true, true, false])
   })
 
-  it('a discard based on a stale read fails only if the paginated handler has finished', async () => {
+  it('a discard that races with a paginated handler succeeds if the handler is still failing, but not if it has finished', async () => {
     let isBroken = true
     const { write, run, read, ledger, clock } = await open(async ({ key }, { cursor, commit }) => {
       if (cursor === undefined) await commit([], { next: 2 })
@@ -117,7 +120,7 @@ describe('on a DynamoDB emulator', () => {
     expect(await Promise.all(discards)).toEqual([true, false])
   })
 
-  it('two processes racing for an idle rate limit get consecutive time slots', async () => {
+  it('two processes that race to use an idle rate limit are scheduled one interval apart, not at the same time', async () => {
     const [clock, tableName] = [testClock(), engine.tableName('ledger')]
     await createTables({ client: engine.client, ledgerTable: tableName })
     const rate = { name: 'mail', key: '', runs: 1, perSeconds: 10 }

@@ -9,7 +9,7 @@ import { describeOnBoth, type OpenTable } from '../../support/both-dynamos.ts'
 import { deadRow, keyOfRow, orderedRow, relayedRow, sk, unorderedRow } from '../../support/outbox-rows.ts'
 
 /** Tests the outbox table operations that the relay and the sweeper rely on. */
-describeOnBoth('the row store', 'outboxTable', (open) => {
+describeOnBoth("in the relay's access layer for the outbox table", 'outboxTable', (open) => {
   const signal = new AbortController().signal
   const G = 'G#shop/g'
   let { put, get }: OpenTable = {} as OpenTable
@@ -37,7 +37,7 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
     expires: 1_800_000_000,
   })
 
-  describe('conditional row updates', () => {
+  describe('the conditional update', () => {
     const changes = {
       mark: async (image: RowImage) => (await store.markRelayed([markOf(image)], signal))[0],
       accept: (image: RowImage) => store.addProgress(guardOf(image, 0), { accepted: ['one'] }, signal),
@@ -47,25 +47,31 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
         store.deadLetter(guardOf(image, 0), { shard: 'd#3', reason: 'refused', at: 5, accepted: [] }, signal),
     }
 
-    it.each(Object.entries(changes))('%s returns `stale` if another event has replaced the row', async (_, change) => {
-      const other = orderedRow('g', 1, { extra: { id: { S: 'other' } } })
-      await put(other)
-      expect(await change(orderedRow('g', 1))).toBe('stale')
-      expect(await change(orderedRow('g', 1, { extra: { id: undefined } }))).toBe('stale')
-      expect(await get(keyOfRow(other))).toEqual(other)
-    })
+    it.each(Object.entries(changes))(
+      '`%s` writes nothing and returns `stale` if another event has replaced the row',
+      async (_, change) => {
+        const other = orderedRow('g', 1, { extra: { id: { S: 'other' } } })
+        await put(other)
+        expect(await change(orderedRow('g', 1))).toBe('stale')
+        expect(await change(orderedRow('g', 1, { extra: { id: undefined } }))).toBe('stale')
+        expect(await get(keyOfRow(other))).toEqual(other)
+      },
+    )
 
-    it.each(Object.entries(changes))('%s works on a row whose id is missing or malformed', async (_, change) => {
-      for (const id of [undefined, { S: '' }, { S: 'größe 7' }, { N: '7' }, { NULL: true }]) {
-        const image = unorderedRow('a', { extra: { id, v: undefined } })
-        await put(image)
-        expect(await change(image)).toBe('written')
-      }
-    })
+    it.each(Object.entries(changes))(
+      '`%s` works on a row whose event id is missing or malformed',
+      async (_, change) => {
+        for (const id of [undefined, { S: '' }, { S: 'größe 7' }, { N: '7' }, { NULL: true }]) {
+          const image = unorderedRow('a', { extra: { id, v: undefined } })
+          await put(image)
+          expect(await change(image)).toBe('written')
+        }
+      },
+    )
   })
 
   describe('markRelayed', () => {
-    it('removes `shard`, sets the TTL, and changes nothing else', async () => {
+    it('removes the row from the GSI of pending rows, sets its TTL, and changes nothing else', async () => {
       const image = unorderedRow('a', { accepted: ['q'] })
       await put(image)
       expect(await store.markRelayed([markOf(image)], signal)).toEqual(['written'])
@@ -110,7 +116,7 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
       ).toEqual(Array(25).fill('written'))
     })
 
-    it('throws if the same row appears twice', async () => {
+    it('throws if one call lists the same row twice', async () => {
       const image = unorderedRow('a')
       await put(image)
       await expect(store.markRelayed([markOf(image), markOf(image)], signal)).rejects.toThrow()
@@ -118,7 +124,7 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
   })
 
   describe('addProgress', () => {
-    it('records which destinations have accepted a pending row', async () => {
+    it('records which destinations have accepted the event of a pending row', async () => {
       const image = unorderedRow('a')
       await put(image)
       expect(await store.addProgress(guardOf(image, 0), { accepted: ['one'] }, signal)).toBe('written')
@@ -129,14 +135,14 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
       expect(await store.addProgress(guardOf(image, 0), { accepted: ['four'] }, signal)).toBe('stale')
     })
 
-    it('does not create a missing row', async () => {
+    it('does not recreate a row that has been deleted', async () => {
       const image = unorderedRow('a')
       expect(await store.addProgress(guardOf(image, 0), { accepted: ['one'] }, signal)).toBe('stale')
       expect(await get(keyOfRow(image))).toBeUndefined()
     })
   })
 
-  describe('dead-lettering', () => {
+  describe('dead-lettering a row', () => {
     const burial = { shard: 'd#3', reason: 'refused', at: 5, accepted: [] }
 
     it('stores the failure reason, removes the TTL, and keeps the other attributes', async () => {
@@ -147,7 +153,7 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
       expect(await get(keyOfRow(image))).toEqual({ ...rest, shard: { S: 'd#3' }, failure: { S: 'refused' } })
     })
 
-    it('merges the destinations that have just accepted the event into `accepted`', async () => {
+    it('adds the destinations that have just accepted the event to those already stored in the row', async () => {
       const [fresh, known] = [unorderedRow('a'), unorderedRow('b', { accepted: ['q'] })]
       for (const image of [fresh, known]) {
         await put(image)
@@ -157,7 +163,7 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
       expect((await get(keyOfRow(known)))?.['accepted']?.SS?.toSorted()).toEqual(['one', 'q', 'two'])
     })
 
-    it('fills in a missing `due` and `created`, so that the row appears in the GSI', async () => {
+    it('fills in missing `due` and `created` timestamps, so that the dead letter appears in the GSI', async () => {
       const image = unorderedRow('a', { extra: { due: undefined, created: undefined } })
       await put(image)
       await store.deadLetter(guardOf(image), burial, signal)
@@ -175,7 +181,7 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
       expect((await get(keyOfRow(redriven)))?.['failure']).toBeUndefined()
     })
 
-    it('does not store a failure reason on a row erased with `forget`', async () => {
+    it('is rejected as `stale` if `forget` has erased the row, so that no failure reason is stored', async () => {
       const image = unorderedRow('a', { extra: { body: undefined, forgotten: { N: '1' } } })
       await put(image)
       expect(await store.deadLetter({ ...guardOf(image), hasData: true }, burial, signal)).toBe('stale')
@@ -188,7 +194,7 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
     })
   })
 
-  it('restores a row overwritten by global table replication only once', async () => {
+  it('a row that global table replication has overwritten is restored only once', async () => {
     const replaced = { id: 'a', key: { pk: 'K#shop/a', sk: '-' }, image: orderedRow('g', 1, { accepted: ['q'] }) }
     expect(await store.restore(replaced, 5, signal)).toBe('written')
     expect(await store.restore(replaced, 6, signal)).toBe('stale')
@@ -200,7 +206,7 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
   })
 
   describe('scheduling a row', () => {
-    it('sets `due` only while the row is pending', async () => {
+    it('sets its due time only while the row is pending', async () => {
       const image = unorderedRow('a', { extra: { due: undefined } })
       const row = { ...keyOfRow(image), shard: image['shard']?.S ?? '' }
       await put(image)
@@ -214,7 +220,7 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
     })
   })
 
-  describe('reading rows', () => {
+  describe('the read method', () => {
     it('`readRows` returns the requested rows and omits missing ones', async () => {
       const images = [unorderedRow('a'), relayedRow(unorderedRow('b'))]
       for (const image of images) await put(image)
@@ -223,7 +229,7 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
       expect(found).toEqual(expect.arrayContaining(images))
     })
 
-    it('`readGroup` returns rows in ascending or descending order, within the given range and limit', async () => {
+    it("`readGroup` returns a group's rows in ascending or descending order, within the given range and limit", async () => {
       for (const n of [1, 2, 3, 10, 11]) await put(orderedRow('g', n))
       await put(orderedRow('other', 4))
       const numbers = async (range: object) => {
@@ -237,7 +243,7 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
       expect(await numbers({ from: sk(2), to: sk(3) })).toEqual([[2, 3], false])
     })
 
-    it('`readGroup` with `bare` still shows which rows are pending', async () => {
+    it('`readGroup` still shows which rows are pending when it reads only the bookkeeping attributes (`bare`)', async () => {
       await put(orderedRow('g', 1))
       await put(relayedRow(orderedRow('g', 2)))
       const { images } = await store.readGroup({ pk: G, limit: 5, bare: true }, signal)
@@ -253,8 +259,8 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
     })
   })
 
-  describe('readIndex', () => {
-    it('paginates through the pending rows of a shard, ordered by `due`', async () => {
+  describe('the GSI query `readIndex`', () => {
+    it('paginates through the pending rows of a shard, ordered by due time', async () => {
       for (const n of [5, 3, 4, 1, 2]) await put(unorderedRow(`k${n}`, { due: n, shard: 'p#09' }))
       await put(relayedRow(unorderedRow('k6', { due: 6, shard: 'p#09' })))
       await put(unorderedRow('k7', { due: 1, shard: 'p#10' }))
@@ -268,7 +274,7 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
       expect(second).toMatchObject({ entries: [{ due: 4 }, { due: 5 }], more: false })
     })
 
-    it('returns the rows due after `latestBeyond`, latest first', async () => {
+    it('can return the rows that are due after a given time, latest first (`latestBeyond`)', async () => {
       for (const n of [5, 3, 4, 1, 2]) await put(unorderedRow(`k${n}`, { due: n, shard: 'p#09' }))
       const { entries } = await store.readIndex({ shard: 'p#09', limit: 2, latestBeyond: 2 }, signal)
       expect(entries.map(({ due }) => due)).toEqual([5, 4])
@@ -294,7 +300,7 @@ describeOnBoth('the row store', 'outboxTable', (open) => {
     })
   })
 
-  it('sends no request after the signal has aborted', async () => {
+  it('a read throws if its AbortSignal is already aborted', async () => {
     const controller = new AbortController()
     controller.abort()
     await expect(store.readRows([keyOfRow(unorderedRow('a'))], controller.signal)).rejects.toThrow()

@@ -22,8 +22,8 @@ type Subject = { readonly client: SQSClient; readonly newQueue: () => Promise<st
 
 let aws: LocalAws
 const subjects: [string, () => Subject][] = [
-  ['the fake', fake],
-  ['the local AWS', local],
+  ['the in-memory fake', fake],
+  ["the test kit's SQS emulator", local],
   ...(SQS_ENDPOINT === undefined ? [] : [given(SQS_ENDPOINT)]),
 ]
 
@@ -45,7 +45,7 @@ function local(): Subject {
 
 function given(endpoint: string): [string, () => Subject] {
   const { client, createQueue } = connectGivenSqs(endpoint)
-  return ['SQS_ENDPOINT', () => ({ client, newQueue: createQueue })]
+  return ['the server at SQS_ENDPOINT', () => ({ client, newQueue: createQueue })]
 }
 
 function entry(
@@ -56,7 +56,7 @@ function entry(
   return { Id, MessageBody: `body ${Id}`, MessageGroupId: group, MessageDeduplicationId: `id-${Id}`, ...more }
 }
 
-describe.each(subjects)('SQS behavior of %s', (_, subject) => {
+describe.each(subjects)('as a stand-in for SQS, %s', (_, subject) => {
   const start = async () => {
     const { client, newQueue } = subject()
     const QueueUrl = await newQueue()

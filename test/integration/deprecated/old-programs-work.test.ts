@@ -17,7 +17,7 @@ function startPulling() {
   return { clock, client, rows: table('outbox'), outbox, puller: outbox.pull({ source: 'shop', workerId: 'w' }) }
 }
 
-it('`pull` does not claim the second row of a transaction until the first is visible', async () => {
+it("the deprecated `pull` API does not claim a group's second event while the first is still missing from the GSI", async () => {
   const { clock, rows, outbox, puller } = startPulling()
   await outbox.transact({ events })
   const [first = {}] = rows.items()
@@ -28,7 +28,7 @@ it('`pull` does not claim the second row of a transaction until the first is vis
   expect(await puller.claim({ limit: 2 })).toMatchObject([{ event: { data: 1 } }])
 })
 
-it('`pull` still claims and acknowledges events if the SDK sends each request twice', async () => {
+it('the deprecated `pull` API still claims and acknowledges events if the SDK sends each request twice', async () => {
   const { client, outbox, puller } = startPulling()
   await outbox.transact({ events })
   client.middlewareStack.add((next) => (request) => next(request).then(() => next(request)), { step: 'initialize' })
@@ -39,7 +39,7 @@ it('`pull` still claims and acknowledges events if the SDK sends each request tw
   }
 })
 
-it('a user-defined header named `life` is not mistaken for the legacy field', () => {
+it("a user's event header named `life` is not mistaken for the internal `life` field of older releases", () => {
   const body = { specversion: '1.0', id: 'a'.repeat(64), source: 'shop', subject: 'k', type: 't', life: '5' }
   const decoded = decodeBody(JSON.stringify(body))
   expect(decoded.ok && [decoded.event.headers, decoded.event.life, decoded.own]).toEqual([
@@ -49,7 +49,7 @@ it('a user-defined header named `life` is not mistaken for the legacy field', ()
   ])
 })
 
-it('`doctor` accepts a legacy GSI that does not project `id`', () => {
+it('`doctor` accepts an outbox table from an older release, whose GSI does not project `id`', () => {
   const table = (...includes: string[]) => ({
     name: 'outbox',
     keys: ['pk:S', 'sk:S'],
@@ -64,7 +64,7 @@ it('`doctor` accepts a legacy GSI that does not project `id`', () => {
   expect(upgradeAdvice(table('id', 'created', 'type'))).toBeUndefined()
 })
 
-it('maps the deprecated route fields `url` and `bus` to `queueUrl` and `busName`', () => {
+it('the deprecated route fields `url` and `bus` are mapped to `queueUrl` and `busName`', () => {
   const to = [
     { kind: 'sqs', name: 'a', url: 'u' },
     { kind: 'event-bus', name: 'b', bus: 'b' },
@@ -77,7 +77,7 @@ it('maps the deprecated route fields `url` and `bus` to `queueUrl` and `busName`
   ])
 })
 
-it('the fake queue still accepts a message in the deprecated camelCase format', () => {
+it("the test kit's fake SQS queue still accepts a message in the deprecated camelCase format", () => {
   const { queue } = createFakeSqs()
   const message = {
     messageId: 'm',

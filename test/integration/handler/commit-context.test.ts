@@ -63,7 +63,7 @@ describe('ctx.commit', () => {
       'DynamoDB did not answer the commit. If it was not written, the event is retried later.',
       { reason: 'Error' },
     ],
-  ])('throws the matching error for the outcome %o', async (outcome, code, message, details) => {
+  ])('throws the matching OutboxError when its transaction ends with %o', async (outcome, code, message, details) => {
     const errors: unknown[] = []
     const { invoke } = await given(({ commit }) => commit([]).catch((error) => errors.push(error)), outcome)
     await invoke()
@@ -116,19 +116,22 @@ describe('ctx.commit', () => {
   })
 
   it.each<[string, item: (token: unknown) => object, kept: number]>([
-    ['done by this very claim', (token) => ({ token, status: 'done' }), 0],
-    ['done by another one', () => ({ token: 'another', status: 'done' }), 1],
-    ['this claim’s, and not done', (token) => ({ token, status: 'failed' }), 1],
-  ])('distinguishes its own earlier write from a lost claim when the ledger row is %s (%#)', async (_, item, kept) => {
-    const { invoke, committer, row } = await given(({ commit }) => {
-      committer.script.push({ status: 'guard-failed', index: 0, item: { ...item(row()?.token) } })
-      return commit([])
-    })
-    expect(await invoke()).toMatchObject({ kept })
-  })
+    ['marked as done by this attempt', (token) => ({ token, status: 'done' }), 0],
+    ['marked as done by another attempt', () => ({ token: 'another', status: 'done' }), 1],
+    ['owned by this attempt but not done', (token) => ({ token, status: 'failed' }), 1],
+  ])(
+    'tells its own earlier commit from a lost claim when the condition on the ledger row fails (row is %s, case %#)',
+    async (_, item, kept) => {
+      const { invoke, committer, row } = await given(({ commit }) => {
+        committer.script.push({ status: 'guard-failed', index: 0, item: { ...item(row()?.token) } })
+        return commit([])
+      })
+      expect(await invoke()).toMatchObject({ kept })
+    },
+  )
 
   it(
-    'marks the event as handled even if an error follows the write',
+    'leaves the event handled, even if the handler throws after the transaction was written',
     proves('commit-landed-handler-throws'),
     async () => {
       const throwing = await given(async ({ commit }) => {
@@ -167,7 +170,7 @@ describe('ctx.commit', () => {
     }
   })
 
-  it('fails the attempt on an event key conflict, even if the handler swallows the error', async () => {
+  it("fails the attempt if a follow-up event's key belongs to a different event, even if the handler swallows the error", async () => {
     const conflict: CommitOutcome = { status: 'conflict', reason: 'Use another key' }
     const { drain, deadLetters } = await given(({ commit }) => commit([]).catch(() => {}), conflict, conflict)
     await drain()
@@ -175,7 +178,7 @@ describe('ctx.commit', () => {
   })
 
   it.each(['UNAVAILABLE', 'PERMANENT'] as const)(
-    'fails the attempt on a thrown %s error, even if the handler swallows the error',
+    'fails the attempt if it throws %s, even if the handler swallows the error',
     async (code) => {
       const { invoke, row, committer } = await given(({ commit }) => {
         committer.script.push(Promise.reject(new OutboxError(code, 'refused')))
@@ -215,7 +218,7 @@ describe('ctx.commit', () => {
     expect(committer.requests).toHaveLength(1)
   })
 
-  it('is awaited by the consumer if the handler forgets to', async () => {
+  it('is awaited by the consumer if the handler forgets the `await`', async () => {
     const gate = Promise.withResolvers<void>()
     const { invoke, committer, counts } = await given(({ commit }) => void commit([]), gate.promise)
     const answer = invoke()
@@ -225,7 +228,7 @@ describe('ctx.commit', () => {
     expect([committer.requests.length, counts.get('claimLost')]).toEqual([1, undefined])
   })
 
-  it('fails to write events if the consumer has no `outbox`', async () => {
+  it('cannot write follow-up events if the consumer has no `outbox` option', async () => {
     const event = { source: 's', type: 't', key: 'k', data: 1 }
     const { drain, deadLetters } = await given(({ commit }) => commit([], { events: [event] }))
     await drain()

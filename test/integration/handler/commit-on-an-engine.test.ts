@@ -107,7 +107,7 @@ describe('ctx.commit', () => {
     expect(await entryOf(event)).toMatchObject({ ...overtaken, attempts: 0 })
   })
 
-  it('succeeds even if one of its events already exists', proves('follow-up-exists'), async () => {
+  it('succeeds even if one of its follow-up events is already in the outbox', proves('follow-up-exists'), async () => {
     const [first, second] = [newEvent(), newEvent()]
     const deliver = consumerOf(({ commit }) => commit([], { events: [followUp(first)] }))
     expect(await deliver(first, second)).toEqual(ALL_DONE)
@@ -119,7 +119,7 @@ describe('ctx.commit', () => {
     ['with', () => ({ outbox })],
     ['without', () => ({})],
   ])(
-    "writes exactly once when DynamoDB's response is lost (%s an outbox)",
+    "writes exactly once when DynamoDB's response is lost (consumer %s an outbox)",
     proves('commit-landed-handler-throws'),
     async (_, parts) => {
       const event = newEvent()
@@ -162,7 +162,7 @@ describe('ctx.commit', () => {
   })
 })
 
-it('a batch of ten groups is claimed and completed in two ledger requests', async () => {
+it('a batch of ten events in different groups needs one ledger request to claim them and one to mark them as handled', async () => {
   const batch = Array.from({ length: 10 }, newEvent)
   const ended = Promise.withResolvers<void>()
   let running = 0

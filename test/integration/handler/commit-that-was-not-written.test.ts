@@ -25,12 +25,20 @@ const lost = (fields: Partial<LedgerRow>): Unwritten => ({
 type Unwritten = Exclude<LedgerWriteOutcome, { status: 'written' }>
 
 it.each<[string, Unwritten, seconds: number]>([
-  ['the ledger does not answer: when its lease is over', { status: 'unavailable', reason: 'x' }, 30],
-  ['another worker runs it: when that lease is over', lost({ lease: NOW + 60_000, due: NOW + 90_000 }), 60],
-  ['another worker’s lease is nearly over: in five seconds at the soonest', lost({ lease: NOW + 1 }), 5],
-  ['it has failed elsewhere: when it is due', lost({ status: 'failed', lease: NOW + 90_000, due: NOW + 20_000 }), 20],
-  ['its row is gone', { status: 'stale', entry: undefined }, 5],
-])('retries an event whose result could not be stored (%s)', (_, outcome, seconds) => {
+  ['when its lease expires, if the ledger did not respond', { status: 'unavailable', reason: 'x' }, 30],
+  [
+    "when the new owner's lease expires, if another process has taken over",
+    lost({ lease: NOW + 60_000, due: NOW + 90_000 }),
+    60,
+  ],
+  ["after 5 seconds, if another process's lease is about to expire", lost({ lease: NOW + 1 }), 5],
+  [
+    'at the stored retry time, if it has since failed in another process',
+    lost({ status: 'failed', lease: NOW + 90_000, due: NOW + 20_000 }),
+    20,
+  ],
+  ['after 5 seconds, if its ledger row no longer exists', { status: 'stale', entry: undefined }, 5],
+])('an event whose result could not be stored in the ledger is retried %s', (_, outcome, seconds) => {
   const due = NOW + seconds * 1000
   const dependencies = {
     telemetry: silentTelemetry,

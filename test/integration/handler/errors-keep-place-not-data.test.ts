@@ -27,7 +27,7 @@ it.each([
   [new Error('no\n    at ada:1:2'), 'Error: no     at ada:1:2', 'errors-keep-place-not-data.test.ts'],
   [looped, 'Error: ada', 'errors-keep-place-not-data.test.ts'],
 ])(
-  'stores the error message in the ledger, but logs only error codes and stack frames (%#)',
+  "a handler's error message is stored in the ledger, while the logs get only error codes and stack frames (case %#)",
   async (thrown, failure, logged) => {
     const { row, log } = await fail(() => Promise.reject(thrown))
     expect(row?.failure).toBe(failure)
@@ -36,7 +36,7 @@ it.each([
   },
 )
 
-it('stores the errors of the latest attempts with their stack frames, within 4 KB', async () => {
+it("the ledger stores the errors of a handler's latest attempts with their stack frames, within 4 KB", async () => {
   const { row } = await fail(() => Promise.reject(new Error('x'.repeat(9000), { cause: refused })))
   const errors = row?.errors ?? []
   expect(errors.slice(-2)).toMatchObject([{ attempt: 7 }, { attempt: 8, causes: [{ code: 'ECONNREFUSED' }] }])
@@ -44,11 +44,11 @@ it('stores the errors of the latest attempts with their stack frames, within 4 K
   expect(JSON.stringify(errors).length).toBeLessThanOrEqual(4096)
 })
 
-it('logs error messages when `logErrorMessages` is set', async () => {
+it("a handler's error messages are logged when `logErrorMessages` is set", async () => {
   expect((await fail(() => Promise.reject(refused), { logErrorMessages: true })).log).toContain('ada.example')
 })
 
-it('includes the error message when a handler passes an error to `ctx.logger`', async () => {
+it('an error that a handler itself passes to `ctx.logger` is logged with its message', async () => {
   const printed = vi.spyOn(console, 'error').mockReturnValue()
   onTestFinished(() => printed.mockRestore())
   await fail((_, { logger }) => logger.error('x', { error: refused, more: [{ looped }], n: 1n }), {

@@ -47,7 +47,7 @@ describe('follow-up events written by `ctx.commit`', () => {
     expect(itemSize(kit.fake.table('ledger').get(key.id, key.name) ?? {})).toBeLessThan(1024)
   })
 
-  it('cause an error log once a chain of events is more than 100 deep', async () => {
+  it('cause an error to be logged once a chain of follow-up events is more than 100 deep, as in an endless loop', async () => {
     const { kit, pay, written, loop, key } = setup()
     pay.mockImplementation(({ headers }, ctx) => ctx.commit([], { events: [{ ...NEXT, headers }] }))
     await loop(101)
@@ -55,7 +55,7 @@ describe('follow-up events written by `ctx.commit`', () => {
     expect(written.at(-1)).toMatchObject({ causationid: written.at(-2)?.id, correlationid: key.id })
   })
 
-  it('are dead-lettered when a chain of events exceeds `maxDepth`', async () => {
+  it('are dead-lettered when a chain of follow-up events is longer than `maxDepth`', async () => {
     const { kit, written, loop } = setup()
     kit.deploy({ maxDepth: 3 })
     await loop(10)
@@ -68,17 +68,20 @@ describe('follow-up events written by `ctx.commit`', () => {
   it.each([
     [{}, 1],
     [{ events: true }, 2],
-  ])('are written again by a replay only on request (replay options: %o, total written: %i)', async (asked, total) => {
-    const { kit, pay, written, deliver } = setup()
-    await deliver()
-    pay.mockRejectedValueOnce(new Error('once')).mockRejectedValueOnce(permanentError('no'))
-    await deliver(START, asked)
-    await kit.redriveAll()
-    await kit.drain()
-    expect([kit.counts.get('handled'), written.length]).toEqual([2, total])
-  })
+  ])(
+    'are written again in a replay only if the replay asks for it (replay options: %o, events written in total: %i)',
+    async (asked, total) => {
+      const { kit, pay, written, deliver } = setup()
+      await deliver()
+      pay.mockRejectedValueOnce(new Error('once')).mockRejectedValueOnce(permanentError('no'))
+      await deliver(START, asked)
+      await kit.redriveAll()
+      await kit.drain()
+      expect([kit.counts.get('handled'), written.length]).toEqual([2, total])
+    },
+  )
 
-  it('are written only once when a discarded event is replayed twice', async () => {
+  it("are written only once if the handler's event is discarded and then replayed twice", async () => {
     const { kit, pay, written, deliver, key } = setup()
     pay.mockRejectedValueOnce(permanentError('no'))
     await deliver()

@@ -150,7 +150,7 @@ it("ctx.logger keeps the fields of concurrent handlers separate, unlike Powertoo
   expect(lines).toContainEqual(expect.objectContaining({ tenant: 'blue', eventId: ABOUT.eventId, appended: 'green' }))
 })
 
-describe('describeThrown', () => {
+describe('`describeThrown`, which summarizes an error for logs and the ledger,', () => {
   class Late extends TypeError {}
   class Named extends Error {
     override name = 'Chosen'
@@ -166,7 +166,7 @@ describe('describeThrown', () => {
     [new (class extends Error {})(), 'Error'],
     [new DOMException('late', 'AbortError'), 'AbortError'],
     [{ message: 'plain' }, 'Error'],
-  ])('reports the class name of %o, both at the top level and as a cause', (error, name) => {
+  ])("reports the class name of %o, whether it is the thrown error or that error's `cause`", (error, name) => {
     expect(describeThrown(error).name).toBe(name)
     expect(describeThrown(new Error('outer', { cause: error })).causes).toMatchObject([{ name }])
   })

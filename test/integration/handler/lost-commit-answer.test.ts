@@ -11,7 +11,7 @@ it.each([
   ['first', 0],
   ['second', 1],
 ])(
-  'a retried `ctx.commit` returns the stored event ids if the %s try succeeded without a response',
+  'after two `ctx.commit` calls without a response, a third returns the event ids that the %s call stored',
   async (_, written) => {
     const { client, outboxTable, ledgerTable, table } = createFakeDynamo()
     const faults = addFaults(client)

@@ -25,8 +25,8 @@ function setUp(runner: Runner = 'Lambda consumer', faults: readonly Fault[] = []
   return { ...site, deployed, wiring, deliver }
 }
 
-describe('the handler manifest that a consumer stores in its ledger', () => {
-  it('lists the handlers and queue of each deployed version', async () => {
+describe('the list of handlers that a consumer registers in its ledger', () => {
+  it('is stored separately for each deployed version of the consumer', async () => {
     const { deliver, wiring, deployed, queue } = setUp()
     const first = await deliver()
     deployed.handlers = deployed.handlers.toReversed()
@@ -43,7 +43,7 @@ describe('the handler manifest that a consumer stores in its ledger', () => {
     expect(manifests.map(({ firstSeen, lastSeen }) => Math.round((lastSeen - firstSeen) / MINUTE))).toEqual([0, 1])
   })
 
-  it('keeps its version when only `emits` or `rateLimit` changes', async () => {
+  it("does not count as a new version when only a handler's `emits` or `rateLimit` changes", async () => {
     const { deliver, wiring, deployed, pass } = setUp()
     const before = await deliver()
     const rateLimit = { name: 'provider', runs: 5, perSeconds: 1 }
@@ -60,7 +60,7 @@ describe('the handler manifest that a consumer stores in its ledger', () => {
     expect([before('a')?.version, after('a')?.version]).toEqual([manifests[0]?.version, manifests[0]?.version])
   })
 
-  it("is referenced by an event's ledger row on first delivery, but not on replay", async () => {
+  it("has a version id that an event's ledger row records on first delivery, but not on a replay", async () => {
     const { deliver, deployed, operate, pass } = setUp()
     const old = await deliver()
     const { version } = old('a') ?? {}
@@ -76,13 +76,13 @@ describe('the handler manifest that a consumer stores in its ledger', () => {
     expect(parked('a')).toMatchObject({ runs: 0, version: dead('a')?.version ?? 'none' })
   })
 
-  it('is listed separately from those of SQS consumers if a worker wrote it', async () => {
+  it('is not attributed to an SQS consumer if it was registered by a polling worker of the same name', async () => {
     const { deliver, wiring } = setUp('worker')
     await deliver()
     expect(await wiring()).toMatchObject({ consumers: [{ manifests: [] }], others: [{ name: 'c' }] })
   })
 
-  it('is still attributed to the consumer after the queue is replaced', async () => {
+  it("is still attributed to that consumer after the consumer's queue is replaced", async () => {
     const { deliver, wiring, queue } = setUp()
     await deliver()
     const moved = ({ consumers: [one] }: OutboxSystem) =>
@@ -95,7 +95,7 @@ describe('the handler manifest that a consumer stores in its ledger', () => {
     expect(both.consumers.map(({ manifests }) => manifests?.length)).toEqual([0, 1])
   })
 
-  it('does not fail the batch if its write hangs or is denied', async () => {
+  it('does not make the SQS batch fail if the request that stores the list hangs or is denied', async () => {
     for (const kind of ['slow', 'denied'] as const) {
       const { write, pass, queue } = setUp('Lambda consumer', [
         { role: 'consumer', op: 'UpdateItem', nth: 0, times: 1, kind, seconds: 600 },
@@ -106,7 +106,7 @@ describe('the handler manifest that a consumer stores in its ledger', () => {
     }
   })
 
-  it('is written once an hour per process', async () => {
+  it('is written only once an hour by each process', async () => {
     const kit = createFailureKit({ handlers: [handler('pay', 'order.placed')] })
     const writes = async (n: number) => {
       kit.wire.requests.length = 0

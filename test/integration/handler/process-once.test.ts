@@ -18,13 +18,13 @@ function setup() {
 const fail = (error: unknown) => () => Promise.reject(error)
 
 describe('processOnce', () => {
-  it('runs once, and returns `duplicate` for later deliveries', async () => {
+  it('runs its callback once for an event, and returns `duplicate` for later deliveries', async () => {
     const { run } = setup()
     expect(await run(() => 42)).toEqual({ status: 'handled', result: 42 })
     expect(await run(() => 43)).toEqual({ status: 'duplicate' })
   })
 
-  it('returns `later` with the retry time and the error when the function throws', async () => {
+  it('returns `later` with the retry time and the error when its callback throws', async () => {
     const { run } = setup()
     const error = new Error('broken')
     const due = START + 5000
@@ -42,7 +42,7 @@ describe('processOnce', () => {
     expect((await first).status).toBe('handled')
   })
 
-  it('returns `exhausted` after a permanent error until the caller calls `markDead`', async () => {
+  it('returns `exhausted` after a permanent error, and lets the caller mark the event as dead', async () => {
     const { run } = setup()
     const doomed = () => run(fail(permanentError('no such mailbox')))
     expect(await doomed()).toMatchObject({ status: 'exhausted', reason: 'no such mailbox', attempts: 1 })
@@ -52,7 +52,7 @@ describe('processOnce', () => {
     expect(await doomed()).toEqual({ status: 'dead' })
   })
 
-  it('retries an event after a crash, unless called with `alone: false`', async () => {
+  it('retries an event after a crash only if the caller runs no other event at the same time (`alone`)', async () => {
     const { run, clock, store } = setup()
     void run(() => new Promise(() => {}), { leaseSeconds: 1 })
     while (store.all().length === 0) await new Promise((resolve) => setImmediate(resolve))
@@ -61,13 +61,13 @@ describe('processOnce', () => {
     expect(await run(() => 42)).toEqual({ status: 'handled', result: 42 })
   })
 
-  it('returns `later` without running the function while the ledger is unavailable', async () => {
+  it('returns `later` without running its callback while the ledger is unavailable', async () => {
     const { run, store } = setup()
     store.faults.push('outage')
     expect(await run(() => expect.unreachable())).toEqual({ status: 'later', due: START + 5000 })
   })
 
-  it('reruns a handled event when called with a higher `round`', async () => {
+  it('runs an already handled event again if the caller marks the call as a replay (a higher `round`)', async () => {
     const { run, clock } = setup()
     expect((await run(() => 1)).status).toBe('handled')
     const later = { round: 1, backoff: { firstSeconds: 7 } }
@@ -112,7 +112,7 @@ describe('processOnce', () => {
     await expect(setup().run(1 as never)).rejects.toThrow('fn must be a function.')
   })
 
-  it('accepts all options together, including a 1,024-byte `eventId` and `round: 0`', async () => {
+  it('accepts a call that sets all options, including an `eventId` of the maximum 1,024 bytes', async () => {
     const { run, committer: outbox } = setup()
     const { signal } = new AbortController()
     const least = { round: 0, leaseSeconds: 1, maxAttempts: 1, backoff: { firstSeconds: 1 }, alone: true }

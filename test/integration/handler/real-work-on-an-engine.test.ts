@@ -21,7 +21,7 @@ const data = {}
 it('the conditional writes for rate limits and pagination work on a DynamoDB emulator', () =>
   checkLimitsAndPages({ ...aws, client: aws.dynamo }))
 
-it("`restartLine` clears a rate limit's reservations without allowing extra runs", async () => {
+it("resetting a rate limit's backlog counter (`restartLine`) does not let a handler exceed the rate", async () => {
   const table = { client: aws.dynamo, tableName: aws.ledgerTable, clock: createManualClock() }
   const rate = { name: 'restarted', runs: 1, perSeconds: 3600, key: '' }
   const now = table.clock.now()
@@ -36,7 +36,7 @@ it("`restartLine` clears a rate limit's reservations without allowing extra runs
   expect([await limits.takeTurn(rate), await createLimits(table).takeSlot(rate, now)]).toEqual([now, undefined])
 })
 
-describe('runHandler', () => {
+describe("the test kit's `runHandler`", () => {
   it('runs all pages of a paginated handler without waiting for the rate limit', async () => {
     for (let n = 0; n < 7; n += 1)
       await aws.dynamo.send(
@@ -67,10 +67,13 @@ describe('runHandler', () => {
   })
 
   it.each<[string, (signal: AbortSignal) => unknown]>([
-    ['swallows the abort', (signal) => once(signal, 'abort')],
-    ['throws another error', (signal) => once(signal, 'abort').then(() => Promise.reject(new Error('aborted')))],
+    ['returns normally once it is aborted', (signal) => once(signal, 'abort')],
+    [
+      'throws its own error once it is aborted',
+      (signal) => once(signal, 'abort').then(() => Promise.reject(new Error('aborted'))),
+    ],
     ['ignores its signal', () => new Promise(() => {})],
-  ])('fast-forwards to the timeout of a handler that %s', async (_, hang) => {
+  ])('triggers a one-hour `timeoutSeconds` without waiting for it, if the hanging handler %s', async (_, hang) => {
     const handler = on('t', 'call', (_, { signal }) => hang(signal), { timeoutSeconds: 3600 })
     await expect(aws.runHandler(handler, { data }, { hangsAfterMs: 0 })).rejects.toMatchObject({
       name: 'TimeoutError',
@@ -78,14 +81,14 @@ describe('runHandler', () => {
     })
   })
 
-  it('rejects with RetryLater if the handler responds to a timeout with `retryLater`', async () => {
+  it('rejects with RetryLater if the handler catches its timeout and throws `retryLater`', async () => {
     const handler = on('t', 'call', (_, { signal }) => once(signal, 'abort').then(() => Promise.reject(retryLater())), {
       timeoutSeconds: 600,
     })
     await expect(aws.runHandler(handler, { data }, { hangsAfterMs: 0 })).rejects.toMatchObject({ name: 'RetryLater' })
   })
 
-  it('preserves the full precision of a cursor from a document client with `wrapNumbers`', async () => {
+  it('passes a page cursor with high-precision numbers (`wrapNumbers`) to the next page without rounding', async () => {
     const { dynamoEndpoint: endpoint } = aws.address
     const client = new DynamoDBClient({ endpoint, region: 'us-east-1', credentials: aws.dynamo.config.credentials })
     const db = DynamoDBDocument.from(client, { unmarshallOptions: { wrapNumbers: true } })
@@ -107,7 +110,7 @@ describe('runHandler', () => {
     expect(events.map((event) => event.data)).toEqual(numbers)
   })
 
-  it('returns `declined` if the `when` filter returns false', async () => {
+  it("returns `declined` if the handler's `when` filter returns false", async () => {
     const when = ({ data }: { data: unknown }): boolean => (data as string[]).includes('critical')
     const handler = on('t', 'page', (_, { commit }) => commit([]), { when })
     const nothing = { items: [], events: [], cancels: [] }
@@ -138,18 +141,21 @@ it.each([
     [],
     many(60, (n) => ({ source: 'mail', type: 'one', data, timer: `t${n}`, deliverAt: Date.now() + 86_400_000 })),
   ],
-])('a commit with too many %s throws an error that suggests paginating with `next`', async (_, items, events) => {
-  const handler = on('t', 'fan', async function tooMuch(_, { commit }) {
-    await commit(items, { events })
-  })
-  await expect(aws.runHandler(handler, { data })).rejects.toMatchObject({
-    code: 'INVALID_TRANSACTION',
-    message: expect.stringContaining('`next`'),
-    stack: expect.stringMatching(/`next`.*tooMuch/s),
-  })
-})
+])(
+  'a `ctx.commit` with too many %s throws an error that suggests splitting the work into pages with `next`',
+  async (_, items, events) => {
+    const handler = on('t', 'fan', async function tooMuch(_, { commit }) {
+      await commit(items, { events })
+    })
+    await expect(aws.runHandler(handler, { data })).rejects.toMatchObject({
+      code: 'INVALID_TRANSACTION',
+      message: expect.stringContaining('`next`'),
+      stack: expect.stringMatching(/`next`.*tooMuch/s),
+    })
+  },
+)
 
-it('a new process retries the event after a handler ignores its timeout', async () => {
+it('if a handler keeps running past its timeout, the event is retried in a new process', async () => {
   const queue = await aws.createQueue('ignoring.fifo', { deadLetter: true })
   const module = new URL('../testing/fixtures/ignoring-consumer.ts', import.meta.url)
   aws.startConsumer({

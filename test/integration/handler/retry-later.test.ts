@@ -49,7 +49,7 @@ describe('a handler that throws `retryLater` during a downstream outage', () => 
     return { refused, lateMs: kit.clock.now() - START - ms }
   }
 
-  it('catches up within 10 minutes after a 3-hour outage', async () => {
+  it('has handled its backlog within 10 minutes after a 3-hour outage ends', async () => {
     const each = await rideOut(3 * HOUR, { seconds: 300 })
     const all = await rideOut(3 * HOUR, { seconds: 300, all: true })
     expect(Math.max(each.lateMs, all.lateMs)).toBeLessThan(600_000)
@@ -57,7 +57,7 @@ describe('a handler that throws `retryLater` during a downstream outage', () => 
   })
 
   it.each([{ seconds: 60, all: true }, { seconds: 1800 }])(
-    'catches up within an hour after a 3-day outage, with %o',
+    'has handled its backlog within an hour after a 3-day outage ends (options: %o)',
     async (wait) => {
       expect((await rideOut(3 * DAY, wait, runs(100).numRuns)).lateMs).toBeLessThan(HOUR)
     },
@@ -101,7 +101,7 @@ describe('retryLater', () => {
   )
 
   it.each(['waits', 'is paused'])(
-    "dead-letters a group's events before SQS retention expires if the handler %s indefinitely",
+    'does not lose events: if the handler %s indefinitely, they are dead-lettered before SQS deletes them',
     async (how) => {
       const { kit, pay } = setup()
       pay.mockRejectedValue(retryLater({ seconds: 1 }))
@@ -116,7 +116,7 @@ describe('retryLater', () => {
     },
   )
 
-  it('with `all: true` also pauses `processOnce` in other processes', async () => {
+  it('with `all: true` pauses the handler for all events, including `processOnce` calls in other processes', async () => {
     const { kit } = setup()
     const { clock, logger } = kit.options
     const once = (eventId: string, run: () => unknown) =>
@@ -152,7 +152,7 @@ describeOnBoth('a pause set by an operator', 'ledgerTable', (open) => {
   })
 })
 
-it('a successful event costs two ledger writes', async () => {
+it('an event that is handled at the first attempt costs two ledger writes', async () => {
   const { kit } = setup()
   for (let n = 1; n <= 20; n++) {
     await kit.send({ group: 'a', n })
@@ -176,11 +176,11 @@ describe('a retry', () => {
     return (await kit.list('retrying')).map(({ row }) => ((row?.due ?? 0) - START) / 1000)
   }
 
-  it('honors a `firstSeconds` delay that exceeds the default backoff cap', async () => {
+  it('waits for the full `backoff.firstSeconds`, even if that exceeds the default maximum delay', async () => {
     expect(await delays({ firstSeconds: 3600 })).toEqual([3600, 3600, 3600])
   })
 
-  it('is delayed by a random 50 to 100 percent of the backoff with `jitter`', async () => {
+  it('with `jitter` waits for a random 50 to 100 percent of the backoff delay', async () => {
     const spread = await delays({ firstSeconds: 100, jitter: true })
     expect(new Set(spread.filter((seconds) => seconds >= 50 && seconds <= 100)).size).toBe(3)
   })
@@ -188,16 +188,19 @@ describe('a retry', () => {
   it.each([
     [20, 'done'],
     [40, 'dead'],
-  ])('gets a whole invocation after a timeout in mid-batch (a %i s handler ends up %s)', async (seconds, status) => {
-    const { kit, pay } = setup({ maxAttempts: 1 })
-    pay.mockImplementation(async ({ sequence }, { signal }) => {
-      for (let n = 0; n < (sequence === 1 ? 10 : seconds); n++) {
-        await kit.clock.advance(1000)
-        signal.throwIfAborted()
-      }
-    })
-    await kit.send({ group: 'a', n: 1 }, { group: 'a', n: 2 })
-    await kit.drain()
-    expect(await kit.rowOf(kit.key({ group: 'a', n: 2 }))).toMatchObject({ status, runs: 2 })
-  })
+  ])(
+    'gets a whole Lambda invocation if the event ran out of time partway through a batch (a %i s handler ends up %s)',
+    async (seconds, status) => {
+      const { kit, pay } = setup({ maxAttempts: 1 })
+      pay.mockImplementation(async ({ sequence }, { signal }) => {
+        for (let n = 0; n < (sequence === 1 ? 10 : seconds); n++) {
+          await kit.clock.advance(1000)
+          signal.throwIfAborted()
+        }
+      })
+      await kit.send({ group: 'a', n: 1 }, { group: 'a', n: 2 })
+      await kit.drain()
+      expect(await kit.rowOf(kit.key({ group: 'a', n: 2 }))).toMatchObject({ status, runs: 2 })
+    },
+  )
 })

@@ -45,7 +45,7 @@ it.each([
   expect(attempts()).toEqual([1, 1])
 })
 
-it('a handler timeout uses up no attempt if the event loop was blocked', async () => {
+it('a handler that times out uses up no attempt if the Node.js event loop was blocked while it ran', async () => {
   const { invoked, attempts, lines } = await startHanging(1)
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 300)
   await invoked
@@ -53,7 +53,7 @@ it('a handler timeout uses up no attempt if the event loop was blocked', async (
   expect(lines).toContainEqual(expect.objectContaining({ message: expect.stringMatching(/blocked.*memorySize/) }))
 })
 
-it('`watchEventLoop` reports a blocked event loop without waiting for the next tick', () => {
+it('`watchEventLoop` detects a blocked event loop right away, even before its own timer has fired', () => {
   const stop = new AbortController()
   const wasBlocked = watchEventLoop(systemClock, 100, stop.signal)
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 30)

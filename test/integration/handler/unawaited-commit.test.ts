@@ -13,7 +13,7 @@ const CASES: [string, (commit: Commit) => unknown, { status: string; written: st
   ['that succeeds', (commit) => void commit(put('a')), { status: 'done', written: ['a'], errors: 0 }],
   ['whose condition fails', (commit) => void commit(refused), { status: 'failed', written: [], errors: 1 }],
   [
-    'that fails while the handler goes on',
+    'that fails while the handler is still running',
     (commit) => {
       void commit(refused)
       return turn()
@@ -21,17 +21,17 @@ const CASES: [string, (commit: Commit) => unknown, { status: string; written: st
     { status: 'failed', written: [], errors: 1 },
   ],
   [
-    'that only has a catch',
+    'but only attaches a `catch` to it',
     (commit) => void commit(refused).catch(ignore),
     { status: 'failed', written: [], errors: 1 },
   ],
   [
-    'for each item of a list',
+    'that it calls once for each item of a list',
     (commit) => void ['a', 'b'].map((pk) => commit(put(pk))),
     { status: 'failed', written: [], errors: 1 },
   ],
   [
-    'that fails before another one',
+    'that fails before a second commit starts',
     (commit) => {
       void commit(refused)
       return turn().then(() => commit(put('a')))
@@ -39,32 +39,35 @@ const CASES: [string, (commit: Commit) => unknown, { status: string; written: st
     { status: 'failed', written: [], errors: 0 },
   ],
   [
-    'after one that was written',
+    'that follows a successful commit',
     (commit) => commit(put('a')).then(() => void commit(put('b'))),
     { status: 'done', written: ['a'], errors: 1 },
   ],
   [
-    'after the handler has returned',
+    'that starts after the handler has returned',
     (commit) => void setImmediate(() => commit(put('a'))),
     { status: 'done', written: [], errors: 1 },
   ],
   [
-    'after a failed condition that was caught',
+    "that it calls after catching a first commit's failed condition",
     (commit) => commit(refused).catch(() => void commit(put('a'))),
     { status: 'done', written: ['a'], errors: 0 },
   ],
 ]
 
-it.each(CASES)('never silently loses the write of an unawaited commit %s', async (_, handle, expected) => {
-  const kit = createFailureKit({ handlers: [on('order.placed', 'pay', (_, { commit }) => handle(commit))] })
-  await kit.send({ n: 1 })
-  await kit.invoke()
-  expect({
-    status: (await kit.rowOf(kit.key({ n: 1 })))?.status,
-    written: kit.fake
-      .table('outbox')
-      .items()
-      .map(({ pk }) => pk?.S),
-    errors: kit.lines.filter(({ level }) => level === 'error').length,
-  }).toEqual(expected)
-})
+it.each(CASES)(
+  'no write is silently lost if a handler does not await a `ctx.commit` %s',
+  async (_, handle, expected) => {
+    const kit = createFailureKit({ handlers: [on('order.placed', 'pay', (_, { commit }) => handle(commit))] })
+    await kit.send({ n: 1 })
+    await kit.invoke()
+    expect({
+      status: (await kit.rowOf(kit.key({ n: 1 })))?.status,
+      written: kit.fake
+        .table('outbox')
+        .items()
+        .map(({ pk }) => pk?.S),
+      errors: kit.lines.filter(({ level }) => level === 'error').length,
+    }).toEqual(expected)
+  },
+)

@@ -31,9 +31,9 @@ const WAYS: Record<string, (result: () => unknown) => KitOptions> = {
   },
 }
 
-describe.each(Object.entries(WAYS))('the return value of %s', (_, optionsOf) => {
+describe.each(Object.entries(WAYS))('when user code (%s) returns a value instead of throwing,', (_, optionsOf) => {
   it.each([later, () => [1, later()]])(
-    'postpones the event if the value is or contains `retryLater()` (%#)',
+    '`retryLater()`, alone or inside an array, postpones the event (case %#)',
     async (result) => {
       const kit = await consume(optionsOf(result))
       expect(kit.row(EVENT, 'h')).toMatchObject({ status: 'failed', attempts: 0, due: START + 33_000 })
@@ -41,7 +41,7 @@ describe.each(Object.entries(WAYS))('the return value of %s', (_, optionsOf) => 
     },
   )
 
-  it('dead-letters the event if the value is `permanentError()`', async () => {
+  it('`permanentError()` dead-letters the event', async () => {
     const kit = await consume(optionsOf(() => permanentError('no address')))
     expect(kit.row(EVENT, 'h')).toMatchObject({ status: 'dead', failure: expect.stringContaining('no address') })
   })
@@ -65,24 +65,27 @@ describe.each(Object.entries(WAYS))('the return value of %s', (_, optionsOf) => 
       (function* () {})(),
       retryLater,
     ].map((one): unknown[] => (Array.isArray(one) ? one : [one])),
-  )('only causes a warning if the value looks like a failure (%#)', async (result) => {
-    const kit = await consume(optionsOf(() => result))
-    expect([kit.row(EVENT, 'h')?.status, kit.lines]).toMatchObject(['done', [{ level: 'warn', message: WARNING }]])
-    expect(JSON.stringify(kit.lines)).not.toContain('SECRET')
-  })
+  )(
+    'a value that looks like a failure, such as `{ ok: false }`, logs a warning but counts as success (case %#)',
+    async (result) => {
+      const kit = await consume(optionsOf(() => result))
+      expect([kit.row(EVENT, 'h')?.status, kit.lines]).toMatchObject(['done', [{ level: 'warn', message: WARNING }]])
+      expect(JSON.stringify(kit.lines)).not.toContain('SECRET')
+    },
+  )
 
   it.each([
     [{ subscribe() {}, pipe() {} }],
     [[{ subscribe() {}, pipe() {} }]],
     [{ [Symbol.for('effect/Effect')]: {} }],
     [{ '~effect/Effect': {} }],
-  ])('only causes a warning if the value is an Observable or an Effect (%#)', async (result) => {
+  ])('an Observable or an Effect logs a warning but counts as success (case %#)', async (result) => {
     const kit = await consume(optionsOf(() => result))
     expect(kit.row(EVENT, 'h')?.status).toBe('done')
     expect(kit.lines).toMatchObject([{ level: 'warn', message: expect.stringContaining('lastValueFrom') }])
   })
 
-  it('causes no warning if it is an ordinary value', async () => {
+  it('an ordinary value causes no warning', async () => {
     const empty = { data: 1, error: null, errors: {}, Failed: [], FailedEntryCount: 0, UnprocessedItems: {} }
     const odd = [new Proxy({}, { getPrototypeOf: () => expect.fail() })]
     for (const result of [
@@ -107,12 +110,17 @@ it.each([
   ['retryLater', () => new Error('x', { cause: later() })],
   ['retryLater', () => new Error('x', { cause: new AggregateError([later()]) })],
   ['permanentError', () => new Error('x', { cause: permanentError('no') })],
-])('a %s wrapped in another error is retried like an ordinary failure (%#)', async (name, error) => {
-  const kit = await consume({ handlers: [on('order.placed', 'h', () => Promise.reject(error()), { maxAttempts: 3 })] })
-  await kit.drain()
-  expect(kit.row(EVENT, 'h')).toMatchObject({ status: 'dead', attempts: 3 })
-  expect(kit.lines.filter(({ message }) => message.startsWith(`${name} is only the cause`))).toHaveLength(1)
-})
+])(
+  'a %s that is only the `cause` of the thrown error is ignored, and the event is retried as usual (case %#)',
+  async (name, error) => {
+    const kit = await consume({
+      handlers: [on('order.placed', 'h', () => Promise.reject(error()), { maxAttempts: 3 })],
+    })
+    await kit.drain()
+    expect(kit.row(EVENT, 'h')).toMatchObject({ status: 'dead', attempts: 3 })
+    expect(kit.lines.filter(({ message }) => message.startsWith(`${name} is only the cause`))).toHaveLength(1)
+  },
+)
 
 describe('ctx.lambdaContext', () => {
   type Configured = Context & { config: number }
@@ -121,7 +129,7 @@ describe('ctx.lambdaContext', () => {
     return { seen, handler: on('order.placed', 'h', (_, ctx) => seen.push(ctx.lambdaContext as Configured)) }
   }
 
-  it('is the context of the current invocation, with what a middy middleware has added', async () => {
+  it('is the Lambda context of the current invocation, including properties that a middy middleware has added', async () => {
     const { seen, handler } = recordContexts()
     const kit = createConsumerKit({ handlers: [handler] })
     const wrapped = middy(kit.consumer).before(({ context }) => void Object.assign(context, { config: seen.length }))
@@ -132,7 +140,7 @@ describe('ctx.lambdaContext', () => {
     expect(seen.map(({ config }) => config)).toEqual([0, 1])
   })
 
-  it('is undefined in a worker', async () => {
+  it('is undefined in a worker, which polls the outbox outside Lambda', async () => {
     const { seen, handler } = recordContexts()
     const kit = openWiredWorkers()
     await kit.write({})
@@ -157,7 +165,7 @@ describe('ctx.lambdaContext', () => {
 })
 
 describe('returning `retryLater()` has the same effect as throwing it', () => {
-  it('in a worker', async () => {
+  it('in a worker that polls the outbox', async () => {
     const kit = openWiredWorkers()
     const times: number[] = []
     const handlers = [on('order.placed', 'h', () => times.push(kit.clock.now()) === 1 && later())]
@@ -182,14 +190,14 @@ describe('returning `retryLater()` has the same effect as throwing it', () => {
     expect(await once('c', later())).toMatchObject({ status: 'later', due: clock.now() + 33_000 })
   })
 
-  it('in a handler that overrides the `run` method created by `on`', async () => {
+  it('in a handler object whose `run` method the user has replaced', async () => {
     const kit = await consume({
       handlers: [{ ...on('order.placed', 'h', () => {}), run: async () => later() as never }],
     })
     expect(kit.row(EVENT, 'h')).toMatchObject({ status: 'failed', attempts: 0 })
   })
 
-  it('in runHandler', async () => {
+  it("in the test kit's `runHandler`", async () => {
     await using aws = await startLocalAws()
     await expect(aws.runHandler(on('t', 'h', later), { data: 1 })).rejects.toMatchObject({ name: 'RetryLater' })
   })
@@ -199,20 +207,23 @@ it.each<[string, StandardSchema, StandardSchema]>([
   ['Zod', z.object({ name: z.string() }), z.object({ first: z.string() })],
   ['Valibot', v.object({ name: v.string() }), v.object({ first: v.string() })],
   ['ArkType', type({ '+': 'delete', name: 'string' }), type({ '+': 'delete', first: 'string' })],
-])('uses the last matching schema when an event type has two %s schemas', async (_, ...schemas) => {
-  const handled: unknown[] = []
-  const versions = schemas.map((schema) => defineEvent({ type: 'order.placed', schema }))
-  const kit = createConsumerKit({ handlers: [on(versions, 'h', ({ data }) => handled.push(data))] })
-  await kit.send(...[{ name: 'a' }, { name: 'b', first: 'b' }, {}].map((data, n) => ({ group: 'g', n: n + 1, data })))
-  await kit.invoke()
-  expect(handled).toEqual([{ name: 'a' }, { first: 'b' }])
-  expect(kit.row({ group: 'g', n: 3 }, 'h')).toMatchObject({
-    status: 'dead',
-    failure: expect.stringMatching(/data\.first$/),
-  })
-})
+])(
+  'if a handler lists two %s schemas for one event type, the data is parsed with the last schema that matches',
+  async (_, ...schemas) => {
+    const handled: unknown[] = []
+    const versions = schemas.map((schema) => defineEvent({ type: 'order.placed', schema }))
+    const kit = createConsumerKit({ handlers: [on(versions, 'h', ({ data }) => handled.push(data))] })
+    await kit.send(...[{ name: 'a' }, { name: 'b', first: 'b' }, {}].map((data, n) => ({ group: 'g', n: n + 1, data })))
+    await kit.invoke()
+    expect(handled).toEqual([{ name: 'a' }, { first: 'b' }])
+    expect(kit.row({ group: 'g', n: 3 }, 'h')).toMatchObject({
+      status: 'dead',
+      failure: expect.stringMatching(/data\.first$/),
+    })
+  },
+)
 
-describe('when two handlers receive an event from a custom `decode`', () => {
+describe('when a custom `decode` function produces an event that has two handlers,', () => {
   class Cart {
     #count = 0
     add = (): number => ++this.#count
@@ -224,7 +235,7 @@ describe('when two handlers receive an event from a custom `decode`', () => {
     }
   }
 
-  it.each([Cart, Tally])('each handler gets its own instance of %o', async (Kind) => {
+  it.each([Cart, Tally])('each handler gets its own copy of data that contains a class instance (%o)', async (Kind) => {
     const counts: number[] = []
     const decode = () => ({ id: '1', source: 'old', type: 't', data: { cart: new Kind() } })
     const handlers = ['a', 'b'].map((name) => on('t', name, ({ data }) => counts.push(Object(data).cart.add())))
@@ -232,7 +243,7 @@ describe('when two handlers receive an event from a custom `decode`', () => {
     expect(counts).toEqual([1, 1])
   })
 
-  it('each handler gets its own headers, even if a second `decode` call throws', async () => {
+  it('each handler gets its own copy of the headers, even if calling `decode` again for the second handler throws', async () => {
     const decode = vi.fn((): never => expect.fail('no more'))
     decode.mockReturnValueOnce({ id: '1', source: 'old', type: 't', data: new Tally() } as never)
     const seen: unknown[] = []

@@ -26,7 +26,7 @@ async function replay(shop: WiredShop, more = {}): Promise<ops.ReplaySummary> {
 const show = async (shop: WiredShop, id = '') => (await ops.showEvent(shop.system, { id })) ?? expect.fail('not found')
 const stateOf = async (shop: WiredShop, id = '') => (await show(shop, id)).handlers[0]
 
-describe('an event that the `when` filter skips', () => {
+describe("an event that a handler's `when` filter skips", () => {
   it('is reported as handled by `verify`, `show` and the console', async () => {
     const shop = open(({ key }) => key === '2')
     const [id = '', other] = await shop.order([1, 2])
@@ -69,7 +69,7 @@ describe('an event that the `when` filter skips', () => {
     expect(summary.warnings).toEqual([expect.stringContaining('`when` was false: 2 events')])
   })
 
-  it('is removed from the dead letters when redriven', async () => {
+  it('is no longer listed as a dead letter if the filter skips it during a redrive', async () => {
     const shop = openWiredShop()
     await shop.order([1])
     shop.deploy({ handler: { when: () => false } })
@@ -78,7 +78,7 @@ describe('an event that the `when` filter skips', () => {
     expect([await shop.listed(), shop.runs]).toEqual([[], ['pay 1']])
   })
 
-  it('is not reported as having overtaken a dead letter of its group', async () => {
+  it('causes no out-of-order warning when an earlier dead letter of its group is redriven', async () => {
     const shop = open(({ key }) => key !== '2')
     shop.failOnly('pay 1')
     const seen: unknown[] = []
@@ -102,7 +102,7 @@ describe('an event that the `when` filter skips', () => {
     expect((await world.totals(id))?.handlers).toEqual({ 'c/send': { discarded: 1 } })
   })
 
-  it("counts as handled in its parent event's fan-out totals", async () => {
+  it('is counted as handled in the progress report of the fan-out that wrote it', async () => {
     const send = { when: ({ key }: Event) => key !== 'a/0', rateLimit: { runs: 1, perSeconds: 600 } }
     const world = openFanOut({ pages: 1, send })
     const id = await world.start()
@@ -115,7 +115,7 @@ describe('an event that the `when` filter skips', () => {
     ])
   })
 
-  it('still waits behind a dead letter that blocks its group', async () => {
+  it('still waits behind a dead letter that blocks its group, because the filter runs only afterward', async () => {
     const asked: unknown[] = []
     const shop = open(({ key }) => asked.push(key) && key === '1', { onDeadLetter: 'hold' })
     shop.failOnly('pay 1')
@@ -128,10 +128,10 @@ describe('an event that the `when` filter skips', () => {
   })
 })
 
-describe('`when`', () => {
+describe("a handler's `when` filter", () => {
   it.each<[string, () => unknown, string]>([
     ['nothing', () => {}, 'has returned undefined'],
-    ['a text', () => 'secret', 'a value of type string'],
+    ['a string', () => 'secret', 'a value of type string'],
     ['0', () => 0, 'a value of type number'],
     ['a promise', async () => false, 'cannot be async'],
     ['a promise that rejects', () => Promise.reject(new Error('secret')), 'cannot be async'],
@@ -148,7 +148,7 @@ describe('`when`', () => {
   it.each([
     [new Error('no'), 3],
     [permanentError('no'), 1],
-  ])('fails the attempt if it throws (%#)', async (error, attempts) => {
+  ])('fails the attempt if it throws (case %#)', async (error, attempts) => {
     const shop = open(
       () => {
         throw error
@@ -196,7 +196,7 @@ describe('`when`', () => {
     expect(() => on('t', 'a', () => {}, { when: false })).toThrow('when must be a function')
   })
 
-  it('makes `createConsumer` throw if a custom ledger has no `decline` method', () => {
+  it('makes `createConsumer` throw if a custom ledger has no `decline` method to record skipped events', () => {
     const { decline: _, ...ledger } = createLedger({ tableName: 'ledger' })
     const handlers = [on('t', 'a', () => {}, { when: () => true })]
     expect(() => createConsumer({ name: 'c', ledger, handlers })).toThrow('if a handler has `when`')

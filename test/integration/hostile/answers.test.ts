@@ -32,9 +32,9 @@ const listsOf = (list: unknown) => Object.fromEntries(LISTS.map((name) => [name,
 const NONSENSE: ReadonlyArray<readonly [title: string, answer: () => unknown]> = [
   ...[undefined, null, SECRET, {}, []].map((answer) => [JSON.stringify(answer) ?? 'nothing', () => answer] as const),
   ...[null, [], [null, null, null], ['0', '1', '2'], [{}, {}, {}], {}, 5].map(
-    (list) => [`${JSON.stringify(list)} for every list`, () => listsOf(list)] as const,
+    (list) => [`${JSON.stringify(list)} in every list field`, () => listsOf(list)] as const,
   ),
-  ...THROWN.map(([title, make]) => [`an error that is ${title}`, throws(make)] as const),
+  ...THROWN.map(([title, make]) => [`throws ${title}`, throws(make)] as const),
 ]
 
 const queueUrl = 'https://sqs.eu-west-1.amazonaws.com/123456789012/orders.fifo'
@@ -53,7 +53,7 @@ const statusesOf = async (publisher: Publisher) => {
 }
 const FAILED = ['failed', 'failed', 'failed']
 
-describe.each(NONSENSE)('when an AWS client responds with %s', (_, answer) => {
+describe.each(NONSENSE)('when an AWS client misbehaves (result: %s),', (_, answer) => {
   it('the SQS and EventBridge publishers report every message as failed', proves('entry-refused-in-200'), async () => {
     expect(await statusesOf(createSqsPublisher({ client: clientOf(answer), queueUrl }))).toEqual(FAILED)
     const isThere: Answer = (command) => (command.constructor.name === 'DescribeEventBusCommand' ? {} : answer())
@@ -61,7 +61,7 @@ describe.each(NONSENSE)('when an AWS client responds with %s', (_, answer) => {
       expect(await statusesOf(createEventBridgePublisher({ client, busName: 'bus' }))).toEqual(FAILED)
   })
 
-  it("the consumer's SQS adapter treats no receipt handle as invalid", async () => {
+  it('the consumer does not conclude that its receipt handles are invalid', async () => {
     const queue = createSqsQueue({ client: clientOf(answer), queueUrl, deadLetterQueueUrl })
     const outcomes = await queue.setVisibility(
       '',
@@ -73,7 +73,7 @@ describe.each(NONSENSE)('when an AWS client responds with %s', (_, answer) => {
     expect(textOf([await queue.deadLetter(copy)])).not.toContain(SECRET)
   })
 
-  it('the ledger returns `unavailable` for every claim that the response does not confirm', async () => {
+  it('the ledger reports `unavailable` instead of granting an unconfirmed claim', async () => {
     const ledger = createLedger({ client: clientOf(answer), tableName: 'ledger', clock: testClock() })
     const backoff = { firstSeconds: 5, capSeconds: 300 }
     const claim = { name: 'shop/rerun', round: 1, lease: 2e12, alone: false, maxAttempts: 8, backoff }
@@ -117,13 +117,17 @@ describe.each(NONSENSE)('when an AWS client responds with %s', (_, answer) => {
 const ids = (...all: readonly unknown[]) => all.map((Id) => ({ Id }))
 it.each<[title: string, answer: object, accepted: readonly number[]]>([
   ['ids in another order', { Successful: ids('2', '0', '1') }, [0, 1, 2]],
-  ['ids twice', { Successful: ids('1', '1', '1') }, [1]],
+  ['repeated ids', { Successful: ids('1', '1', '1') }, [1]],
   ['ids that were never sent', { Successful: ids('7', '-1', '01', ' 0', 'g0') }, []],
   ['ids that are numbers', { Successful: ids(0, 1) }, []],
-  ['an entry in both lists', { Successful: ids('0', '1'), Failed: [{ Id: '1', Code: 'InternalError' }] }, [0]],
+  [
+    'an entry in both `Successful` and `Failed`',
+    { Successful: ids('0', '1'), Failed: [{ Id: '1', Code: 'InternalError' }] },
+    [0],
+  ],
   ['a failure without a code', { Successful: ids('0'), Failed: ids('1', '2') }, [0]],
 ])(
-  'counts only clearly successful entries as accepted when a SendMessageBatch response has %s',
+  'the SQS publisher counts only clearly successful entries as sent when a SendMessageBatch response has %s',
   proves('entry-refused-in-200'),
   async (_, answer, accepted) => {
     const statuses = await statusesOf(createSqsPublisher({ client: clientOf(() => answer), queueUrl }))

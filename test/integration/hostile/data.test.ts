@@ -31,35 +31,41 @@ function ownMember(): object {
 
 it.each<[title: string, value: unknown]>([
   ['a toJSON that returns an object with a toJSON', { toJSON: () => ({ toJSON: 1, a: 1 }) }],
-  ['a member whose toJSON returns undefined', { a: { toJSON: () => undefined }, b: 1 }],
+  ['a property whose toJSON returns undefined', { a: { toJSON: () => undefined }, b: 1 }],
   ['getters', Object.defineProperty({}, 'a', { get: () => 1, enumerable: true })],
-  ['members that are not enumerable', Object.defineProperty({ a: 1 }, 'b', { value: 2 })],
+  ['non-enumerable properties', Object.defineProperty({ a: 1 }, 'b', { value: 2 })],
   ['proxies', [new Proxy({ a: [1] }, {}), new Proxy([1, 2], {})]],
-  ['arrays with holes and additional members', Object.assign(new Array(3), { 1: 'x', extra: 2 })],
-  ['names of built-in methods', { constructor: 1, hasOwnProperty: 2, toString: 3, valueOf: 4, __proto__x: 5 }],
-  ["members named like the event's", { specversion: '0', data: { data: 1 }, id: 'x' }],
-  ['members named __proto__', JSON.parse('{"__proto__":{"polluted":true},"a":{"__proto__":null}}')],
+  ['arrays with holes and extra properties', Object.assign(new Array(3), { 1: 'x', extra: 2 })],
+  [
+    'properties named like built-in methods',
+    { constructor: 1, hasOwnProperty: 2, toString: 3, valueOf: 4, __proto__x: 5 },
+  ],
+  ['properties named like CloudEvents attributes', { specversion: '0', data: { data: 1 }, id: 'x' }],
+  ['properties named __proto__', JSON.parse('{"__proto__":{"polluted":true},"a":{"__proto__":null}}')],
   ['frozen objects', Object.freeze({ a: Object.freeze([1]) })],
-  ['all ASCII names', Object.fromEntries(Array.from({ length: 128 }, (_, n) => [String.fromCharCode(n), n]))],
-])('serializes data with %s exactly like JSON.stringify', proves('json-semantics'), (_, value) => {
+  [
+    'every ASCII character as a property name',
+    Object.fromEntries(Array.from({ length: 128 }, (_, n) => [String.fromCharCode(n), n])),
+  ],
+])('event data with %s is serialized exactly as by JSON.stringify', proves('json-semantics'), (_, value) => {
   expect(jsonText(value, 'data')).toBe(JSON.stringify(value))
 })
 
 it.each<[title: string, value: unknown]>([
-  ['doubles on each of 60 levels', doubling(60)],
+  ['doubles in size at each of 60 nesting levels', doubling(60)],
   ['is an array of four billion holes', new Array(2 ** 32 - 1)],
   ['has one value after a billion holes', Object.assign([], { 1000000000: 1 })],
-  ['is a text of 50 MB', 'x'.repeat(50_000_000)],
-  ['grows with every toJSON', growing()],
+  ['is a 50 MB string', 'x'.repeat(50_000_000)],
+  ['nests endlessly through toJSON', growing()],
   ['is a proxy of endless depth', ownMember()],
   ['has a boxed bigint', { a: Object(1n) }],
   ['is a promise', Promise.resolve(1)],
   ['is a generator', (function* () {})()],
   ['is a WeakMap', new WeakMap()],
   ['is an Error', new Error(SECRET)],
-  ['has a toJSON from toJSON', { toJSON: () => ({ toJSON: () => 1 }) }],
-  ['has a BigInt from toJSON', { toJSON: () => 1n }],
-])('throws INVALID_EVENT for event data that %s', proves('not-json'), (_, value) => {
+  ['has a toJSON whose result has another toJSON method', { toJSON: () => ({ toJSON: () => 1 }) }],
+  ['has a toJSON that returns a BigInt', { toJSON: () => 1n }],
+])('serialization throws INVALID_EVENT for event data that %s', proves('not-json'), (_, value) => {
   const message = expect.toSatisfy((text: string) => !text.includes(SECRET) && text.length < 600)
   expect(() => jsonText(value, 'data')).toThrow(expect.objectContaining({ code: 'INVALID_EVENT', message }))
 })
@@ -68,11 +74,11 @@ it.each<[title: string, value: unknown]>([
   ['a getter', Object.defineProperty({}, 'a', { get: fail, enumerable: true })],
   ['a toJSON', { toJSON: fail }],
   ['a proxy', untouchable()],
-])('rethrows the error when data has %s that throws', (_, value) => {
+])('serialization passes the error on if event data has %s that throws', (_, value) => {
   expect(() => jsonText(value, 'data')).toThrow(SECRET)
 })
 
-it('calls a getter only once during serialization', () => {
+it('a getter in event data is called only once during serialization', () => {
   let n = 0
   const shifty = Object.defineProperty({}, 'n', { get: () => ++n, enumerable: true })
   expect(jsonText({ shifty }, 'data')).toBe('{"shifty":{"n":1}}')

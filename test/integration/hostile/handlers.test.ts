@@ -86,7 +86,7 @@ describe('a handler', () => {
     ['a thenable that rejects', () => thenable((_, no) => no(SECRET))],
     ['a thenable whose then cannot be read', () => Object.defineProperty({}, 'then', { get: fail })],
     ['a promise that rejects with a thenable', () => Promise.reject(thenable(() => {}))],
-    ['an object that cannot be read', untouchable],
+    ['an object that throws on every property access', untouchable],
   ])('fails if it returns %s', async (_, make) => {
     await diesAlone(make)
   })
@@ -124,18 +124,21 @@ describe('a handler', () => {
   })
 })
 
-describe('a schema', () => {
+describe('a broken schema validator', () => {
   const broken = (validate: (value: unknown) => unknown): StandardSchema =>
     ({ '~standard': { version: 1, vendor: 'test', validate } }) as StandardSchema
 
   it.each<[title: string, validate: (value: unknown) => unknown]>([
     ...THROWN.map(([title, make]): [string, () => unknown] => [`rejects with ${title}`, () => Promise.reject(make())]),
-    ['answers nothing', () => undefined],
-    ['answers null', () => null],
-    ['finds no issue and no value', () => ({ issues: [] })],
-    ['finds issues that are null', () => ({ issues: [null] })],
-    ['finds issues at odd paths', () => ({ issues: [{ message: SECRET, path: [null, Symbol('x'), { key: 1 }, ''] }] })],
-    ['spoils the data and rejects', (value) => Promise.reject(Object.assign(value as object, { n: 0 }))],
+    ['returns undefined', () => undefined],
+    ['returns null', () => null],
+    ['returns an empty list of issues and no value', () => ({ issues: [] })],
+    ['returns issues that are null', () => ({ issues: [null] })],
+    [
+      'returns issues with malformed paths',
+      () => ({ issues: [{ message: SECRET, path: [null, Symbol('x'), { key: 1 }, ''] }] }),
+    ],
+    ['mutates the data and then rejects', (value) => Promise.reject(Object.assign(value as object, { n: 0 }))],
   ])('that %s does not affect other handlers or events', async (_, validate) => {
     const Strange = defineEvent({ type: 'strange', schema: broken(validate) })
     const handled: unknown[] = []

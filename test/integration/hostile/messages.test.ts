@@ -25,44 +25,62 @@ const rerun = (value: unknown) => text(JSON.stringify(value))
 
 /** Bodies that never reach a handler. */
 const UNREADABLE: ReadonlyArray<[title: string, ...bodies: string[]]> = [
-  ['nothing', '', ' '],
-  ['a part of an event, or two events', bodyOf(GOOD).slice(0, -1), bodyOf(GOOD).repeat(2)],
-  ['an event in an array or a text', `[${bodyOf(GOOD)}]`, JSON.stringify(bodyOf(GOOD))],
-  ['other JSON, or text that is not JSON', '1e999', 'null', '<event/>', '"\ud800'],
-  ['a member named __proto__', `{"__proto__":${cloudEvent({})}}`],
+  ['empty or blank', '', ' '],
+  ['a truncated event, or two concatenated events', bodyOf(GOOD).slice(0, -1), bodyOf(GOOD).repeat(2)],
+  ['an event wrapped in an array or a JSON string', `[${bodyOf(GOOD)}]`, JSON.stringify(bodyOf(GOOD))],
+  ['JSON that is not an event, or text that is not JSON', '1e999', 'null', '<event/>', '"\ud800'],
+  ['an event nested under a `__proto__` property', `{"__proto__":${cloudEvent({})}}`],
   ['CloudEvents 0.3', cloudEvent({ specversion: '0.3' })],
-  ['an event of wrong types', ...[{ id: '' }, { source: {} }, { type: ['order.placed'] }].map(cloudEvent)],
+  [
+    'an event with an invalid id, source or type',
+    ...[{ id: '' }, { source: {} }, { type: ['order.placed'] }].map(cloudEvent),
+  ],
   ['a megabyte of brackets', '['.repeat(DEEP), '['.repeat(DEEP / 2) + ']'.repeat(DEEP / 2)],
   [
-    'a megabyte of nested objects in an envelope',
+    'a megabyte of nested objects in an EventBridge envelope',
     wrap({ detail: 0 }).replace('0}', `${'{"a":'.repeat(DEEP / 8)}1${'}'.repeat(DEEP / 8)}}`),
   ],
-  ['an envelope without an event', ...[null, bodyOf(GOOD), [EVENT]].map((detail) => wrap({ detail }))],
-  ['an envelope of an envelope', wrap({ detail: JSON.parse(wrap({ detail: EVENT })) })],
-  ['an envelope whose type is a number', wrap({ 'detail-type': 1, detail: EVENT })],
+  ['an EventBridge envelope without an event', ...[null, bodyOf(GOOD), [EVENT]].map((detail) => wrap({ detail }))],
+  ['an EventBridge envelope inside another envelope', wrap({ detail: JSON.parse(wrap({ detail: EVENT })) })],
+  ['an EventBridge envelope whose `detail-type` is a number', wrap({ 'detail-type': 1, detail: EVENT })],
 ]
 
 /** Records with a valid body, in which other parts are missing or have the wrong type. */
 const ODD_PARTS: ReadonlyArray<[title: string, ...parts: object[]]> = [
-  ['odd attributes', ...[undefined, null, 'text'].map((odd) => ({ messageAttributes: odd, attributes: odd }))],
-  ['odd counts and groups', { attributes: { ApproximateReceiveCount: {}, MessageGroupId: 5 } }],
-  ['a receive count of -1', { attributes: { ApproximateReceiveCount: '-1' } }],
-  ['no queue and no handle', { eventSourceARN: undefined }, { receiptHandle: null }],
-  ['our attribute with another type', attribute(null), attribute(5), text(5)],
-  ['bytes in our attribute', attribute({ dataType: 'Binary', binaryValue: 'AAA=' })],
-  ['other text in our attribute', text('{'), text('['.repeat(DEEP))],
-  ['a rerun of nothing', ...[null, {}, [1, ['shop/rerun']], { round: 1, handlers: [] }].map(rerun)],
-  ['a rerun of odd handlers', ...['shop/rerun', [{}]].map((handlers) => rerun({ round: 1, handlers }))],
   [
-    'a rerun of an odd round',
+    'missing or malformed attribute maps',
+    ...[undefined, null, 'text'].map((odd) => ({ messageAttributes: odd, attributes: odd })),
+  ],
+  [
+    'a receive count and a group id of the wrong type',
+    { attributes: { ApproximateReceiveCount: {}, MessageGroupId: 5 } },
+  ],
+  ['a receive count of -1', { attributes: { ApproximateReceiveCount: '-1' } }],
+  ['no queue ARN or no receipt handle', { eventSourceARN: undefined }, { receiptHandle: null }],
+  ['an `outbox` message attribute of the wrong type', attribute(null), attribute(5), text(5)],
+  ['a binary `outbox` message attribute', attribute({ dataType: 'Binary', binaryValue: 'AAA=' })],
+  ['invalid JSON in the `outbox` message attribute', text('{'), text('['.repeat(DEEP))],
+  [
+    'a redrive attribute that names no handlers',
+    ...[null, {}, [1, ['shop/rerun']], { round: 1, handlers: [] }].map(rerun),
+  ],
+  [
+    'a malformed handler list in its redrive attribute',
+    ...['shop/rerun', [{}]].map((handlers) => rerun({ round: 1, handlers })),
+  ],
+  [
+    'an invalid `round` number in its redrive attribute',
     ...['1', -1, 2 ** 53, 2 ** 53 - 1].map((round) => rerun({ round, handlers: ['shop/rerun'] })),
   ],
-  ['a rerun of odd attempts and reasons', rerun({ round: 1, handlers: ['shop/rerun'], attempts: {}, reason: 5 })],
+  [
+    'a malformed attempt count and reason in its redrive attribute',
+    rerun({ round: 1, handlers: ['shop/rerun'], attempts: {}, reason: 5 }),
+  ],
 ]
 
 /** Invalid lists of handler names for the message attribute that selects the handlers of a redrive or replay. */
 const ODD_NAMES: ReadonlyArray<[title: string, ...handlers: (readonly string[])[]]> = [
-  ['impossible handlers', [''], ['shop/no te'], ['shop/😀'], ['shop/\u0000'], [`shop/${'x'.repeat(125)}`]],
+  ['invalid handler names', [''], ['shop/no te'], ['shop/😀'], ['shop/\u0000'], [`shop/${'x'.repeat(125)}`]],
   ['too many handlers', ...[101, 250_000].map((length) => Array.from({ length }, (_, n) => `shop/h${n}`))],
 ]
 
@@ -91,7 +109,7 @@ const recordOf = (parts: object, body = bodyOf({ n: 2 })) => ({
   ...parts,
 })
 
-describe('a message', () => {
+describe('an SQS message', () => {
   it.each(UNREADABLE)('is dead-lettered unchanged if its body is %s', proves('poison-record'), async (_, ...bodies) => {
     for (const body of bodies) {
       const { hand, handled, deadLetters, lines } = kit()
@@ -114,15 +132,18 @@ describe('a message', () => {
     }
   })
 
-  it.each(ODD_NAMES)('goes to the DLQ if its redrive attribute lists %s', async (_, ...odd) => {
-    for (const handlers of odd) {
-      const { hand, handled, deadLetters, store } = kit()
-      expect(await hand(recordOf(rerun({ round: 1, handlers })))).toEqual([])
-      expect(handled).toEqual([GOOD])
-      expect(deadLetters()).toMatchObject([{ rerun: { handlers: ['shop/-'] } }])
-      expect(store.all().length).toBe(2)
-    }
-  })
+  it.each(ODD_NAMES)(
+    'goes to the DLQ if the attribute that selects the handlers for a redrive lists %s',
+    async (_, ...odd) => {
+      for (const handlers of odd) {
+        const { hand, handled, deadLetters, store } = kit()
+        expect(await hand(recordOf(rerun({ round: 1, handlers })))).toEqual([])
+        expect(handled).toEqual([GOOD])
+        expect(deadLetters()).toMatchObject([{ rerun: { handlers: ['shop/-'] } }])
+        expect(store.all().length).toBe(2)
+      }
+    },
+  )
 
   it('is sent to the DLQ without its malformed message attributes', async () => {
     const { hand, sqs } = kit()

@@ -83,7 +83,9 @@ it.each(
     transact: outbox.transact,
     collect: outbox.collect,
   }),
-)('%s rejects every invalid argument with an OutboxError', (name, call) => expectOnly(VALID[name] ?? [], call))
+)('`%s` throws an OutboxError for each of a range of invalid arguments', (name, call) =>
+  expectOnly(VALID[name] ?? [], call),
+)
 
 it('`on` rejects invalid values for each of its arguments with an OutboxError', async () => {
   const run = () => {}
@@ -151,7 +153,7 @@ describe('a transaction', () => {
   it.each([
     ['rejects', async () => fail()],
     ['throws', fail],
-    ['is empty', async () => ''],
+    ['returns an empty string', async () => ''],
   ])('fails with "region is missing" if the client\'s Region provider %s', async (_, region) => {
     const nowhere = main.createOutbox({ client: { ...client, config: { region } } as never, tableName: 'outbox' })
     const refusal = { code: 'INVALID_SETTING', message: expect.stringContaining('region is missing. Set AWS_REGION') }

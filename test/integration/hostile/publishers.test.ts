@@ -24,22 +24,25 @@ const UNCLEAR: ReadonlyArray<readonly [title: string, publish: unknown]> = [
   ['throws', fail],
   ...THROWN.map(([title, make]) => [`rejects with ${title}`, () => Promise.reject(make())] as const),
   ...[undefined, null, 'accepted', []].map(
-    (answer) => [`answers ${JSON.stringify(answer)}`, answers(() => answer)] as const,
+    (answer) => [`responds with ${JSON.stringify(answer)}`, answers(() => answer)] as const,
   ),
-  ['answers outcomes of null', each(null)],
-  ['answers an unknown status', each({ status: 'ok' })],
-  ['answers a status that is an object', each({ status: { toString: () => 'accepted' } })],
+  ['responds with null for each message', each(null)],
+  ['responds with an unknown status', each({ status: 'ok' })],
+  ['responds with a status that is an object', each({ status: { toString: () => 'accepted' } })],
   ['fails without a reason', each({ status: 'failed' })],
   ['fails with a reason that is not text', each({ status: 'failed', reason: { toString: fail } })],
   ['returns undefined instead of a promise', () => undefined],
-  ['never answers', () => new Promise(() => {})],
-  ['answers after it has been given up', () => new Promise((resolve) => setImmediate(() => setImmediate(resolve)))],
+  ['never responds', () => new Promise(() => {})],
+  [
+    'responds only after the relay has stopped waiting',
+    () => new Promise((resolve) => setImmediate(() => setImmediate(resolve))),
+  ],
 ]
 
 const ACCEPTED = { status: 'accepted' }
 const all = (state: string) => Array(ROWS.length).fill(state)
 
-describe('a destination', () => {
+describe('a faulty custom destination of the relay', () => {
   it.each(UNCLEAR)('that %s does not block other destinations', async (_, publish) => {
     const { world, states } = await relayTo({ publish })
     expect(world.queue.delivered).toHaveLength(ROWS.length)
@@ -61,7 +64,7 @@ describe('a destination', () => {
     }
   })
 
-  it('gets one message per request if its `sizeOf` throws or returns an invalid size', async () => {
+  it('gets one message per request if its `sizeOf` function throws or returns an invalid size', async () => {
     for (const sizeOf of [fail, ...[Number.NaN, -5, undefined, Number.POSITIVE_INFINITY].map((size) => () => size)]) {
       const requests: number[] = []
       const publish = answers((count) => {
@@ -73,7 +76,7 @@ describe('a destination', () => {
     }
   })
 
-  it('with invalid batch limits or surplus results still receives every event', async () => {
+  it('still receives every event if it declares invalid batch limits or returns more results than messages', async () => {
     for (const limit of [0, Number.NaN]) {
       const odd = { maxEntries: limit, maxBytes: limit, publish: each(ACCEPTED) }
       expect((await relayTo(odd)).states).toEqual(all('relayed'))

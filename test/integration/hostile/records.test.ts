@@ -22,35 +22,47 @@ const named = (eventName: unknown) => recordOf(unorderedRow('odd'), { eventName 
 
 /** Stream records that the relay must ignore, because they are malformed or do not describe a new outbox row. */
 const IGNORED: ReadonlyArray<[title: string, ...records: unknown[]]> = [
-  ['that is not a record', null, undefined, 'INSERT', 5, {}],
-  ['without a change', ...[undefined, null, 'text'].map((dynamodb) => ({ eventName: 'INSERT', dynamodb }))],
-  ['of an unknown name', ...[undefined, 'UPSERT', 'insert', {}].map(named)],
+  ['that is null, a primitive value or empty', null, undefined, 'INSERT', 5, {}],
+  [
+    'without a valid `dynamodb` property',
+    ...[undefined, null, 'text'].map((dynamodb) => ({ eventName: 'INSERT', dynamodb })),
+  ],
+  ['with an unknown `eventName`', ...[undefined, 'UPSERT', 'insert', {}].map(named)],
   ['without keys', change({ Keys: {}, NewImage: {} }), change({ Keys: null, NewImage: null })],
   [
-    'with keys of another type',
+    'with keys that are not strings',
     change({ Keys: 'pk', NewImage: 'sk' }),
     change({ Keys: { pk: null, sk: null }, NewImage: { pk: null, sk: null } }),
     change({ Keys: { pk: { N: '1' }, sk: { N: '2' } }, NewImage: null }),
     change({ Keys: { pk: { S: 5 }, sk: { S: {} } }, NewImage: { pk: { S: [] } } }),
   ],
   [
-    'of another table',
+    'of an item that is not an outbox row',
     recordOf({ id: { S: 'customer-1' }, pk: { S: 'a' }, sk: { S: 'b' }, shard: { N: '3' } }),
     recordOf({ pk: { S: 'a' }, email: { S: 'x' } }),
   ],
-  ['of an expired row', streamRecord({ eventName: 'REMOVE', oldImage: unorderedRow('odd') as never, ttl: true })],
+  [
+    'of a row that TTL has deleted',
+    streamRecord({ eventName: 'REMOVE', oldImage: unorderedRow('odd') as never, ttl: true }),
+  ],
 ]
 
 /** Partly malformed stream records that still identify an outbox row. The relay must send that row exactly once. */
 const TAKEN: ReadonlyArray<[title: string, ...records: StreamRecord[]]> = [
-  ['without an image', change({ NewImage: undefined }), change({ NewImage: null })],
-  ['without keys beside the image', change({ Keys: undefined })],
-  ['of a strange time', ...['noon', null, 1_700_000_000_000].map((at) => change({ ApproximateCreationDateTime: at }))],
-  ['of another stream', recordOf(unorderedRow('odd'), { eventSourceARN: 'arn:aws:s3:::x', awsRegion: 'mars-1' })],
-  ['with an old image', change({ OldImage: { shard: 'text' } })],
+  ['without a `NewImage`', change({ NewImage: undefined }), change({ NewImage: null })],
+  ['with a `NewImage` but no `Keys`', change({ Keys: undefined })],
+  [
+    'with an invalid creation time',
+    ...['noon', null, 1_700_000_000_000].map((at) => change({ ApproximateCreationDateTime: at })),
+  ],
+  [
+    'with an unexpected source ARN and Region',
+    recordOf(unorderedRow('odd'), { eventSourceARN: 'arn:aws:s3:::x', awsRegion: 'mars-1' }),
+  ],
+  ['with a malformed `OldImage`', change({ OldImage: { shard: 'text' } })],
 ]
 
-describe('a stream record', () => {
+describe('a DynamoDB stream record', () => {
   it.each(IGNORED)('%s is ignored by the relay', proves('poison-record'), async (_, ...odd) => {
     const world = createRelayWorld()
     world.store.put(GOOD)
@@ -59,15 +71,19 @@ describe('a stream record', () => {
     expect(stateOf(world.store.get(keyOfRow(GOOD)))).toBe('relayed')
   })
 
-  it.each(TAKEN)('%s still gets its event sent exactly once', proves('hint-before-row'), async (_, ...odd) => {
-    for (const record of odd) {
-      const world = createRelayWorld()
-      world.store.put(unorderedRow('odd'))
-      expect(await world.relayRecords([record, record, record])).toEqual([])
-      expect(world.queue.accepted).toHaveLength(1)
-      expect(stateOf(world.store.get(keyOfRow(unorderedRow('odd'))))).toBe('relayed')
-    }
-  })
+  it.each(TAKEN)(
+    "%s still makes the relay send the row's event exactly once",
+    proves('hint-before-row'),
+    async (_, ...odd) => {
+      for (const record of odd) {
+        const world = createRelayWorld()
+        world.store.put(unorderedRow('odd'))
+        expect(await world.relayRecords([record, record, record])).toEqual([])
+        expect(world.queue.accepted).toHaveLength(1)
+        expect(stateOf(world.store.get(keyOfRow(unorderedRow('odd'))))).toBe('relayed')
+      }
+    },
+  )
 
   it("from a different outbox table causes no write to the relay's table", async () => {
     const world = createRelayWorld()
@@ -75,7 +91,7 @@ describe('a stream record', () => {
     expect(world.store.all()).toEqual([])
   })
 
-  it('that fails and has no sequence number makes Lambda retry the whole batch', async () => {
+  it('that cannot be relayed and has no `SequenceNumber` to report makes Lambda retry the whole batch', async () => {
     const world = createRelayWorld()
     world.store.fail('readGroup')
     const record = recordOf(orderedRow('g', 1))

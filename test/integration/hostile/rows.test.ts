@@ -51,21 +51,25 @@ const MALFORMED: ReadonlyArray<[names: string, ...images: RowImage[]]> = [
 
 /** Rows written by other programs (they have no format version `v`), each with its expected deduplication id. */
 const FOREIGN: ReadonlyArray<readonly [title: string, image: RowImage, id: string]> = [
-  ['any key', foreign('customer 7', 'order|9'), sha256('customer 7|order|9')],
-  ['a separator in its key', foreign('a|b', 'c'), sha256(`${sha256('a|b')}|c`)],
+  ['an arbitrary primary key', foreign('customer 7', 'order|9'), sha256('customer 7|order|9')],
+  ['a "|" in its partition key', foreign('a|b', 'c'), sha256(`${sha256('a|b')}|c`)],
   ['an id of its own', foreign('a', 'b', { id: { S: 'my-id' } }), 'my-id'],
   ['an empty id', foreign('a', 'b', { id: { S: '' } }), sha256('a|b')],
-  ['an id of another type', foreign('a', 'b', { id: { N: '7' } }), sha256('a|b')],
-  ['an id that no queue accepts', foreign('a', 'b', { id: { S: 'ü'.repeat(200) } }), sha256('ü'.repeat(200))],
+  ['a numeric id', foreign('a', 'b', { id: { N: '7' } }), sha256('a|b')],
+  ['an id that SQS would reject', foreign('a', 'b', { id: { S: 'ü'.repeat(200) } }), sha256('ü'.repeat(200))],
   ['an id with a space', foreign('a', 'b', { id: { S: 'my id' } }), sha256('my id')],
-  ['a key like ours', foreign('K#shop/k', '-'), sha256('K#shop/k|-')],
+  ["a key in this package's own format", foreign('K#shop/k', '-'), sha256('K#shop/k|-')],
   ['a key of 2,000 bytes', foreign('😀'.repeat(500), 'x'), sha256(`${'😀'.repeat(500)}|x`)],
   [
     'attributes of all kinds',
     foreign('a', 'b', { x: { L: [] }, y: { BS: [new Uint8Array(1)] }, __proto__x: { M: {} } }),
     sha256('a|b'),
   ],
-  ['a rerun that no queue accepts', foreign('a', 'b', { rerun: { S: '\u0000ü'.repeat(130_000) } }), sha256('a|b')],
+  [
+    'a `rerun` attribute that SQS would reject',
+    foreign('a', 'b', { rerun: { S: '\u0000ü'.repeat(130_000) } }),
+    sha256('a|b'),
+  ],
   ['an empty type', foreign('a', 'b', { type: { S: '' } }), sha256('a|b')],
   ['an invalid creation time', foreign('a', 'b', { created: { S: 'now' } }), sha256('a|b')],
 ]
@@ -116,7 +120,7 @@ describe.each(['stream', 'sweeper'] as const)('an outbox row found through the %
     expect(statesIn(world, [image, GOOD])).toEqual(['relayed', 'relayed'])
   })
 
-  it('stays pending if it is from another Region or has a newer format', async () => {
+  it('is left pending if it was written in another Region or by a newer release with an unknown row format', async () => {
     const newer = odd({ v: { N: '2' }, body: { M: {} } })
     const elsewhere = unorderedRow('elsewhere', { region: 'eu-west-1', extra: { body: undefined } })
     const world = await relayed(newer, elsewhere, GOOD)
@@ -124,7 +128,7 @@ describe.each(['stream', 'sweeper'] as const)('an outbox row found through the %
     expect(world.counts.get('newerRows')).toBe(1)
   })
 
-  it('is not confused with a row or a group with a similar key', async () => {
+  it('is not confused with another row whose `pk` and `sk` join to the same string', async () => {
     const keys = [
       ['a b', 'c'],
       ['a', 'b c'],
@@ -151,34 +155,40 @@ describe.each(['stream', 'sweeper'] as const)('an outbox row found through the %
 it.each([
   ['between two of its rows', (n: number) => `0000000000000001${n}`],
   ['before its first row', (n: number) => `0000000000000000${n}`],
-  ['above all of its rows', (n: number) => `9${n}`],
-  ['with keys of 16 characters', (n: number) => `00000000000000${n}x`.slice(-16)],
-])('relays a group whose partition has 60 unrelated items %s', async (_, sk) => {
-  const world = createRelayWorld()
-  for (let n = 10; n < 70; n++) world.store.put(foreign('G#shop/g', sk(n)))
-  const rows = [relayedRow(orderedRow('g', 1)), orderedRow('g', 2)]
-  for (const image of rows) world.store.put(image)
-  for (let sweeps = 0; sweeps < 3; sweeps++) await sweepLater(world)
-  expect(statesIn(world, rows)).toEqual(['relayed', 'relayed'])
-  const ofGroup = world.queue.delivered.filter(({ groupId }) => groupId === 'shop/g')
-  expect(ofGroup).toMatchObject([{ deduplicationId: eventId({ source: 'shop', group: 'g', sequence: 2 }) }])
-})
-
-describe('a row that is missing from the GSI because it has no `due`', () => {
-  it.each(['its mark failed', 'no queue accepted it'])('is added to the GSI for the sweeper if %s', async (reason) => {
+  ['after its last row', (n: number) => `9${n}`],
+  ['whose sort keys are as long as a sequence number', (n: number) => `00000000000000${n}x`.slice(-16)],
+])(
+  "the sweeper still sends a group's events if the group's partition also has 60 unrelated items %s",
+  async (_, sk) => {
     const world = createRelayWorld()
-    const image = foreign('a', 'b')
-    if (reason === 'its mark failed') world.store.disturbMarks('failed')
-    else world.queue.fails = ({ deduplicationId }) => (deduplicationId === GOOD_ID ? undefined : 'busy')
-    expect(await world.relay([image, GOOD])).toEqual([])
-    expect(statesIn(world, [image, GOOD])).toEqual(['pending', 'relayed'])
-    world.queue.fails = () => undefined
-    await sweepLater(world)
-    expect(statesIn(world, [image])).toEqual(['relayed'])
-    expect(world.counts.get('leftToSweeper')).toBe(1)
-  })
+    for (let n = 10; n < 70; n++) world.store.put(foreign('G#shop/g', sk(n)))
+    const rows = [relayedRow(orderedRow('g', 1)), orderedRow('g', 2)]
+    for (const image of rows) world.store.put(image)
+    for (let sweeps = 0; sweeps < 3; sweeps++) await sweepLater(world)
+    expect(statesIn(world, rows)).toEqual(['relayed', 'relayed'])
+    const ofGroup = world.queue.delivered.filter(({ groupId }) => groupId === 'shop/g')
+    expect(ofGroup).toMatchObject([{ deduplicationId: eventId({ source: 'shop', group: 'g', sequence: 2 }) }])
+  },
+)
 
-  it('becomes a batch item failure if the relay cannot update the row', async () => {
+describe("an outbox row that another program wrote without `due`, the sort key of the sweeper's GSI,", () => {
+  it.each(['its mark failed', 'no queue accepted it'])(
+    'gets a `due` value if it stays pending, so that the sweeper finds it later (reason: %s)',
+    async (reason) => {
+      const world = createRelayWorld()
+      const image = foreign('a', 'b')
+      if (reason === 'its mark failed') world.store.disturbMarks('failed')
+      else world.queue.fails = ({ deduplicationId }) => (deduplicationId === GOOD_ID ? undefined : 'busy')
+      expect(await world.relay([image, GOOD])).toEqual([])
+      expect(statesIn(world, [image, GOOD])).toEqual(['pending', 'relayed'])
+      world.queue.fails = () => undefined
+      await sweepLater(world)
+      expect(statesIn(world, [image])).toEqual(['relayed'])
+      expect(world.counts.get('leftToSweeper')).toBe(1)
+    },
+  )
+
+  it('becomes a batch item failure if the relay can neither mark it as relayed nor add `due`', async () => {
     const world = createRelayWorld()
     world.store.fail('markRelayed')
     world.store.fail('schedule')
@@ -186,10 +196,10 @@ describe('a row that is missing from the GSI because it has no `due`', () => {
   })
 })
 
-describe('readRow', () => {
+describe('`readRow`, the parser for outbox rows,', () => {
   const regions = new Set([REGION])
 
-  it('never throws or returns an unsendable row, whatever the item contains', () => {
+  it('never throws, and never returns a pending row that SQS would reject, whatever the item contains', () => {
     const attribute = fc.oneof(
       json,
       fc.constant(undefined),
@@ -217,7 +227,7 @@ describe('readRow', () => {
     )
   })
 
-  it('derives different event ids from different primary keys', () => {
+  it('derives different event ids for rows that have no `id` and different primary keys', () => {
     const part = fc.string({ unit: fc.constantFrom('|', 'a', 'b', ' '), minLength: 1, maxLength: 5 })
     const key = fc.tuple(part, part)
     const idOf = ([pk, sk]: readonly [string, string]) => {

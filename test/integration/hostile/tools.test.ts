@@ -45,24 +45,27 @@ function start(consumer: Partial<ConsumerOptions> = {}) {
 describe('a consumer', () => {
   it.each([
     ['that throw', throwing],
-    ['that reject later, which their type forbids', rejecting],
+    ['that return rejected promises', rejecting],
   ])('works with a logger and telemetry %s', async (_, broken) => {
     const { kit, expectTheEnd } = start({ logger: broken, telemetry: broken })
     await kit.send(...EVENTS)
     await expectTheEnd()
   })
 
-  it.each(['setVisibility', 'deadLetter'] as const)('survives a queue whose %s throws', async (method) => {
-    const { kit, expectTheEnd } = start()
-    const broken = kit.consumerWith({ queue: { ...kit.options.queue, [method]: fail } })
-    await kit.send(...EVENTS)
-    for (let minute = 0; minute < 60; minute++) {
-      const answer = kit.invoke(10, broken)
-      await kit.pass(60_000)
-      await answer
-    }
-    await expectTheEnd()
-  })
+  it.each(['setVisibility', 'deadLetter'] as const)(
+    "loses no event if its queue adapter's `%s` method throws",
+    async (method) => {
+      const { kit, expectTheEnd } = start()
+      const broken = kit.consumerWith({ queue: { ...kit.options.queue, [method]: fail } })
+      await kit.send(...EVENTS)
+      for (let minute = 0; minute < 60; minute++) {
+        const answer = kit.invoke(10, broken)
+        await kit.pass(60_000)
+        await answer
+      }
+      await expectTheEnd()
+    },
+  )
 
   it.each(['claim', 'complete', 'fail', 'markDead'] as const)(
     "loses no event if its ledger's `%s` method throws",
@@ -78,7 +81,7 @@ describe('a consumer', () => {
     },
   )
 
-  it.each(THROWN)('treats a commit that throws %s as failed', async (_, make) => {
+  it.each(THROWN)("counts the attempt as failed if a custom outbox's `commit` throws %s", async (_, make) => {
     const outbox = { kind: 'documentClient' as const, commit: () => Promise.reject(make()) }
     const swallow = on('order.placed', 'rerun', (_event, { commit }) => commit([]).catch(() => {}), { maxAttempts: 2 })
     const kit = createConsumerKit({ handlers: [swallow] })
@@ -89,7 +92,7 @@ describe('a consumer', () => {
     expect(textOf(kit.lines)).not.toContain(SECRET)
   })
 
-  it('sends at most ten concurrent visibility requests for a batch of 1,000 messages', async () => {
+  it('sends at most ten ChangeMessageVisibility requests at a time for a batch of 1,000 messages', async () => {
     let running = 0
     let most = 0
     const setVisibility: ConsumerQueue['setVisibility'] = async (_, entries) => {
@@ -107,7 +110,7 @@ describe('a consumer', () => {
   })
 })
 
-describe('the console logger', () => {
+describe('the default logger, which writes to `console`,', () => {
   it('logs valid JSON even if fields contain a BigInt, a cycle or a throwing getter', () => {
     const warn = vi.spyOn(console, 'warn').mockImplementation(() => {})
     const cycle: Record<string, unknown> = {}

@@ -206,13 +206,16 @@ describe('an unknown option', () => {
     await expect(call()).rejects.toMatchObject(REFUSAL)
   })
 
-  it.each(CALLS.filter(({ name }) => WARNS.includes(name)))('gets one warning from $name', async ({ call }) => {
-    const warn = vi.spyOn(console, 'warn').mockReturnValue()
-    onTestFinished(() => warn.mockRestore())
-    await call()
-    const warnings = warn.mock.calls.filter(([line]) => line.includes('misspelled'))
-    expect(warnings).toEqual([[expect.stringContaining('is not an option, and is ignored; allowed are')]])
-  })
+  it.each(CALLS.filter(({ name }) => WARNS.includes(name)))(
+    'is ignored with one warning by $name',
+    async ({ call }) => {
+      const warn = vi.spyOn(console, 'warn').mockReturnValue()
+      onTestFinished(() => warn.mockRestore())
+      await call()
+      const warnings = warn.mock.calls.filter(([line]) => line.includes('misspelled'))
+      expect(warnings).toEqual([[expect.stringContaining('is not an option, and is ignored; allowed are')]])
+    },
+  )
 })
 
 it('`createPublisher` warns once about unknown options without logging their values', async () => {

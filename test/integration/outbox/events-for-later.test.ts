@@ -50,13 +50,13 @@ describeOnBoth('events scheduled with `deliverAt`', 'outboxTable', (open) => {
     return store.fire([{ ...key, shard: waitingShard(key) }], clock.now(), new AbortController().signal)
   }
 
-  it('are stored as `waiting`, or as `pending` if already due', async () => {
+  it('are stored as `waiting` if their time is in the future, and as `pending` if they are already due', async () => {
     await outbox.transact({ events: [timeout(), { ...order, deliverAt: new Date(clock.now()) }] })
     expect(await table.get(rowKey(ref))).toMatchObject({ due: { N: String(clock.now() + HOUR) } })
     expect([await stateAt(ref), await stateAt(order)]).toEqual(['waiting', 'pending'])
   })
 
-  it('stay canceled when written a second time', async () => {
+  it('stay canceled if the producer writes the same event again after canceling it', async () => {
     const [first] = (await write('order', { events: [timeout()] })).events
     expect(await write('payment', { cancels: [ref, ref] })).toMatchObject({ isWritten: true, tooLate: [] })
     expect(await stateAt(ref)).toBe('canceled')
@@ -71,7 +71,7 @@ describeOnBoth('events scheduled with `deliverAt`', 'outboxTable', (open) => {
     expect(await fire()).toEqual(['stale'])
   })
 
-  it('are reported in `tooLate` if canceled after firing', async () => {
+  it("are listed in the result's `tooLate` if they are canceled after they have fired", async () => {
     await outbox.transact({ events: [timeout()] })
     expect(await fire()).toEqual(['written'])
     expect(await fire()).toEqual(['stale'])
@@ -87,14 +87,14 @@ describeOnBoth('events scheduled with `deliverAt`', 'outboxTable', (open) => {
     })
   })
 
-  it('can be canceled before being written', async () => {
+  it('are never delivered if the cancellation is committed before the event is written', async () => {
     expect(await outbox.transact({ cancels: [ref] })).toMatchObject({ tooLate: [] })
     expect(await write('order', { events: [timeout()] })).toMatchObject({ duplicate: false, isWritten: true })
     expect(await stateAt(ref)).toBe('canceled')
     expect(await write('order', { events: [timeout()] })).toMatchObject({ duplicate: true })
   })
 
-  it('differ from grouped events, which cannot be canceled', async () => {
+  it('are the only kind that can be canceled: canceling the key of a grouped event has no effect', async () => {
     await outbox.transact({ events: [{ ...order, group: 'g' }] })
     expect(await outbox.transact({ cancels: [order] })).toMatchObject({ tooLate: [{ source: 'shop', key: 'order/1' }] })
     await outbox.transact({ cancels: [ref] })
@@ -115,8 +115,8 @@ describeOnBoth('events scheduled with `deliverAt`', 'outboxTable', (open) => {
   it.each<[string, object, string]>([
     ['text that is not a date', { deliverAt: 'soon' }, 'events[0].deliverAt'],
     ['an invalid date', { deliverAt: new Date(Number.NaN) }, 'events[0].deliverAt'],
-    ['more than a year ahead', { deliverAt: '2027-02-03T00:00:00Z' }, 'events[0].deliverAt'],
-    ['a group', { group: 'g' }, 'events[0].deliverAt'],
+    ['a time more than a year ahead', { deliverAt: '2027-02-03T00:00:00Z' }, 'events[0].deliverAt'],
+    ['a `group`, because scheduled events cannot be ordered', { group: 'g' }, 'events[0].deliverAt'],
   ])('are rejected with %s', async (_, wrong, path) => {
     const call = outbox.transact({ events: [{ ...timeout(), ...wrong }] })
     await expect(call).rejects.toMatchObject({ code: 'INVALID_EVENT', details: { path } })

@@ -26,7 +26,7 @@ function start(time: string, message: string, denied = 'ConditionCheck') {
 }
 
 it.each([NAMED, 'Access denied'])(
-  'a write denied around midnight UTC throws an error that asks for dynamodb:ConditionCheckItem (%s)',
+  'if IAM denies the extra ConditionCheck that a grouped event needs around midnight UTC, the error says what to allow (%s)',
   async (said) => {
     await start('2027-01-15T12:00Z', said).outbox.transact({ events })
     await expect(start('2027-01-15T23:58Z', said).outbox.transact({ events })).rejects.toMatchObject({
@@ -36,12 +36,12 @@ it.each([NAMED, 'Access denied'])(
   },
 )
 
-it('an AccessDenied error for PutItem does not suggest the ConditionCheckItem permission', async () => {
+it('if IAM denies PutItem, the error asks only for that permission, even around midnight UTC', async () => {
   const { outbox } = start('2027-01-15T23:58Z', NAMED.replace('ConditionCheckItem', 'PutItem'), 'Put')
   await expect(outbox.transact({ events })).rejects.toThrow(/outbox\. Allow dynamodb:PutItem\.$/)
 })
 
-it("logs the missing IAM action when a handler's commit is denied around midnight", async () => {
+it("the log names the missing IAM action if a handler's commit is denied the ConditionCheck needed around midnight UTC", async () => {
   const { clock, outbox, ledger } = start('2027-01-15T23:58Z', NAMED)
   const lines: object[] = []
   const log = (_: string, fields: object) => void lines.push(fields)

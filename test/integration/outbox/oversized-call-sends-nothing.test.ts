@@ -11,7 +11,7 @@ it.for<[string, number, (name: string) => Partial<NewEvent>]>([
   ['a group and a key', 33, (group) => ({ group, key: group })],
   ['a timer', 33, (timer) => ({ timer, deliverAt })],
 ])(
-  'when each event has %s, `transact` rejects more than %i events without calling DynamoDB',
+  'if each event has %s, `transact` rejects more than %i events as too large, without calling DynamoDB',
   async ([, most, namesOf]) => {
     const [fake, wire] = [createFakeDynamo(), createWire()]
     const outbox = createOutbox({ client: wire.tap(fastClient(fake)), tableName: fake.outboxTable })

@@ -30,8 +30,8 @@ describe.each<[string, Trouble]>([
   ['loses its response', unanswered],
 ])('when any single DynamoDB request %s', (_, trouble) => {
   it.each([
-    ['moves', (shop: Awaited<ReturnType<typeof withTimer>>) => shop.writer.transact(shop.at(2)), [2]],
-    ['clears', (shop: Awaited<ReturnType<typeof withTimer>>) => shop.writer.transact({ cancels: [TIMER] }), []],
+    ['reschedules', (shop: Awaited<ReturnType<typeof withTimer>>) => shop.writer.transact(shop.at(2)), [2]],
+    ['cancels', (shop: Awaited<ReturnType<typeof withTimer>>) => shop.writer.transact({ cancels: [TIMER] }), []],
   ])('a call that %s a timer either succeeds completely, or throws and changes nothing', (_, call, waiting) =>
     atEachRequest(
       withTimer,
@@ -57,20 +57,23 @@ it('rescheduling a named timer uses only transactional reads and writes', async 
 
 describe('a handler that reschedules its own timer', () => {
   it.each([
-    ['nothing', undefined, [5]],
-    ['a clear', { cancels: [TIMER] }, []],
-    ['a move', 3, [3]],
-  ])('does not overwrite a change made since the timer fired (change: %s)', async (_, meanwhile, waiting) => {
-    const shop = await withTimer()
-    const row = shop.outboxRows.items().find(({ shard }) => shard !== undefined)
-    shop.skip(HOUR)
-    shop.outboxRows.put({ ...row, shard: { S: 'p#00' } })
-    shop.handle = async ({ ctx }) => {
-      if (meanwhile !== undefined)
-        await shop.writer.transact(typeof meanwhile === 'number' ? shop.at(meanwhile) : meanwhile)
-      await ctx.commit([], shop.at(5))
-    }
-    await shop.run()
-    expect([shop.done.length, shop.waiting()]).toEqual([1, waiting])
-  })
+    ['none', undefined, [5]],
+    ['canceled', { cancels: [TIMER] }, []],
+    ['rescheduled', 3, [3]],
+  ])(
+    'does not overwrite a change that another caller has made to the timer since it fired (change: %s)',
+    async (_, meanwhile, waiting) => {
+      const shop = await withTimer()
+      const row = shop.outboxRows.items().find(({ shard }) => shard !== undefined)
+      shop.skip(HOUR)
+      shop.outboxRows.put({ ...row, shard: { S: 'p#00' } })
+      shop.handle = async ({ ctx }) => {
+        if (meanwhile !== undefined)
+          await shop.writer.transact(typeof meanwhile === 'number' ? shop.at(meanwhile) : meanwhile)
+        await ctx.commit([], shop.at(5))
+      }
+      await shop.run()
+      expect([shop.done.length, shop.waiting()]).toEqual([1, waiting])
+    },
+  )
 })

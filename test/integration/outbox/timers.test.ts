@@ -16,7 +16,7 @@ const timeAt = (hours: number) => new Date(START + hours * HOUR).toISOString()
 const keyed = (hours: number, key?: string) => ({ source, type: 'unpaid', key, data: 1, deliverAt: timeAt(hours) })
 const timed = (hours: number, key?: string) => ({ ...keyed(hours, key), ...timer })
 
-describeOnBoth('named timers and cancellation', 'outboxTable', (open) => {
+describeOnBoth('when timers are set and canceled', 'outboxTable', (open) => {
   let table: OpenTable
   let outbox: Outbox
   const connect = (): Outbox =>
@@ -80,7 +80,7 @@ describeOnBoth('named timers and cancellation', 'outboxTable', (open) => {
     expect(await waiting()).toEqual([])
   })
 
-  it('canceling an expired timer does not cancel a new event that reuses the event key', async () => {
+  it('canceling a timer whose outbox row has expired does not cancel a newer event with the same key', async () => {
     await set(1, 'a')
     await table.remove(rowKey({ source, key: 'a' }))
     await outbox.transact({ events: [keyed(3, 'a')] })
@@ -90,7 +90,7 @@ describeOnBoth('named timers and cancellation', 'outboxTable', (open) => {
   })
 
   it.each(['cancel', 'commit'] as const)(
-    'reusing an event key does not reschedule the timer (onExisting: %s)',
+    'setting a timer again with an event key that was already used does not reschedule it (onExisting: %s)',
     async (onExisting) => {
       const states = []
       for (const [n, key] of ['a', 'b', 'a', 'b'].entries())
@@ -100,14 +100,14 @@ describeOnBoth('named timers and cancellation', 'outboxTable', (open) => {
     },
   )
 
-  it('`transact` retries if the timer is rescheduled or fires concurrently', async () => {
+  it('`transact` retries if the timer fires, or another caller reschedules it, during the call', async () => {
     await outbox.transact({ events: [timed(3, 'a')], send: sendAfter(() => set(2)) })
     expect(await waiting()).toEqual([3])
     const { cancels } = await outbox.transact({ cancels: [timer], send: sendAfter(() => relay('a')) })
     expect(cancels).toEqual([{ ...timer, status: 'too-late' }])
   })
 
-  it("a retry after a lost response does not undo another caller's reschedule", async () => {
+  it("a `transact` call that is retried after a lost response does not undo another caller's reschedule", async () => {
     const losing = (hours: number) => {
       let done: Promise<unknown> | undefined
       return async (input: TransactionInput) => {
@@ -123,7 +123,7 @@ describeOnBoth('named timers and cancellation', 'outboxTable', (open) => {
     expect(await waiting()).toEqual([3])
   })
 
-  it('a duplicate transaction neither reschedules nor cancels any event', async () => {
+  it('a transaction that is skipped as a duplicate neither reschedules nor cancels any event', async () => {
     await outbox.transact({ events: [keyed(1, 'a'), keyed(2, 'b'), timed(3)] })
     expect(await outbox.transact({ events: [keyed(9, 'a')], cancels: [{ source, key: 'b' }, timer] })).toMatchObject({
       duplicate: true,
@@ -141,7 +141,7 @@ describeOnBoth('named timers and cancellation', 'outboxTable', (open) => {
     expect([await cancel('b'), await cancel('b')]).toEqual(['unknown', 'unknown'])
   })
 
-  it('canceling a key in advance affects only events that have `deliverAt`', async () => {
+  it('canceling a key before its event is written stops a scheduled event with that key, but not an immediate one', async () => {
     await set(1)
     for (const key of ['a', 'b']) await cancel(key)
     const { events } = await outbox.transact({ events: [timed(2, 'a'), { ...keyed(0, 'b'), deliverAt: undefined }] })
@@ -149,7 +149,7 @@ describeOnBoth('named timers and cancellation', 'outboxTable', (open) => {
     expect(await waiting()).toEqual([1])
   })
 
-  it('`transact` rejects incomplete, duplicate or too many timers', async () => {
+  it('`transact` rejects a timer without `deliverAt`, the same timer twice, or too many timers', async () => {
     const many = (length: number) => Array.from({ length }, (_, n) => ({ ...timed(1), timer: `t${n}` }))
     await expect(outbox.transact({ events: [{ ...timed(1), deliverAt: undefined }] })).rejects.toThrow(
       'needs deliverAt',

@@ -56,39 +56,53 @@ function forgetfulSend(lost: number) {
   }
 }
 
-describe('a transaction', () => {
+describe('`transact`', () => {
   const expired = refused('ExpiredTokenException')
   /** A throttling error after the SDK's own retries, one of which did apply the transaction. */
   const throttledLate = { after: awsError('ThrottlingException', { $metadata: { httpStatusCode: 400, attempts: 3 } }) }
 
   it.each<[title: string, faults: readonly Fault[], tokenCount?: number]>([
-    ['if an answer is lost', [ANSWER_LOST]],
-    ['if no try is answered, and its own row is there', [ANSWER_LOST, ...UNANSWERED]],
-    ['if a later try is refused, and its own row is there', [ANSWER_LOST, expired]],
-    ['if its condition fails in a later try, because of its own write', [ANSWER_LOST, CONDITION_FAILED]],
-    ['if the SDK sent it before it was throttled', [throttledLate, ...times(MAX_TRIES.busy, THROTTLED)]],
-    ['if it is canceled once, with the reason in the message only', [canceledWithout('[TransactionConflict]')], 2],
-  ])('is stored once %s', proves('stored-by-retry', 'cancelled-retried'), async (_, faults, tokenCount = 1) => {
-    shop.faults.next(WRITE, ...faults)
-    expect(await place()).toMatchObject({ duplicate: false, events: [{ inserted: true }] })
-    expect(new Set(tokens()).size).toBe(tokenCount)
-    expect(await shop.rows()).toHaveLength(1)
-  })
+    ['if a response is lost', [ANSWER_LOST]],
+    ['if no attempt gets a response, but the first one was applied', [ANSWER_LOST, ...UNANSWERED]],
+    ['if a retry is rejected, but the first attempt was applied', [ANSWER_LOST, expired]],
+    ["if a retry fails its condition because of the first attempt's write", [ANSWER_LOST, CONDITION_FAILED]],
+    [
+      'if an SDK retry was applied before DynamoDB began to throttle',
+      [throttledLate, ...times(MAX_TRIES.busy, THROTTLED)],
+    ],
+    [
+      'if DynamoDB cancels one attempt and gives the reason only in the error message',
+      [canceledWithout('[TransactionConflict]')],
+      2,
+    ],
+  ])(
+    'succeeds and stores its event once %s',
+    proves('stored-by-retry', 'cancelled-retried'),
+    async (_, faults, tokenCount = 1) => {
+      shop.faults.next(WRITE, ...faults)
+      expect(await place()).toMatchObject({ duplicate: false, events: [{ inserted: true }] })
+      expect(new Set(tokens()).size).toBe(tokenCount)
+      expect(await shop.rows()).toHaveLength(1)
+    },
+  )
 
   it.each<[title: string, faults: readonly Fault[], reads?: Fault]>([
-    ['no try is answered, and no row is there', UNANSWERED],
-    ['no try is answered, and the rows cannot be read', UNANSWERED, DENIED],
-    ['DynamoDB always fails', times(MAX_TRIES.unanswered, refused('InternalServerError'))],
-    ['a later try is refused', [NEVER_ARRIVED, expired]],
-    ['the token is known with other content', [NEVER_ARRIVED, refused('IdempotentParameterMismatchException')]],
-    ['a condition fails then, and the rows cannot be read', [ANSWER_LOST, CONDITION_FAILED], DENIED],
+    ['no attempt gets a response, and its outbox row does not exist', UNANSWERED],
+    ['no attempt gets a response, and the outbox cannot be read', UNANSWERED, DENIED],
+    ['every attempt fails with InternalServerError', times(MAX_TRIES.unanswered, refused('InternalServerError'))],
+    ['one attempt gets no response, and the retry is rejected', [NEVER_ARRIVED, expired]],
+    [
+      'a retry fails with IdempotentParameterMismatchException',
+      [NEVER_ARRIVED, refused('IdempotentParameterMismatchException')],
+    ],
+    ['a retry fails its condition, and the outbox cannot be read', [ANSWER_LOST, CONDITION_FAILED], DENIED],
   ])('throws OUTCOME_UNKNOWN if %s', proves('commit-reported-as-error'), async (_, faults, reads) => {
     shop.faults.next(WRITE, ...faults)
     if (reads !== undefined) shop.faults.next(READ, reads)
     await expect(place()).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN', retryable: true })
   })
 
-  it('checks its outcome with one TransactGetItems call when no attempt gets a response', async () => {
+  it('looks for its outbox rows with one TransactGetItems call if none of its write attempts gets a response', async () => {
     shop.faults.next(WRITE, ...UNANSWERED)
     await expect(shop.outbox.transact({ events: [auto] })).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
     expect(shop.faults.inputs(READ)).toHaveLength(1)
@@ -96,7 +110,7 @@ describe('a transaction', () => {
   })
 
   it(
-    'recognizes its own rows on a retry after the ClientRequestToken has expired',
+    'does not mistake its own earlier write for a duplicate when it retries after the ClientRequestToken has expired',
     proves('token-expired'),
     async () => {
       const events = Array.from({ length: 20 }, (_, n) => ({ ...event, key: `k-${n}` }))
@@ -115,7 +129,7 @@ describe('a transaction', () => {
     expect(await shop.rows()).toHaveLength(1)
   })
 
-  it('is a duplicate if another call has stored the event meanwhile', async () => {
+  it('returns `duplicate` if its requests get no response and another producer has stored the same event', async () => {
     shop.faults.next(WRITE, otherWriter(event), ...UNANSWERED)
     expect(await place()).toMatchObject({ duplicate: true })
     shop.faults.reset()
@@ -123,7 +137,7 @@ describe('a transaction', () => {
     expect(await shop.outbox.transact({ events: [event] })).toMatchObject({ duplicate: true })
   })
 
-  it("throws UNAVAILABLE, not OUTCOME_UNKNOWN, once another producer has taken the event's sequence number", async () => {
+  it('reports a definite failure (UNAVAILABLE) after a lost request if another producer has since taken its sequence number', async () => {
     shop.faults.next(WRITE, NEVER_ARRIVED, otherWriter(auto), DENIED)
     await expect(shop.outbox.transact({ events: [auto] })).rejects.toMatchObject({ code: 'UNAVAILABLE' })
   })
@@ -142,7 +156,7 @@ describe('a transaction', () => {
 
 describe('a transaction that conflicts or is throttled', () => {
   it.each(['TransactionConflict', 'ThrottlingError', 'ProvisionedThroughputExceeded'])(
-    'is retried with a new ClientRequestToken after a cancellation with %s',
+    'is retried with a new ClientRequestToken after DynamoDB cancels it with the reason %s',
     proves('cancelled-retried'),
     async (code) => {
       shop.faults.next(WRITE, ...times(3, canceled('None', code)))
@@ -173,7 +187,7 @@ describe('a transaction that conflicts or is throttled', () => {
     expect(tokens()).toEqual(times(faults.length + 1, tokens()[0]))
   })
 
-  it('keeps its ClientRequestToken when a sequence number conflict follows an SDK retry', async () => {
+  it('keeps its ClientRequestToken after a sequence number conflict if the SDK has already resent the request', async () => {
     const CancellationReasons = [{ Code: 'ConditionalCheckFailed', Item: { call: { S: 'another call' } } }]
     shop.faults.next(WRITE, { before: Object.assign(transactionCanceled(), { CancellationReasons, $metadata }) })
     await shop.outbox.transact({ events: [auto] })
@@ -189,7 +203,7 @@ describe('a transaction that conflicts or is throttled', () => {
     expect(tokens().length).toBeGreaterThan(100)
   })
 
-  it('stops retrying before the daily range of sequence numbers changes at midnight UTC', async () => {
+  it("stops retrying before midnight UTC, when groups switch to the next day's range of sequence numbers", async () => {
     const now = shop.clock.now()
     shop.clock.advance(86_400_000 - (now % 86_400_000) - 360_000)
     await shop.other.transact({ events: [auto] })
@@ -200,12 +214,12 @@ describe('a transaction that conflicts or is throttled', () => {
   })
 })
 
-describe("a failed condition on the caller's own write", () => {
+describe("when the condition on one of the caller's own items fails, `transact`", () => {
   it.each<[title: string, fault: Fault]>([
-    ['did not report', CONDITION_FAILED],
-    ['did not name at all', canceledWithout('any reason')],
+    ['does not mention the event', CONDITION_FAILED],
+    ['has no CancellationReasons', canceledWithout('any reason')],
   ])(
-    'returns `duplicate` if the event already exists, which DynamoDB %s',
+    "returns `duplicate` if the event already exists, even if DynamoDB's error %s",
     proves('job-runs-again'),
     async (_, fault) => {
       await place()
@@ -224,9 +238,9 @@ describe("a failed condition on the caller's own write", () => {
   })
 })
 
-describe('assigning sequence numbers', () => {
+describe('when it assigns a sequence number to a grouped event, `transact`', () => {
   it(
-    'retries with the next free number if another producer wins the race',
+    'retries with the next free number if another producer takes the same number first',
     proves('interleaved-in-group'),
     async () => {
       shop.faults.next(WRITE, otherWriter(auto, auto))
@@ -245,7 +259,7 @@ describe('assigning sequence numbers', () => {
     },
   )
 
-  it('throws TRANSACTION_BUSY after too many collisions', async () => {
+  it('throws TRANSACTION_BUSY if other producers keep taking the number first', async () => {
     shop.faults.next(WRITE, ...times(MAX_TRIES.busy, otherWriter(auto)))
     await expect(shop.outbox.transact({ events: [auto] })).rejects.toMatchObject({ code: 'TRANSACTION_BUSY' })
   })
@@ -256,7 +270,7 @@ describe('assigning sequence numbers', () => {
     expect(tokens()).toEqual([])
   })
 
-  it('still skips a duplicate event when retrying after a number collision', async () => {
+  it('still skips an already stored event when it retries because another producer took the number', async () => {
     await shop.other.transact({ events: [event] })
     shop.faults.next(WRITE, otherWriter(auto))
     const call = { writes: [shop.newOrder('a')], events: [event, auto], onExisting: 'commit' } as const

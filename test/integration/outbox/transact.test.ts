@@ -22,13 +22,13 @@ const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/
 const insertedOf = ({ events }: { readonly events: readonly { readonly inserted: boolean }[] }) =>
   events.map(({ inserted }) => inserted)
 
-describe.each(['client', 'documentClient'] as const)('transact through %s', (kind) => {
+describe.each(['client', 'documentClient'] as const)('`transact` on an outbox created with a `%s`', (kind) => {
   let shop: Shop
   beforeAll(async () => {
     shop = await openShop(dynamo, { kind })
   })
 
-  it('writes data and event together', proves('no-ttl-on-pending', 'item-forms'), async () => {
+  it("writes the caller's item and the event together", proves('no-ttl-on-pending', 'item-forms'), async () => {
     const more = { data: { total: 1 }, headers: { tenant: 'a' }, time: '2026-01-01T00:00:00Z' }
     const created = shop.clock.now()
     const result = await shop.outbox.transact({
@@ -60,7 +60,7 @@ describe.each(['client', 'documentClient'] as const)('transact through %s', (kin
     expect(JSON.parse(String(row?.['body']))).toMatchObject(body)
   })
 
-  it('keeps a row with 300 bytes of data under 1 KB', async () => {
+  it('keeps the outbox row of an event with 300 bytes of data under 1 KB', async () => {
     const data = { text: 'x'.repeat(289) }
     await shop.outbox.transact({ events: [{ ...placed, group: 'order-0123456789', sequence: 1, data }] })
     const row = (await shop.rawRows()).find(({ pk }) => pk?.S === 'G#shop/order-0123456789')
@@ -104,7 +104,7 @@ describe.each(['client', 'documentClient'] as const)('transact through %s', (kin
     },
   )
 
-  it('throws EVENT_CONFLICT if only some of the events exist, unless `onExisting` is `commit`', async () => {
+  it('throws EVENT_CONFLICT if only some of its events are already stored, unless `onExisting` is `commit`', async () => {
     const [old, fresh] = [
       { ...placed, key: 'mix-1' },
       { ...placed, key: 'mix-2' },
@@ -115,7 +115,7 @@ describe.each(['client', 'documentClient'] as const)('transact through %s', (kin
     expect(insertedOf(await shop.outbox.transact({ events, onExisting: 'commit' }))).toEqual([false, true])
   })
 
-  it('writes nothing twice if a job runs again', proves('job-runs-again'), async () => {
+  it('writes nothing the second time if the caller repeats the same call', proves('job-runs-again'), async () => {
     const job = () =>
       shop.outbox.transact({
         writes: [shop.newOrder('job'), shop.increment('job-counter')],
@@ -135,19 +135,23 @@ describe.each(['client', 'documentClient'] as const)('transact through %s', (kin
     expect(await shop.order('job-counter')).toMatchObject({ count: 1 })
   })
 
-  it("reports the index and the old item of the caller's failed condition", proves('cancelled-retried'), async () => {
-    await shop.outbox.transact({ writes: [shop.newOrder('taken', { total: 7 })] })
-    const call = shop.outbox.transact({
-      writes: [shop.increment('unrelated'), shop.newOrder('taken')],
-      events: [{ ...placed, key: 'taken' }],
-    })
-    const item = kind === 'client' ? { id: { S: 'taken' }, total: { N: '7' } } : { id: 'taken', total: 7 }
-    const details = { index: 1, item, reason: 'ConditionalCheckFailed' }
-    await expect(call).rejects.toMatchObject({ code: 'CONDITION_FAILED', details })
-    expect(await shop.order('unrelated')).toBeUndefined()
-  })
+  it(
+    "reports which of the caller's writes failed its condition, and returns the existing item",
+    proves('cancelled-retried'),
+    async () => {
+      await shop.outbox.transact({ writes: [shop.newOrder('taken', { total: 7 })] })
+      const call = shop.outbox.transact({
+        writes: [shop.increment('unrelated'), shop.newOrder('taken')],
+        events: [{ ...placed, key: 'taken' }],
+      })
+      const item = kind === 'client' ? { id: { S: 'taken' }, total: { N: '7' } } : { id: 'taken', total: 7 }
+      const details = { index: 1, item, reason: 'ConditionalCheckFailed' }
+      await expect(call).rejects.toMatchObject({ code: 'CONDITION_FAILED', details })
+      expect(await shop.order('unrelated')).toBeUndefined()
+    },
+  )
 
-  it("`collect` sends its callback's writes and events as one all-or-nothing transaction", async () => {
+  it('sends the writes and events that a `collect` callback gathers as one all-or-nothing transaction', async () => {
     shop.faults.reset()
     expect(await shop.outbox.collect(() => 7)).toEqual({ duplicate: false, tooLate: [], events: [], result: 7 })
     expect(shop.faults.calls).toEqual([])
@@ -219,7 +223,7 @@ describe("a group's sequence numbers", () => {
     expect(numbers.every(([a = 0, b]) => a + 1 === b)).toBe(true)
   })
 
-  it("keep increasing when the producers' clocks are on both sides of midnight", async () => {
+  it("keep increasing when some producers' clocks have passed midnight UTC and others have not", async () => {
     const midnight = Math.ceil(shop.clock.now() / DAY) * DAY
     const taken: number[] = []
     const write = async (_: unknown, n: number) => {
@@ -259,13 +263,13 @@ describe('an event with both a group and a key', () => {
     expect(keyRow).not.toHaveProperty('shard')
   })
 
-  it('conflicts with an ungrouped event that has the same source and key', async () => {
+  it('causes EVENT_CONFLICT if an event without a group already has the same source and key', async () => {
     await shop.outbox.transact({ events: [{ ...placed, key: 'shared' }] })
     const call = shop.outbox.transact({ events: [{ ...event, key: 'shared' }] })
     await expect(call).rejects.toMatchObject({ code: 'EVENT_CONFLICT' })
   })
 
-  it('is skipped as a duplicate even if it has an explicit `sequence`', async () => {
+  it('is skipped as a duplicate when written again, even if the caller sets its `sequence` number explicitly', async () => {
     const version = { ...placed, key: 'version-1', group: 'versioned', sequence: 1 }
     await shop.outbox.transact({ events: [version] })
     const next = { ...version, key: 'version-2', sequence: 2 }
@@ -283,9 +287,9 @@ describe('an event with both a group and a key', () => {
   })
 })
 
-describe('a document client', () => {
+describe('an outbox that is given a DynamoDBDocumentClient', () => {
   it(
-    "applies its marshalling options to the caller's items, but not to outbox rows",
+    "applies the client's marshalling options to the caller's items, but not to outbox rows",
     proves('item-forms'),
     async () => {
       const translate = {
@@ -303,7 +307,7 @@ describe('a document client', () => {
     },
   )
 
-  it('sends nothing if it cannot marshal an item', async () => {
+  it("sends no request if one of the caller's items cannot be marshalled", async () => {
     const shop = await openShop(dynamo, { kind: 'documentClient' })
     const call = shop.outbox.transact({ writes: [shop.newOrder('a', { nested: { gone: undefined } })] })
     await expect(call).rejects.toMatchObject({ code: 'INVALID_TRANSACTION', details: { path: 'writes[0]' } })

@@ -73,7 +73,7 @@ const electroOrder = () =>
   )
 
 it.each([{}, { convertClassInstanceToMap: true }])(
-  'stores an ElectroDB set as a DynamoDB set with the marshall options %j',
+  '`transact` stores an ElectroDB set as a DynamoDB set with the marshall options %j',
   async (marshallOptions) => {
     const Order = electroOrder()
     const documentClient = DynamoDBDocumentClient.from(dynamo.client, { marshallOptions })
@@ -91,7 +91,7 @@ it.each([{}, { convertClassInstanceToMap: true }])(
   },
 )
 
-it('does not mistake a class instance with a `values` property for a set', async () => {
+it('`transact` does not mistake a class instance with a `values` property for an ElectroDB set', async () => {
   const documentClient = DynamoDBDocumentClient.from(dynamo.client, {
     marshallOptions: { convertClassInstanceToMap: true },
   })

@@ -3,7 +3,7 @@ import { on, permanentError } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { openPage } from './open-page.ts'
 
-it('the sample script redrives a dead letter to the handler that it selects', async () => {
+it('the sample script in the command reference redrives the dead letters of one handler', async () => {
   const { aws, open, text } = await openPage('docs/reference/commands.md')
   const [, name = '', handler = ''] = /handler: '([\w-]+)\/([\w-]+)'/.exec(text) ?? []
   const queue = await aws.createQueue('shop', { deadLetter: true })

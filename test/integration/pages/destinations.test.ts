@@ -21,7 +21,7 @@ import { openPage, writePage } from './open-page.ts'
 
 const PAGE = 'docs/guides/destinations.md'
 
-it('routes send events to a bus and to a queue', async () => {
+it("the guide's sample routes send events to an EventBridge bus and to an SQS queue", async () => {
   const { addRoutes } = await import(join(await writePage(PAGE), 'routes.ts'))
   const template = synthesise((stack) => {
     const queue = new Queue(stack, 'Queue', { fifo: true })
@@ -83,7 +83,7 @@ it('the sample SNS destination publishes only events that fit the SNS size limit
 
 const ARN = `arn:aws:events:eu-west-1:111111111111:event-busv2/shop/${'a'.repeat(25)}`
 
-it('an EventBridge v2 destination gives the relay the code and permission to call PutRawEvents', async () => {
+it('with an EventBridge v2 destination, the relay is deployed with the code and IAM permission to call PutRawEvents', async () => {
   const { addBus } = await import(join(await writePage(PAGE), 'bus.ts'))
   const template = synthesise((stack) => {
     stack.node.setContext('aws:cdk:enable-asset-metadata', true)

@@ -51,7 +51,7 @@ it.each([
   [200, 1, 0],
   [500, 2, 1],
 ])(
-  'when its API returns HTTP %i, the saga sample makes %i calls and emits %i failure events',
+  'when the warehouse API returns HTTP %i, the saga sample calls it %i time(s) and emits %i `reservation.failed` event(s)',
   async (status, calls, failed) => {
     const { open, warehouse } = await prepareWarehouse(status)
     const shop = await open()
@@ -63,8 +63,8 @@ it.each([
 it.each<[string, (shop: WiredShop) => Trouble]>([
   ['fails', () => refused()],
   ['loses its response', () => unanswered],
-  ['is the last of its process', (shop) => followedBy(shop.crash)],
-])('the saga sample emits its failure event exactly once if any single AWS request %s', async (_, trouble) => {
+  ['is followed by a crash', (shop) => followedBy(shop.crash)],
+])('the saga sample emits `reservation.failed` exactly once, even if any single AWS request %s', async (_, trouble) => {
   const { open } = await prepareWarehouse(500)
   await atEachRequest(
     open,
@@ -133,7 +133,7 @@ it.each([
   ['hold', [1, 3]],
   ['continue', [3, 2]],
 ])(
-  'with `onDeadLetter: %s`, the last updates applied before and after a redrive are %j',
+  'if the second of three price updates is dead-lettered under `onDeadLetter: %s`, the prices before and after the redrive are %j',
   async (onDeadLetter, expected) => {
     const { updatePrice } = await import(join(await writePage(PAGE), 'update-price.ts'))
     const kit = createConsumerKit({
@@ -151,7 +151,7 @@ it.each([
   },
 )
 
-it('with `onDeadLetter: hold`, a dead letter blocks its group for all handlers of the same name', async () => {
+it("with `onDeadLetter: hold`, a dead letter also blocks its group's events of other types if their handler has the same name", async () => {
   const track = (status: string) =>
     on(
       `order.${status}`,

@@ -15,7 +15,7 @@ it('the sample consumer deduplicates messages that another program sent', async 
   expect(printed.mock.calls).toEqual([[{ orderId: 'o-2' }]])
 })
 
-it('a function invoked by an EventBridge rule handles an event once, even if Lambda retries it', async () => {
+it('the sample function for an EventBridge rule handles an event once, even if Lambda retries the invocation', async () => {
   const { aws, open, put, read } = await openPage(PAGE)
   // Lambda retries an asynchronous invocation after a minute. Fake `Date` to skip that wait.
   vi.useFakeTimers({ toFake: ['Date'] })

@@ -143,7 +143,7 @@ describe('the recipe that combines many events into one API call', () => {
   it.each<[string, Index]>([
     ['throws', () => Promise.reject(new TypeError('fetch failed'))],
     [
-      'hangs until the time limit',
+      "hangs until the handler's timeout",
       async (_, signal, shop) => {
         shop.skip(20_001)
         await once(signal, 'abort')
@@ -215,7 +215,7 @@ describe('the concurrency limit recipes', () => {
     return peaks
   }
 
-  it('MaximumConcurrency limits concurrent events only with a batch size of 1', async () => {
+  it('limit the number of concurrent events with MaximumConcurrency, which works only with a batch size of 1', async () => {
     const { addReports } = await load('add-reports.ts')
     const template = synthesise((stack) => {
       const outbox = new TransactionalOutbox(stack, 'Outbox', { alarms: false, dashboard: false })
@@ -231,12 +231,12 @@ describe('the concurrency limit recipes', () => {
     expect(await findPeaks(5, 10, ungrouped)).toMatchObject({ all: 24 })
   })
 
-  it.each([1, 10])('each tenant is limited to three concurrent events with a batch size of %i', async (batchSize) => {
+  it.each([1, 10])('limit each tenant to three concurrent events, with a batch size of %i', async (batchSize) => {
     const { reportRequested } = await load('request-report.ts')
     expect(await findPeaks(10, batchSize, reportRequested)).toEqual({ all: 6, a: 3, b: 3 })
   })
 
-  it('the per-tenant recipe still detects duplicate events', async () => {
+  it("still detect duplicate events when they spread a tenant's events over three groups", async () => {
     const { reportRequested } = await load('request-report.ts')
     const { outbox } = openWiredShop()
     const request = () => outbox.transact({ events: upTo(9).map((n) => reportRequested('a', `r-${n}`)) })
@@ -313,19 +313,19 @@ describe('an event type that has no handler yet', () => {
     }
   }
 
-  it('does not delay its group if it is listed in `ignore`', async () => {
+  it('does not delay the later events of its group if the consumer lists the type in `ignore`', async () => {
     const stateAfter = await relayWith((await load('statistics.ts')).statistics)
     expect(await stateAfter(0)).toEqual({ sent: ['page.viewed'], dead: 0 })
     expect(await stateAfter(2 * HOUR)).toEqual({ sent: ['page.viewed'], dead: 0 })
   })
 
-  it('blocks its group for an hour unless listed in `ignore`', async () => {
+  it('blocks the later events of its group for an hour, unless the consumer lists the type in `ignore`', async () => {
     const stateAfter = await relayWith({ ...(await load('statistics.ts')).statistics, ignore: [] })
     expect(await stateAfter(59 * MINUTE)).toEqual({ sent: [], dead: 0 })
     expect(await stateAfter(5 * MINUTE)).toEqual({ sent: ['page.viewed'], dead: 1 })
   })
 
-  it('causes a warning in the test kit unless listed in `ignore`', async () => {
+  it('causes a warning in the test kit, unless the consumer lists the type in `ignore`', async () => {
     const { aws, open } = await openPage(PAGE, { counters: ['pk'] })
     await aws.deliverTo((await open('statistics.ts')).handler)
     const events = ['page.printed', ...TYPES].map((type) => ({ source: 'shop', type, group: 'visitor', data: {} }))

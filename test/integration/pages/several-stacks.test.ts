@@ -30,7 +30,7 @@ function createStacks(shippingAccount: string) {
   return { shop, shipping: new Stack(app, 'Shipping', { env: { account: shippingAccount, region } }) }
 }
 
-it('a consumer in another stack is connected to the outbox', async () => {
+it("the guide's sample connects a consumer in another stack to the outbox", async () => {
   const files = { 'src/place-order.ts': '', 'src/charge-order.ts': '' }
   const template = await synthesizeApp(PAGE, 'app.ts', files)
   const { QueueName } = resourceOf(template('Billing'), 'AWS::SQS::Queue', 'BillingQueue').Properties
@@ -40,7 +40,7 @@ it('a consumer in another stack is connected to the outbox', async () => {
   expect(environmentOf(template('Billing'), 'ChargeOrder')['OUTBOX_TABLE']).toContain('OutboxTable')
 })
 
-it("a consumer's stack can be deployed before the outbox's stack", async () => {
+it("the guide's two-stack sample lets a consumer's stack be deployed before the outbox's stack", async () => {
   const { connect } = await import(join(folder, 'two-stacks.ts'))
   const { shop, shipping } = createStacks(SHOP)
   connect(new TransactionalOutbox(shop, 'Outbox'), shipping, someFunction(shipping), new Topic(shipping, 'Alarms'))
@@ -50,7 +50,7 @@ it("a consumer's stack can be deployed before the outbox's stack", async () => {
   expect(shop.dependencies).toEqual([shipping])
 })
 
-it('an outbox sends to the queue of a consumer in another account', async () => {
+it("the guide's cross-account sample lets the relay send to a consumer's queue in another account", async () => {
   const { addConsumer } = await import(join(folder, 'shipping-stack.ts'))
   const { addShipping } = await import(join(folder, 'shop-stack.ts'))
   const { shop, shipping } = createStacks(SHIPPING)
@@ -64,7 +64,7 @@ it('an outbox sends to the queue of a consumer in another account', async () => 
   expect(environmentOf(template, 'OutboxRelay')['OUTBOX_ROUTES']).toContain(`/${SHIPPING}/shipping.fifo"`)
 })
 
-it('a function in another app can write events', async () => {
+it("the guide's sample lets a function in another CDK app write events to the outbox", async () => {
   const { addWriter } = await import(join(folder, 'website-stack.ts'))
   const template = synthesise((stack) => addWriter(stack, someFunction(stack)))
   expect(environmentOf(template, 'Handler')).toEqual({ OUTBOX_TABLE: 'shop-outbox' })

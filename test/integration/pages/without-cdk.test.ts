@@ -34,16 +34,19 @@ it.each([
   ['outbox.tf', 'function_response_types = ["ReportBatchItemFailures"]'],
   ['index.ts', "functionResponseTypes: ['ReportBatchItemFailures']"],
   ['sst.config.ts', 'batch: { partialResponses: true }'],
-])("the sample %s uses the CloudFormation template's outputs, and contains %j", async (file, setting) => {
-  const [text = ''] = (await readBlocks(PAGE)).flatMap((one) =>
-    one.kind === 'file' && one.name === file ? one.text : [],
-  )
-  const used = new Set(text.match(/(?<=shop-outbox[-.]|outbox\["|output\(')\w+/g))
-  expect(used).toEqual(
-    new Set(['OutboxTable', 'WriterPolicy', 'ShippingSettings', 'ShippingPolicy', 'ShippingQueueArn']),
-  )
-  expect(outputs).toEqual(expect.arrayContaining([...used]))
-  expect(text).toMatch(/OUTBOX_CONSUMER\b.*ShippingSettings.*\n +OUTBOX_BATCH_ITEM_FAILURES\W+true\W/)
-  expect(text).toContain(setting)
-  if (file.endsWith('.ts')) expect(transformSync(text, { loader: 'ts' }).warnings).toEqual([])
-})
+])(
+  'the sample %s uses the outputs of the generated CloudFormation template, and contains the required setting %j',
+  async (file, setting) => {
+    const [text = ''] = (await readBlocks(PAGE)).flatMap((one) =>
+      one.kind === 'file' && one.name === file ? one.text : [],
+    )
+    const used = new Set(text.match(/(?<=shop-outbox[-.]|outbox\["|output\(')\w+/g))
+    expect(used).toEqual(
+      new Set(['OutboxTable', 'WriterPolicy', 'ShippingSettings', 'ShippingPolicy', 'ShippingQueueArn']),
+    )
+    expect(outputs).toEqual(expect.arrayContaining([...used]))
+    expect(text).toMatch(/OUTBOX_CONSUMER\b.*ShippingSettings.*\n +OUTBOX_BATCH_ITEM_FAILURES\W+true\W/)
+    expect(text).toContain(setting)
+    if (file.endsWith('.ts')) expect(transformSync(text, { loader: 'ts' }).warnings).toEqual([])
+  },
+)

@@ -14,7 +14,7 @@ async function openNoting(tables: Readonly<Record<string, readonly string[]>>) {
   return { ...page, delivered }
 }
 
-it('the samples deliver exactly one event per successful write', async () => {
+it("the guide's samples deliver exactly one event for each successful write", async () => {
   const { aws, open, put, delivered } = await openNoting({ orders: ['orderId'], invoices: ['orderId'] })
   const { placeOrder } = await open('orders.ts')
   const { cancelOrder } = await open('cancel-order.ts')

@@ -85,7 +85,7 @@ it(
 )
 
 it.each(['tool', 'console'])(
-  'repeated redrives through the %s rerun only the failed handler',
+  'redriving an event several times reruns only the handler that failed (redriven with the %s)',
   proves('console-redrive', 'redrive-within-dedup'),
   async (source) => {
     const { aws, write, entry, deadLetters } = pipeline

@@ -54,8 +54,8 @@ function sample(name: string, { url: queueUrl, deadLetterUrl: deadLetterQueueUrl
   return processFunction({ module, env: { ...settings, ...QUIET, SHOP_TABLE: 'shop' } })
 }
 
-describe('the bundled Lambda functions', () => {
-  it('stay within their size budget', () => {
+describe('with the Lambda functions bundled as for a deployment,', () => {
+  it('each bundle stays within its size budget', () => {
     expect(sizes).toMatch(
       /^relay\/index\.mjs: [\d.]+ kB \([+-][\d.]+ kB since the last release\), gzip [\d.]+ kB\nsweeper\/.*\nevent-bus-v2\/.*\nverifier\/.*\nrelay, gzip, above its AWS clients: [\d.]+ kB \([+-]/,
     )
@@ -98,7 +98,7 @@ describe('the bundled Lambda functions', () => {
     aws.queue(orders.url).purge()
   })
 
-  it('the example shop confirms orders and reserves stock in the sequence the orders were placed', async () => {
+  it('the example shop confirms orders, and reserves stock for the earliest order first', async () => {
     const tables = { OUTBOX_TABLE: aws.outboxTable, SHOP_TABLE: 'shop' }
     for (const [name, value] of Object.entries({ ...aws.env, ...QUIET, ...tables })) vi.stubEnv(name, value)
     await shop.stockUp('tea', 3)

@@ -42,7 +42,7 @@ const options = (bytes: number, n: number) => {
   return { region: LOCAL_REGION, created: Date.now(), body }
 }
 
-it('relays a 6 MB stream batch with less than 256 MB of memory', async () => {
+it('the relay uses under 256 MB of memory for a 6 MB stream batch', async () => {
   const rows = Array.from({ length: 15 }, (_, n) => unorderedRow(`k${n}`, options(BATCH_BYTES / 15 - 1_000, n)))
   for (const row of rows) await put(row)
   const { failures, megabytes } = await relayInChild(rows)

@@ -52,15 +52,18 @@ it.each<[string, () => () => Promise<unknown>]>([
   ['OUTBOX_TABLE', () => createClaimer({ source: 'shop', consumer: 'shop', handler: 'ship' }).claim],
   ['LEDGER_TABLE', () => createLedger().look.bind(undefined, [])],
   ['DEAD_LETTER_QUEUE_URL', () => createSqsQueue().setVisibility.bind(undefined, '', [])],
-])('a missing %s is reported on first use, not by the factory function', async (variable, create) => {
-  vi.stubEnv(variable, undefined)
-  const call = create()
-  await expect(call()).rejects.toThrow(
-    new RegExp(`is missing. Set it, or ${variable} in the environment.* start your code with .dynamodb-outbox dev`),
-  )
-})
+])(
+  'a missing %s variable causes an error on first use, not when `createOutbox` or a similar function is called',
+  async (variable, create) => {
+    vi.stubEnv(variable, undefined)
+    const call = create()
+    await expect(call()).rejects.toThrow(
+      new RegExp(`is missing. Set it, or ${variable} in the environment.* start your code with .dynamodb-outbox dev`),
+    )
+  },
+)
 
-it('factory functions reject invalid options immediately, even if environment variables are missing', () => {
+it('`createOutbox`, `createLedger` and `createConsumer` reject invalid options even if environment variables are missing', () => {
   expect(() => createOutbox({ region: '' })).toThrow('region must be')
   expect(() => createLedger({ keepDays: 0 })).toThrow('keepDays must be')
   expect(() => createConsumer({ name: 'a/b', handlers: [] })).toThrow('name must be')
@@ -96,7 +99,7 @@ it('no handler runs if a required environment variable is missing', async () => 
   expect(handle).not.toHaveBeenCalled()
 })
 
-it('an existing outbox or consumer picks up environment variables that are set later', async () => {
+it('an outbox or consumer picks up environment variables that are set after it was created', async () => {
   const outbox = createOutbox()
   const paid: unknown[] = []
   const place = on('order.placed', 'place', (_, ctx) =>

@@ -78,7 +78,7 @@ it('sources, keys and groups with spaces, slashes or Unicode work in routes, han
   expect((await json('list', '--state', 'relayed', '--scan')).rows).toHaveLength(NAMES.length)
 })
 
-it('a worker handles keys with special characters, even after an undecodable event', async () => {
+it('a polling worker handles events whose keys have special characters, and is not stopped by an undecodable event', async () => {
   const { aws, handled, consumer } = await open()
   const events = NAMES.map((event) => ({ ...event, source: 'https://example.org/my shop#1' }))
   const first = { source: events[0]?.source ?? '', type: 't', group: 'São Paulo', data: 0 }
@@ -133,7 +133,7 @@ it('a consumer treats the same event id from two sources as two distinct events'
   expect([...seen.values()]).toEqual(Array(4).fill('42'))
 })
 
-it('canceling a key does not prevent a later immediate event with that key', async () => {
+it('canceling a key in advance does not stop a later event with that key if the event has no `deliverAt`', async () => {
   const Item = { pk: { S: 'a' }, total: { N: '9007199254740993' } }
   const items: TransactWriteItem[] = [{ Put: { TableName: 'shop', Item } }]
   const { aws, outbox, consumer } = await open((_, ctx) => ctx.commit(items))
@@ -145,7 +145,7 @@ it('canceling a key does not prevent a later immediate event with that key', asy
   expect((await aws.dynamo.send(new GetItemCommand({ TableName: 'shop', Key: { pk: Item.pk } }))).Item).toEqual(Item)
 })
 
-it("the consumer warns when a handler schedules an event that reuses the current event's key", async () => {
+it("the consumer warns if a handler schedules a follow-up event under the current event's key, which makes it a duplicate", async () => {
   const event = { source: 'shop', type: 't', key: 'k', data: 1 }
   const { aws, outbox, consumer, logger } = await open((_, ctx) =>
     ctx.commit([], { events: [{ ...event, deliverAt: Date.now() + HOUR }] }),
@@ -176,7 +176,7 @@ it('a handler can reschedule its own timer, unless the timer was canceled in the
 })
 
 it.each([undefined, 'production'])(
-  "`aws.env` never refers to a nonexistent profile when the shell's AWS_PROFILE is %s",
+  "the test kit's `aws.env` never names an AWS profile that does not exist (AWS_PROFILE in the shell: %s)",
   async (profile) => {
     vi.stubEnv('AWS_PROFILE', profile)
     const { aws } = await open()

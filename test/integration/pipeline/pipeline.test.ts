@@ -52,9 +52,9 @@ async function read(TableName: string, { pk, sk }: { readonly pk: string; readon
 const order = (source: string, key: string) => ({ source, type: 'order.placed', key, data: { key } })
 const step = (source: string, sequence: number) => ({ source, type: 'step', group: 'g', sequence, data: sequence })
 
-describe('end-to-end delivery', () => {
+describe('from producer to handler,', () => {
   it(
-    "an event key is deduplicated until the event's outbox row expires",
+    'an event that is written again with the same key is dropped as a duplicate until its outbox row expires',
     proves('key-again-after-expiry'),
     async () => {
       const { aws, write, row, entry, outbox } = pipeline
@@ -74,7 +74,7 @@ describe('end-to-end delivery', () => {
     },
   )
 
-  it('events of a group arrive in order, follow-up events of a handler included', async () => {
+  it('the events of a group arrive in order, and so do the follow-up events that their handler writes', async () => {
     const seen: unknown[] = []
     const answer = { source: 'follow', type: 'answer', group: 'a', sequence: 'auto' } as const
     const respond = on('step', 'answer', ({ data }, ctx) => ctx.commit([], { events: [{ ...answer, data }] }))
@@ -87,7 +87,7 @@ describe('end-to-end delivery', () => {
   })
 })
 
-describe('failures during delivery', () => {
+describe('when a part of the pipeline fails,', () => {
   it('the sweeper delivers an event whose stream record was lost', proves('records-dropped-or-doubled'), async () => {
     const { aws, write, lost } = pipeline
     const times: number[] = []
@@ -141,7 +141,7 @@ describe('failures during delivery', () => {
   )
 
   it(
-    'malformed rows and messages become dead letters, while valid events are still handled in order',
+    'malformed outbox rows and SQS messages become dead letters, while valid events are still handled in order',
     proves('undecodable-row', 'poison-record'),
     async () => {
       const { aws, queue, write, deadLetters } = pipeline

@@ -12,7 +12,7 @@ beforeAll(async () => {
 })
 afterAll(() => Promise.all(services.map((aws) => aws.stop())))
 
-it('two services with their own tables can use the same source, keys and groups for one queue', async () => {
+it('events from two outbox tables that share a queue are not deduplicated against each other, even with equal keys', async () => {
   const [first, second] = services as [LocalAws, LocalAws]
   const { sqs: client, clock } = first
   const queue = await first.createQueue('shared', { deadLetter: true })

@@ -118,7 +118,7 @@ async function expectShipped({ aws, write, lines }: Awaited<ReturnType<typeof de
   expect([lines, (await aws.events()).map(({ type }) => type)]).toEqual([[], ['placed', 'shipped']])
 }
 
-it('a deployed handler can commit events only after declaring `emits`', async () => {
+it('a deployed handler can write follow-up events only if it lists them in `emits`', async () => {
   expect(await linesOfKit([shipping()], 'placed', 'placed')).toEqual([
     holds("shipping/ship commits 'shipped'", 'dead letter', 'unless', "`emits: ['shipped']`"),
   ])
@@ -136,7 +136,7 @@ it('a deployed handler can commit events only after declaring `emits`', async ()
   ])
 })
 
-it('a consumer with a custom `ledger` also needs `outbox` to commit events', async () => {
+it('a consumer that sets its own `ledger` option must also set `outbox` to write follow-up events', async () => {
   const withLedger = shipping({ emits: ['shipped'] }, () => ({ ledger: createLedger() }))
   const cure = ['fails in shipping/ship', '`outbox: createOutbox()`']
   expect(await linesOfKit([withLedger], 'placed')).toEqual([holds('has replaced the `ledger` of shipping', ...cure)])
@@ -150,7 +150,7 @@ it('a consumer with a custom `ledger` also needs `outbox` to commit events', asy
   await expectShipped(await deploy((add) => add(fixed)))
 })
 
-it('an unhandled event type blocks its group unless the type is listed in `ignore`', async () => {
+it('in a deployed app, an event whose type has no handler blocks its group, unless the type is listed in `ignore`', async () => {
   const ran: string[] = []
   const orders =
     (ignore: string[]): Program =>
@@ -188,7 +188,7 @@ it('a group is not blocked when each of its event types has a handler', async ()
   expect([after.lines, ran]).toEqual([[], ['placed', 'paid', 'packed']])
 })
 
-it("a handler can write to its table only if the table name is in the function's `environment`", async () => {
+it("a deployed handler that reads its table name from a variable fails unless the function's `environment` sets it", async () => {
   const lend = on(
     'placed',
     'lend',
@@ -253,7 +253,7 @@ it('`addConsumer` routes every event type to the queue if the `consumer` prop is
   expect([after.lines, after.log.filter((line) => line.includes('no handler'))]).toEqual([[], []])
 })
 
-it('two consumers share a rate limit only if they share a ledger', async () => {
+it('two consumers share a named rate limit only if they use the same ledger table', async () => {
   const handle = vi.fn()
   const rateLimit = { name: 'provider', runs: 1, perSeconds: 3600 }
   const [mail, news] = ['mail', 'news'].map((name) => taking(name, 'placed', { rateLimit }, handle)) as [

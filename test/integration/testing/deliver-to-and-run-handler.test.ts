@@ -23,7 +23,7 @@ async function start(options: LocalAwsOptions = {}) {
 
 const event = (type: string) => ({ source: 'shop', type, data: { order: 17 } })
 
-it("deliverTo routes each event to the consumer that handles the event's type", async () => {
+it("the test kit's `deliverTo` routes each event to the consumer that handles the event's type", async () => {
   const { aws, outbox, consumer } = await start()
   const warn = vi.spyOn(console, 'warn').mockImplementation(() => {})
   onTestFinished(() => warn.mockRestore())
@@ -44,7 +44,7 @@ it("deliverTo routes each event to the consumer that handles the event's type", 
   expect(warn).toHaveBeenCalledWith('No handler takes the type shipped. Your handlers take: paid, placed.')
 })
 
-it('deliverTo sends every event to a plain SQS handler function', async () => {
+it("the test kit's `deliverTo` sends every event to a plain SQS Lambda handler, whose event types it cannot know", async () => {
   const { aws, outbox } = await start()
   const types: string[] = []
   await aws.deliverTo(async ({ Records }) => void types.push(...Records.map(({ body }) => JSON.parse(body).type)))
@@ -53,7 +53,7 @@ it('deliverTo sends every event to a plain SQS handler function', async () => {
   expect(types.sort()).toEqual(['paid', 'placed'])
 })
 
-it('runHandler writes and returns the items and events that the handler commits', async () => {
+it("the test kit's `runHandler` applies the handler's commit, and returns the committed items and events", async () => {
   const { aws } = await start({
     tables: { bills: { keys: ['order:N'], indexes: { byCustomer: ['customer', 'order'] } } },
   })
@@ -92,7 +92,7 @@ it.each([
   await expect(startLocalAws({ tables: { shop } })).rejects.toThrow(message)
 })
 
-it('deliverTo applies the `speed` option to a consumer passed as an options object', async () => {
+it("the test kit's `speed` option also shortens the retry delays of a consumer that `deliverTo` creates from options", async () => {
   const { aws, outbox } = await start({ speed: 30 })
   const fail = vi.fn(() => Promise.reject(new Error('no')))
   const handlers = [on('placed', 'ship', fail, { maxAttempts: 2, backoff: { firstSeconds: 20 } })]
@@ -102,7 +102,7 @@ it('deliverTo applies the `speed` option to a consumer passed as an options obje
   expect([fail.mock.calls.length, aws.queue('dead-letters.fifo').depth().visible]).toEqual([2, 1])
 })
 
-it('deliverTo throws a usage error for an array, or for options without `handlers`', async () => {
+it("the test kit's `deliverTo` throws a usage error if it is given an array, or consumer options without `handlers`", async () => {
   const { aws } = await start()
   const handlers = [on('placed', 'ship', () => {})]
   for (const wrong of [[{ name: 'shipping', handlers }], { name: 'shipping', handler: handlers }, undefined])

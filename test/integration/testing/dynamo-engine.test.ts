@@ -4,9 +4,9 @@ import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { engineFor, findEngine, startDynamoEngine } from '../../../src/testing/dynamodb/dynamo-engine.ts'
 
-describe('the DynamoDB emulator', () => {
+describe("the test kit's launcher for the DynamoDB emulator", () => {
   it.each(['http://127.0.0.1:9', 'localhost:8000'])(
-    'fails with ENGINE_MISSING if the endpoint %s is unreachable',
+    'throws ENGINE_MISSING if the configured endpoint %s is unreachable',
     async (endpoint) => {
       const message = expect.stringContaining(`No DynamoDB answers at ${endpoint}`)
       await expect(startDynamoEngine(endpoint)).rejects.toMatchObject({ code: 'ENGINE_MISSING', message })
@@ -19,11 +19,11 @@ describe('the DynamoDB emulator', () => {
     ['linux', 'arm64', '@dynoxide/linux-arm64', 'dynoxide'],
     ['linux', 'x64', '@dynoxide/linux-x64', 'dynoxide'],
     ['win32', 'x64', '@dynoxide/win32-x64', 'dynoxide.exe'],
-  ])('for %s %s comes from the package %s', (platform, arch, name, file) => {
+  ])('looks for the %s %s binary in the package %s', (platform, arch, name, file) => {
     expect(engineFor(platform, arch)).toEqual({ package: name, file })
   })
 
-  it('is found when its binary is nested in the node_modules of the dynoxide package', async () => {
+  it('finds a binary that is nested in the node_modules of the dynoxide package', async () => {
     const project = await mkdtemp(join(tmpdir(), 'outbox-engine-'))
     const launcher = join(project, 'node_modules/dynoxide')
     const engine = engineFor(process.platform, process.arch)
@@ -34,7 +34,7 @@ describe('the DynamoDB emulator', () => {
     await rm(project, { recursive: true })
   })
 
-  it('fails with installation instructions if its package is not installed', () => {
+  it("throws with installation instructions if the emulator's package is not installed", () => {
     const find = () => findEngine([tmpdir()])
     expect(find).toThrow(expect.objectContaining({ code: 'ENGINE_MISSING' }))
     expect(find).toThrow('npm install --save-dev dynoxide')

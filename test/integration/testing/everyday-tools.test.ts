@@ -20,7 +20,7 @@ const order = (data: unknown, more: object = {}) => ({ source: 'shop', type: 'or
 const outboxOf = (aws: LocalAws) => createOutbox({ client: aws.dynamo, tableName: aws.outboxTable })
 
 describe('the test kit under fake timers', () => {
-  it('lets a handler run by runHandler see the fake time', async () => {
+  it('lets a handler see the fake time when it is called through `runHandler`', async () => {
     vi.useFakeTimers({ now: Date.UTC(2031, 0) })
     await using aws = await startLocalAws({ tables: { days: ['day'] } })
     const ship = on('order.placed', 'ship', async (_, { commit }) => {
@@ -59,7 +59,7 @@ describe('the test kit under fake timers', () => {
 
 it.each([
   ['fake timers', () => vi.useFakeTimers()],
-  ['a fetch that answers everything', () => vi.stubGlobal('fetch', async () => Response.json({}))],
+  ['a global `fetch` stub', () => vi.stubGlobal('fetch', async () => Response.json({}))],
 ])('the test kit still delivers events when a test installs %s', async (_, replace) => {
   for (const isEarly of [true, false]) {
     if (isEarly) replace()
@@ -99,7 +99,7 @@ it('startLocalAws creates local secondary indexes that support consistent reads'
   await expect(create(['a', 'b'], ['b', 'day'])).rejects.toThrow('must have the same partition key')
 })
 
-it('`aws.events()` returns each written event once and in order, with or without a relay', async () => {
+it("the test kit's `aws.events()` returns each written event once and in order, whether or not a relay is running", async () => {
   await using aws = await startLocalAws()
   expect(await aws.events()).toEqual([])
   const { transact } = outboxOf(aws)
@@ -120,7 +120,7 @@ it('`aws.events()` returns each written event once and in order, with or without
 })
 
 it.each(['client', 'documentClient'] as const)(
-  'a mocked %s receives the documented QueryCommand and TransactWriteItemsCommand',
+  "a user who mocks the outbox's `%s` sees a QueryCommand and then a TransactWriteItemsCommand, as documented",
   async (kind) => {
     await using aws = await startLocalAws()
     // Stub `send` on the prototype, as aws-sdk-client-mock does.
@@ -163,8 +163,8 @@ describe('the test kit with an external DynamoDB emulator', () => {
 
   it.each([
     ['fails with an HTML page, as moto 5.2 does', [500, '<!doctype html>']],
-    ['lets a second INSERT succeed', [200, '{"Responses":[{}]}']],
-  ] as const)("warns at startup if the emulator's PartiQL %s", async (_, answer) => {
+    ['accepts a second INSERT of the same key', [200, '{"Responses":[{}]}']],
+  ] as const)("warns at startup if the emulator's PartiQL implementation %s", async (_, answer) => {
     const { aws, warn } = await startBehind(answer)
     const lack = expect.stringMatching(/lacks the PartiQL.*moto.*Use dynoxide/)
     expect(warn.mock.calls).toEqual([[lack]])

@@ -4,7 +4,7 @@ import { createOutbox } from '../../../src/index.ts'
 import { startLocalAws, waitFor } from '../../../src/testing/index.ts'
 import { silent } from '../../support/pipeline.ts'
 
-it('the timeout error of `aws.idle()` shows which handler failed, why and where', async () => {
+it("when the test kit's `aws.idle()` times out, its error shows which handler failed, why and where", async () => {
   const aws = await startLocalAws()
   onTestFinished(() => aws.stop())
   const ship = on('order.placed', 'ship', ({ data }) => Object(data).address.zip, { backoff: { firstSeconds: 3600 } })
@@ -23,7 +23,7 @@ it('the timeout error of `aws.idle()` shows which handler failed, why and where'
   expect(JSON.stringify(warn.mock.calls)).toContain("'zip'")
 })
 
-it('the timeout error of `aws.idle()` explains that `speed` does not apply to plain handler functions', async () => {
+it('when `aws.idle()` times out, its error explains that the `speed` option does not accelerate plain Lambda handlers', async () => {
   const aws = await startLocalAws({ speed: 2 })
   onTestFinished(() => aws.stop())
   const ship = on('order.placed', 'ship', () => Promise.reject(new Error('no')), { backoff: { firstSeconds: 3600 } })

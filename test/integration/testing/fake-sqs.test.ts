@@ -24,7 +24,7 @@ describe('the fake SQS', () => {
     expect(fake.queue.depth().visible).toBe(2)
   })
 
-  it('records a request that was made to fail with `failRequest`', async () => {
+  it('lists a request in `requests` even if the test made it fail with `failRequest`', async () => {
     const fake = createFakeSqs({ failRequest: () => fault('KmsAccessDenied', 'no key') })
     await expect(sendBatch(fake, entry('0'), entry('1'))).rejects.toMatchObject({ name: 'KmsAccessDenied' })
     expect(fake.requests).toEqual([{ action: 'SendMessageBatch', entries: 2 }])
@@ -46,7 +46,7 @@ describe('the fake SQS', () => {
   it.each([
     ['queue', 1],
     ['messageGroup', 2],
-  ])('drops duplicates within the scope %s', async (DeduplicationScope, messages) => {
+  ])('drops duplicates according to `DeduplicationScope: %s`', async (DeduplicationScope, messages) => {
     const fake = createFakeSqs({ attributes: { DeduplicationScope } })
     await sendBatch(fake, entry('0', 'same', 'g1'), entry('1', 'same', 'g2'))
     expect(fake.queue.depth().visible).toBe(messages)
@@ -78,8 +78,8 @@ describe('SendMessageBatch validation in the fake SQS', () => {
   it.each<[title: string, error: string, entries: object[]]>([
     ['no entry', 'EmptyBatchRequest', []],
     ['an entry id of 81 characters', 'InvalidBatchEntryId', [entry('x'.repeat(81))]],
-    ['1 MiB and 2 bytes', 'BatchRequestTooLong', [{ ...large, MessageBody: 'é'.repeat(oneMiB / 2 + 1) }]],
-    ['an attribute beside 1 MiB', 'BatchRequestTooLong', [{ ...large, MessageAttributes: { a: text('x') } }]],
+    ['a body of 1 MiB plus 2 bytes', 'BatchRequestTooLong', [{ ...large, MessageBody: 'é'.repeat(oneMiB / 2 + 1) }]],
+    ['a 1 MiB body plus an attribute', 'BatchRequestTooLong', [{ ...large, MessageAttributes: { a: text('x') } }]],
   ])('rejects a whole batch with %s', async (_, name, entries) => {
     await expect(sendBatch(createFakeSqs(), ...(entries as never[]))).rejects.toMatchObject({ name })
   })
@@ -90,18 +90,18 @@ describe('SendMessageBatch validation in the fake SQS', () => {
     ['an empty attribute', 'InvalidParameterValue', { MessageAttributes: { a: text('') } }],
     ['eleven attributes', 'InvalidParameterValue', { MessageAttributes: eleven }],
     ['no body', 'MissingParameter', { MessageBody: '' }],
-    ['no group', 'MissingParameter', { MessageGroupId: undefined }],
+    ['no group id', 'MissingParameter', { MessageGroupId: undefined }],
     ['a group id of 129 characters', 'InvalidParameterValue', { MessageGroupId: 'x'.repeat(129) }],
-    ['a deduplication id beyond ASCII', 'InvalidParameterValue', { MessageDeduplicationId: 'é' }],
+    ['a non-ASCII deduplication id', 'InvalidParameterValue', { MessageDeduplicationId: 'é' }],
     [
-      'a space in the group of a standard queue',
+      'a space in its group id on a standard queue',
       'InvalidParameterValue',
       { MessageGroupId: 'a b', MessageDeduplicationId: undefined },
       { queueName: 'standard' },
     ],
-    ['a delay', 'InvalidParameterValue', { DelaySeconds: 5 }],
+    ['DelaySeconds on a FIFO queue', 'InvalidParameterValue', { DelaySeconds: 5 }],
     [
-      "more than the queue's own maximum",
+      "a body above the queue's MaximumMessageSize",
       'InvalidParameterValue',
       { MessageBody: 'x'.repeat(1025) },
       { attributes: { MaximumMessageSize: '1024' } },
@@ -128,7 +128,7 @@ describe('SendMessageBatch validation in the fake SQS', () => {
   })
 
   it.each(['\t\n\r \uD7FF\uE000\uFFFD\u{10000}\u{10FFFF}😀', large.MessageBody])(
-    'accepts a body at the limit of the allowed characters or size: %.20s',
+    'accepts a body that has the boundary values of the allowed characters, or the maximum size (%.20s)',
     async (MessageBody) => {
       expect((await sendBatch(createFakeSqs(), { ...entry('0'), MessageBody })).Successful).toHaveLength(1)
     },

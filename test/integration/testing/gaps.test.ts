@@ -72,7 +72,7 @@ it("runHandler warns about a missing `emits` option even if the handler's commit
   expect(said()).toEqual([expect.stringMatching(/^lend commits 'lent' /)])
 })
 
-it('deliverTo warns when several consumers use the same rate limit name', async () => {
+it('deliverTo warns that consumers with the same rate limit name may exceed the rate together once deployed', async () => {
   const { aws, said } = await start()
   const send = (name: string, limit: string) =>
     on('a', name, () => {}, { rateLimit: { name: limit, runs: 1, perSeconds: 1 } })
@@ -84,7 +84,7 @@ it('deliverTo warns when several consumers use the same rate limit name', async 
   expect(said()).toEqual([expect.stringMatching(/^a\/send, b\/send and c\/send have the rate limit 'mail'.* 3 times/)])
 })
 
-it('warns if handlers configure different rates for the same rate limit', async () => {
+it('deliverTo warns if handlers use the same rate limit name with different rates', async () => {
   const { aws, said } = await start()
   const send = (runs: number) => on('a', 'send', () => {}, { rateLimit: { name: 'mail', runs, perSeconds: 1 } })
   await aws.deliverTo({ name: 'a', handlers: [send(1)] }, { name: 'b', handlers: [send(5)] })
@@ -93,7 +93,7 @@ it('warns if handlers configure different rates for the same rate limit', async 
   )
 })
 
-it('deliverTo does not warn about a custom `ledger` if the consumer also sets `outbox`', async () => {
+it('deliverTo gives no warning for a consumer that sets its own `ledger` together with the required `outbox`', async () => {
   const { aws, said, write } = await start()
   const client = aws.dynamo
   const ship = on('placed', 'ship', (_, ctx) => ctx.commit([], { events: [event('b')] }), { emits: ['b'] })

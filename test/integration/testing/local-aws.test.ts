@@ -31,7 +31,7 @@ const failing = () => {
 }
 
 describe('the local AWS emulation', () => {
-  it('resolves `idle()` only after rows written by handlers have been delivered too', async () => {
+  it('resolves `idle()` only after the outbox rows that handlers write have been delivered too', async () => {
     const queue = await aws.createQueue('flow')
     const received: string[] = []
     await aws.connectStream({

@@ -20,7 +20,7 @@ beforeAll(async () => {
 afterEach(() => vi.unstubAllEnvs())
 afterAll(() => database.stop())
 
-it('the `dev` command fails if a requested table already exists at DYNAMODB_ENDPOINT', async () => {
+it('the `dev` command fails if a table that it should create already exists in the database at DYNAMODB_ENDPOINT', async () => {
   vi.stubEnv('DYNAMODB_ENDPOINT', dynamoEndpoint)
   const { code, err } = await runCommand(['dev', 'src/base/pool.ts', '--table', 'fresh=pk', 'shop=pk'])
   expect([code, err]).toEqual([EXIT.refused, expect.stringContaining('DYNAMODB_ENDPOINT already has the table shop.')])
@@ -29,18 +29,21 @@ it('the `dev` command fails if a requested table already exists at DYNAMODB_ENDP
 
 it.each([
   [
-    'two tables exist',
+    'two of the requested tables already exist',
     { users: ['id'], fresh: ['pk'], shop: ['x'] },
     'dynamoEndpoint already has the tables shop, users.',
   ],
   ['a table has no key', { fresh: ['pk'], shop: [] }, 'must have one or two keys'],
-  ['DynamoDB rejects a name', { fresh: ['pk'], 'a b': ['pk'] }, /tableName/i],
-])('startLocalAws leaves the database as it was if %s', async (_, tables, message) => {
-  await expect(startLocalAws({ dynamoEndpoint, tables })).rejects.toThrow(message)
-  expect(await listTables()).toEqual(before)
-})
+  ['DynamoDB rejects a table name', { fresh: ['pk'], 'a b': ['pk'] }, /tableName/i],
+])(
+  "startLocalAws leaves no new tables in the user's own database if it fails because %s",
+  async (_, tables, message) => {
+    await expect(startLocalAws({ dynamoEndpoint, tables })).rejects.toThrow(message)
+    expect(await listTables()).toEqual(before)
+  },
+)
 
-it('startLocalAws throws ResourceInUseException if a requested table already exists', async () => {
+it('startLocalAws throws ResourceInUseException if a table that it should create already exists', async () => {
   const error = await startLocalAws({ dynamoEndpoint, tables: { shop: ['pk'] } }).catch((thrown) => thrown)
   expect(error).toBeInstanceOf(ResourceInUseException)
   expect(error.stack).toMatch(/^ResourceInUseException: .* already has the table shop/)

@@ -47,7 +47,7 @@ function isAlive(pid: number): boolean {
   }
 }
 
-describe('processFunction', () => {
+describe("the test kit's Lambda emulation (`processFunction`)", () => {
   it('runs the handler in a child process, with its own environment variables and remaining time', async () => {
     const { pid, left, ...rest } = await ask(start('whoami', 60_000).target)
     expect(rest).toEqual({ name: 'whoami', rerun: 'added' })
@@ -58,7 +58,7 @@ describe('processFunction', () => {
     expect(left).toBeLessThan(60_000)
   })
 
-  it('reuses an idle process, and starts another only if the first is busy', async () => {
+  it('reuses an idle child process, and starts a second one only if the first is busy', async () => {
     const { target } = start('whoami')
     const { pid } = await ask(target)
     expect((await ask(target)).pid).toBe(pid)
@@ -91,7 +91,7 @@ describe('processFunction', () => {
     expect(code.kill()).toBe(0)
   })
 
-  it('kills a process at the timeout', async () => {
+  it('kills the child process when the function times out', async () => {
     const { code, target } = start('hang', 10_000)
     const rerun = join(folder, 'timeout')
     const running = target.invoke({ rerun })

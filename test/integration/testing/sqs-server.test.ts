@@ -35,7 +35,7 @@ function connect({ endpoint }: SqsServer): SQSClient {
 const create = async (QueueName: string, Attributes: Record<string, string> = {}): Promise<string> =>
   (await client.send(new CreateQueueCommand({ QueueName, Attributes }))).QueueUrl ?? ''
 
-describe('the local SQS', () => {
+describe("the test kit's SQS emulator", () => {
   it('returns the attributes of a queue, with the defaults of SQS', async () => {
     const QueueUrl = await create('made.fifo', { FifoQueue: 'true', VisibilityTimeout: '60' })
     await client.send(new SetQueueAttributesCommand({ QueueUrl, Attributes: { DelaySeconds: '5' } }))
@@ -78,10 +78,10 @@ describe('the local SQS', () => {
   it.each([
     ['a name with a dot', 'a.b', {}, 'InvalidParameterValue'],
     ['a name of 81 characters', 'x'.repeat(81), {}, 'InvalidParameterValue'],
-    ['a FIFO name alone', 'a.fifo', {}, 'InvalidParameterValue'],
-    ['a FIFO queue without its name', 'a', { FifoQueue: 'true' }, 'InvalidParameterValue'],
+    ['a `.fifo` name but no FifoQueue attribute', 'a.fifo', {}, 'InvalidParameterValue'],
+    ['the FifoQueue attribute but no `.fifo` name', 'a', { FifoQueue: 'true' }, 'InvalidParameterValue'],
     ['an attribute that SQS does not have', 'a', { Visibility: '1' }, 'InvalidAttributeName'],
-    ['a visibility of over 12 hours', 'a', { VisibilityTimeout: '43201' }, 'InvalidAttributeValue'],
+    ['a visibility timeout of more than 12 hours', 'a', { VisibilityTimeout: '43201' }, 'InvalidAttributeValue'],
     ['a delay that is not a number', 'a', { DelaySeconds: 'soon' }, 'InvalidAttributeValue'],
   ])('refuses to create a queue with %s', async (_, name, attributes, error) => {
     await expect(create(name, attributes)).rejects.toMatchObject({ name: error })

@@ -26,7 +26,7 @@ afterEach(async () => {
   await aws.stop()
 })
 
-it('a self-rescheduling timer fires once per `skipToNextEvent` call', async () => {
+it("a timer that its handler reschedules fires once for each call of the test kit's `skipToNextEvent`", async () => {
   await createOutbox().transact({ events: [inAnHour(1)] })
   for (const expected of [[1], [1, 2], [1, 2, 3]]) {
     await aws.skipToNextEvent()
@@ -36,14 +36,14 @@ it('a self-rescheduling timer fires once per `skipToNextEvent` call', async () =
   expect((await createOutbox().transact({ cancels: [timer] })).cancels).toMatchObject([{ status: 'canceled' }])
 })
 
-it('repeated runHandler calls leave only one scheduled event for a named timer', async () => {
+it('a named timer still has only one scheduled event after two `runHandler` calls have each set it', async () => {
   await createOutbox().transact({ events: [inAnHour(1)] })
   for (const data of [1, 2]) await aws.runHandler(check, { ...timer, data })
   expect((await createOutbox().transact({ cancels: [timer] })).cancels).toMatchObject([{ status: 'canceled' }])
   expect(await aws.skipToNextEvent()).toBe(false)
 })
 
-it('deliverTo delivers an immediate event that reuses a canceled key', async () => {
+it('the test kit delivers an event without `deliverAt` even if its key was canceled beforehand', async () => {
   const names = { source: 'shop', key: 'k' }
   await createOutbox().transact({ cancels: [names] })
   await createOutbox().transact({ events: [Check.create({ ...names, data: 1 })] })

@@ -54,14 +54,14 @@ const EVENT = { specversion: '1.0', id: 'e-1', source: 'shop', type: 'order.plac
 const message = (groupId: string, body = JSON.stringify(EVENT)) => ({ groupId, deduplicationId: 'e-1', body })
 const ACCEPTED = { status: 'accepted' }
 
-it('the publisher reports an event that the bus deduplicated as accepted', async () => {
+it('the publisher counts an event as accepted if the bus dropped it as a duplicate', async () => {
   const { publish, stored, name } = await startBus()
   for (const _time of [1, 2]) expect(await publish([message('shop/ann')])).toEqual([ACCEPTED])
   const sent = Array.from(stored, ([key, { Data = [] }]) => [key, Buffer.from(Data).toString()])
   expect([name, sent]).toEqual(['shop', [['shop/ann e-1', JSON.stringify(EVENT)]]])
 })
 
-it('returns a separate outcome for each entry of a partly failed batch', async () => {
+it('the publisher returns a separate outcome for each entry of a partly failed batch', async () => {
   const { publish } = await startBus()
   const faults = [message('throttled'), message('a', 'text'), message('unanswered'), message('b')]
   const outcomes = [
@@ -75,7 +75,7 @@ it('returns a separate outcome for each entry of a partly failed batch', async (
   expect(await publish([message('invalid'), ...faults])).toEqual([invalid, ...outcomes])
 })
 
-it('sends an event of exactly `maxBytes`, and rejects one that is a byte larger', async () => {
+it('the publisher sends an event of exactly `maxBytes`, and rejects one that is a byte larger', async () => {
   const { publish, sizeOf, maxBytes } = await startBus()
   const text = randomBytes(maxBytes)
     .toString('hex')
@@ -84,7 +84,7 @@ it('sends an event of exactly `maxBytes`, and rejects one that is a byte larger'
   expect(outcomes).toMatchObject([ACCEPTED, { status: 'refused' }])
 })
 
-it('the publisher fails if the ARN refers to a missing bus or a classic bus', async () => {
+it('the publisher fails if its ARN refers to a bus that does not exist, or to a classic bus instead of a v2 bus', async () => {
   await startBus()
   const { publish } = createEventBridgeV2Publisher({ busArn: busArn.replace('shop', 'gone') })
   expect(await publish([message('g')])).toEqual([{ status: 'failed', reason: 'ResourceNotFoundException' }])
