@@ -9,8 +9,8 @@ import { shellWord } from './words.ts'
 export type Flags = Readonly<Record<string, string | number | boolean | readonly string[] | undefined>>
 
 /**
- * Builds a shell-quoted command such as `show shop --group 'a b'`, without the program name and the flags that select
- * the system.
+ * Builds a shell-quoted command such as `show shop --group 'a b'`. It leaves out the program name, and the flags that
+ * say which deployment to connect to.
  */
 export function commandLine(name: string, args: readonly string[] = [], flags: Flags = {}): string {
   const words = args.map((arg) => ` ${shellWord(arg)}`).join('')
@@ -28,8 +28,8 @@ export function asFlags(flags: Flags): string {
 }
 
 /**
- * Adds the flags that select a system to a {@link commandLine}. They are inserted before an unquoted `--` separator, if
- * there is one.
+ * Adds `systemFlags`, which say which deployment to connect to, to the result of {@link commandLine}. If the command
+ * has an unquoted `--` separator, the flags go before it.
  */
 export function inSystem(command: string, systemFlags: string): string {
   const [head = ''] = /^(?:\$'(?:\\.|[^'\\])*'|'[^']*'|\\.|(?! -- ).)*/s.exec(command) ?? []

@@ -10,9 +10,9 @@ export function failureKind(reason: string): string {
 }
 
 /**
- * Two errors with the same cause can be truncated at different points, for example if one contains a longer id. So only
- * their beginnings are compared: take 200 characters, replace ids and numbers with placeholders, and keep the first
- * 100.
+ * How much of a truncated error message is compared when dead letters are grouped. Two messages with the same cause can
+ * be cut at different words, for example if one contains a longer id. So take the first 200 characters, mask ids and
+ * numbers, and compare the first 100 of the result.
  */
 const COMPARED = { before: 200, afterMasking: 100 }
 
@@ -31,21 +31,24 @@ function kindOfError(text: string, n: number, all: readonly string[]): string {
 const PROPERTY =
   /(?<=[{,]\s*)["']?([\w@$.-]+)["']?\s*:\s*(\[\s*)?(?:"((?:\\.|[^"\\])*)(?:"|\\?$)|'([^']*)'|(-?\d[\d.]*)\b(?!-))?/g
 /**
- * Matches JSON property names that describe an error, such as `errorCode` or `message`. The values of other properties
- * count as data, and are replaced with a placeholder.
+ * Matches the names of JSON properties that describe an error, such as `errorCode` or `message`. Their values are kept
+ * when errors are grouped by cause. The values of all other properties are masked.
  */
 const NAMES_CAUSE =
   /(code|type|errors?|err|reason|status|message|msg|title|details?|description|kind|category|cause|issue|result|outcome|summary)$/i
-/** Exceptions to `NAMES_CAUSE`. For example, `zipCode` ends in "code", but holds data and not an error code. */
+/**
+ * Matches property names that look as if they describe an error (`NAMES_CAUSE`), but hold ordinary data. For example,
+ * `zipCode` ends in "code", but is not an error code.
+ */
 const NAMES_DATA =
   /^(zip|post|postal|country|currency|language|promo|coupon|product|item|job)[_-]?(code|type|title|description|category)$/i
 const NAMES_CODE = /^(error|err|status|http|response|result|reason|decline)?[_-]?(code|status|no)$/i
-/** For example `CARD_EXPIRED` or `ValidationError`. */
+/** Matches an error code or error class name, such as `CARD_EXPIRED` or `ValidationError`. */
 const ERROR_NAME = /^([A-Z]+(_[A-Z]+)+|[A-Za-z]+(Error|Exception))$/
 
 /**
- * Replaces the variable parts of an error message with placeholders. In embedded JSON, it keeps property names and
- * error descriptions. If it replaced every quoted string, all JSON errors would look alike.
+ * Masks the variable parts of an error message, so that errors with the same cause get the same text. In embedded JSON,
+ * property names and error descriptions are kept. Masking every quoted string would make all JSON errors look alike.
  */
 function kindOfText(text: string): string {
   if (!/\{\s*["']|\{.*: ["']/.test(text)) return maskValues(text)
@@ -69,8 +72,8 @@ function kindOfValue(name: string, value: string): string {
 }
 
 /**
- * Masks quoted strings, email addresses and numbers. The output must not change: releases up to 0.4.0 printed it as the
- * kind of failure, and users have copied it into `--failure` filters.
+ * Masks quoted strings, email addresses and numbers in an error message. Do not change the output: releases up to 0.4.0
+ * printed it for each group of dead letters, and users have copied it into `--failure` filters.
  */
 export function maskValues(reason: string): string {
   return reason

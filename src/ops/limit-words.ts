@@ -16,7 +16,10 @@ export type Backlog = {
   readonly bound?: 'at most' | 'at least'
   /** When the last event of the backlog is expected to start. Absent if the backlog is empty or stalled. */
   readonly endAt?: number
-  /** Why the backlog is stalled. `late` means that events did not run at their reserved time. */
+  /**
+   * Why the backlog is not moving. `late` means that its events did not run at the times that the rate limit had
+   * reserved for them.
+   */
   readonly stopped?: 'paused' | 'late'
 }
 
@@ -36,7 +39,10 @@ export function endText({ endAt = 0, bound, stopped }: Backlog, now: number): st
   return `in ${bound === 'at most' ? 'at most ' : ''}${duration(Math.max(1000, endAt - now))}`
 }
 
-/** Whether an item of `listRetries` has failed, and its retry is now waiting for a rate limit. */
+/**
+ * Whether an event from `listRetries` is waiting for a rate limit after a failed attempt, as opposed to waiting for its
+ * first run or next page.
+ */
 export function failedBeforeTurn(retry: {
   readonly turn?: Rate
   readonly planned?: string

@@ -44,7 +44,7 @@ export type Concern = {
 }
 
 /**
- * A concern with an internal `about` field, which the console uses to group problems by root cause. Public results omit
- * the field.
+ * A problem that `status` reports, with an internal `about` field. The console uses that field to group problems by
+ * root cause. Public results omit it.
  */
 export type NotedConcern = Concern & { readonly about?: 'workers' | 'verifier' }

@@ -20,9 +20,9 @@ import { type NameInHandler, nameInHandler } from './state-names.ts'
 import { count, time } from './words.ts'
 
 /*
- * Describes ledger rows that wait for a rate limit or between pages of work. Such a wait is not a failure, but if the
- * event failed before it, that failure is reported. These functions need the full row, because the GSI `open` does not
- * project `turn` or `paged`.
+ * Describes events that are waiting for a rate limit, or between two pages of work. Such a wait is not reported as a
+ * failure, but an attempt that failed before the wait is. These functions need the full ledger row, because the
+ * ledger's GSI does not project the attributes that they read (`turn` and `paged`).
  */
 
 /** An event's progress in a rate-limited or paginated handler. Empty for other handlers. */
@@ -41,8 +41,9 @@ export function headwayOf(row: LedgerRow | undefined): Headway {
 export const rateOf = ({ name, runs, perSeconds }: Rate): Rate => ({ name, runs, perSeconds })
 
 /**
- * Returns how many pages a paginated handler has committed. `paged.count` excludes the final page, so a handled event
- * adds one. Returns undefined if there is no count, or if it is left over from before a replay.
+ * Returns how many pages of work a handler has committed for the event. The stored `paged.count` excludes the final
+ * page, so one is added once the event is handled. Returns undefined if there is no count, or if the count dates from
+ * before the event was replayed.
  */
 function pagesWritten(row: LedgerRow): number | undefined {
   const { paged } = row
@@ -53,8 +54,8 @@ function pagesWritten(row: LedgerRow): number | undefined {
 }
 
 /**
- * Returns why an event is waiting by design: `turn` for a rate limit, `page` between the pages of a paginated handler,
- * or undefined for neither. For a running event, returns what it waited for just before this run.
+ * Returns the kind of routine wait that an event is in: `turn` if it waits for a rate limit, `page` if it is between
+ * two pages of work, or undefined for neither. For a running event, returns what it waited for just before this run.
  */
 export function plannedWait(row: LedgerRow): 'turn' | 'page' | undefined {
   if (turnOf(row) !== undefined) return 'turn'
@@ -65,8 +66,8 @@ export function plannedWait(row: LedgerRow): 'turn' | 'page' | undefined {
 }
 
 /**
- * Returns the display name of a row's state. After a crash, a row can still be stored as running while its retry waits
- * for a rate limit. It is shown as waiting.
+ * Returns the display name of a ledger row's state. An event that is waiting for a rate limit is always shown as
+ * waiting. Its stored state can still be `running` if the previous attempt crashed.
  */
 export function nameOfRow(row: LedgerRow): NameInHandler {
   return nameInHandler(turnOf(row) === undefined ? stateOf(row) : 'waiting')
@@ -78,8 +79,8 @@ export function nextRunOf(row: LedgerRow | undefined): number | undefined {
 }
 
 /**
- * Returns why the last handler call failed, if the retry is now waiting for a rate limit. The row's `failure` cannot be
- * used, because it now describes the wait.
+ * If an event's retry is waiting for a rate limit, returns why the previous handler call failed or called `retryLater`.
+ * The ledger row's `failure` attribute no longer says that, because the wait has overwritten it.
  */
 export function failureBeforeTurn(row: LedgerRow): string | undefined {
   const error = errorBeforeTurn(row)
@@ -90,8 +91,8 @@ export function failureBeforeTurn(row: LedgerRow): string | undefined {
 }
 
 /**
- * Returns the last error or crash of an event whose retry is waiting for a rate limit. Unlike
- * {@link failureBeforeTurn}, it ignores deferrals.
+ * Returns the last error or crash of an event whose retry is waiting for a rate limit. Unlike {@link
+ * failureBeforeTurn}, it does not count `retryLater` as a failure.
  */
 export function errorBeforeTurn(row: LedgerRow): string | undefined {
   if (plannedWait(row) !== 'turn') return undefined
@@ -105,19 +106,19 @@ export function errorBeforeTurn(row: LedgerRow): string | undefined {
 
 /** Returns when the event started failing, or else when it first had to wait, in epoch milliseconds. */
 export function failingSince({ turn, paged, errors, since, changed }: LedgerRow): number {
-  // Rate-limited and paginated handlers set `since` during normal waits too. For them, the first stored error shows
-  // when the failures began.
+  // `since` is when the event first had to wait. With a rate limit or pages of work, it waits even without failing, so
+  // use the time of the first stored error instead.
   return ((turn ?? paged) && errors?.[0]?.at) ?? since ?? changed
 }
 
 /**
- * Returns why the event last failed or had to wait. A normal wait, for a rate limit or a paginated handler's next page,
- * is no longer reported once it is over.
+ * Returns why the event last failed or had to wait. A routine wait, for a rate limit or for the next page of work, is
+ * reported only while it lasts.
  */
 export function reasonOf(row: LedgerRow): string | undefined {
   if (isBetweenPages(row)) return 'more pages follow'
-  // An event runs in isolation (`alone`) only after a crash. Report the crash, because a wait for the rate limit may
-  // have overwritten `failure`.
+  // The state `alone` means that the event is rerun in isolation after a crash. So report the crash as the reason, and
+  // not the row's `failure`, which a wait for the rate limit may have overwritten.
   if (stateOf(row) === 'alone' && hasWaited(row) && (row.turn !== undefined || row.attempts > 0))
     return 'its process ended while it ran'
   const wasPlanned = isDone(row)

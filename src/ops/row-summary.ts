@@ -10,7 +10,10 @@ export type RowSummary = RowKey &
   PulledRow & {
     /** The event's id. For a row written by another program, this is the id that its message carries. */
     readonly id: string
-    /** The row's state. `waiting` means scheduled, and `worker` means pending for a worker. */
+    /**
+     * The outbox row's state. `waiting` means scheduled for later. `worker` means pending for a worker, which polls the
+     * outbox table instead of using the relay.
+     */
     readonly state: RowState
     readonly source?: string
     /**
@@ -30,7 +33,11 @@ export type RowSummary = RowKey &
     readonly redrives: number
     /** Destinations that have accepted the event while others have not. */
     readonly accepted: readonly string[]
-    /** Set if a worker dead-lettered the row: its previous `shard`, which a redrive restores. @hidden */
+    /**
+     * Set if a worker (a consumer that polls the outbox table) dead-lettered the row. It is the GSI partition key
+     * (`shard`) that the row had before, which a redrive restores.
+     * @hidden
+     */
     readonly origin?: string
     /** Why the row became dead. It stays after a redrive. */
     readonly failure?: string
@@ -68,8 +75,9 @@ export const SUMMARY_ATTRIBUTES = [
 ] as const
 
 /**
- * An event with both a key and a group has a second row that reserves the key. For such a row, returns the source,
- * group and sequence number that it points to.
+ * An event with both an idempotency key and a group has two outbox rows: the event itself, and a pointer row that
+ * reserves the key. For a pointer row, this returns the event's source, group and sequence number. For any other row,
+ * it returns undefined.
  */
 export function orderedNames(image: RowImage): RowNames | undefined {
   const key = keyOf(image)

@@ -18,7 +18,7 @@ export type Selection = {
   readonly handler?: string | readonly string[]
   /**
    * A substring of the error message. You can also pass a `groups[].failure` value from `listDeadLetters`, in which ids
-   * and numbers are replaced with placeholders.
+   * and numbers are masked, such as `order # not found`.
    */
   readonly failure?: string | readonly string[]
   /** The source of the events. */
@@ -37,7 +37,10 @@ export type Selection = {
 /** The filter fields of a selection. Each has a CLI flag with the same name. */
 export type Filter = Omit<Selection, 'ids' | 'cause' | 'all'>
 
-/** A selection whose `cause` has been resolved. `tree` contains the ids of that event and its follow-up events. */
+/**
+ * A selection for which the follow-up events of `cause` have been looked up. `tree` contains their ids, and the id of
+ * the `cause` event itself.
+ */
 export type ReadSelection = Selection & { readonly tree?: ReadonlySet<string> }
 
 /** An item that a selection can be applied to. If it lacks a field, it does not match a filter on that field. */
@@ -72,8 +75,8 @@ export const FILTER_NAMES = Object.keys(FILTERS) as readonly (keyof Filter)[]
 const SELECTION = Object.fromEntries(['ids', 'cause', ...FILTER_NAMES, 'all'].map((name) => [name, true as const]))
 
 /**
- * Validates a selection, and throws `INVALID_SETTING` if it is invalid or empty. Otherwise a caller's unset variable
- * could select every dead letter.
+ * Validates a selection of dead letters, and throws `INVALID_SETTING` if it is invalid or empty. An empty selection is
+ * rejected so that a caller's unset variable cannot select every dead letter.
  */
 export function checkSelection(owner: string, selection: Selection): void {
   checkOptions(owner, selection, SELECTION)
@@ -90,7 +93,7 @@ export function checkSelection(owner: string, selection: Selection): void {
     throw invalidSetting(owner, 'must have ids, a cause, a handler, a failure, a source, a group, or all: true')
 }
 
-/** Whether an item of any listing fits the selection. */
+/** Whether an item, such as a dead letter or a retrying event, matches all filters of the selection. */
 export function isSelected(selection: ReadSelection, item: Selectable): boolean {
   if (selection.cause !== undefined && !selection.tree?.has(item.id)) return false
   if (selection.ids !== undefined && !selection.ids.includes(item.id)) return false

@@ -22,9 +22,9 @@ export function checkSeveral(path: string, names: Several | undefined, check: (n
 }
 
 /**
- * Returns the names to query in the ledger's GSI `open`, without overlaps: the consumer `shop` already includes the
- * handler `shop/mail`. `undefined` means all handlers. The result is sorted, so that pagination cursors stay valid
- * between calls.
+ * Returns the handler and consumer names to query in the ledger's GSI, without overlaps. For example, `shop/mail` is
+ * dropped if the consumer `shop` is also listed. `[undefined]` means all handlers. The result is sorted, so that
+ * pagination cursors stay valid between calls.
  */
 export function handlerRanges(handlers: Several | undefined): readonly (string | undefined)[] {
   if (handlers === undefined) return [undefined]

@@ -63,8 +63,9 @@ export function nameInListing({ state = 'dead', redriven }: ListingItem): NameIn
 }
 
 /**
- * Translates a key of a command's per-state counts into its display name, such as `done` into `handled`. `where` is a
- * handler name or `outbox`. Keys that are not states are returned unchanged.
+ * Commands return counts keyed by state. This translates such a key into its display name, for example `done` into
+ * `handled`. `where` is what was counted: a handler's name, or `outbox`. Keys that are not states are returned
+ * unchanged.
  */
 export function nameInCounts(where: string, key: string): string {
   const names: Readonly<Record<string, string>> =
@@ -76,7 +77,10 @@ export function nameInCounts(where: string, key: string): string {
 export const COUNT_NAMES = {
   /** SQS messages that are available to be received. */
   visible: 'queued',
-  /** The `waiting` count in a `verify` result: deliveries that are unfinished for a known reason. */
+  /**
+   * The display name of the `waiting` count in a `verify` result: events that a handler has not finished for a known
+   * reason, such as a retry.
+   */
   excused: 'on the way',
 } as const
 

@@ -8,15 +8,15 @@ import { invalidSetting } from '../base/options.ts'
 const ON = /^(true|yes|y|on|1)$/
 const OFF = /(^|=)(false|no|n|off|0|disabled?)$|^--no-/
 /**
- * Boolean options that cannot drop or repeat events if enabled by mistake. An unclear value such as `'maybe'` is
- * accepted for them, and means on.
+ * The boolean options that cannot drop or repeat events if they are enabled by mistake. For these options, an unclear
+ * value such as `'maybe'` is accepted, and means true.
  */
 const HARMLESS: readonly string[] = ['dryRun', 'data', 'listEvents', 'scanLedgers']
 
 /**
- * Validates boolean options. Throws `INVALID_SETTING` for a truthy string that means off, such as `'false'`. An option
- * that can drop or repeat events is stricter: its value must clearly mean on, such as `'yes'` or its own flag name
- * (`'--with-events'`).
+ * Validates boolean options, which callers may pass as strings. Throws `INVALID_SETTING` for a string such as
+ * `'false'`, which JavaScript would treat as true. Options that can drop or repeat events are checked more strictly: a
+ * truthy value must clearly mean true, such as `'yes'` or the option's own flag (`'--with-events'`).
  */
 export function checkSwitches<Options extends object>(
   options: Options,

@@ -15,7 +15,7 @@ export type ConsumerResources = {
   readonly ledgerTable: string
   readonly queueUrl: string
   readonly deadLetterQueueUrl: string
-  /** All of the consumer's handlers, if the deployment declares them: `['shipping/ship']`. Default: unknown. */
+  /** The names of all of the consumer's deployed handlers, such as `['shipping/ship']`. Default: unknown. */
   readonly handlers?: readonly string[]
   /**
    * The event types that each of `handlers` subscribes to: `{ 'shipping/ship': ['order.paid'] }`. Default: the types
@@ -23,8 +23,8 @@ export type ConsumerResources = {
    */
   readonly takes?: Readonly<Record<string, readonly string[]>>
   /**
-   * A hash of the handlers' event types. The deployment's SSM parameter stores it instead of `takes` if that would be
-   * too large. Copy it from there, or omit it.
+   * A hash of the handlers' event types. If `takes` is too large for the SSM parameter that describes your deployment,
+   * the parameter has this hash instead. Copy the hash from there, or omit it.
    */
   readonly takesHash?: string
   /** Whether the consumer is deployed with the option `decodeFirst`. Default: the value recorded when it last ran. */

@@ -1,6 +1,6 @@
 /* Formats times, numbers and names for results and CLI output. */
 
-/** For example `2 d 3 h` or `12 s`. */
+/** Formats a duration with at most two units, for example `2 d 3 h` or `12 s`. */
 export function duration(ms: number): string {
   const seconds = Math.max(0, Math.floor(ms / 1000))
   const parts: [number, string][] = [
@@ -18,7 +18,7 @@ export function duration(ms: number): string {
     .join(' ')
 }
 
-/** For example `2026-11-30 20:15:00Z`. */
+/** Formats epoch milliseconds as a UTC time, for example `2026-11-30 20:15:00Z`. */
 export function time(ms: number): string {
   return new Date(ms)
     .toISOString()
@@ -52,7 +52,7 @@ export function groupText({ source = '', group }: { readonly source?: string; re
   return group === undefined ? 'a group' : `group ${shellWord(group)} of ${shellWord(source)}`
 }
 
-/** For example `about 1,200 rows, 1.4 MB, 180 read units`. */
+/** Formats the size and cost of a table scan, for example `about 1,200 rows, 1.4 MB, 180 read units`. */
 export function scanText({ rows, bytes, readUnits }: Readonly<Record<'rows' | 'bytes' | 'readUnits', number>>): string {
   return `about ${count(rows, 'row')}, ${size(bytes)}, ${count(readUnits, 'read unit')}`
 }
@@ -64,7 +64,7 @@ function size(bytes: number): string {
     : `${megabytes.toLocaleString('en', { maximumFractionDigits: 1 })} MB`
 }
 
-/** For example `1,200 handled, 3 dead`. */
+/** Formats named counts, for example `1,200 handled, 3 dead`. */
 export function countsText(counts: Readonly<Record<string, number>>): string {
   return Object.entries(counts)
     .map(([name, amount]) => `${amount.toLocaleString('en')} ${name}`)

@@ -28,11 +28,15 @@ export type Pass = Choice & {
   readonly signal?: AbortSignal
   readonly pace: Pace
   readonly unchecked: Unchecked
-  /** Finds a waiting event of the same group that a redriven event would be queued behind. */
+  /**
+   * Checks whether a redriven event would be blocked in its FIFO queue by a waiting event of the same group. Returns
+   * that waiting event.
+   */
   readonly checkWaits: ReturnType<typeof createWaitCheck>
   /**
-   * Reports the result for one outbox row or message, whether or not it was selected. A message can be a dead letter
-   * for several handlers. If some of them were selected, `items` lists only those.
+   * Reports the result for one outbox row or message, whether or not the operator selected it. One message can be a
+   * dead letter for several handlers. If the operator selected some of those handlers, `items` has entries only for
+   * them.
    */
   readonly report: (items: readonly DeadItem[], result: Result) => void
 }
@@ -61,7 +65,7 @@ const SPARED: Result = { outcome: 'spared' }
  *
  * A dead letter is stored in the ledger, and has a copy in the DLQ. This function reads the DLQ. For each copy, it
  * processes the dead letter and then deletes the copy. If the command is interrupted, the remaining copies keep the DLQ
- * alarm on. Following the DLQ's order also keeps messages that exist only there in sequence.
+ * alarm on. Some messages exist only in the DLQ, and reading it from the front keeps those in order too.
  *
  * Dead letters for which SQS returns no copy are processed last.
  */
@@ -95,7 +99,7 @@ export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest>
   const stuck = new Set<string>()
   /**
    * Predicts the outcome in a dry run. If an event cannot be redriven (`note` says why), the later events of its group
-   * are kept back too.
+   * are not redriven either, to preserve their order.
    */
   const foresee = ({ name, groupHash }: DeadLetter, note: string | undefined): Resolution => {
     const group = `${name} ${groupHash}`
@@ -107,8 +111,9 @@ export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest>
     items.filter((item) => judge({ ...letter, item }) === 'chosen')
 
   /**
-   * Redrives or discards `targets`, and reports the results of those that the ledger stores. For a message that exists
-   * only in the DLQ, it returns the result instead. The caller reports that result after trying to delete the message.
+   * Redrives or discards `targets`. The result for a dead letter that is stored in the ledger is reported at once. The
+   * result for a message that exists only in the DLQ is returned, because the caller must first try to delete that
+   * message.
    */
   const actOn = async (targets: readonly Target[]): Promise<ReadonlyMap<Copy, Result>> => {
     const ofCopies = new Map<Copy, Result>()
@@ -133,8 +138,9 @@ export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest>
   }
 
   /**
-   * Whether this run has already redriven the event, and it has failed again and returned to the DLQ. If it was a dead
-   * letter, it now has a higher round number. If it was parked or retrying, it now has a different state.
+   * Whether this DLQ message is an event that this same command has already redriven, and that has failed again. A
+   * redriven dead letter comes back with a higher redrive counter (`round`). An event that was redriven while still
+   * waiting or retrying comes back in a different state.
    */
   const diedAgain = ({ letter }: Copy): boolean => {
     const sent = pass.action === 'redrive' ? resolved.get(letter.tag) : undefined
@@ -185,8 +191,9 @@ export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest>
 }
 
 /**
- * Counts the queued messages that no handler has started, which `discard` therefore cannot find in the ledger. An
- * operator who passes `retrying` or `parked` probably wants to stop those too, so the result warns about them.
+ * Counts the queued messages that no handler has started. They have no ledger row, so `discard` cannot stop them. The
+ * result warns about them if the operator set `retrying` or `parked`, which suggests that all unfinished events should
+ * stop.
  */
 async function findOnlyQueued(
   { system, select, retrying, parked }: Pass,
@@ -204,8 +211,8 @@ async function findOnlyQueued(
 const NOT_DELETED: Result = { outcome: 'kept', note: 'it could not be deleted from the dead-letter queue' }
 
 /**
- * Resumes the groups whose events were parked behind the dead letters just discarded. Also resumes any selected group
- * that an earlier, interrupted discard unblocked but did not resume.
+ * Resumes the groups whose later events were waiting behind the dead letters that were just discarded. An earlier
+ * `discard` may have been interrupted before this step, so selected groups that it left waiting are resumed too.
  */
 function wakeSelected(
   { system, select }: Pass,
@@ -226,7 +233,10 @@ function refusal({ action, select }: Pass, { item, consumer }: DeadLetter): Reso
 }
 
 type PendingLetters = {
-  /** Removes and returns this dead letter, if it is still pending, and the earlier ones of its group. */
+  /**
+   * Takes the given dead letter and the earlier ones of its group off the list of unprocessed dead letters, and returns
+   * them. Skips any that were already taken.
+   */
   readonly takeUpTo: (letter: DeadLetter) => readonly Target[]
   readonly takeAll: () => readonly Target[]
 }

@@ -40,8 +40,9 @@ export function createSelector(choice: Choice, stored: Stored): Selector {
 }
 
 /**
- * Whether `discard` drops a matching event. Parked and retrying events may still succeed, so they are dropped only if
- * selected by id, or with `parked` or `retrying`.
+ * Whether `discard` drops an event that matches the selection. An event that is retrying, or waiting behind a dead
+ * letter (`parked`), may still succeed. It is dropped only if the operator gave its id, or set the `retrying` or
+ * `parked` option.
  */
 function isDiscarded(
   { select, retrying = false, parked = false }: Choice,
@@ -50,17 +51,18 @@ function isDiscarded(
 ): boolean {
   const state = itemState(item)
   const isNamed = select.ids !== undefined
-  // If an event has failed in one handler and is parked in another, discarding it by id affects only the handler that
-  // failed.
+  // An event can have failed in handler A while it is only waiting behind a dead letter in handler B. Discarding it by
+  // id then affects only A.
   if (state === 'parked') return parked || (isNamed && !failedElsewhere)
   return state === 'dead' || state === 'unknown' || isNamed || retrying
 }
 
 /**
- * Returns those of the requested event ids that have failed in a selected handler.
+ * Returns the requested event ids that have failed in a selected handler.
  *
- * An event can be dead for handler A and parked for handler B, and discarding it by id then affects only A. A failure
- * still counts after it is discarded. Otherwise running the command twice would discard the event for B too.
+ * An event can be a dead letter for handler A, while for handler B it is only waiting behind another dead letter.
+ * Discarding it by id then affects only A. The failure in A still counts after it is discarded. Otherwise, a second run
+ * of the command would see no failure and discard the event for B too.
  */
 function failedEvents({ system, select }: Choice, { named }: Stored): ReadonlySet<string> {
   const failures = named.filter(({ row }) => row === undefined || hasFailed(row))
@@ -68,8 +70,9 @@ function failedEvents({ system, select }: Choice, { named }: Stored): ReadonlySe
 }
 
 /**
- * Returns the held groups that `redrive --as` moves to the new handler name. Each moves as a whole, because the old
- * handler will never run again. Includes groups whose dead letter was already moved by an interrupted run.
+ * Returns the groups that are blocked by a dead letter, and that `redrive --as` moves to the new handler name. All
+ * waiting events of such a group move too, because the old handler will never run them. Includes groups for which an
+ * interrupted command moved only the dead letter.
  */
 function movingHolds(select: Selection, { letters, named }: Stored): ReadonlySet<string | undefined> {
   const own = letters.filter(({ item }) => isSelected(omitUndefined({ handler: select.handler }), item))

@@ -9,13 +9,13 @@ import type { CheckedSystem } from '../system.ts'
 
 const CONCURRENT_SHARDS = 4
 
-/** Reads the dead rows, 100 at a time, ordered by group and sequence. */
+/** Reads the outbox rows that are dead letters, 100 at a time, ordered by group and sequence number. */
 export async function eachDeadRow(
   system: CheckedSystem,
   visit: (rows: readonly RowSummary[]) => Promise<void>,
   signal?: AbortSignal,
 ): Promise<void> {
-  // All keys are read first, because `visit` may remove rows from the index.
+  // Read all keys before calling `visit`, because `visit` may remove rows from the GSI that is being paged through.
   const keys: RowKey[] = []
   await forEachConcurrently(ALL_DEAD_SHARDS, CONCURRENT_SHARDS, async (shard) => {
     for await (const rows of indexedRows(system, shard)) {

@@ -18,8 +18,8 @@ const DENIED =
   'a replay may run discarded messages that had no ledger row: that needs dynamodb:UpdateItem on the ledger'
 
 /**
- * Creates the function that discards dead letters. It checks each row against `judge` again before writing, because the
- * row may have changed since it was listed.
+ * Creates the function that discards dead letters. A ledger row may have changed since it was listed, so right before
+ * each write, the function asks `judge` whether the row is still selected.
  */
 export function createDiscard(
   { system, unchecked }: Choice & { readonly unchecked: Unchecked },
@@ -40,12 +40,13 @@ export function createDiscard(
   }
 
   /**
-   * Writes a `discarded` ledger row for each of the message's handlers that has no row. If the message lists no
-   * handlers, the placeholder `consumer/-` covers them all.
+   * Writes a `discarded` ledger row for each of the message's handlers that has no row yet. If the message names no
+   * handlers, it writes one row under the name `<consumer>/-`, which stands for all handlers of the consumer.
    */
   const closeUnstarted = async (letter: DeadLetter, { message, ledgerEntries }: Copy): Promise<void> => {
     const { handlers, event, hasId } = readDeadLetter(message)
-    // A message that is not an event cannot be replayed, so it needs no `discarded` row.
+    // A `discarded` ledger row keeps a replay from running the event. A message that is not an event cannot be
+    // replayed, so it needs no such row.
     if (event === undefined && !hasId) return
     const names = handlers.length > 0 ? handlers : (await consumerNames(letter)).map((name) => `${name}/-`)
     for (const name of names.filter((wanted) => !ledgerEntries.some((one) => one.name === wanted))) {
@@ -61,8 +62,8 @@ export function createDiscard(
   const discardCopy = async (letter: DeadLetter, copy: Copy): Promise<Resolution> => {
     const takes = ({ redrivenAt }: LedgerEntry): boolean =>
       redrivenAt === undefined || judge({ item: { ...letter.item, handler: letter.name, redriven: true } }) === 'chosen'
-    // A message that SQS itself moved to the DLQ names no handler, so it applies to all unfinished handlers of its
-    // consumer.
+    // If SQS itself moved the message to the DLQ, the message does not say which handler failed. Discard it for every
+    // handler of its consumer that has not finished it.
     const isForIt = (one: LedgerEntry): boolean =>
       one.name === letter.name || (!isDead(one.row) && consumerOf(system, one) === letter.consumer)
     for (const one of copy.ledgerEntries.filter((found) => found.parts === 0 && isForIt(found)))

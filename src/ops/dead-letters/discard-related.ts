@@ -24,11 +24,14 @@ import { createLineRestarts } from './restart-lines.ts'
 import { createStopPlanner, type StopPlan } from './rows-to-close.ts'
 
 export type DiscardRelatedOptions = SearchOptions & {
-  /** The operator's name, which is recorded in each row. 1–64 printable ASCII characters. */
+  /** The operator's name, which is recorded in each discarded row. 1–64 printable ASCII characters. */
   readonly by: string
   /** The reason for discarding, which is recorded in each row. 1–128 bytes. */
   readonly reason: string
-  /** Only this handler, as `consumer/handler`, or this `consumer`. Default: all. */
+  /**
+   * Discards the events only for one handler (`consumer/handler`) or for one consumer (`consumer`). Default: all
+   * handlers.
+   */
   readonly handler?: string
   /** Reports what would be done, and changes nothing. Default: false. */
   readonly dryRun?: boolean
@@ -49,9 +52,9 @@ export type DiscardRelatedSummary = MaybeUnchecked & {
   /** The id of the event. */
   readonly id: string
   /**
-   * True if none of the selected handlers will start any of these events from now on. In a dry run, true if no obstacle
-   * was found. This covers only known handlers: those that the deployment declares, and those that have already run
-   * with the event's type.
+   * True if none of the selected handlers will start the event or its follow-up events from now on. In a dry run, true
+   * if a real run is expected to achieve that. This covers only known handlers: those listed in the deployment's
+   * configuration, and those that have already run an event of the same type.
    */
   readonly stopped: boolean
   /** Why `stopped` is false, and what to do about it. */
@@ -70,8 +73,9 @@ export type DiscardRelatedSummary = MaybeUnchecked & {
    */
   readonly running: number
   /**
-   * How many unfinished events were not discarded, because no handler is known for them. If you have deployed a handler
-   * that is not declared and has never run, it will still receive them. `stopped` can be true even then.
+   * How many unfinished events could not be discarded, because no handler is known for their type. A deployed handler
+   * is unknown if the deployment's configuration does not list it and it has never run. It would still receive these
+   * events, even if `stopped` is true.
    */
   readonly withoutHandler?: number
   /**
@@ -79,7 +83,7 @@ export type DiscardRelatedSummary = MaybeUnchecked & {
    * format as `counts`.
    */
   readonly spared?: Readonly<Record<string, Readonly<Record<string, number>>>>
-  /** The number of held groups that were resumed. */
+  /** The number of groups that were blocked by a dead letter, and that this call has resumed. */
   readonly woken?: number
   /** The number of messages that remain in the dead-letter queues. Messages of discarded events will not run again. */
   readonly leftover?: number
@@ -123,9 +127,9 @@ const NOT_FOUND =
   'Event not found. It was never written, or it has expired, or only a scan finds it: use its source and key. For several events, discard each on its own.'
 
 /**
- * Whether this row must be discarded last, after the whole tree of follow-up events has been visited. That applies to
- * dead letters and to the first event of a held group. They block the events parked behind them, which would start
- * running if the command removed the blocker first and was then interrupted.
+ * Whether this ledger row must be discarded last, after all follow-up events have been visited. That applies to rows
+ * that block later events of their group: dead letters, and the first event in line behind a dead letter. If the
+ * command discarded such a row first and was then interrupted, the blocked events would start running.
  */
 function goesLast({ row, parts }: LedgerEntry): boolean {
   if (parts === 0 || stateOf(row) === 'parked') return false
@@ -168,8 +172,9 @@ async function stop(
   let seen = 0
 
   /**
-   * Walks once through an event and all its follow-up events. It discards each event before reading its children, so
-   * that its handlers cannot add more. `found` in the result is true if any event was unfinished.
+   * Walks once through an event and all its follow-up events. Each event is discarded before its follow-up events are
+   * read, so that its handlers cannot write new ones unnoticed. `found` in the result is true if any event was
+   * unfinished.
    */
   const pass = async (root: StoredEvent) => {
     const spared = createTally()
@@ -189,8 +194,8 @@ async function stop(
         ? own.map((last) => ({ last, isClosed: true }))
         : await stopLedgerEntries(now, act, (one) => !goesLast(one))
       for (const { last, isClosed } of results) if (isClosed) note(last.name, stateName(last), typeOf.get(last.id))
-      // Include rows that were already discarded, because an interrupted run may not have freed their rate-limit
-      // reservations.
+      // Collect the ledger rows whose rate-limit reservations must be freed. Include rows that were discarded earlier,
+      // because that command may have been interrupted before it freed them.
       const earlier = events
         .flatMap(({ ledgerEntries }) => ledgerEntries)
         .filter(({ row }) => stateOf(row) === 'discarded')
@@ -224,8 +229,9 @@ async function stop(
 
   const rest = { woken: 0, leftover: 0 }
   /**
-   * Runs the regular `discard` on the event and its follow-up events. Besides dead letters, it discards dead outbox
-   * rows, deletes DLQ copies, and resumes any held groups that an interrupted run left stalled.
+   * Runs the regular `discard` on the event and its follow-up events. That discards dead letters in the ledgers and in
+   * the outbox, and deletes their DLQ messages. It also resumes groups that an interrupted command left waiting behind
+   * a discarded dead letter.
    */
   const discardLetters = async (ids: ReadonlySet<string>): Promise<void> => {
     const summary = await discardInTree(system, new Set([id, ...ids]), {

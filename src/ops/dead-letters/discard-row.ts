@@ -12,9 +12,9 @@ const TRIES = 8
 const MAX_TOGETHER = 99
 
 /**
- * Discards a dead outbox row. For a worker's event, it discards the dead ledger rows in the same transaction, because
- * the CLI can find them only through the outbox row. Ledger rows that do not fit into the transaction are discarded
- * first.
+ * Discards an outbox row that is a dead letter. If a worker (a consumer that polls the outbox) failed on the event, the
+ * event also has dead ledger rows. The CLI can find those only through the outbox row, so they are discarded in the
+ * same transaction. Ledger rows that do not fit into the transaction are discarded first.
  */
 export async function discardRow(system: CheckedSystem, row: RowSummary, entry: HistoryEntry): Promise<RowChange> {
   if (row.origin === undefined) return discardDeadRow(system, row, entry)

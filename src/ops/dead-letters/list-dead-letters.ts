@@ -27,7 +27,10 @@ export type DeadLetterOptions = ProgressOptions &
   PageOptions & {
     /** Selects the dead letters to list. Default: all. */
     readonly select?: Selection
-    /** Also returns the `body` of each item, which contains the event's data. That takes a request for each. Default: false. */
+    /**
+     * Also returns the `body` of each dead letter, which contains the event's data. That takes one more request per
+     * dead letter. Default: false.
+     */
     readonly data?: boolean
   }
 
@@ -42,7 +45,10 @@ export type DeadLetters = MaybeUnchecked & {
    * only if you set `data` and the body is still stored.
    */
   readonly items: readonly (DeadItem & { readonly body?: string })[]
-  /** A summary of `items`, grouped by handler and kind of failure. Parked events are not counted. */
+  /**
+   * A summary of `items`, grouped by handler and kind of failure. Events that are only waiting behind a dead letter
+   * (`parked`) are not counted.
+   */
   readonly groups: readonly DeadGroup[]
   /**
    * The number of DLQ messages that are missing from this list, because SQS did not return them and no ledger stores
@@ -50,11 +56,11 @@ export type DeadLetters = MaybeUnchecked & {
    */
   readonly hidden: number
   /**
-   * The number of stale DLQ copies, whose dead letters are already resolved. The next redrive or discard deletes the
-   * ones it receives.
+   * The number of DLQ messages whose dead letters were already redriven or discarded. The next redrive or discard
+   * deletes those that it receives from SQS.
    */
   readonly leftover?: number
-  /** The groups that are held behind a dead letter. Omitted if you set `limit`. */
+  /** The groups whose later events are waiting behind a dead letter. Omitted if you set `limit`. */
   readonly holds?: readonly HeldGroup[]
   /** The cursor for the next page, if there are more items. Pass it as `after`. */
   readonly next?: string
@@ -65,13 +71,13 @@ export type DeadLetters = MaybeUnchecked & {
 const DEFAULT_PAGE = 100
 
 /**
- * Lists dead rows, the dead letters and parked events that the ledgers store, and messages that are only in a
- * dead-letter queue. It changes nothing. But while it reads a queue, nobody else can receive these messages (for at most
- * 120 s).
+ * Lists the dead letters in the outbox, in the ledgers and in the dead-letter queues, and the events that are waiting
+ * behind them (`parked`). It changes nothing, but the messages that it receives from a queue are invisible to other
+ * readers for up to 120 s.
  *
- * Without `limit`, it lists everything, and needs two requests for ten messages in a queue. With `limit`, it reads about
- * one page, and the queues only after the last stored dead letter. Throws `INVALID_SETTING`, and errors of the AWS SDK
- * unchanged.
+ * Without `limit`, it lists everything, which takes two SQS requests per ten messages. With `limit`, it reads about one
+ * page, and reads the queues only after it has listed everything in the tables. Throws `INVALID_SETTING`, and errors of
+ * the AWS SDK unchanged.
  *
  * @example
  * import { type OutboxSystem, listDeadLetters } from 'dynamodb-outbox/ops'

@@ -14,8 +14,9 @@ import type { Unchecked } from '../unchecked.ts'
 type Selecting = { readonly system: CheckedSystem; readonly select: Selection; readonly unchecked: Unchecked }
 
 /**
- * A dead outbox row as a list item. A worker has one outbox row for all its handlers. `isShared` is true if more than
- * one of them may have failed, so that discarding the row could affect a handler that was not selected.
+ * A dead outbox row as a list item. When a worker polls the outbox, all its handlers share one outbox row per event.
+ * `isShared` is true if several of those handlers may have failed. Discarding the row could then affect a handler that
+ * the operator did not select.
  */
 type NamedRow = { readonly item: DeadItem; readonly isShared: boolean }
 

@@ -56,9 +56,9 @@ const OPTIONS = {
 
 type RenameOptions = {
   /**
-   * If you have renamed the handler in `select.handler`, pass its new name as `consumer/handler`. If the consumer's
-   * `handlers` are declared and do not include that name, the call fails. If they are not declared, an unknown name
-   * only causes a warning.
+   * If you have renamed the handler in `select.handler`, pass its new name as `consumer/handler`. The name is checked
+   * against the consumer's `handlers` in the deployment's configuration, and the call fails if it is not there. If the
+   * configuration lists no handlers, an unknown name only causes a warning.
    */
   readonly as?: string
 }
@@ -66,7 +66,7 @@ type RenameOptions = {
 type DiscardOptions = {
   /** Also discards selected events that are running, retrying, waiting or redriven. Default: false. */
   readonly retrying?: boolean
-  /** Also discards selected events that are parked. Default: false. */
+  /** Also discards selected events that are waiting behind a dead letter of their group. Default: false. */
   readonly parked?: boolean
 }
 
@@ -76,18 +76,19 @@ export type RedriveOutcome = DeadItem & {
   /** The reason, if `outcome` is `kept`. */
   readonly note?: string
   /**
-   * Set in a redrive if later events of the group are already handled or in transit, so that this event may overwrite
-   * newer state. `unknown` means that this could not be checked, for example because their rows have expired.
+   * `yes` if later events of the group were already handled or are on their way, so that the redriven event may
+   * overwrite newer state. `unknown` if this could not be checked, for example because the rows of the later events
+   * have expired. Set only by a redrive.
    */
   readonly overtaken?: 'yes' | 'unknown'
   /**
-   * Set in a redrive if another event of the group is waiting in the queue. The redriven event cannot run until that
-   * event has finished.
+   * Set if another event of the group is waiting in the FIFO queue. The redriven event joins the queue behind it, and
+   * cannot run until it has finished. Set only by a redrive.
    */
   readonly queuedBehind?: { readonly id: string; readonly handler: string }
   /**
-   * Set in a redrive if the handler paginates with the `next` option of `ctx.commit`: how many pages it has already
-   * committed. It resumes with the next page.
+   * Set if the handler works in pages, with the `next` option of `ctx.commit`: how many pages it has already committed.
+   * After the redrive, it resumes with the next page.
    */
   readonly pages?: number
 }
@@ -99,15 +100,15 @@ export type RedriveSummary = MaybeUnchecked &
     readonly kept: number
     readonly planned: number
     /**
-     * The number of messages and rows that were read but left unchanged. They did not match the selection, were skipped
-     * because of their state (see `spared`), or failed again during this redrive.
+     * The number of messages and rows that were read but left unchanged. Either they did not match the selection, or
+     * `discard` skipped them because they may still succeed (see `spared`), or they failed again during this redrive.
      */
     readonly left: number
     /** The `done` or `planned` events, counted by handler and previous state. Absent if there are none. */
     readonly counts?: HandlerCounts
     /**
-     * Counts of the matching events that `discard` skipped because of their state. Set `retrying` or `parked` to
-     * include them.
+     * Counts of the matching events that `discard` skipped because they may still succeed, such as events that are
+     * being retried. Set `retrying` or `parked` to discard them too.
      */
     readonly spared?: HandlerCounts
     /**
@@ -116,7 +117,7 @@ export type RedriveSummary = MaybeUnchecked &
      * `discardRelated`.
      */
     readonly onlyQueued?: readonly OnlyQueued[]
-    /** The number of held groups that `discard` has resumed. */
+    /** The number of groups that were blocked by a dead letter, and that `discard` has resumed. */
     readonly woken?: number
     /**
      * The number of messages that exist only in a dead-letter queue, and that SQS did not return. Some may match the
@@ -137,10 +138,10 @@ export type RedriveSummary = MaybeUnchecked &
   }
 
 /**
- * Sends the selected dead letters and parked events again, in order within each group. Only handlers that have not
- * finished run again. A stored dead letter stays listed as `redriven` until it is handled. With `as`, all events of a
- * held group move to the new handler name. A handler that has committed pages of work resumes from its cursor, even
- * under a new name.
+ * Sends the selected dead letters again, in order within each group. You can also select events that are waiting behind
+ * a dead letter (`parked`). Only handlers that have not finished run again. A dead letter in the ledger stays listed as
+ * `redriven` until it is handled. With `as`, the events waiting behind a dead letter move to the new handler name with
+ * it. A handler that has committed pages of work resumes from its cursor, even under a new name.
  *
  * You can interrupt the call at any time, repeat it for the rest, and run it concurrently. A message is deleted from
  * the dead-letter queue only after the consumer's queue has accepted it. Events that fail again during the redrive stay
@@ -170,10 +171,12 @@ export async function redrive(system: OutboxSystem, options: RedriveOptions & Re
 }
 
 /**
- * Permanently drops the selected dead letters, and records the `reason`. Their stored messages and DLQ copies are
- * deleted, and a held group resumes with its next event. Parked or redriven events are discarded only if `select.ids`
- * lists them, or with `parked` or `retrying`. Dead outbox rows are marked as relayed without being sent, and expire
- * like relayed rows.
+ * Permanently drops the selected dead letters, and records the `reason`. Their messages are deleted from the ledger and
+ * the DLQ. A group that was blocked by one of them resumes with its next event. Dead outbox rows are marked as relayed
+ * without being sent, and expire like relayed rows.
+ *
+ * Events that are waiting behind a dead letter, or were already redriven, are skipped by default. To discard them, list
+ * them in `select.ids`, or set `parked` or `retrying`.
  *
  * You can interrupt the call at any time and run it again. Throws `INVALID_SETTING`, `UNAVAILABLE`, and AWS SDK errors
  * unchanged.
@@ -185,7 +188,8 @@ export async function discard(system: OutboxSystem, options: RedriveOptions & Di
 }
 
 /**
- * Like `discard` with `select.cause`, for a caller that already has the ids of the event and its descendants (`tree`).
+ * Discards the dead letters of an event and its follow-up events, like `discard` with `select.cause`. The caller passes
+ * their ids in `tree`, so they are not looked up again.
  */
 export function discardInTree(
   system: OutboxSystem,

@@ -5,11 +5,11 @@ import type { Rate } from '../../ledger/ledger-row.ts'
 import { rateOf } from '../planned-waits.ts'
 
 /**
- * Frees the times that a rate limit has reserved for discarded events. Otherwise new events would wait behind those
- * unused reservations.
+ * A rate limit reserves a future start time for each waiting event. This frees the reservations of discarded events, so
+ * that new events do not have to wait behind them.
  */
 export type LineRestarts = {
-  /** Remembers the rate limit of a discarded row, if its reserved time is still in the future. */
+  /** If the discarded event had a start time reserved in the future, remembers its rate limit for `restart`. */
   readonly add: (discarded: LedgerEntry) => void
   /**
    * Clears the reservations of each rate limit passed to `add`, with one `UpdateItem` per limit. Limits with a `key`

@@ -38,8 +38,9 @@ const consumerKey = ({ name, ledger }: Handler): string => `${ledger.tableName} 
 const typeOf = ({ names, row }: StoredEvent): string => names?.type ?? row?.summary.type ?? ''
 
 /**
- * Returns a function that lists the ledger rows to discard for one event, without calling AWS. If in doubt, it includes
- * a handler: an unnecessary row costs one write, but a missing row lets the handler run.
+ * Returns a function that lists the ledger rows to mark as discarded for one event, without calling AWS. If it is
+ * unclear whether a handler will get the event, the handler is included. An unnecessary row only costs one write, while
+ * a missing row would let the handler run.
  */
 export function createStopPlanner(system: CheckedSystem, recipients: Recipients): (event: StoredEvent) => StopPlan {
   const keeps = new Map<string, number>()
@@ -57,8 +58,8 @@ export function createStopPlanner(system: CheckedSystem, recipients: Recipients)
       .owedBy.filter(({ state }) => state === 'not started')
       .map(({ name, ledgerTable }) => ({ name, ledger: ledgerNamed(system, ledgerTable) }))
     if (row === undefined) doubts.push(...doubtsWithoutRow(recipients, event, known))
-    // `forget` may have erased where the event was sent, while its message is still queued. Treat the destinations as
-    // unknown.
+    // `forget` may have erased the record of which queues the event was sent to, while its message is still queued. So
+    // assume that any consumer could receive it.
     const isInDoubt = doubts.length > 0 || event.forgotten || row?.summary.forgotten !== undefined
     const open = ledgerEntries.filter((one) => !isDone(one.row))
     const awaited = new Set([...open, ...owed].map(consumerKey))
@@ -79,8 +80,8 @@ export function createStopPlanner(system: CheckedSystem, recipients: Recipients)
       ...emptyLedgerEntry(ledger, { id, name }),
       ...omitUndefined({ event: names }),
     })
-    // Do not leave out a handler just because it has a finished row. Legacy ids can be reused, so that row may belong
-    // to an earlier event. Keeping the handler in the plan makes the command report that it could not stop this event.
+    // Keep a handler in the plan even if it has a finished ledger row with this event id. Ids in the legacy format can
+    // be reused, so the row may belong to an earlier event. The command then reports that it could not stop this event.
     const notStarted = owed.filter((one) => !open.some((other) => handlerKey(other) === handlerKey(one)))
     const rows = [
       ...open.map((one) => toClose(one)),
@@ -107,11 +108,12 @@ function doubtsWithoutRow(
  */
 function mayStillGet(recipients: Recipients, event: StoredEvent, handler: KnownHandler): boolean {
   const siblings = event.ledgerEntries.filter((one) => consumerKey(one) === consumerKey(handler))
-  // A removed handler will not get the event if its consumer has already handled it. Trust that the handler was removed
-  // only if the deployment declares its current handlers.
+  // If the consumer has already handled the event, a handler that was removed from it will not get the event. We can be
+  // sure of the removal only if the deployment's configuration lists the consumer's current handlers.
   const isDeclared = recipients.all.some(({ queueUrl, handlers }) => queueUrl === handler.queueUrl && handlers)
   if (handler.kind === 'former' && isDeclared && siblings.some(({ row }) => stateOf(row) === 'handled')) return false
-  // SQS can deliver a message again, even if all its handlers have finished.
+  // The consumer has already received the event, but SQS can deliver its message again, even after all handlers have
+  // finished. This handler could get it then.
   if (siblings.length > 0) return true
   // An unsent event could reach any consumer's queue, because the routes may change before the relay sends it.
   if (waitsForRelay(event)) return handler.queueUrl !== undefined

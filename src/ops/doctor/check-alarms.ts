@@ -23,8 +23,8 @@ export function checkAlarms(deployment: Deployment): readonly Finding[] {
 }
 
 /**
- * The finding for an outbox whose metrics were deliberately turned off. It replaces the individual findings for missing
- * alarms.
+ * The single warning for an outbox whose metrics were deliberately turned off. `doctor` prints it instead of one
+ * warning per missing alarm.
  */
 function unwatched(name: string): Finding {
   return {
@@ -86,8 +86,8 @@ function consumerAlarms({ queueUrl, deadLetterQueueUrl, queue }: ConsumerFacts):
 const NOT_NOTIFIED = 'You are not told when events are late or dead.'
 
 /**
- * Reports the alarms that notify no one because they have no action. Such an alarm is not reported if another alarm on
- * the same metric has an action.
+ * Reports the alarms that notify no one because they have no action. Skips an alarm if another alarm on the same metric
+ * does have an action.
  */
 function findSilent(alarms: readonly AlarmFacts[]): readonly Finding[] {
   const byMetric = Map.groupBy(alarms, ({ metric, of }) => `${metric} ${of.toSorted()}`)

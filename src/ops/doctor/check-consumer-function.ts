@@ -3,8 +3,8 @@ import { consumerSettingsIn, trustsMapping, VARIABLES } from '../../deployment/s
 import type { ConsumerFacts, Finding } from './deployment.ts'
 
 /**
- * Checks the timeout, capacity provider and environment of a consumer's Lambda function. All findings are only advice,
- * because none of them loses events.
+ * Checks the timeout, capacity provider and environment of a consumer's Lambda function. None of these problems loses
+ * events, so they are reported only as advice.
  */
 export function checkConsumerFunction(consumer: ConsumerFacts): readonly Finding[] {
   const { name, handlerName, handler, timeLimit, ownFunction, mappings, queue } = consumer
@@ -44,8 +44,9 @@ export function checkConsumerFunction(consumer: ConsumerFacts): readonly Finding
         command: 'set that variable to the output of the stack whose name ends with Settings',
       }),
     )
-  // Recommend the `batchItemFailures` variable only if every event source mapping has `ReportBatchItemFailures`.
-  // Otherwise setting it would lose events.
+  // The `batchItemFailures` variable makes the consumer return failed messages instead of throwing. Recommend it only
+  // if every event source mapping has `ReportBatchItemFailures`. Without that setting, Lambda would delete the failed
+  // messages.
   const readers = mappings.filter((one) => one.sourceArn === queue?.arn)
   if (!trustsMapping(environment) && readers.length > 0 && readers.every(({ reportsFailures }) => reportsFailures))
     findings.push(
@@ -53,8 +54,8 @@ export function checkConsumerFunction(consumer: ConsumerFacts): readonly Finding
         wrong: `lacks ${VARIABLES.batchItemFailures}=true, although its mapping reports partial batch failures`,
         effect: 'Each retry and each wait counts as an error of the function, and Lambda polls more slowly.',
         property,
-        // Tell the user to put both settings in their deployment code. `ReportBatchItemFailures` may be on only because
-        // of `doctor --fix`, and the next deployment would then turn it off.
+        // Tell the user to put both settings in their deployment code. If `ReportBatchItemFailures` was turned on by
+        // `doctor --fix`, the next deployment would turn it off again.
         command: `where you deploy the function, set both ReportBatchItemFailures and ${VARIABLES.batchItemFailures}=true. The variable alone loses events`,
       }),
     )

@@ -44,8 +44,8 @@ export function checkDeployment(deployment: Deployment): readonly Finding[] {
 }
 
 /**
- * If the user deploys the consumer's function with another tool, rewrites the fix instructions to refer to that tool.
- * Redeploying the stack would not help.
+ * Adapts the fix instructions for a consumer function that the user deploys with another tool, such as SAM. The
+ * instructions then refer to that tool, because redeploying the outbox stack would not change the function.
  */
 function whereDeployed({ ownFunction }: ConsumerFacts, findings: readonly Finding[]): readonly Finding[] {
   if (!ownFunction) return findings

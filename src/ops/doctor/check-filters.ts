@@ -22,11 +22,11 @@ const FAULTS = {
 } satisfies Record<string, Fault>
 
 /**
- * Checks the DynamoDB Streams filters on the relay's event source mapping. They must match this Region's new pending
- * rows. They may also match timers, other Regions' rows, and rows that another Region overwrote.
+ * Checks the DynamoDB Streams filters on the relay's event source mapping. The filters must match new pending outbox
+ * rows of this Region. Optionally, they also match timers, other Regions' rows, and rows that another Region overwrote.
  *
- * Returns the `fault`, if any, and the correct filter `patterns`. These keep any optional matches that are already
- * configured.
+ * Returns what is wrong (`fault`), if anything, and the correct filter `patterns`. The patterns include the optional
+ * matches that are already configured.
  */
 export function checkFilters(
   { region, relay, outboxTable }: Deployment,

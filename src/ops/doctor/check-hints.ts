@@ -6,8 +6,8 @@ import { type Deployment, type Finding, missing } from './deployment.ts'
 const PROPERTY = 'hints: true of TransactionalOutbox'
 
 /**
- * For each of the relay's internal queues: the consequence if the queue is missing (`without`), and if nothing polls it
- * (`unread`).
+ * What `doctor` says about each of the two SQS queues that the relay uses to invoke itself. `without` is the
+ * consequence if the queue is missing, and `unread` if nothing polls it.
  */
 const EFFECTS = {
   handOverQueueUrl: {
@@ -22,8 +22,8 @@ const EFFECTS = {
 } satisfies Record<HintSetting, object>
 
 /**
- * Checks the relay's two internal SQS queues: one hands busy groups over to another invocation, and one wakes the relay
- * for timers.
+ * Checks the two SQS queues that the relay uses to invoke itself. One queue passes a group with a large backlog to a
+ * separate invocation. The other invokes the relay when a timer is due.
  */
 export function checkHints(deployment: Deployment): readonly Finding[] {
   const { relay, hintQueues } = deployment

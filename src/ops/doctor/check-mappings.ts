@@ -30,7 +30,7 @@ const BLOCKED = 'A failing batch blocks its shard. The sweeper delivers newer ev
 export function checkRelayMapping(deployment: Deployment): readonly Finding[] {
   const { outboxTable, relayMappings, names } = deployment
   const stream = outboxTable?.streamArn
-  // `checkOutboxTable` reports a missing stream.
+  // If the table has no stream, there is no mapping to check. `checkOutboxTable` reports the missing stream.
   if (stream === undefined || names.relay === undefined) return []
   const current = relayMappings.find(({ sourceArn }) => sourceArn === stream)
   if (current === undefined) return [noStreamMapping(names.relay, stream, relayMappings)]
@@ -171,7 +171,7 @@ function filterSetting(deployment: Deployment, filters: readonly string[]): Sett
   }
 }
 
-/** Checks the event source mapping between one of the relay's own queues and the relay. */
+/** Checks the event source mapping of an SQS queue that the relay uses to invoke itself. */
 export function checkHintMapping(
   resource: string,
   mapping: MappingFacts,
@@ -188,7 +188,7 @@ export function checkHintMapping(
   return findWrong(`${resource} (${mapping.id})`, mapping.id, [enabledSetting(mapping, effect), batches])
 }
 
-/** A setting of a mapping, and the change that fixes it. */
+/** A setting of an event source mapping that `doctor` checks, and the change that fixes it if it is wrong. */
 type Setting = Pick<Finding, 'wrong' | 'effect' | 'property'> & {
   readonly isRight: boolean
   readonly change: MappingChange

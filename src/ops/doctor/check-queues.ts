@@ -6,8 +6,8 @@ import { type ConsumerFacts, type Finding, inShell, missing, type QueueFacts } f
 const MAX_RETENTION_SECONDS = 1_209_600
 const MAX_RECEIVES = 1000
 /**
- * The lowest acceptable `maxReceiveCount`. A receive counts even if Lambda throttles the function, so with a lower
- * value, a day of throttling could move healthy messages to the DLQ.
+ * The lowest acceptable `maxReceiveCount`. SQS counts a receive even if Lambda is throttled and never runs the
+ * consumer. With a lower value, a day of throttling could move healthy messages to the DLQ.
  */
 const FEW_RECEIVES = 100
 const SHORTEST_VISIBILITY_SECONDS = 1800
@@ -97,8 +97,9 @@ function checkRetention(queue: QueueFacts, dead: QueueFacts): readonly Finding[]
 }
 
 /**
- * Checks that the consumer does not overestimate its queue's retention period. It needs the real value to save a
- * waiting event as a dead letter before SQS deletes it.
+ * Checks that the consumer does not overestimate its queue's retention period. Shortly before SQS would delete a
+ * waiting message, the consumer saves it as a dead letter. If the assumed period is too long, SQS deletes the message
+ * first.
  */
 function checkAssumedRetention({ handler }: ConsumerFacts, queue: QueueFacts): readonly Finding[] {
   const variable = VARIABLES.queueRetentionSeconds
@@ -139,7 +140,10 @@ function checkRedrivePolicy({ url, redrive }: QueueFacts, dead: QueueFacts): rea
   ]
 }
 
-/** Checks that ledger rows outlive messages in the queue and DLQ. Otherwise an event could be handled twice. */
+/**
+ * Checks that ledger rows are kept longer than a message can stay in the queue and then the DLQ. Once its ledger row
+ * has expired, a late duplicate would be handled again.
+ */
 function checkLedgerRetention(consumer: ConsumerFacts, queue: QueueFacts, dead: QueueFacts): readonly Finding[] {
   const kept = Number(consumer.handler?.environment['LEDGER_KEEP_DAYS'] ?? LEDGER_DAYS)
   const longest = (queue.retentionSeconds + dead.retentionSeconds) / DAY_SECONDS

@@ -35,8 +35,8 @@ export function checkLedgerTable(name: string, facts: TableFacts | undefined): r
   if (facts === undefined) return [missing(table.title, 'The consumer handles no event.', 'OutboxConsumer.ledgerTable')]
   return [
     ...checkShape(table, facts, LEDGER_TABLE),
-    // `--fix` does not create a missing index. If a stack owns the table, its next deployment would fail because the
-    // index already exists.
+    // `doctor --fix` does not create a missing GSI. If a CloudFormation stack owns the table, its next deployment would
+    // try to create the same GSI, and fail.
     ...checkIndex(table, facts, LEDGER_TABLE, {
       severity: 'warning',
       advice: true,
@@ -92,8 +92,8 @@ function checkStream({ title, name }: TitledTable, { streamArn, streamView }: Ta
       wrong: streamArn === undefined ? 'has no stream' : `has a stream without new images (${streamView})`,
       effect: 'The relay gets no events. The sweeper delivers them, up to 3 minutes late.',
       property: 'dynamoStream: StreamViewType.NEW_IMAGE of the table',
-      // A deployment is needed too, because the new stream has a new ARN, and an event source mapping cannot change its
-      // source.
+      // The user must also redeploy the stack, to recreate the relay's event source mapping. The new stream has a new
+      // ARN, and an existing mapping cannot change its source.
       ...inShell(
         `aws dynamodb update-table --table-name ${name} --stream-specification StreamEnabled=true,StreamViewType=NEW_IMAGE`,
         'run this, then deploy the stack again, which connects the relay to the new stream',

@@ -18,8 +18,9 @@ export function checkVerifier({ verifier, outboxTable, consumers }: Deployment):
 }
 
 /**
- * Warns if the verifier function cannot scan this many rows in time with its default memory size. There is no warning
- * if its last scan took a day or less (`passDays`), because it then evidently has enough memory.
+ * Warns if the outbox table has too many rows for the daily `verify` function (the verifier) to scan in time with its
+ * default memory size. There is no warning if its last scan took a day or less (`passDays`), which shows that it has
+ * enough memory.
  */
 function checkSize({ name, load }: TableFacts, passDays: number | undefined): readonly Finding[] {
   if (load === undefined || load.rows <= mostRows() || (passDays !== undefined && passDays <= 1)) return []

@@ -16,14 +16,15 @@ export type Deployment = {
   /** The relay's event source mappings. */
   readonly relayMappings: readonly MappingFacts[]
   /**
-   * The relay's internal hand-over and wake-up queues, if they are configured and exist. Absent if they were not read.
+   * The SQS queues that the relay uses to invoke itself, for busy groups and for timers. Lists those that are
+   * configured and exist. Absent if `doctor` did not read them.
    */
   readonly hintQueues?: readonly QueueFacts[]
   /** When the sweeper of this Region last ran, in epoch milliseconds. */
   readonly sweptAt: number | undefined
   /**
-   * Set if the daily verifier has ever run. `passDays` is the duration of its last full scan, or undefined if none has
-   * finished or the next is overdue.
+   * Set if the function that runs `verify` daily has ever run. `passDays` is how long its last full scan took. It is
+   * undefined if no scan has finished, or if the next one is overdue.
    */
   readonly verifier?: { readonly passDays: number | undefined } | undefined
   readonly consumers: readonly ConsumerFacts[]
@@ -38,11 +39,15 @@ export type Unchecked = { readonly resource: string; readonly reason: string; re
 
 export type ConsumerFacts = {
   readonly name: string
-  /** Undefined if the operator did not name the function. Then the function and its mapping are not checked. */
+  /**
+   * The name of the consumer's Lambda function. If the operator did not provide it, `doctor` checks neither the
+   * function nor its event source mapping.
+   */
   readonly handlerName: string | undefined
   /**
-   * Set if the user deploys the function with another tool, such as SAM. `doctor` then lists the queue's event source
-   * mappings in `mappings`, and checks the function that the first mapping invokes.
+   * Set if the user deploys the consumer's Lambda function with another tool, such as SAM. `doctor` then finds the
+   * function through the queue: it lists the queue's event source mappings in `mappings`, and checks the function that
+   * the first one invokes.
    */
   readonly ownFunction?: true | undefined
   readonly timeLimit?: DeclaredTimeLimit | undefined
@@ -82,7 +87,7 @@ export type FunctionFacts = {
   readonly sharesProcess?: boolean
   /** Whether it runs on Lambda Managed Instances. */
   readonly onManagedInstances?: boolean
-  /** Only the variables that this package reads. */
+  /** The function's environment variables, limited to those that this package uses. */
   readonly environment: Readonly<Record<string, string | undefined>>
   /** The error code, if Lambda could not return the environment variables. */
   readonly environmentError?: string | undefined
@@ -139,8 +144,8 @@ export type TopicFacts = { readonly arn: string } & (
 )
 
 /**
- * A difference between a deployment and what this version needs. `resource` followed by `wrong` forms a sentence, such
- * as "queue orders" + "has no redrive policy".
+ * A problem that `doctor` has found in a deployment. `resource` followed by `wrong` forms a sentence, such as "queue
+ * orders" + "has no redrive policy".
  */
 export type Finding = {
   /**
@@ -150,15 +155,18 @@ export type Finding = {
   readonly severity: 'error' | 'warning'
   /**
    * Marks a warning that a healthy system can have: an optional feature is not set up, or something could not be
-   * checked. It makes `doctor` exit with 1 only with `--strict`.
+   * checked. Such a warning does not make `doctor` exit with 1, unless the user passes `--strict`.
    */
   readonly advice?: true
-  /** Marks purely informational advice, which no setting can resolve. Even `--strict` ignores it. */
+  /**
+   * Marks a warning that is purely informational, because no setting can resolve it. It never makes `doctor` fail, even
+   * with `--strict`.
+   */
   readonly note?: true
   readonly resource: string
   /**
-   * A shorter text to print instead of `resource`. Used when `resource` is a list of names that `command` already
-   * shows.
+   * A shorter text to print instead of `resource`, such as "3 alarms". Used when `resource` is a long list of names
+   * that the suggested command repeats anyway.
    */
   readonly label?: string
   readonly wrong: string
@@ -170,7 +178,7 @@ export type Finding = {
   readonly command: string
   /** The trailing part of `command` that can be pasted into a shell, if there is one. */
   readonly shell?: string
-  /** What `--fix` does. Absent if AWS cannot change this in place. */
+  /** The change that `doctor --fix` makes. Absent if AWS cannot change this setting in place. */
   readonly fix?: Fix
   /**
    * Set if another tool, such as SAM, deploys this function or mapping. That tool's next deployment would undo a fix
@@ -185,12 +193,15 @@ export function inShell(shell: string, before?: string): Pick<Finding, 'command'
 }
 
 export const DEPLOY_AGAIN = 'deploy the stack again'
-/** Where to change a function or a mapping that the stack does not deploy. */
+/**
+ * The wording that `doctor` uses in fix instructions for a function or event source mapping that is deployed outside
+ * the outbox stack.
+ */
 export const OWN_TOOL = 'your own tool, such as SAM or Terraform'
 
 /**
- * Appends `--region` and `--profile` to a finding's shell command, because another Region or account can have resources
- * with the same names.
+ * Appends `--region` and `--profile` to the shell command that `doctor` suggests as a fix. Without them, the command
+ * could change a resource of the same name in another Region or account.
  */
 export function inRegion(finding: Finding, region: string | undefined, profile?: string): Finding {
   const { command, shell } = finding
@@ -203,12 +214,12 @@ export function sentenceOf({ command, shell = '' }: Pick<Finding, 'command' | 's
   return command.slice(0, command.length - shell.length).trimEnd()
 }
 
-/** The finding for a resource that does not exist. */
+/** Builds the error that `doctor` reports for a resource that does not exist. */
 export function missing(resource: string, effect: string, property: string): Finding {
   return { severity: 'error', resource, wrong: 'does not exist', effect, property, command: DEPLOY_AGAIN }
 }
 
-/** The finding for a part that could not be read. */
+/** Builds the warning that `doctor` reports for a resource that it could not read. */
 export function notChecked({ resource, reason, advice }: Unchecked): Finding {
   const effect = 'It may have problems that are not listed here.'
   return {

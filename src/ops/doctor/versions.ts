@@ -21,8 +21,10 @@ export type PartVersion = {
   readonly name?: string
   readonly version?: string
   /**
-   * Why `version` is missing. `older`: the component runs a release that does not record its version. `no-record`: it
-   * runs such a release, or has never run. `unread`: the read failed.
+   * Why `version` is missing:
+   * - `older`: the component has run, but its release is too old to record a version.
+   * - `no-record`: nothing is recorded. Either its release is too old, or it has never run.
+   * - `unread`: reading the table failed.
    */
   readonly unknown?: 'older' | 'no-record' | 'unread'
   /** The error name, if `unknown` is `unread`. */
@@ -59,7 +61,8 @@ async function ofSweepers(system: CheckedSystem): Promise<readonly PartVersion[]
     const beats = await readHeartbeats(system)
     if (beats.length === 0) return [{ part, unknown: 'no-record' }]
     const newest = Math.max(...beats.map(({ at }) => at))
-    // Skip old heartbeats, because a global table keeps the heartbeat of a decommissioned Region.
+    // Skip sweeper heartbeats that are much older than the newest one. A global table still contains the last heartbeat
+    // of a decommissioned Region.
     return beats
       .filter(({ at }) => at > newest - RECENT_MS)
       .map(({ region: name, at: lastSeen, packageVersion: version }) =>
@@ -91,8 +94,8 @@ async function ofLedger(system: CheckedSystem, table: string): Promise<readonly 
         ? [{ part: 'consumer', name, unknown: 'no-record' }]
         : seen.map((one) => ({ part: 'consumer', name, ...one }))
     })
-    // List only recently seen workers. A worker records its version even when idle, so an old record means that it has
-    // stopped.
+    // List only the workers (long-running consumers) that have recorded their version recently. A worker does that even
+    // when idle, so an old record means that it has stopped.
     const workers = Map.groupBy(
       deployed.others.filter(({ queueUrl }) => queueUrl === undefined),
       ({ name }) => name,

@@ -10,7 +10,7 @@ import type { CheckedSystem } from '../system.ts'
 import type { FindProgress, Owed } from '../wiring/owed.ts'
 import { type FoundEvent, readKnown } from './find-event.ts'
 
-/** An event in a tree of causes and effects. */
+/** One node in a tree of events. An event's children are the follow-up events that its handlers wrote. */
 export type ChainEvent = Names &
   Owed & {
     readonly id: string
@@ -31,15 +31,15 @@ export type ChainEvent = Names &
   }
 
 export type Chain = {
-  /** Depth first: each event is followed by its effects. */
+  /** The events in depth-first order: each event comes right before its follow-up events. */
   readonly events: readonly ChainEvent[]
   /** The page number, starting at 1. */
   readonly page: number
   /** Whether there is another page. */
   readonly more: boolean
   /**
-   * The id of the parent of the tree's root, if it has one. The tree omits this parent because it is too many levels
-   * up, or is in no known ledger.
+   * Set if the tree's root is itself a follow-up event: the id of its parent. That parent is not in the tree, because
+   * it is too many levels up, or is in no known ledger.
    */
   readonly earlier?: string
 }
@@ -47,8 +47,8 @@ export type Chain = {
 type Step = Pick<ChainEvent, 'id' | 'depth' | 'cause' | 'writtenBy'> & { readonly names: EventNames | undefined }
 
 /**
- * Yields an event and the follow-up events that its handlers wrote, depth first, with one query per event and ledger.
- * The long event lists of a paginated handler are loaded lazily.
+ * Yields an event and the follow-up events that its handlers wrote, depth first, with one query per event and ledger. A
+ * handler that works in pages can write very many events, so those are loaded lazily.
  *
  * Ids in `seen` are skipped. `ahead` maps a parent's id to the child that is visited first.
  */
@@ -82,7 +82,8 @@ const pagedEntriesOf = ({ ledgerEntries }: LedgerEvent): readonly LedgerEntry[] 
   ledgerEntries.filter(({ row }) => row?.paged)
 
 /**
- * Whether `id` is one of the event's follow-up events. Returns undefined if the search gave up after `most` of them.
+ * Whether `id` is one of the event's follow-up events. Returns undefined if it has checked more than `most` follow-up
+ * events without finding `id`.
  */
 async function hasEffect({ ledgerEntries }: LedgerEvent, id: string, most: number): Promise<boolean | undefined> {
   let passed = 0
@@ -100,8 +101,9 @@ async function hasEffect({ ledgerEntries }: LedgerEvent, id: string, most: numbe
 const MAX_SEARCHED = 1000
 
 /**
- * Reads up to `most` ancestors of an event, nearest first. Any producer can name a parent in a header, so this stops at
- * a parent whose ledger rows do not list the child. A parent with too many children to search is trusted.
+ * Reads up to `most` ancestors of an event, nearest first. An event names its parent in a header, which any producer
+ * can forge. So each link is checked against the follow-up events that the parent's ledger rows list, and the walk
+ * stops at the first mismatch. If a parent has too many follow-up events to search, the link is accepted.
  */
 export async function readCauses(
   system: CheckedSystem,
@@ -120,8 +122,9 @@ export async function readCauses(
 }
 
 /**
- * Picks the child to list first under each ancestor with a large fan-out: the child that leads to the requested event.
- * Otherwise thousands of siblings could push that event off the first page.
+ * Makes sure that the requested event appears on the first page of the tree. If an ancestor has a large fan-out, its
+ * thousands of children could push that event to a later page. For each such ancestor, this returns the child that
+ * leads to the requested event, to be listed first.
  */
 async function linksAhead(path: readonly FoundEvent[], near: number): Promise<ReadonlyMap<string, Link>> {
   const links = new Map<string, Link>()
@@ -140,8 +143,8 @@ async function linksAhead(path: readonly FoundEvent[], near: number): Promise<Re
 }
 
 /**
- * Reads one page of the tree of an event's causes and follow-up events. Ancestors take up at most half a page. Returns
- * undefined if the event has no related events.
+ * Reads one page of the tree of an event's ancestors and follow-up events. Ancestors take up at most half a page.
+ * Returns undefined if the event has neither.
  */
 export async function readChain(
   system: CheckedSystem,

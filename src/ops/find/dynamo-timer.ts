@@ -13,8 +13,8 @@ import { type EventRef, readKnown } from './find-event.ts'
  * Finds the event that a named timer last scheduled, even if the timer has since been cleared. Returns undefined if
  * there is no record of one.
  *
- * A cleared timer stores only its event's key, not its id. Returns `expired` if that event's row has expired and an
- * unrelated event now uses the key.
+ * A cleared timer remembers only its event's idempotency key, and not the event id. Once the event's outbox row has
+ * expired, an unrelated event can reuse that key. In that case this returns `expired`.
  */
 export async function findTimer(
   system: OutboxSystem,

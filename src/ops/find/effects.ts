@@ -15,9 +15,9 @@ import { shellWord } from '../words.ts'
 import { rowKeyOf } from './find-event.ts'
 
 /*
- * Reads all follow-up events of an event, 100 per request. `chain.ts` needs one query per event, which is too slow for
- * a fan-out. Children are found only through the lists in the ledger. Headers are not trusted, because any producer can
- * set them.
+ * Reads all follow-up events of an event in batches of 100. The traversal in `chain.ts` needs one query per event,
+ * which is too slow for a fan-out. Each ledger row lists the follow-up events that its handler wrote, and only these
+ * lists are used. The event header that names a parent is ignored, because any producer can set it.
  */
 
 export type Effect = StoredEvent & { readonly names: EventNames }
@@ -33,8 +33,8 @@ type Walk = ProgressOptions & {
    */
   readonly withOwed: boolean
   /**
-   * The ids of events that the caller has already checked. The traversal counts them but does not read them, so list
-   * only events without follow-up events.
+   * The ids of events that the caller has already checked. The traversal counts these events, but does not read them or
+   * their children. So include only events that have no follow-up events.
    */
   readonly settled?: ReadonlySet<string>
   /** The maximum number of follow-up events to visit. */
@@ -53,8 +53,8 @@ type Walked = { readonly ids: ReadonlySet<string>; readonly isWhole: boolean }
 type Visit = (effects: readonly Effect[]) => Promise<readonly LedgerEntry[]> | readonly LedgerEntry[]
 
 /**
- * Visits all direct and indirect follow-up events of the ledger rows in `causes`. An event's children are read only
- * after `visit` has finished for that event.
+ * Visits the direct and indirect follow-up events that the handlers in `causes` (given as ledger rows) have written. An
+ * event's children are read only after `visit` has finished for that event.
  */
 export async function walkAllEffects(walk: Walk, causes: readonly LedgerEntry[], visit: Visit): Promise<Walked> {
   const { signal, settled, most = Number.POSITIVE_INFINITY } = walk
@@ -85,8 +85,8 @@ async function* namedBy(causes: readonly LedgerEntry[]): AsyncGenerator<Named> {
 }
 
 /**
- * Whether the handler may have written follow-up events. Always true for a paginated handler, which lists its events in
- * separate items instead of `row.wrote`.
+ * Whether this ledger row's handler may have written follow-up events. Normally `row.wrote` lists them. A handler that
+ * works in pages lists them in separate items, so the answer for it is always true.
  */
 export function hasWritten({ row }: LedgerEntry): boolean {
   return row?.wrote !== undefined || row?.paged !== undefined
@@ -100,7 +100,8 @@ async function readBatch({ system, recipients, withOwed }: Walk, batch: readonly
     readInLedgers(keys),
     readRowsWithoutData(system, withOwed ? batch.map(({ id, names }) => rowKeyOf(id, names)) : []),
   ])
-  // Match outbox rows by id, because another event can reuse a key once the original row has expired.
+  // Match outbox rows to events by event id, not by row key. Once an event's row has expired, another event can reuse
+  // its key.
   const rowsById = new Map(rows.map((row) => [row.summary.id, row]))
   const forgotten = rows.flatMap(({ summary }) => (summary.forgotten === undefined ? [] : summary.id))
   const tombstones = await Promise.all(ledgers(system).map((ledger) => readTombstones(ledger, forgotten)))
@@ -118,8 +119,8 @@ async function readBatch({ system, recipients, withOwed }: Walk, batch: readonly
 type Key = Pick<LedgerEntry, 'id' | 'name' | 'ledger'>
 
 /**
- * A consumer stores a dead letter that belongs to no handler under the name `<consumer>/-`. Returns that ledger key for
- * each consumer that was sent the event but has no ledger row for it.
+ * Returns the ledger keys at which to look for dead letters that belong to no handler. A consumer stores those under
+ * the name `<consumer>/-`. There is one key for each consumer that was sent the event, but has no handler row for it.
  */
 function keysOfNoHandler(recipients: Recipients, { id, names, row, ledgerEntries }: Effect): readonly Key[] {
   return (row?.sent?.to ?? [])

@@ -24,9 +24,10 @@ import {
 } from './search.ts'
 
 /**
- * Identifies an event by its id, by source and key, or by source, group and sequence number. Unless `exact` is set,
- * `key` can also be a group and sequence number, such as `orders 7`. This short form is rejected if it matches two
- * events.
+ * Identifies an event by its id, by source and key, or by source, group and sequence number.
+ *
+ * As a shorthand, `key` can also hold a group and a sequence number, such as `orders 7`. If that text is also the key
+ * of a different event, the lookup fails. Set `exact` to read `key` only as a key.
  */
 export type EventRef =
   | { readonly id: string }
@@ -62,8 +63,8 @@ export function checkRef(owner: string, ref: EventRef): void {
 const MAX_NAME_BYTES = 1536
 
 /**
- * Returns the id under which the ledger and DLQs know a row's event. For a row written by another program, this can
- * differ from the row's `id`.
+ * Returns the event id that the ledger and DLQs use for an outbox row's event. If another program wrote the row, the
+ * event id can differ from the row's `id`.
  */
 export function eventIdOf({
   summary,
@@ -74,8 +75,8 @@ export function eventIdOf({
 }
 
 /**
- * Whether the ledger may store this event under a different id. UUIDs are used as they are, but other ids get the
- * source as a prefix.
+ * Whether the ledger may store this event under an id other than `id`. The ledger uses a UUID unchanged, but prefixes
+ * any other id with the event's source.
  */
 export function mayHaveOtherId({ id = '' }: { readonly id?: string }): boolean {
   return !/^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i.test(id)
@@ -83,7 +84,10 @@ export function mayHaveOtherId({ id = '' }: { readonly id?: string }): boolean {
 
 const NAMED = 5
 
-/** Returns the candidates' common id. Throws `INVALID_SETTING` if they have different ids. */
+/**
+ * Returns the event id that all search results share, or undefined if there are none. Throws `INVALID_SETTING` if the
+ * search matched different events.
+ */
 export function onlyId(candidates: readonly Known[], what: string, advice: string): string | undefined {
   const ids = [...new Set(candidates.map(({ id }) => id))]
   if (ids.length <= 1) return ids[0]
@@ -165,13 +169,16 @@ const ledgerNames = ({ ledgerEntries }: LedgerEvent): EventNames | undefined =>
   ledgerEntries.find(({ event }) => event)?.event
 const namesIn = ([copy]: readonly Copy[]): EventNames | undefined => copy && readDeadLetter(copy.message).event
 
-/** Reads an event's ledger rows by id, then its outbox row by the key or sequence number found there. Never scans. */
+/**
+ * Reads an event by id, without scanning. It reads the ledger rows first, because they contain the key or sequence
+ * number that is needed to read the outbox row.
+ */
 export async function readKnown(system: CheckedSystem, id: string, known?: EventNames): Promise<FoundEvent> {
   const found = await readEverywhere(system, id)
   const names = ledgerNames(found) ?? known
   const there = names && (await readRow(system, rowKeyOf(id, names)))
-  // Check that the row belongs to this event. Keys can be reused after a row expires, and another program's event can
-  // have the same source and key.
+  // Check that the outbox row belongs to this event. A key can be reused after its row has expired. Also, an event
+  // written by another program can have the same source and key.
   const row = there !== undefined && isRowOf(there, id, names) ? there : undefined
   return { ...found, id, names, row, needsScan: row === undefined && (names?.id ?? id) !== id }
 }
@@ -203,7 +210,8 @@ async function findById(system: CheckedSystem, id: string, search: Search): Prom
   let rows: readonly FoundRow[] | undefined = (
     await Promise.all(indexed.filter(mayFit).map((key) => readRow(system, key)))
   ).filter(fits)
-  // Ledger rows from older releases lack the event's source and key, so try to get them from a DLQ copy.
+  // Reading the outbox row needs the event's source and key. Ledger rows from older releases lack them, so look for the
+  // event's message in the DLQs, which has them.
   const mayHaveCopy =
     event.ledgerEntries.length === 0 || event.ledgerEntries.some(({ row, parts }) => isDead(row) && parts === 0)
   if (rows.length === 0 && event.names === undefined && mayHaveCopy) {
@@ -225,8 +233,9 @@ async function findById(system: CheckedSystem, id: string, search: Search): Prom
 }
 
 /**
- * Scans the outbox table for an event's row. Some rows can be parsed only by a consumer's custom `decode`, so their
- * event id is unknown here. Such a row matches if its body equals the message stored in the ledger.
+ * Scans the outbox table for an event's row. Some rows are in a custom format that only a consumer's `decode` function
+ * can parse, so the scan cannot read their event id. Such a row matches if its body equals the body of the dead letter
+ * that the ledger stores.
  */
 async function scanForRow(
   system: CheckedSystem,

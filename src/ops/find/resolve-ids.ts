@@ -127,8 +127,8 @@ async function resolveId(system: CheckedSystem, text: string, search: Search, co
     async () => {
       const { found } = await searchLedgers(system, fits, search)
       const rows = await searchIndex(system, ({ id }) => id === undefined || fits({ id }))
-      // Avoid counting an event twice. An event written by another program can have different ids in the outbox and in
-      // the ledger.
+      // Avoid counting an event twice. If another program wrote the event, its outbox row and its ledger row can have
+      // different ids.
       return [...found, ...rows.filter((row) => fits(row) && !found.some(({ event }) => event?.id === row.id))]
     },
     async () => (await searchQueues(system, fits, search)).map(({ letter }) => letter),

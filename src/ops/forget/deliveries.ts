@@ -10,17 +10,18 @@ import { handlersOf, hasHandler, typesIn } from '../wiring/handler-names.ts'
 import { readWiring, type WiredConsumer, type Wiring } from '../wiring/wiring.ts'
 
 /*
- * If a consumer has no ledger row for an event, the event is either still queued or was never meant for that consumer.
- * These functions conclude the latter only from stored evidence. Current routes are no proof, because they may have
- * changed since the event was sent.
+ * Helps `forget` decide whether an event's data may still be in a consumer's queue. If the consumer has no ledger row
+ * for the event, the event is either still queued, or was never meant for that consumer. These functions look for
+ * stored evidence of the second case. The current routes are no proof, because they may have changed since the event
+ * was sent.
  */
 
 /** The deployed consumers and routes, plus `sent`: when and where the relay sent each event, keyed by event id. */
 export type Deliveries = Wiring & { readonly sent: ReadonlyMap<string, Sent> }
 
 /**
- * Reads where the relay sent the events. If IAM denies a read, that data is omitted. `forget` can then rule out fewer
- * queues, and warns about more.
+ * Reads which destinations the relay sent the events to. If IAM denies a read, the result lacks that data. `forget`
+ * then warns about more queues that may still contain the events.
  */
 export async function readDeliveries(system: CheckedSystem, events: readonly FoundEvent[]): Promise<Deliveries> {
   const { dynamo: client, outboxTable: tableName = '', clock } = system
@@ -35,9 +36,10 @@ export async function readDeliveries(system: CheckedSystem, events: readonly Fou
   for (const item of items) {
     const event = byKey.get(keyText(keyOf(item) ?? { pk: '', sk: '' }))
     const mark = readSent(item)
-    // `sent` lists all destinations only if the relay wrote it before `forget` cleared the row. Afterward, the relay
-    // can only copy the partial list in `accepted`. Within the same second the order is unknown, but a non-empty `sent`
-    // on a row without `accepted` must have come first.
+    // The relay records an event's destinations in the `sent` attribute. If it does so after `forget` has erased the
+    // row, it can only copy the partial list from `accepted`. So trust `sent` only if it was written before the
+    // erasure. Its timestamp has whole seconds. Within the second of the erasure, trust it only if it cannot be such a
+    // copy: it is not empty, and the row has no `accepted`.
     const isWhole = mark !== undefined && mark.to.length > 0 && item['accepted'] === undefined
     const latest = (event?.row.forgotten ?? clock.now()) - (isWhole ? 0 : 1000)
     if (event && mark && mark.at <= latest) sent.set(event.id, mark)
@@ -46,8 +48,9 @@ export async function readDeliveries(system: CheckedSystem, events: readonly Fou
 }
 
 /**
- * Whether the relay sent the event only to known queues other than this consumer's. An event bus or unknown destination
- * makes this false, because it could forward the event.
+ * Whether the relay's record proves that this consumer did not get the event: every destination is a known queue, and
+ * none is this consumer's. Returns false if a destination is an event bus or is unknown, because it could forward the
+ * event.
  */
 export function wentElsewhere(deliveries: Deliveries, consumer: WiredConsumer, { id, row }: FoundEvent): boolean {
   const { consumers, routes = [], sent } = deliveries
@@ -61,8 +64,9 @@ export function wentElsewhere(deliveries: Deliveries, consumer: WiredConsumer, {
 }
 
 /**
- * Whether the event was sent only to other destinations, and nothing suggests that they forward it to this consumer. If
- * so, `forget` trusts that an empty queue does not contain the event, even though SQS message counts lag.
+ * Whether this consumer probably never got the event: the relay sent it only to other destinations, and nothing
+ * suggests that they forward it here. SQS message counts lag, so `forget` normally warns about a recent event even if
+ * the queue looks empty. It skips that warning if this returns true.
  */
 export function wasNotMeantFor(
   { routes, sent }: Deliveries,
@@ -79,8 +83,8 @@ export function wasNotMeantFor(
 }
 
 /**
- * Whether the handler or consumer `name` might subscribe to the event's type. Returns false only if the subscriptions
- * of its deployed versions are known, and none includes the type.
+ * Whether the handler or consumer `name` might subscribe to the event's type. Returns true when in doubt. For false,
+ * the subscribed types of all deployed versions must be known, and must exclude the event's type.
  */
 export function mayTake(
   { manifests = [], declared, hasUnknownTypes }: WiredConsumer,
@@ -96,11 +100,11 @@ export function mayTake(
 }
 
 /**
- * Whether the consumer must have dropped the event by now. A consumer without a handler for the event deletes the
- * message and writes no ledger row, so this has to be inferred.
+ * Whether the consumer must have deleted the event's message by now, because it has no handler for the type. That
+ * leaves no ledger row, so it is inferred: the consumer has been running since `after`, and no retry is blocking the
+ * event's group. `after` is when the message's first visibility timeout ends, in epoch milliseconds.
  *
- * Call this only if the queue has no visible messages. The event is then gone unless the function fails to start, or a
- * retry is blocking its group. `after` is when the message's first visibility timeout ends, in epoch milliseconds.
+ * Call this only if the queue has no visible messages. Otherwise the event could still be in the backlog.
  */
 export async function wasDropped(consumer: WiredConsumer, event: FoundEvent, after: number): Promise<boolean> {
   const { manifests = [], ledger } = consumer

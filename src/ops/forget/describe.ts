@@ -12,8 +12,8 @@ export type NamedEvent = Names & {
   /** The state of the event's outbox row, if it has one. `waiting` means scheduled. */
   readonly state?: RowState
   /**
-   * The event's state in each handler. `name` is `consumer/handler`. The state `unknown` means that the ledger row is
-   * gone, and only the stored message remains.
+   * The event's state in each handler. `name` is `consumer/handler`. The state `unknown` means that the ledger still
+   * has a copy of the SQS message, but the row with the handler's state is gone.
    */
   readonly handlers?: readonly { readonly name: string; readonly state: HandlerStateName }[]
   /** Set if the event has not been sent yet, or a handler has yet to finish it. */

@@ -11,8 +11,9 @@ import { mayScan } from '../store/scan.ts'
 import type { CheckedSystem } from '../system.ts'
 
 /**
- * Finds earlier events of the same named timer that still contain data. Older releases kept an event's payload when its
- * timer was rescheduled. Finding those rows requires a table scan.
+ * If the event belongs to a named timer, finds the events that this timer scheduled earlier and that still contain
+ * data. Older releases did not erase the previous event's payload when a timer was rescheduled. Finding those rows
+ * requires a table scan.
  */
 export async function findReplaced(
   system: CheckedSystem,
@@ -21,8 +22,8 @@ export async function findReplaced(
 ): Promise<readonly FoundEvent[]> {
   if (row === undefined || row.summary.group !== undefined) return []
   const pointerKey = pointerKeyOf(row)
-  // The timer's name is stored in `body`. If that is already erased, only a scan can tell whether the event had a
-  // timer.
+  // The timer's name is stored in the row's `body`. If `forget` has already erased the body, only a table scan can tell
+  // whether the event belonged to a timer.
   const isNeeded = row.body === undefined || (pointerKey !== undefined && (await mayHaveData(system, pointerKey, row)))
   if (!isNeeded) return []
   if (!(await mayScan(system, search))) {

@@ -42,11 +42,11 @@ export type Erased = {
 }
 
 /**
- * Deletes an event's data from all tables. It writes the tombstones first, so that a consumer cannot store the message
- * as a dead letter after the ledger rows were read:
+ * Deletes an event's data from all tables. It first writes a marker (tombstone) to each ledger, which keeps consumers
+ * from saving the event's message. Without it, a consumer could save a new dead letter that this function misses:
  *
- *     forget:    tombstone ── reads the rows ── closes them
- *     consumer:          last attempt fails ── stores the message if there is no tombstone ──▶ rejected
+ *     forget:    writes the tombstone ── reads the ledger rows ── erases them
+ *     consumer:                    last attempt fails ── tries to save the message ──▶ rejected by the tombstone
  */
 export async function erase(
   system: CheckedSystem,
@@ -70,7 +70,8 @@ export async function erase(
     rememberBody(letter, ledgerEntry)
     if (ledgerEntry.parts > 0) letters.push(letter)
   }
-  // Erase the outbox row last. After an interruption, a second run may need its body to find the ledger rows.
+  // Erase the outbox row last. If `forget` is interrupted and run again, it may need the event id from the row's body
+  // to find the ledger rows.
   if (event.names !== undefined && (event.names.group !== undefined || event.row === undefined))
     await forgetKey(system, { id: event.id, ...event.names })
   const summary = await eraseRow(system, event.row?.summary, act, undelivered)

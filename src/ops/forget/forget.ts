@@ -25,9 +25,11 @@ export type ForgetOptions = SearchOptions & {
   /** The reason for the deletion, which is recorded. 1–128 bytes. */
   readonly reason?: string
   /**
-   * Also erases events that are unsent, retrying or parked, and keeps handlers from running them. An event that is
-   * already in transit may still run once (see `remains`). Without this option, a queued event is erased from the
-   * tables, but its handlers still run (see `queuedFor`). Default: false.
+   * Also erases events that are unsent, retrying or waiting behind a dead letter, and keeps handlers from running them.
+   * An event that is already in transit may still run once, which the report notes in `remains`.
+   *
+   * Without this option, an event that is still in an SQS queue is erased from the tables, but its handlers still run.
+   * The report lists them in `queuedFor`. Default: false.
    */
   readonly undelivered?: boolean
   /** Also erases the event's direct and indirect follow-up events. Default: they are only listed. */
@@ -53,10 +55,11 @@ const OPTIONS = {
 
 export type ForgetReport = MaybeUnchecked & {
   /**
-   * Whether an outbox row was found and erased. With `not-found`, check `remains` to see whether a row may still exist.
+   * Whether an outbox row was found and erased. `not-found` does not prove that there is none: if the search was
+   * incomplete, `remains` says so.
    */
   readonly row: 'forgotten' | 'not-found'
-  /** The number of ledger rows whose error messages and stored SQS messages were deleted. */
+  /** The number of ledger rows that were cleared of error messages and saved copies of the SQS message. */
   readonly entries: number
   /** Messages deleted from dead-letter queues. */
   readonly messages: number

@@ -15,8 +15,9 @@ import { ifAllowed } from '../unchecked.ts'
 import { count, shellWord } from '../words.ts'
 
 /*
- * Follow-up events can be found only through their parent's ledger row, but timers and dead letters can outlive that
- * row. `forget --related` must then warn that it may have missed some.
+ * `forget --related` finds follow-up events through the ledger row of their parent event. A follow-up event that is a
+ * timer or a dead letter can still exist after that row has expired. This file finds such events, so that `forget` can
+ * warn that it may have missed them.
  */
 
 /** An event that a handler wrote. `at` is the latest time at which it can have been written, in epoch milliseconds. */
@@ -27,8 +28,8 @@ type Cause = { readonly cause: string | undefined; readonly at: number; readonly
 const CONCURRENCY = 8
 const USUAL_KEEP_MS = 30 * 86_400_000
 /**
- * The maximum number of ancestors to follow. A longer chain, such as that of a recurring timer, is reported as
- * untraceable.
+ * How many ancestors of an event to check for a link to the events being erased. If the chain is longer, as with a
+ * recurring timer, `forget` warns that it could not trace the event.
  */
 const MAX_STEPS = 1000
 const NAMED = 5
@@ -79,7 +80,8 @@ async function shortestKeep(system: CheckedSystem): Promise<number> {
 function begin({ row, ledgerEntries }: FoundEvent): number {
   if (row?.summary.created !== undefined) return row.summary.created
   const isFirstRound = ledgerEntries.length > 0 && ledgerEntries.every((one) => one.row?.round === 0)
-  // Subtract a margin, because follow-up events get their timestamp slightly before the ledger row does.
+  // The time is estimated from the ledger rows. Subtract 10 minutes, because a handler's follow-up events get their
+  // timestamp slightly before its ledger row does.
   return isFirstRound ? firstSeen(ledgerEntries) - 600_000 : 0
 }
 
@@ -112,11 +114,13 @@ function createTracer(
     let effect = first
     for (let steps = 0; steps < MAX_STEPS && effect.at >= since; steps++) {
       const cause = await causeAt(effect.cause)
-      // The parent is in no known ledger. For an event in this outbox, or an old event, the parent's row may have
-      // expired. Any other event presumably came from another service, whose ledger has the parent.
+      // The parent event is in no known ledger. Warn if its ledger row may have expired, which we assume if the child
+      // is in this outbox or is older than the ledger's retention. Otherwise the child presumably came from another
+      // service, and the parent is in that service's ledger.
       if (cause === undefined) return effect.isInOutbox === true || effect.at < expiredBefore
-      // `forget` is erasing the parent, but did not find this child. A paginated handler stores one list of children
-      // per page, and the early lists may have expired.
+      // `forget` is erasing the parent, but did not find this child among its follow-up events, so warn about it. This
+      // can happen if the parent's handler works in pages: each page has its own list of follow-up events, and the
+      // early lists may have expired.
       if (cause.hasPages && own.has(effect.cause)) return true
       if (cause.cause === undefined) return false
       effect = { id: effect.cause, cause: cause.cause, at: cause.at }
@@ -135,8 +139,8 @@ async function* lastingEffects(system: CheckedSystem, since: number, search: Sea
       const rows = await Promise.all(keys.map((key) => readRow(system, key)))
       yield rows.flatMap((row) => {
         const decoded = decodeBody(row?.body ?? '')
-        // Recognize events written by `ctx.commit` by their `causationdepth`. `causationid` is not enough, because any
-        // producer can set it.
+        // Consider only follow-up events written by `ctx.commit`, which adds the `causationdepth` header. The
+        // `causationid` header does not prove that, because any producer can set it.
         const isEffect = decoded.ok && decoded.event.headers['causationdepth'] !== undefined
         const { cause } = isEffect ? causeOf(decoded.event) : {}
         if (row === undefined || cause === undefined) return []

@@ -3,8 +3,9 @@ import type { CheckedSystem } from '../system.ts'
 import { readProgress } from '../wiring/owed.ts'
 
 /**
- * Maps event ids to the handlers that were sent the event but have not started it. These handlers have no ledger row
- * yet for `forget` to mark. An empty list means that no handler has started, and the recipients are unknown.
+ * Maps each event id to the handlers that were sent the event but have not started it. Such handlers have no ledger row
+ * yet that `forget` could mark as erased. An empty list means that no handler has started the event, and that it is
+ * unknown which handlers will get it.
  */
 export async function findQueued(
   system: CheckedSystem,

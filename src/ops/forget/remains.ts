@@ -88,8 +88,8 @@ export function inRelay({ clock, outboxTable = '' }: CheckedSystem, { id, row }:
 }
 
 /**
- * Deletes the DLQ copies of the erased events, and any stale copies of resolved dead letters. `found` contains the
- * events as they were before the erasure.
+ * Deletes the DLQ messages of the erased events. Also deletes any DLQ message it comes across whose dead letter is
+ * already resolved. `found` contains the events as they were before the erasure.
  */
 export async function eraseCopies(
   system: CheckedSystem,
@@ -169,8 +169,8 @@ const AFTER_PAUSE_MS = 3_600_000
 const COUNT_LAG_MS = 120_000
 
 /**
- * Returns the possible retention periods of a sent outbox row, in seconds: the default, and any that the sweepers'
- * heartbeats report.
+ * Returns how long the relay may keep an outbox row after sending it, in seconds. There can be several values: the
+ * default, and the setting that each Region's sweeper has recorded.
  */
 async function readOutboxRetentions(system: CheckedSystem): Promise<readonly number[]> {
   const beats = (await ifAllowed(readHeartbeats(system), 'heartbeats', new Set())) ?? []
@@ -179,16 +179,18 @@ async function readOutboxRetentions(system: CheckedSystem): Promise<readonly num
 
 /** Estimates from the tables when the event was last sent to a queue, in epoch milliseconds. */
 function lastSent({ row, ledgerEntries }: FoundEvent, keeps: readonly number[], now: number): number {
-  // If `forget` closed a ledger row while its message was still queued, the message was sent no later than
-  // `row.changed`.
+  // `forget` may have marked a ledger row as erased while the event's message was still queued. That message was sent
+  // no later than the row's last change.
   const closed = ledgerEntries.flatMap((one) => (one.row && messageDue(one.row) !== undefined ? one.row.changed : []))
-  // A dead row may have been sent too: one destination can reject an event that others accept.
+  // An outbox row that is a dead letter may still have reached a queue: one destination can reject an event that others
+  // accept.
   if (row?.summary.state === 'dead') return Math.max((row.summary.due ?? 0) - GRACE_MS, ...closed)
   if (row?.summary.state !== 'relayed') return Math.max(0, ...closed)
   const { due = 0, expires = 0, forgotten = 0 } = row.summary
-  // There are two estimates of the send time, and the later one wins. One is `due` minus the sweeper's grace period.
-  // The other is the TTL minus the retention period, because the relay sets the TTL after sending. Skip it if `forget`
-  // set the TTL.
+  // Use the later of two estimates of the send time:
+  // - `due`, the time at which the sweeper would have picked up the row, minus the sweeper's fixed delay (`GRACE_MS`).
+  // - The row's TTL minus the retention period, because the relay sets the TTL right after sending. This does not apply
+  //   if `forget` set the TTL.
   const marks = keeps.map((keep) => (expires - keep) * 1000).filter((at) => at < now + 1000)
   const marked = marks.filter((at) => at !== Math.floor(forgotten / 1000) * 1000)
   return Math.max(due - GRACE_MS, ...marked, ...closed)
@@ -244,8 +246,9 @@ async function inQueue(
           until: ended.changed + retentionMs,
         },
       ]
-    // A paused handler, or the target of `redrive --as`, may keep the message in the queue without having a ledger row
-    // yet.
+    // Normally, any ledger row shows that the consumer has received the message. But the message can still be queued
+    // for a handler that has no row yet: a paused handler, or the new handler after `redrive --as`. Collect those
+    // handlers.
     const awaited = [
       ...pauses
         .filter(
@@ -279,8 +282,8 @@ async function inQueue(
 }
 
 /**
- * Finds the consumer that runs a handler. In a shared ledger, the recorded handler lists identify a consumer even if
- * the CLI knows it by another name.
+ * Finds the consumer that runs a handler. If consumers share a ledger, the handler's `consumer/` prefix may not match
+ * the name that the CLI has for the consumer. The handler lists that consumers record in the ledger resolve that case.
  */
 function findOwner({ consumers }: Deliveries, clue: HandlerClue): ConsumerResources | undefined {
   const match = matchConsumer(consumers, clue)
@@ -288,8 +291,9 @@ function findOwner({ consumers }: Deliveries, clue: HandlerClue): ConsumerResour
 }
 
 /**
- * Explains why the event may still be in the consumer's queue. If consumers share a ledger, only the name shows which
- * of them handled the event. If that name matches no known consumer, the text asks the operator to correct the names.
+ * Builds the warning that the event may still be in the consumer's queue. If consumers share a ledger, only the
+ * `consumer/` prefix of a ledger row shows which consumer handled the event. If a prefix matches no known consumer, the
+ * warning asks the operator to correct the consumer names.
  */
 function unhandledText(
   consumer: ConsumerResources,

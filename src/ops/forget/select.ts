@@ -17,11 +17,11 @@ import { countMessages, deadLetterQueues } from '../store/sqs-queues.ts'
 import type { CheckedSystem } from '../system.ts'
 import { findReplaced } from './dynamo-replaced.ts'
 
-/* Finds the events that a `forget` call selects, and their causes and follow-up events. */
+/* Finds the events that a `forget` call selects, and their ancestors and follow-up events. */
 
 /**
- * Whether `ref` selects a whole group. An explicit `sequence: undefined` does not, so that a caller's bug cannot erase
- * an entire group.
+ * Whether `ref` selects a whole group, which requires that it has no `sequence` property at all. If `sequence:
+ * undefined` counted too, a caller's bug could erase an entire group instead of one event.
  */
 export function isGroup(ref: EventRef | GroupRef): ref is GroupRef {
   return 'group' in Object(ref) && !('sequence' in ref)
@@ -34,7 +34,10 @@ export function isGroup(ref: EventRef | GroupRef): ref is GroupRef {
 type NamedEvents = {
   readonly events: readonly FoundEvent[]
   readonly isWhole: boolean
-  /** The selected key, or group and sequence number, which earlier events may also have used. */
+  /**
+   * The key, or the group and sequence number, by which the operator selected the event. Earlier events may have used
+   * the same values.
+   */
   readonly reused?: RowNames
 }
 
@@ -50,8 +53,9 @@ export async function findNamed(system: CheckedSystem, ref: EventRef | GroupRef,
 }
 
 /**
- * Returns the selected key, or group and sequence number, or undefined for a selection by id. Producers can reuse these
- * once an outbox row expires, so an older dead letter may have the same ones.
+ * Returns the key, or the group and sequence number, by which the operator selected the event. Returns undefined for a
+ * selection by id. Producers can reuse these values once an outbox row has expired, so they may also match an older
+ * dead letter.
  */
 function reusableNames(ref: EventRef, { names }: FoundEvent): RowNames | undefined {
   if ('id' in ref) return undefined
@@ -102,8 +106,8 @@ async function findOlder(
   const fits = (one: Known): boolean => hasNames(one, names) && !ids.has(one.id) && !events.has(one.id)
   const { found, whole } = await searchLedgers(system, fits, search)
   for (const { id } of found) events.set(id, await readKnown(system, id))
-  // For a single event, skip the slow DLQ search if the queues report no messages. If that count is stale,
-  // `eraseCopies` still reports the missed copy.
+  // When forgetting a single event, skip the slow DLQ search if SQS reports that the DLQs are empty. If that count is
+  // stale and a message is missed, `eraseCopies` finds it later and warns about it.
   const mayHaveCopies = (names.key ?? names.sequence) === undefined || (await hasDeadLetters(system))
   for (const copy of mayHaveCopies ? await searchQueues(system, fits, search) : [])
     events.set(copy.letter.id, { ...(await readKnown(system, copy.letter.id)), copies: [copy] })
@@ -154,8 +158,9 @@ export async function findRelated(
 }
 
 /**
- * Whether a parent event fanned out into many events. True if it has a paginated handler, or another child of the same
- * type as `effect`. Children in `own` do not count.
+ * Whether a parent event fanned out into many events. True if one of its handlers works in pages, or if it has a second
+ * follow-up event of the same type as `effect`. Events in `own`, the operator's selection and its follow-up events, do
+ * not count as a second one.
  */
 function fansOut({ ledgerEntries }: FoundEvent, effect: FoundEvent, own: ReadonlySet<string>): boolean {
   const isSibling = ({ id, type }: WrittenEvent): boolean =>

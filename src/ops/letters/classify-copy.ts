@@ -82,20 +82,21 @@ export async function classifyCopy(
 }
 
 /**
- * Whether a DLQ message is stale. `round` counts redrives. A current message carries `row.round + 1`, the round that
- * its redrive would start.
+ * Whether a DLQ message is stale, because its event was finished or redriven since. The ledger row counts redrives in
+ * `row.round`. A DLQ message carries the value for the next redrive, so it is current if its `round` is `row.round +
+ * 1`.
  */
 function isOutdated(round: number, row: LedgerRow): boolean {
   if (isDone(row)) return true
-  // If the row is unfinished and has no stored message, SQS moved the message to the DLQ during its retries. It is the
-  // only copy, so it is not stale.
+  // An outdated redrive counter (`round`) is not enough. SQS itself may have moved a redriven message to the DLQ during
+  // its retries. The ledger then has no copy of that message, so it must not be treated as stale.
   return round <= row.round && (isDead(row) || hasLetter(row))
 }
 
 /**
- * Saves a DLQ message from an older release in the ledger, so that it survives the DLQ's retention period. Does nothing
- * unless the ledger row is dead. The transaction fails if the row has changed, or if `forget` has erased the event in
- * the meantime.
+ * Older releases kept a dead letter's message only in the DLQ. This copies such a message into the ledger, so that it
+ * survives the DLQ's retention period. It does nothing unless the ledger row is dead. The write is rejected if the row
+ * has changed in the meantime, or if `forget` has erased the event.
  */
 export async function storeCopy({ kind, message, letter, ledgerEntries: [found] }: Copy): Promise<void> {
   const { event, attempts, since = 0 } = readDeadLetter(message)

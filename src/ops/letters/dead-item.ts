@@ -11,7 +11,10 @@ export function namesOf({ type, source, key, group, sequence }: Names = {}): Nam
   return omitUndefined({ type, source, key, group, sequence })
 }
 
-/** A dead row in the outbox, or a message that a consumer has dead-lettered or parked. */
+/**
+ * An entry in the list of dead letters: a dead outbox row, a message that a consumer has dead-lettered, or a message
+ * that is waiting behind a dead letter of its group.
+ */
 export type DeadItem = Names & {
   readonly where: 'row' | 'message'
   readonly id: string
@@ -27,7 +30,7 @@ export type DeadItem = Names & {
    */
   readonly since: number
   readonly attempts?: number
-  /** The dead-letter queue of a message. */
+  /** The URL of the consumer's dead-letter queue. Absent for an outbox row. */
   readonly queueUrl?: string
   /**
    * The event's state, if the ledger stores its message. `parked`: it waits behind a dead letter of its group.
@@ -37,11 +40,11 @@ export type DeadItem = Names & {
   readonly state?: OpenState | 'unknown'
   /** Set if the event was redriven, and no consumer has started it yet. */
   readonly redriven?: true
-  /** For a parked event: the id of the event that blocks its group. */
+  /** If the event is waiting behind a dead letter (`parked`): the id of the event that blocks its group. */
   readonly behind?: string
   /**
-   * The handlers that are known to have failed. Set only if a worker dead-lettered the event, and you filtered by
-   * handler name.
+   * The handlers that are known to have failed. Set only if you filtered by handler name, and the event failed in a
+   * worker (a consumer that polls the outbox table).
    */
   readonly handlers?: readonly string[]
 }
@@ -52,7 +55,10 @@ export function rowItem(row: RowSummary): DeadItem {
   return { where: 'row', id, handler, reason: failure, since: created, ...omitUndefined({ type }), ...rowNames(row) }
 }
 
-/** The `state` of a `DeadItem`, plus `redriven` as a state of its own. An item without a `state` counts as `dead`. */
+/**
+ * The state by which an entry of the dead-letter list is counted. It is the entry's `state`, or `redriven` if that flag
+ * is set. An entry without a `state` counts as `dead`.
+ */
 export type ItemState = NonNullable<DeadItem['state']> | 'redriven'
 
 export function itemState({ state = 'dead', redriven }: Pick<DeadItem, 'state' | 'redriven'>): ItemState {

@@ -23,26 +23,34 @@ type Options = {
   readonly signal?: AbortSignal | undefined
   readonly unchecked: Unchecked
   /**
-   * The ledger rows of the events that the caller is looking for. A legacy DLQ message in a custom format has no
-   * readable event id, so it is matched to these rows by its deduplication id.
+   * The ledger rows of the events that the caller is looking for. They help to identify DLQ messages whose event id
+   * cannot be read, because an older release sent them and their body is in a custom format. Such a message is matched
+   * to a row by its SQS deduplication id.
    */
   readonly named?: readonly LedgerEntry[]
-  /** Restricts the search to the groups of `letters`, and stops it once their DLQ copies have been received. */
+  /**
+   * Looks only at the message groups of the given dead letters, and stops reading the DLQ as soon as it has received
+   * their messages.
+   */
   readonly isExact?: boolean
 }
 
 /** The messages that remain in one DLQ after it was read. */
 type DlqRemainder = {
   readonly queueUrl: string
-  /** How many messages SQS counts in the queue but did not return, not including those in `unseen`. */
+  /**
+   * How many messages SQS counts in the DLQ but did not return. Excludes those that the ledger knows about, which are
+   * listed in `unseen`.
+   */
   readonly hidden: number
   /** The DLQ copies that should exist according to the ledger, but that SQS did not return. */
   readonly unseen: readonly ExpectedCopy[]
-  /** The number of stale copies, whose dead letters were resolved before this read. */
+  /** The number of stale messages in the DLQ: their dead letters had already been resolved before this read. */
   readonly leftover: number
   /**
-   * Call this with the dead letters that the command has resolved. If SQS did not return a letter's DLQ copy, the copy
-   * could not be deleted, and this records that in the ledger. Returns the number of such copies.
+   * Call this with the dead letters that the command has redriven or discarded. Some of their DLQ messages could not be
+   * deleted, because SQS never returned them. This records those messages in the ledger, so that later commands know
+   * that they are stale, and returns their number.
    */
   readonly leave: (resolved: readonly DeadLetter[]) => Promise<number>
 }
@@ -87,13 +95,16 @@ async function readQueue(
   const dead = new Map(letters.filter(({ item }) => item.state === 'dead').map((letter) => [copyId(letter), letter]))
   const unseen = new Map([...noted, ...[...dead.values()].map(expectedCopy)].map((copy) => [copy.copyId, copy]))
   let byGroup = Map.groupBy(unseen.values(), ({ groupHash }) => groupHash)
-  /** The oldest undeleted message of each SQS message group. Any copies that SQS did not return must be newer. */
+  /**
+   * The oldest message that was received and not deleted, for each SQS message group. The queue is FIFO, so any
+   * messages of the group that SQS did not return must be newer.
+   */
   const fronts = new Map<string, Pick<ExpectedCopy, 'groupHash' | 'since'>>()
   const staying = new Map<string, number>()
   const notedIds = new Set(noted.map((copy) => copy.copyId))
   /**
-   * Whether an earlier redrive presumably deleted this DLQ copy, so that there is no need to look for it. A redrive
-   * deletes every copy that it can receive.
+   * Whether an earlier redrive has presumably deleted this dead letter's DLQ message, so that there is no need to
+   * search the DLQ for it. A redrive deletes the message unless SQS does not return it.
    */
   const isDeleted = (id: string, group: string): boolean =>
     dead.get(id)?.item.redriven === true &&
@@ -147,8 +158,8 @@ async function readQueue(
   const signal = AbortSignal.any([allSeen.signal, options.signal ?? allSeen.signal])
   const expected = (group: string): number => hiddenIn(group).length
   /**
-   * Reloads the dead letters from the ledger, to account for DLQ messages that arrived after the first listing. That is
-   * cheaper than searching the queue for them.
+   * Reloads the dead letters from the ledger, to learn about those that were added while the DLQ was being read. That
+   * is cheaper than searching the DLQ for their messages.
    */
   const refresh = async (): Promise<void> => {
     for (const letter of (await readStored(system, { signal, unchecked: new Set() })).letters) {
@@ -197,29 +208,29 @@ function expectedCopy(letter: DeadLetter): ExpectedCopy {
 }
 
 /**
- * Remembers the hash of a large message body. Call this before deleting the stored message, so that its DLQ copy can
- * still be matched.
+ * Remembers the hash of a dead letter's body, if the body is close to the SQS size limit. The DLQ message of such a
+ * dead letter can be recognized only by that hash. Call this before the body is deleted from the ledger.
  */
 export function rememberBody(letter: DeadLetter, ledgerEntry: LedgerEntry | undefined): void {
   try {
     letter.bodyHash ??= largeHash(ledgerEntry?.letter()?.body)
   } catch {
-    // The stored message is corrupt. An empty hash matches no DLQ copy.
+    // The message that the ledger stores is corrupt, so it cannot be hashed. An empty hash matches no DLQ message.
     letter.bodyHash = ''
   }
 }
 
 /**
- * Hashes a body that is close to the SQS size limit. Its DLQ copy has no room for the attribute with the event id, so
- * it is matched by this hash. Returns '' for smaller bodies.
+ * Hashes a message body that is close to the SQS size limit, and returns '' for smaller bodies. A DLQ message that
+ * large has no room for the attribute with the event id, so the hash is used to find its dead letter in the ledger.
  */
 function largeHash(body = ''): string {
   return Buffer.byteLength(body) > MAX_BODY_BYTES ? sha256(body) : ''
 }
 
 /**
- * Returns a function that matches a DLQ message to its dead letter. It queries the ledger only if the message cannot be
- * matched from `dead` alone.
+ * Returns a function that finds the dead letter that a DLQ message belongs to. It first looks among the dead letters
+ * that were already listed (`dead`), and queries the ledger only if that fails.
  */
 function createMatcher(
   system: CheckedSystem,

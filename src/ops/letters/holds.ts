@@ -13,14 +13,15 @@ import { messageFromLetter } from './send-again.ts'
 import { byHold, type DeadLetter, headOf, storedLetter } from './stored-letters.ts'
 
 /*
- * Parked events have no SQS message to trigger them. So a command that removes the dead letter blocking them must send
- * one.
+ * Resumes groups that were blocked by a dead letter. The events waiting behind it (parked events) are stored in the
+ * ledger and are no longer in SQS. So a command that removes the dead letter must send the first of them back to the
+ * queue.
  */
 
 /**
- * Finds groups whose events are still parked although the dead letter that blocked them is gone, as after an
- * interrupted command. Returns the first event of each. The `failure` and `ids` filters are ignored, because they
- * describe that dead letter.
+ * Finds groups whose events are still waiting behind a dead letter that no longer exists, for example after an
+ * interrupted `discard`. Returns the first waiting event of each group. The selection's `failure` and `ids` filters are
+ * ignored, because they could match only the dead letter that is gone.
  */
 export function stalledHolds(
   letters: readonly DeadLetter[],
@@ -32,16 +33,17 @@ export function stalledHolds(
 }
 
 /**
- * Returns the event's source and group. Returns undefined for another program's event that has only an SQS message
- * group, in which case the caller searches all of the handler's groups.
+ * Returns the event's source and group. An event written by another program may have only an SQS `MessageGroupId`. This
+ * then returns undefined, and the caller searches all of the handler's groups.
  */
 function groupOf({ event }: LedgerEntry): { readonly source: string; readonly group: string } | undefined {
   return event?.group === undefined ? undefined : { source: event.source, group: event.group }
 }
 
 /**
- * Returns the `heads` (the first events of held groups) that may have been waiting behind one of `rows`. It compares
- * handler and group, because a row loses its link to the held group when it is discarded, erased or moved.
+ * `heads` has the first waiting event of each blocked group. Returns those that may have been waiting behind one of the
+ * ledger rows in `rows`. They are matched by handler and group, because a row loses its direct link to the waiting
+ * events when it is discarded, erased or moved.
  */
 export function holdsBehind(heads: readonly DeadLetter[], rows: readonly LedgerEntry[]): readonly DeadLetter[] {
   const isBehind = ({ name, item }: DeadLetter, row: LedgerEntry): boolean =>
@@ -52,29 +54,34 @@ export function holdsBehind(heads: readonly DeadLetter[], rows: readonly LedgerE
 }
 
 type Waking = {
-  /** The dead or parked events that are now discarded or erased, whether by this command or an earlier one. */
+  /**
+   * The events that this command or an earlier one has discarded or erased. Each was a dead letter, or was waiting
+   * behind one.
+   */
   readonly left: readonly DeadLetter[]
   /**
-   * The ledger rows of the requested events, as read before this command. An interrupted run may have discarded or
-   * erased one without resuming the events parked behind it.
+   * The ledger rows of the requested events, as read before this command changed them. An earlier, interrupted command
+   * may have discarded or erased one of these events without resuming its group.
    */
   readonly named?: readonly LedgerEntry[]
-  /** The first events of other held groups that are no longer blocked. */
+  /**
+   * More groups to resume, each given by its first waiting event. The dead letters that blocked them are already gone.
+   */
   readonly stalled?: readonly DeadLetter[]
 }
 
 const CONCURRENCY = 8
 
 /**
- * Resumes held groups after `discard` or `forget`, by sending the first parked event of each to the queue. Returns the
- * number of groups resumed. If the process crashes first, the parked events stay listed, and repeating the command
- * resumes them.
+ * Resumes the groups that were blocked by a dead letter that `discard` or `forget` has removed. It sends the first
+ * waiting (parked) event of each group to the queue, and returns the number of groups resumed. If the process crashes
+ * first, the waiting events stay listed, and repeating the command resumes them.
  *
  * If a queue rejects a message, throws `UNAVAILABLE` after trying the other groups.
  */
 export async function wakeHolds(system: CheckedSystem, { left, named = [], stalled = [] }: Waking): Promise<number> {
-  // Also resume groups that an earlier command left stalled. Skip those with an unknown consumer, because they may
-  // belong to another system.
+  // Also resume groups whose dead letter an earlier command removed without resuming them. Skip those with an unknown
+  // consumer, because they may belong to another system that shares the ledger.
   const others = [...stalled, ...(await findStalled(system, named))].filter(({ consumer }) => consumer !== undefined)
   const holds = new Map([...others, ...left].map((letter) => [`${letter.ledger.tableName} ${letter.hold}`, letter]))
   const unsent: string[] = []
@@ -82,8 +89,8 @@ export async function wakeHolds(system: CheckedSystem, { left, named = [], stall
   await forEachConcurrently(holds.values(), CONCURRENCY, async ({ hold, ledger, consumer, name }) => {
     if (hold === undefined) return
     const { row, letter } = (await firstInHold(ledger, hold)) ?? {}
-    // No parked event is left, so clean up the group's list here. If the handler was removed, no consumer would ever do
-    // it.
+    // No event of this group is waiting anymore, so clean up the ledger's list of its waiting events. A consumer
+    // normally does that, but never will if the handler was removed.
     if (letter === undefined) return trimHold(ledger, hold)
     if (row === undefined || isGivenUp(row)) return
     const rerun = { round: row.round, handlers: [row.name], attempts: row.attempts, id: row.id }
@@ -97,8 +104,9 @@ export async function wakeHolds(system: CheckedSystem, { left, named = [], stall
 }
 
 /**
- * Finds groups that are still parked behind one of the `named` rows, although that row is already resolved. Takes one
- * GSI query per handler and group. A missing GSI gives an empty result, and is reported by the listing commands.
+ * Finds groups whose events are still waiting behind one of the `named` ledger rows, although that row was already
+ * discarded, erased or moved. Takes one GSI query per handler and group. If the GSI is missing, the result is empty.
+ * The commands that list dead letters warn about that.
  */
 async function findStalled(system: CheckedSystem, named: readonly LedgerEntry[]): Promise<readonly DeadLetter[]> {
   const closed = named.filter(({ row }) => isClosed(row))

@@ -4,14 +4,15 @@ import type { OutboxSystem } from '../system.ts'
 import { consumerOf, matchConsumer } from '../wiring/consumer-of.ts'
 
 /**
- * The approximate number of queued messages for which the ledger has no unfinished row, such as those not yet received.
- * Commands find events through the ledger, so they miss these.
+ * The approximate number of messages in a consumer's queue that have no unfinished ledger row, for example because they
+ * were never received. Commands such as `discard` find events through the ledger, so they miss these messages.
  */
 export type OnlyQueued = { readonly consumer: string; readonly messages: number }
 
 /**
- * Estimates the queued messages without a ledger row, by subtracting the events in `rows` from each queue's depth. If a
- * handler name matches no consumer, all queues are checked. Unreadable queues are omitted.
+ * Estimates how many queued messages have no ledger row: each queue's depth, minus its events in `rows`. Checks the
+ * queues of the given handlers, or all queues if a handler matches no known consumer. Queues that cannot be read are
+ * omitted.
  */
 export async function readOnlyQueued(
   system: OutboxSystem,

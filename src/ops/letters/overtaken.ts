@@ -20,16 +20,16 @@ import type { DeadLetter } from './stored-letters.ts'
 export type Overtaken = 'yes' | 'unknown' | undefined
 
 /**
- * The result of reading a group from newest to oldest, as sequence numbers:
- * - `handled`: the newest event that runs before the redriven one.
+ * What was learned by checking a group's events from newest to oldest. Each field is a sequence number:
+ * - `handled`: the newest event that has run, or will run, before the redriven event.
  * - `checked`: the oldest event that was checked.
- * - `doubted`: the newest event that might run first, if the handler's event types are unknown.
+ * - `doubted`: the newest event for which this is unclear, because the handler's event types are unknown.
  */
 type HandledUpTo = { readonly handled: number; readonly checked: number; readonly doubted: number }
 
 /**
- * `isHeld`: the handler parks a group's later events until its dead letter is resolved. `types`: the event types that
- * it subscribes to, if known.
+ * What the order check knows about a handler. `isHeld`: it makes a group's later events wait until the dead letter is
+ * resolved. `types`: the event types that it subscribes to, if known.
  */
 type HandlerFacts = { readonly isHeld: boolean; readonly types: readonly string[] | undefined }
 
@@ -37,11 +37,11 @@ type HandlerFacts = { readonly isHeld: boolean; readonly types: readonly string[
 const MAX_LOOKUPS = 200
 
 /**
- * Creates a function that checks whether later events of its group have overtaken a dead letter. `as` is the handler's
- * new name, if any.
+ * Creates a function that checks whether a dead letter would run out of order if it were redriven, because later events
+ * of its group run first. `as` is the handler's new name, if any.
  *
- * Call it for a group's events in order, before sending them. The first call reads the group from newest to oldest, and
- * later calls reuse that result.
+ * Call the function for a group's dead letters in order, before sending them. The first call reads the group's events
+ * from newest to oldest, and later calls reuse that result.
  */
 export function createOrderCheck(
   system: CheckedSystem,
@@ -72,7 +72,8 @@ export function createOrderCheck(
     )
     if (own.some((one) => stateOf(one.row) === 'handled' && wasHandled(one.row))) return true
     // A redriven event joins the end of the queue, so later events that are already queued normally run first. There
-    // are two exceptions. A held group parks them. And if SQS moved this event to the DLQ, it may have moved them too.
+    // are two exceptions. The handler may make later events wait behind the dead letter (`isHeld`). Or SQS itself moved
+    // the dead letter to the DLQ, and may have moved the later events there too.
     if (isHeld || handler === 'sqs') return false
     if (own.length > 0) return own.some((one) => isActive(one.row))
     return types?.includes(row.type ?? '') ?? (row.type === type || 'unknown')
@@ -95,8 +96,9 @@ export function createOrderCheck(
       taker ??= { isHeld: staysHeld(letter), types: letter && (await typesOf(letter)) }
       const isFirst = await comesFirst(item, row, taker)
       if (isFirst === true) return { handled: checked, checked, doubted }
-      // The name `<consumer>/-` means that no handler took this dead letter. Order applies per handler, so events of
-      // other types cannot overtake it.
+      // Warn that this later event might run first, unless the dead letter reached no handler (its name is
+      // `<consumer>/-`). Order is guaranteed only within a handler, so in that case an event of another type does not
+      // matter.
       if (isFirst === 'unknown' && !item.handler.endsWith('/-')) doubted = Math.max(doubted, checked)
     }
     return { handled: -1, checked, doubted }
@@ -119,8 +121,8 @@ export function createOrderCheck(
 }
 
 /**
- * Whether the event has an SQS `MessageGroupId` set by another program, rather than a `group` of its own. An ungrouped
- * event would use its id as `MessageGroupId`.
+ * Whether another program has put the event into an SQS message group, although the event has no `group` field. This
+ * package uses the event id as the `MessageGroupId` of such an event, so any other value came from elsewhere.
  */
 function hasForeignGroup({ id, name, item, consumer, groupHash }: DeadLetter): boolean {
   return (

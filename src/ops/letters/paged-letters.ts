@@ -10,8 +10,8 @@ import { readDeadLetter } from './read-copy.ts'
 import type { DeadLetter } from './stored-letters.ts'
 
 /*
- * A redrive must not repeat a committed page of work. So a dead letter with a cursor is redriven only if its handler
- * can resume from that cursor.
+ * A handler that works in pages saves a cursor after each page. If it then fails, a redrive must not repeat the
+ * committed pages. So the dead letter is redriven only if the handler can resume from that cursor.
  */
 
 const NO_OWN_ID =
@@ -49,8 +49,8 @@ export function whyCannotResumePages(
 function hasIdOfSqs({ id, letter }: LedgerEntry, copy: Copy | undefined): boolean {
   const messageId = copy === undefined ? letter()?.messageId : undefined
   if (copy === undefined) return messageId !== undefined && id.includes(messageId)
-  // A DLQ copy does not record the original SQS message id. So assume that the ledger id came from SQS if it appears in
-  // neither the body nor the attributes.
+  // A DLQ message does not record the original SQS message id, so there is nothing to compare. Instead, look for the
+  // ledger's event id in the body and attributes. If it is in neither, assume that it was the SQS message id.
   const { Body, MessageAttributes: { [RERUN_ATTRIBUTE]: _, ...attributes } = {} } = copy.message
   const [uuid] = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/.exec(id) ?? []
   const isStated = uuid === undefined || JSON.stringify([Body, attributes]).includes(uuid)

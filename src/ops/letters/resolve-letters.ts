@@ -31,7 +31,7 @@ export type Target = { readonly letter: DeadLetter; readonly copy?: Copy }
  * - `done`: it succeeded.
  * - `kept`: it failed, and `note` says why.
  * - `left`: skipped, because the dead letter has changed since it was listed.
- * - `spared`: selected, but `discard` skips events in this state.
+ * - `spared`: skipped by `discard`, because the event may still succeed, for example if it is being retried.
  * - `planned`: nothing was done, because this is a dry run.
  */
 export type Resolution = { readonly outcome: 'done' | 'kept' | 'left' | 'spared' | 'planned'; readonly note?: string }
@@ -48,8 +48,9 @@ type Prepared = {
 }
 
 /**
- * The redrive round to use under the handler's new name. If the event is a dead letter under that name too, its row is
- * marked as redriven, and `mark` can undo that.
+ * How `redrive --as` sends an event to the handler's new name. `round` is the redrive counter to put in the message. If
+ * the event is a dead letter under the new name too, that ledger row has been marked as redriven, and `mark` can undo
+ * that.
  */
 type Renamed = Pick<Rerun, 'round'> & { readonly mark?: Mark }
 
@@ -67,20 +68,23 @@ export function createRedrive(system: CheckedSystem, act: HistoryEntry, as: stri
   const stuck = new Set<string>()
 
   /**
-   * Chooses the redrive round for the new handler name. A replay may already have created a ledger row under that name,
-   * and the event must not be handled twice.
+   * Chooses the redrive counter (`round`) for a message to the handler's new name. A higher counter makes a handler run
+   * the event again. A replay may already have run the event under the new name, so the counter is based on that name's
+   * ledger row, if there is one.
    */
   const renamed = async ({ ledger, id }: DeadLetter, name: string): Promise<Renamed> => {
     const known = await readLedgerEntry(ledger, { id, name })
     if (known?.row === undefined) return { round: 0 }
-    // An earlier `redrive --as` moved the event away from this name. Start a new round, so that it can run here again.
+    // An earlier `redrive --as` moved the event away from this handler name, and it is now being moved back. Increment
+    // the redrive counter (`round`), or the consumer would drop the message as a duplicate.
     if (stateOf(known.row) === 'moved') return { round: known.row.round + 1 }
     return { round: nextRound(known.row), ...(isGivenUp(known.row) && { mark: await markRedriven(known, act) }) }
   }
 
   /**
-   * Prepares a redrive after which the event has a different ledger row, as with a renamed handler. The old row is
-   * marked as moved only after SQS accepts the message. In the opposite order, a crash could lose the event.
+   * Prepares a redrive that moves the event to a different ledger row, for example because the handler was renamed. The
+   * old row is marked as moved only after SQS has accepted the message. If it were marked first, a crash before the
+   * send would lose the event.
    */
   const moving = async (message: Message, found: LedgerEntry, keepsLetter: boolean): Promise<Prepared> => {
     await recordOperatorAction(found, act)
@@ -88,8 +92,8 @@ export function createRedrive(system: CheckedSystem, act: HistoryEntry, as: stri
   }
 
   /**
-   * Makes sure that the handler can resume from its cursor, moving the cursor to the new name if needed. Returns
-   * undefined if the message may be sent, or else the outcome to report.
+   * If the handler works in pages, makes sure that it can resume from its saved cursor. For a renamed handler, this
+   * moves the cursor to the new name. Returns undefined if the message may be sent, or else the outcome to report.
    */
   const keepCursor = async (found: LedgerEntry, copy?: Copy): Promise<Resolution | undefined> => {
     const note = whyCannotResumePages(found, copy, as)
@@ -123,8 +127,8 @@ export function createRedrive(system: CheckedSystem, act: HistoryEntry, as: stri
     rememberBody(listed, found)
     if (found !== undefined && isDone(row)) {
       await deleteStaleLetter(found)
-      // Count an already handled event as a success. A parked event runs as soon as its predecessor is redriven,
-      // possibly before this command gets to it.
+      // Count an already handled event as a success. An event that was waiting behind a dead letter runs automatically
+      // once that dead letter is handled, possibly before this command gets to it.
       return { outcome: stateOf(row) === 'handled' ? 'done' : 'left' }
     }
     if (forgotten) return { outcome: 'kept', note: 'the event was to be forgotten: run `forget` again' }
@@ -135,15 +139,18 @@ export function createRedrive(system: CheckedSystem, act: HistoryEntry, as: stri
     const refusal = await keepCursor(found)
     if (refusal !== undefined) return refusal
 
-    // The ledger row normally counts the redrives (`round`). If the row is gone, use the stored message's timestamp. It
-    // is higher than any DLQ copy's round, and stays the same if the command is repeated.
+    // `round` is the redrive counter, which normally comes from the ledger row. If that row is gone, use the time at
+    // which the message was saved in the ledger. A timestamp is higher than the counter of any earlier message, and
+    // stays the same if the command is repeated.
     const round = row === undefined ? (found.since ?? 0) : nextRound(row)
     const to: Renamed = as === undefined ? { round } : await renamed(listed, as)
     const rerun = { round: to.round, handlers: [as ?? name], attempts: row?.attempts ?? 0, id }
     const hasOwnId = !id.includes(letter.messageId)
-    // A first redrive reuses the DLQ copy's deduplication id, so that SQS delivers only one of the two. A repeated
-    // redrive, a renamed handler or a held group needs a new id. SQS could otherwise drop the message, although the
-    // earlier one never ran.
+    // Choose the SQS deduplication id. A first redrive reuses the id of the DLQ message. If someone also redrives that
+    // message, SQS then delivers only one of the two.
+    //
+    // Use a new id for a repeated redrive, a renamed handler, or an event in a blocked group. In those cases an earlier
+    // message with the same id may have been sent without being run, and SQS would drop this one as its duplicate.
     const isLikeCopy = row !== undefined && row.hold === undefined && as === undefined && !listed.item.redriven
     const deduplicationId = isLikeCopy ? copyId({ ...row, round: round - 1 }) : system.clock.id()
     const message = messageFromLetter(letter, rerun, consumer?.queueUrl ?? '', deduplicationId)
@@ -188,7 +195,8 @@ export function createRedrive(system: CheckedSystem, act: HistoryEntry, as: stri
     const failed = settled.find((one) => one.status === 'rejected')
     const mayHave: Message[] = []
     /**
-     * Undoes the `redriven` state of messages that were definitely not sent, then rethrows. Errors during the undo are
+     * Handles an error in the middle of a redrive. Dead letters are marked as redriven before they are sent, so this
+     * removes the mark from those that were definitely not sent, and then rethrows. Errors during that cleanup are
      * ignored, so that they do not mask the original error.
      */
     const giveUp = async (error: unknown): Promise<never> => {

@@ -20,12 +20,12 @@ export function messageFromLetter(letter: Letter, rerun: Rerun, queueUrl: string
 }
 
 /**
- * Builds the SQS message for redriving a DLQ message. The content is unchanged, except that `change` is merged into
- * `RERUN_ATTRIBUTE`.
+ * Builds the SQS message for redriving a DLQ message. The content is unchanged, except that `change` is merged into the
+ * attribute with the redrive metadata (`RERUN_ATTRIBUTE`).
  *
- * The deduplication id must differ from the original message's. It must also be stable, so that SQS drops a second
- * redrive within five minutes. A message that a consumer sent to the DLQ already has such an id. For a message that SQS
- * moved there, the message id is used.
+ * The deduplication id must differ from that of the first delivery, or SQS could drop the redrive. It must also be the
+ * same in every redrive, so that SQS drops a repeat within five minutes. If a consumer sent the message to the DLQ, its
+ * deduplication id already meets both needs. If SQS moved it there, its message id is used instead.
  */
 export function messageFromDlqCopy(message: Message, change?: Partial<Rerun>): Message {
   const { Attributes, MessageAttributes, MessageId = '' } = message

@@ -12,7 +12,10 @@ import type { Unchecked } from '../unchecked.ts'
 import { consumerOf } from '../wiring/consumer-of.ts'
 import { type DeadItem, type Names, namesOf } from './dead-item.ts'
 
-/** A dead or parked message at the time it was listed, without its body. */
+/**
+ * A snapshot of a dead letter, or of an event waiting behind one, from the time it was listed. It does not include the
+ * message body.
+ */
 export type DeadLetter = LedgerKey & {
   readonly item: DeadItem
   /** A unique key for the combination of ledger, handler and event. It does not change across redrives. */
@@ -28,15 +31,15 @@ export type DeadLetter = LedgerKey & {
   readonly hold?: string
   readonly position?: number
   /**
-   * The hash of a body close to the SQS size limit, set once the stored message has been read. Its DLQ copy has no room
-   * for the attribute with the event id, so it is matched by this hash.
+   * The hash of the message body, if the body is close to the SQS size limit. A DLQ message that large has no room for
+   * the attribute with the event id, so it is recognized by this hash. Set once the body has been read from the ledger.
    */
   bodyHash?: string
 }
 
 /**
- * Returns the id of the DLQ copy for one event, handler and redrive round. The consumer uses it as
- * `MessageDeduplicationId`.
+ * Returns the `MessageDeduplicationId` that a consumer uses when it sends a dead letter to the DLQ. It is unique per
+ * event, handler and redrive counter (`round`).
  */
 export function copyId({ id, name, round }: LedgerKey & { readonly round: number }): string {
   return sha256(`${id} ${name} ${round}`)
@@ -86,7 +89,9 @@ export function storedLetter(system: CheckedSystem, found: LetterFacts): DeadLet
 
 export type Stored = {
   readonly letters: readonly DeadLetter[]
-  /** Stored messages whose handlers have finished. They only need to be cleaned up. */
+  /**
+   * Messages that are still saved in the ledger although their handlers have finished. They only need to be deleted.
+   */
   readonly finished: readonly DeadLetter[]
   /** All ledger entries of the events that were requested by id. */
   readonly named: readonly LedgerEntry[]
@@ -102,11 +107,11 @@ type LetterQuery = {
   readonly unchecked: Unchecked
   /** Event ids to read directly from the table, which works without the GSI and avoids its replication lag. */
   readonly ids?: readonly string[] | undefined
-  /** Also lists events that are still being retried, and have no stored message. */
+  /** Also lists events that are still being retried. Their messages are in SQS, and not saved in the ledger. */
   readonly retrying?: boolean | undefined
 }
 
-/** Lists the dead and parked messages that are stored in all ledgers. */
+/** Lists the dead letters in all ledgers, and the events that are waiting behind them. */
 export async function readStored(system: CheckedSystem, reading: LetterQuery): Promise<Stored> {
   const { signal, unchecked, ids = [], retrying = false } = reading
   const all = new Map<string, DeadLetter>()
@@ -121,8 +126,8 @@ export async function readStored(system: CheckedSystem, reading: LetterQuery): P
   for (const id of ids) {
     const { ledgerEntries } = await readEverywhere(system, id)
     const open = ledgerEntries.filter(({ row }) => !isDone(row))
-    // If `redrive --as` moved the event, later events of its group may still be parked under the old name. Finding them
-    // requires the GSI.
+    // If `redrive --as` moved the event to a new handler name, later events of its group may still be waiting under the
+    // old name. Only the GSI can find those, so the lookup by id is not enough.
     const wasMoved = ledgerEntries.some(({ row }) => stateOf(row) === 'moved')
     isExact &&= !wasMoved && open.length > 0 && open.every((one) => isListed(one) && one.row?.hold === undefined)
     named.push(...ledgerEntries)
@@ -139,20 +144,23 @@ export async function readStored(system: CheckedSystem, reading: LetterQuery): P
 }
 
 /**
- * An ordered group that is blocked for one handler: one event became a dead letter, and the later events are parked
- * behind it.
+ * An ordered group that is blocked for one handler: one event became a dead letter, and the later events are waiting
+ * (parked) behind it.
  */
 export type HeldGroup = Pick<Names, 'source' | 'group'> &
   /**
-   * These fields describe the group's first unfinished event, normally the dead letter. A `state` of `parked` means
-   * that the dead letter is already gone. Redrive the group to resume it.
+   * These fields describe the group's first unfinished event, normally the dead letter. If its `state` is `parked`
+   * (waiting), the dead letter is already gone but the group was not resumed. Redrive the group to resume it.
    */
   Pick<DeadItem, 'id' | 'handler' | 'state' | 'since'> & {
-    /** How many events are parked. */
+    /** How many events are waiting behind the dead letter. */
     readonly parked: number
   }
 
-/** Summarizes the held groups among these dead and parked events, oldest first. */
+/**
+ * Returns one summary for each group that is blocked by a dead letter, oldest first. `letters` contains the dead
+ * letters and the events waiting behind them.
+ */
 export function heldGroups(letters: readonly DeadLetter[]): readonly HeldGroup[] {
   const groups = [...byHold(letters).values()].map((members): HeldGroup => {
     const { id, handler, since, state, source, group } = headOf(members).item

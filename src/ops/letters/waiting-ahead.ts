@@ -14,11 +14,12 @@ import type { DeadLetter } from './stored-letters.ts'
 export type WaitingEvent = { readonly id: string; readonly handler: string }
 
 /**
- * Creates a check for a possible deadlock. A redriven event A joins the end of its FIFO group. If a handler is
- * deferring event B of that group until A is handled, B blocks A, and neither can finish. The check returns such an
- * event B.
+ * Creates a check for a possible deadlock. A redriven event A joins the end of its FIFO group. Suppose that a handler
+ * keeps deferring event B of that group until A is handled. B is ahead of A in the queue, so neither can finish. The
+ * check returns such an event B.
  *
- * It lists each ledger's retries once. With `byGroup`, it queries only the groups that it is called for.
+ * The waiting events of each ledger are listed once and cached. With `byGroup`, only the groups that are checked are
+ * listed.
  */
 export function createWaitCheck(
   system: CheckedSystem,

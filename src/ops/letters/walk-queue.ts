@@ -9,47 +9,53 @@ type Visit = (messages: readonly Message[]) => Promise<readonly Message[]>
 /** SQS returns at most ten messages of a group at a time. */
 export const VISIBLE_PER_GROUP = 10
 /**
- * The search makes a group's messages visible, and expects to receive them again. After this many empty receives in a
- * row it stops, because another process is probably reading the queue.
+ * To find more messages of a FIFO group, the reader makes the group's messages visible and receives them again. It
+ * gives up after this many such receives in a row come back empty, because another process is probably taking the
+ * messages.
  */
 const MAX_EMPTY_GROUPS = 3
 /**
- * After a first pass over the DLQ, a second pass looks for missed messages. It may waste this many requests per batch
- * of the first pass. The value is below 2, which is what a batch cost in the first pass (receive and release).
+ * Limits the cost of the second pass over a DLQ, which searches for messages that the first pass missed. It may make
+ * this many unsuccessful requests per batch of the first pass. A batch costs the first pass 2 requests (receive and
+ * release), so an unsuccessful search is always the cheaper pass.
  */
 const EMPTY_REQUESTS_PER_PAGE = 1.6
 /**
- * The search for missed messages may always make this many requests that find nothing, so that a small queue is
- * searched completely.
+ * The second pass over a DLQ searches for messages that the first pass missed. It may always make at least this many
+ * unsuccessful requests, so that a small queue is searched completely.
  */
 const MIN_EMPTY_REQUESTS = 16
 
 type WalkOptions = {
   readonly signal?: AbortSignal | undefined
   /**
-   * Returns how many expected messages of a group have not been received yet, so that the search can focus on those
-   * groups.
+   * Returns how many messages of a group the caller expects in the DLQ, but has not received yet. The search for missed
+   * messages starts with the groups that have any.
    */
   readonly expected?: (group: string) => number
   /**
-   * Called once before a long search, so that the caller can update `expected` with messages that arrived during the
-   * first pass.
+   * Called once before a long search for missed messages. It lets the caller update `expected` with dead letters that
+   * were added while the DLQ was being read.
    */
   readonly refresh?: () => Promise<void>
-  /** After the first pass, searches only for the messages that `expected` reports. */
+  /**
+   * Limits the search for missed messages to those that `expected` reports, even if SQS counts more messages in the
+   * DLQ.
+   */
   readonly onlyExpected?: boolean | undefined
 }
 
 /**
- * Reads an entire DLQ, in order within each group. Undeleted messages are made visible again at the end.
+ * Reads an entire DLQ, in order within each group. Messages that `visit` does not delete are made visible again at the
+ * end.
  *
  * A FIFO queue returns no more messages of a group while some are in flight, so the first pass may see only part of
- * each group. If messages are missing, groups are released and received again, which reveals up to ten messages per
- * group. `hidden` counts the messages beyond those, and any that another process is reading.
+ * each group. A second pass then makes each group visible and receives it again, which reveals up to ten messages per
+ * group. `hidden` counts the messages beyond those ten, and any that another process is reading.
  *
- * SQS's message count can be a minute old. It is therefore ignored if it is lower than the number of messages currently
- * held, and expected messages are searched for regardless of it. An unsuccessful search costs no more than the first
- * pass.
+ * SQS's message count shows whether messages were missed, but it can be a minute old. So it is ignored if it is lower
+ * than the number of messages that this call has in flight. Messages that the caller expects are searched for
+ * regardless of the count. An unsuccessful second pass costs no more than the first.
  *
  * An abort takes effect after the current batch. Errors from `visit` and the AWS SDK are thrown unchanged.
  */
@@ -74,8 +80,8 @@ export async function walkDeadLetters(
   const canGoOn = (): boolean => silent < MAX_EMPTY_GROUPS && !signal?.aborted
 
   /**
-   * Makes these groups' messages visible and receives them again. They must fit into one batch. Returns whether any new
-   * messages appeared.
+   * Makes the received messages of these groups visible and receives them again, so that SQS can return further
+   * messages with them. Together they must fit into one batch of ten. Returns whether any new messages appeared.
    */
   const readAgain = async (groups: readonly string[]): Promise<boolean> => {
     const [handles, before] = [groups.flatMap(inHand.handles), seen]
@@ -101,12 +107,13 @@ export async function walkDeadLetters(
   try {
     const before = await countMessages(queue)
     /**
-     * The group of the last message in each full batch. The limit of ten per receive probably cut these groups off, so
-     * they are searched first.
+     * The groups that probably have more messages than SQS returned, because their message was the last in a full batch
+     * of ten. The search for missed messages starts with these groups.
      */
     const cut = new Set<string>()
-    // During a long read, visibility timeouts expire and SQS returns the same messages again. `known` counts such
-    // repeats in a row. Once it exceeds the number of messages held, nothing new is left.
+    // During a long read, visibility timeouts expire and SQS returns the same messages again. `known` counts
+    // consecutive repeats. Once there are more repeats than undeleted messages, the queue has been read all the way
+    // around.
     for (let known = 0; known <= inHand.size() && !signal?.aborted; ) {
       const { page, fresh } = await readPage()
       if (page.length === 0) break
@@ -132,16 +139,17 @@ export async function walkDeadLetters(
     }
     const likelyFirst = groups.filter((group) => !isFull(group)).sort((a, b) => Number(cut.has(b)) - Number(cut.has(a)))
     for (const some of inChunks(likelyFirst, (group) => inHand.handles(group).length)) {
-      // Groups that were cut off by a full batch probably have more messages, so search them even if the request budget
-      // is spent. There is at most one per batch, which limits the cost.
+      // A group whose message was the last in a full batch of ten probably has more messages. Search such groups even
+      // if the budget for unsuccessful requests is spent. That costs little, because there is at most one per batch.
       const isLikely = some.some((group) => cut.has(group))
       if ((inVain >= allowed && !isLikely) || !isMissing()) break
       await search(some)
     }
     const full = groups.filter(isFull)
     if (!Number.isFinite(total)) return { hidden: full.length === 0 ? 0 : explained() + full.length }
-    // SQS's count may still include messages that were just deleted, so cap it at the count from before the read. Skip
-    // the cap if a group returned ten messages, because more may really be hidden behind those.
+    // Estimate how many messages SQS did not return. Its current count may still include messages that were just
+    // deleted, so cap the total at the count from before the read. Do not cap it if a group returned the maximum of ten
+    // messages, because more may really be hidden behind those.
     const counted = full.length > 0 ? total : Math.min(total, before ?? total)
     return { hidden: Math.max(explained(full), counted - seen) }
   } finally {
@@ -150,8 +158,8 @@ export async function walkDeadLetters(
 }
 
 /**
- * Splits message groups into chunks with at most nine already received messages. A receive returns up to ten, so
- * rereading a chunk leaves room for a missed message.
+ * Splits message groups into chunks that can be received again with one request. Each chunk has at most nine known
+ * messages. A receive returns up to ten, which leaves room for one that was missed.
  */
 function inChunks(groups: readonly string[], sizeOf: (group: string) => number): readonly (readonly string[])[] {
   const chunks: string[][] = []

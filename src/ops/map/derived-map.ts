@@ -3,8 +3,8 @@ import type { RouteOutline } from '../../table/stored-routes.ts'
 import type { MapFacts, MappedConsumer } from './read-map.ts'
 
 /**
- * Builds the event map for undeployed consumers, deriving the routes from their handlers as a deployment would. The
- * `dev` command routes events the same way.
+ * Builds the data for the `map` command from consumers that are not deployed yet. The routes are derived from their
+ * handlers, as in a deployment or under the `dev` command.
  */
 export function deriveMap(consumers: readonly MappedConsumer[]): MapFacts {
   const derived = consumers.map((consumer) => ({ consumer, routes: routesOf(consumer) }))

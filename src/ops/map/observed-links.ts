@@ -2,8 +2,8 @@ import type { LedgerRow } from '../../ledger/ledger-row.ts'
 import type { MapHandler, SystemMap } from './system-map.ts'
 
 /*
- * Derives the system map from ledger rows. Handlers do not declare which events they write, so the map shows the paths
- * that events have actually taken.
+ * Derives the diagram of event flows (the system map) from ledger rows. Handlers need not declare which events they
+ * write, so the diagram shows the paths that events have actually taken.
  */
 
 export function distinct<Value>(values: readonly Value[]): Value[] {

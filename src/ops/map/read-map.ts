@@ -50,9 +50,9 @@ export type MapFacts = {
 }
 
 /**
- * Reads the routes and handlers of a deployed system. Handlers come from the deployment's declarations and from the
- * manifests that consumers store. A sample of each ledger adds the event types that handlers write, and any handlers
- * that have no manifest.
+ * Reads the routes and handlers of a deployed system. The handlers come from the deployment's configuration, and from
+ * the handler lists (manifests) that consumers record in the ledger. A sample of each ledger's rows adds the event
+ * types that handlers write, and any handlers that are in neither list.
  */
 export async function readMapFacts(
   system: CheckedSystem,
@@ -225,8 +225,8 @@ export function outlined(outline: ConsumerOutline): MappedConsumer {
 }
 
 /**
- * Lists a consumer's handlers from the first available source: the deployment's declaration, the consumer's manifest,
- * or the sampled ledger rows.
+ * Lists a consumer's handlers from the first available source: the deployment's configuration, the handler list that
+ * the consumer has recorded in its ledger, or the sampled ledger rows.
  */
 function handlersOf(
   consumer: WiredConsumer,
@@ -263,8 +263,9 @@ function noteOn(
 }
 
 /**
- * Links a handler to the sources whose routes match its event types. With `decodeFirst` every route counts, because
- * `decode` can change an event's type.
+ * Returns the map's edges into a handler, from each source that has a route for the handler's event types. If the
+ * consumer runs its custom `decode` on every message (`decodeFirst`), all its routes count, because `decode` can change
+ * an event's type.
  */
 function linksTo({ name, takes }: MapHandler, { ways, decodeFirst }: MappedConsumer) {
   const feeds = ({ type }: RouteOutline): boolean => decodeFirst || takes.some((one) => type?.includes(one) ?? true)
@@ -290,9 +291,9 @@ function sourcesOf(routes: readonly RouteOutline[]): SystemMap['sources'] {
 }
 
 /**
- * Finds the workers, which the system's configuration does not list. Like a consumer, a worker records its handlers in
- * the ledger (a manifest), but without a queue URL. Workers of older releases record none, so they are found through
- * their ledger rows.
+ * Finds the workers: long-running consumers that poll the outbox table, and are not listed in the system's
+ * configuration. A worker records its handlers in the ledger, as a Lambda consumer does, but without a queue URL.
+ * Workers of older releases record nothing, so they are found through the ledger rows of their events.
  */
 function workersOf({ others }: Wiring, rows: readonly LedgerRow[]): readonly MappedConsumer[] {
   const newestFirst = others.filter(({ queueUrl }) => queueUrl === undefined).sort((a, b) => b.lastSeen - a.lastSeen)

@@ -204,8 +204,8 @@ function ifNotRouted(
 ): Receiver['status'] | undefined {
   if (handlers.length === 0) return ignore?.includes(type) ? 'ignored' : undefined
   if (kind === 'worker') return 'worker'
-  // With `decodeFirst`, the consumer's `decode` could convert any routed event into this type, so the routes prove
-  // nothing.
+  // Report a missing route only if that is certain. With `decodeFirst`, the consumer's custom `decode` could convert
+  // any event that it receives into this type, so the type needs no route of its own.
   if (kind === 'unknown' || !routes.areKnown || (decodeFirst && ways.length > 0)) return 'route-unknown'
   return ways.length === 0 && routes.goToBus ? 'indirect' : 'unrouted'
 }
@@ -216,8 +216,8 @@ function verdictOn(
   source?: string,
 ): 'yes' | 'no' | 'unknown' {
   const statuses = receivers.map(({ status }) => status)
-  // A worker handles only one source, and does not record which. With a `source` filter, it is therefore unknown
-  // whether the worker gets the event.
+  // A worker polls the events of only one source, and does not record which. So if the caller filters by `source`, it
+  // is unknown whether the worker gets the event.
   if (statuses.includes('handled') || (statuses.includes('worker') && source === undefined)) return 'yes'
   const isSure = statuses.every((status) => status === 'ignored' || status === 'no-handler' || status === 'unrouted')
   return isSure && routes !== undefined && consumers.every(({ kind }) => kind !== 'unknown') ? 'no' : 'unknown'

@@ -14,14 +14,18 @@ export type KnownNames = MaybeWarned & {
    * effect.
    */
   readonly confirmed: boolean
-  /** The known handlers: those that the deployment declares, or else those of the version that last ran. */
+  /**
+   * The names of the known handlers. They come from the deployment's configuration, or else from the consumer version
+   * that last ran.
+   */
   readonly handlers: readonly string[]
 }
 
 /**
- * Finds the ledgers in which to store a pause, or returns all ledgers if the consumer is unknown. Throws
- * `INVALID_SETTING` if the consumer's handlers are declared, and no current or earlier version has a handler with this
- * name.
+ * Finds the ledgers in which to store a pause, or returns all ledgers if the consumer is unknown.
+ *
+ * Throws `INVALID_SETTING` if the handler name is certainly wrong: the deployment's configuration lists the consumer's
+ * handlers without it, and no earlier version has had it.
  */
 export async function findPaused(
   system: CheckedSystem,
@@ -30,7 +34,8 @@ export async function findPaused(
   const deployed = await readDeployed(system, new Set())
   const consumer = consumerPart(name)
   const owners = consumersNamed(deployed.consumers, name)
-  // During a deployment, a handler that is no longer declared may still run.
+  // Accept the handlers of earlier versions too. During a deployment, a handler that was just removed may still be
+  // running.
   const versions = [...owners.flatMap(({ manifests = [] }) => manifests), ...deployed.others]
   const hasRun = versions.some((one) => hasHandler(one, name))
   // Consumers record their handler names, but after a rollback to an older release that list may be outdated. So if
@@ -61,8 +66,8 @@ export async function findPaused(
 }
 
 /**
- * Lists a ledger's handlers, as declared by the deployment or recorded in the last run. `isWhole` is true if this
- * covers every consumer of the ledger.
+ * Lists the handlers that use a ledger, from the deployment's configuration or from the lists that consumers recorded
+ * when they last ran. `isWhole` is true if the handlers of every consumer of the ledger are known.
  */
 function listedIn(
   { consumers, others }: Deployed,
@@ -76,8 +81,8 @@ function listedIn(
 }
 
 /**
- * Collects handler names from a sample of ledger rows, for older releases that do not record their handlers. `name` is
- * always found if it has a retrying or dead event.
+ * Collects handler names from a sample of ledger rows, for older releases that do not record a list of their handlers.
+ * The sample may miss the handler `name`, so this also looks for its retrying and dead events in the GSI.
  */
 async function handlersOnRows(ledger: LedgerTable, name: string): Promise<readonly string[]> {
   const names = new Set<string>()

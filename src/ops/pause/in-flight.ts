@@ -30,8 +30,8 @@ export function* aboutLongQueues({ consumers }: Queues): Generator<Notice> {
 }
 
 /**
- * Warns if resending `more` missing events would bring the queue close to the SQS in-flight limit. A repair cannot tell
- * which events are still queued, so it sends all of them.
+ * Warns if `verify --repair` would bring the queue close to the SQS in-flight limit by sending `more` events. The
+ * repair cannot tell which missing events are merely still queued, so they add to the messages that are already there.
  */
 export function warnBeforeRepair(name: string, { visible, inFlight }: QueueDepth, more: number): string | undefined {
   if (visible + inFlight + more < IN_FLIGHT.warning) return undefined

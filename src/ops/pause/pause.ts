@@ -15,9 +15,9 @@ import { warnBeforePause } from './in-flight.ts'
 export type PauseState = Pause & {
   readonly ledgerTable: string
   /**
-   * When the oldest paused event reaches the queue's retention period, in epoch milliseconds. Without
-   * `readOldestMessage`, this is estimated from the start of the pause or the oldest retrying event, so an older
-   * message can expire sooner. Absent for workers.
+   * When SQS will delete the oldest message that is waiting for this pause, in epoch milliseconds. If the system has no
+   * `readOldestMessage` function, the message's age is estimated from the start of the pause or the oldest retrying
+   * event. An older message can then expire sooner. Absent for workers, which have no queue.
    */
   readonly deadline?: number
 }
@@ -52,8 +52,8 @@ export type PauseReport = KnownNames & {
  * the SQS limit of 120,000 in-flight messages, at which the queue stops delivering. `warnings` tells you if the queue
  * already has half that many.
  *
- * Throws `INVALID_SETTING` for invalid options, or for an unknown handler if the consumer's `handlers` are declared.
- * Throws AWS SDK errors unchanged.
+ * Throws `INVALID_SETTING` for invalid options, or if the consumer's `handlers` are listed in your configuration and
+ * the name matches none of them. Throws AWS SDK errors unchanged.
  *
  * @example
  * import { type OutboxSystem, pause } from 'dynamodb-outbox/ops'

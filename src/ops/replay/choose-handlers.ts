@@ -20,7 +20,10 @@ export type HandlerChoice = {
   }[]
   /** The handlers that are skipped because an operator discarded the event for them. */
   readonly discarded: readonly string[]
-  /** Why the event is sent to no handler. Absent if it is sent, or if all handlers have already finished it. */
+  /**
+   * Why the replay sends the event to no handler. Absent if the event is sent. Also absent if it is skipped only
+   * because all handlers have already finished it.
+   */
   readonly because?: 'dead' | 'discarded' | 'too-old' | 'other-type'
 }
 
@@ -45,8 +48,8 @@ export function chooseUndiscarded(
 ): Choose {
   const ledger = ledgerNamed(system, ledgerTable)
   const names = [...new Set(handlers)]
-  // IAM roles created for older releases cannot read the ledger. They must still be able to replay, so a denial only
-  // adds this warning.
+  // IAM roles created for older releases cannot read the ledger. They must still be able to replay, so if access is
+  // denied, the replay continues with this warning.
   const denied = `which events were discarded, so none is left out: that needs dynamodb:BatchGetItem on table ${ledgerTable}`
   let isDenied = false
   return async (row) => {

@@ -27,8 +27,8 @@ export async function readHorizon(
   const at = clock.now() - keepSeconds * 1000
   if (from >= at) return { at, hidesEvents: false }
   if (knownSince(consumer) < at) return { at, hidesEvents: true }
-  // The consumer's first recorded run is recent, but it may have been failing to start before that. So check the
-  // table's age too.
+  // The consumer's first recorded run is recent, which suggests that there are no expired events for it. But it may
+  // have been deployed earlier and failed to start. So also check when the outbox table was created.
   const described = await ifAllowed(dynamo.send(new DescribeTableCommand({ TableName })), 'its age', new Set())
   return { at, hidesEvents: described === undefined || Number(described.Table?.CreationDateTime) < at }
 }

@@ -19,8 +19,9 @@ const KEEP_SECONDS = 30 * 86_400
 export type ReplayRecord = {
   readonly name: string
   /**
-   * When the replay began, in epoch milliseconds. Each replayed message carries this number. A handler runs an event
-   * once per `round`, so a new value makes it run again.
+   * The number that identifies this replay: its start time, in epoch milliseconds. Each replayed message carries it. A
+   * handler runs an event once per `round`, so a new replay runs the event again, while duplicates within a replay are
+   * dropped.
    */
   readonly round: number
   /** The checkpoint to resume from. Undefined until the first one is saved. */
@@ -44,8 +45,9 @@ type Beginning = {
  *     first run:  creates the record (round 7) ── sends events 1, 2 ── crashes
  *     second run: finds the record (round 7) ── resends 2, which is dropped as a duplicate ── sends 3, 4 … ── ends
  *
- * Concurrent runs share one round number, and a handler runs an event only once per round. `again` restarts a finished
- * replay. If a legacy record is passed as `former`, the new record inherits its round and end time.
+ * The round is a number that identifies the replay, and a handler runs an event only once per round. Concurrent runs
+ * share the record, and therefore the round. `again` restarts a finished replay. If `former` is a record in the legacy
+ * format, the new record inherits its round and end time.
  */
 export async function beginReplay(
   system: CheckedSystem,
@@ -76,8 +78,9 @@ export async function beginReplay(
 }
 
 /**
- * Reads a replay's record in the legacy format of commit cf28da9. Resuming with that record's round number keeps
- * handlers from running the same events twice.
+ * Reads a replay's checkpoint record in the legacy format of commit cf28da9. A replay that was interrupted before an
+ * upgrade must resume with its original id (`round`). With a new id, handlers would run the events that it has already
+ * sent a second time.
  */
 export async function findFormerReplay(
   { dynamo, outboxTable, clock }: CheckedSystem,
@@ -159,8 +162,9 @@ function recordOf(name: string, item: Attributes): ReplayRecord {
 }
 
 /**
- * Parses the checkpoint, which older releases store as `afterPk` and `afterSk`. Those releases leave a stale `position`
- * behind when they restart a replay, so `position` is used only if its round number matches.
+ * Parses a replay's checkpoint, which is stored in `position`, or in `afterPk` and `afterSk` by older releases. If an
+ * older release restarts a replay, it leaves the previous replay's `position` behind. So `position` is used only if it
+ * has this replay's id (`round`).
  */
 function positionOf({ round, position, afterPk, afterSk }: Attributes): Position | undefined {
   const stored: (Position & { readonly round: number }) | null = JSON.parse(position?.S ?? 'null')

@@ -15,8 +15,8 @@ import { type HandlerRow, readHandlers, staysDiscarded } from './read-handlers.t
 import type { ReplayOptions } from './replay-options.ts'
 
 /**
- * Warns about handlers that may have been renamed during the replayed period. Events handled under the old name would
- * count as missing, and run again.
+ * Warns about handlers that may have been renamed during the replayed period. The ledger records events per handler
+ * name, so `replay --missing` would run the events that were handled under the old name again.
  */
 export function renameWarnings(consumer: WiredConsumer, { handlers = [], from = 0 }: ReplayOptions): readonly string[] {
   const keepMs = (consumer.current?.keepSeconds ?? 0) * 1000
@@ -26,10 +26,12 @@ export function renameWarnings(consumer: WiredConsumer, { handlers = [], from = 
 }
 
 /**
- * Prepares `replay --missing`. The returned `choose` selects the handlers that have not finished an event. It skips the
- * event as `too-old` if its ledger rows may have expired, or as `other-type` if no handler subscribes to its type.
- * After the replay, `doubts` returns warnings about losses that it could not repair. Throws `INVALID_USE` if the ledger
- * is empty.
+ * Prepares `replay --missing`, and returns two functions:
+ * - `choose` selects the handlers that have not finished an event. It skips the event as `too-old` if its ledger rows
+ *   may have expired, or as `other-type` if no handler subscribes to its type.
+ * - `doubts` is called after the replay, and returns warnings about lost events that could not be resent.
+ *
+ * Throws `INVALID_USE` if the ledger is empty.
  */
 export async function chooseMissing(
   system: CheckedSystem,

@@ -8,20 +8,25 @@ import type { WiredConsumer } from '../wiring/wiring.ts'
 export type MayHaveExpired = (deliveredAt: number) => boolean
 
 /**
- * The latest time at which a consumer version may have run, in epoch milliseconds. `lastSeen` is refreshed only
- * periodically, so one interval is added.
+ * The latest time at which a consumer version may have run, in epoch milliseconds. A running consumer updates
+ * `lastSeen` only once per `MANIFEST_EVERY_MS`, so it may have kept running for that long afterward.
  */
 export const ranUntil = ({ lastSeen }: Manifest): number => lastSeen + MANIFEST_EVERY_MS
 
-/** When the consumer first recorded its handlers in a manifest, in epoch milliseconds. Infinity if it never has. */
+/**
+ * When the consumer first recorded its list of handlers in the ledger, in epoch milliseconds. Infinity if it never has.
+ */
 export const knownSince = ({ manifests = [] }: WiredConsumer): number =>
   Math.min(...manifests.map(({ firstSeen }) => firstSeen))
 
 /**
- * Returns a function that tells whether an event's ledger rows may have expired. It assumes the shortest retention of
- * all consumer versions that may have handled the event. For events older than the first manifest, the retention is
- * estimated from sampled rows. Returns undefined if the ledger has neither manifests nor rows. Rejects with AWS SDK
- * errors.
+ * Returns a function that tells whether an event's ledger rows may have expired.
+ *
+ * Each consumer version records its retention period in the ledger (in its manifest). The function assumes the shortest
+ * period of all versions that may have handled the event. For events from before the first recorded version, the period
+ * is estimated from sampled ledger rows.
+ *
+ * Returns undefined if the ledger is empty. Rejects with AWS SDK errors.
  */
 export async function readLedgerRetention(consumer: WiredConsumer): Promise<MayHaveExpired | undefined> {
   const { manifests = [], current, ledger } = consumer

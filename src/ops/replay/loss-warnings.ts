@@ -63,8 +63,9 @@ export function collectLossWarnings(
   }
   const doubts = (): LossWarnings => {
     const waited = oldest === undefined ? 0 : waitOf(consumer, oldest)
-    // Detect an outage that may have lost events. By the time a message expires in SQS, its outbox row has expired too,
-    // so nothing records the loss. The only sign is that the oldest remaining event waited a long time.
+    // Detect a long consumer outage that may have lost events. When a message expires in SQS, its outbox row has
+    // expired too, so nothing records the loss. The only sign is that the oldest event that still has an outbox row
+    // waited a long time for the consumer.
     const wasBehind = horizon.hidesEvents && waited > (clock.now() - horizon.at) / 2
     const warnings = [
       ...Array.from(repeated, ([former, events]) => `${former} has already handled ${events} of these events.`),
@@ -86,7 +87,8 @@ export function collectLossWarnings(
  */
 function waitOf({ manifests = [], ledger }: WiredConsumer, { type, at, rows }: Seen): number {
   const stored = rows.flatMap(({ row }) => row ?? [])
-  // Measure only rows from the original delivery. Rows created by a redrive or replay have no `version`.
+  // Only a ledger row from the original delivery shows how long the event waited. Such a row has a redrive counter
+  // (`round`) of 0, and a `version`, which rows created by a redrive or replay lack.
   if (stored.length > 0)
     return Math.min(...stored.map((row) => (row.round === 0 && row.version ? (row.since ?? row.changed) - at : 0)))
   const wasOwed = manifests.some(

@@ -11,8 +11,8 @@ export type HandlerRow = {
   readonly name: string
   readonly own: LedgerRow | undefined
   /**
-   * The same as `own`, if that exists. Otherwise the row named `<consumer>/-`, which records a dead letter that reached
-   * no handler, and so applies to all of them.
+   * The ledger row that applies to this handler: its own row (`own`), if there is one. Otherwise the row named
+   * `<consumer>/-`, which records a dead letter that reached no handler, and applies to all handlers of the consumer.
    */
   readonly row: LedgerRow | undefined
 }
@@ -50,8 +50,9 @@ export const unhandled = (name: string): string => name.replace(/\/.*/, '/-')
 /**
  * Whether a replay must skip the event because an operator discarded it for this handler.
  *
- * False if the handler once succeeded, and the operator discarded only a failed rerun. That event is valid, and a read
- * model rebuilt without it would be outdated.
+ * There is one exception: the handler once handled the event, it failed in a later replay, and the operator discarded
+ * that failure. The event itself is valid, and a read model that is rebuilt without it would be outdated, so it is not
+ * skipped.
  */
 export function staysDiscarded({ row }: HandlerRow): boolean {
   return stateOf(row) === 'discarded' && !wasHandled(row)

@@ -7,9 +7,11 @@ import { groupText } from '../words.ts'
 import { groupsOf, type ReplayOptions } from './replay-options.ts'
 
 /**
- * Throws `INVALID_USE` if a selected group is blocked (held) by a dead letter, because the replayed events would be
- * parked behind newer events and run out of order. The check needs the ledger's GSI. If it misses a held group, the
- * consumer restores the order by running the newer events again at the end.
+ * Throws `INVALID_USE` if a selected group is blocked by a dead letter. The replayed events would have to wait behind
+ * the group's newer events, and would then run out of order.
+ *
+ * The check relies on the ledger's GSI, so it can miss such a group. The consumer then restores the order by running
+ * the newer events again at the end.
  */
 export async function refuseHeld(
   system: CheckedSystem,

@@ -41,9 +41,9 @@ export type ReplayOptions = ProgressOptions &
      */
     readonly handle?: (event: Event) => unknown
     /**
-     * The consumer whose queue receives the events: a `name` in the system's `consumers`. You need it only if several
-     * consumers pass the same name to `createConsumer`, or if the consumer has not recorded that name yet. Default: the
-     * consumer that has the handlers.
+     * The consumer whose queue receives the events: a `name` in the system's `consumers`. By default, it is found from
+     * the `consumer/` prefix of `handlers`. Set it if several consumers use that prefix, or if the prefix differs from
+     * the `name` and the consumer has not run yet.
      */
     readonly consumer?: string
     /**
@@ -57,8 +57,9 @@ export type ReplayOptions = ProgressOptions &
      */
     readonly withEvents?: boolean
     /**
-     * Also sends events that an operator has discarded. Cannot be combined with `missing`. Default: discarded events
-     * are skipped, unless the handler once succeeded and only a failed rerun was discarded.
+     * Also sends events that an operator has discarded. Cannot be combined with `missing`. By default, discarded events
+     * are skipped. The exception is an event that the handler once handled, and that was discarded only after it failed
+     * in a later replay.
      */
     readonly withDiscarded?: boolean
     /** Who runs the replay, for the audit trail. 1–64 printable ASCII characters. */
@@ -126,8 +127,9 @@ const OPTIONS = {
 const MAX_HANDLERS = 20
 
 /**
- * Hashes the options into the key of the replay's checkpoint, so that the same options resume the same replay. Newer
- * options are hashed only when set, so that existing keys stay valid.
+ * Hashes the options into the key of the replay's checkpoint, so that the same options resume the same replay. Options
+ * that were added in later releases are hashed only when they are set. That keeps the keys of existing checkpoints
+ * valid.
  */
 export function nameOf(options: ReplayOptions): string {
   const { source, type, from, to, handlers = [], consumer, group, withEvents, withDiscarded } = options
@@ -139,8 +141,8 @@ export function nameOf(options: ReplayOptions): string {
 }
 
 /**
- * Returns this replay's checkpoint key in the legacy format of commit cf28da9. Undefined if the options rule out
- * resuming a legacy replay.
+ * Returns the key that this replay's checkpoint would have in the legacy format of commit cf28da9. Returns undefined if
+ * the replay uses an option with which a legacy checkpoint cannot be resumed.
  */
 export function formerNameOf(options: ReplayOptions): string | undefined {
   const { source, type, from, to, handlers, group, withEvents, withDiscarded, missing, again } = options

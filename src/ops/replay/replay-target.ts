@@ -17,8 +17,8 @@ import type { ReplayOptions } from './replay-options.ts'
 export type Send = (row: PendingRow, handlers: readonly string[]) => Promise<boolean>
 
 /**
- * Returns a sender that passes each event to the `handle` callback. If the callback throws, it aborts `stop`
- * immediately, so that no concurrent group starts another call.
+ * Returns a sender that passes each event to the `handle` callback. If the callback throws, the sender aborts `stop`
+ * immediately, so that the groups being replayed concurrently do not call it again.
  */
 export function callHandle({ handle }: ReplayOptions, stop: AbortController): Send {
   return async ({ body }) => {
@@ -47,8 +47,9 @@ export function openQueue(
   const pause = createPause(clock)
   const sender = createSender({ publisher, pause, clock, budget, logger, telemetry: silentTelemetry })
   return async (row, handlers) => {
-    // A handler runs an event once per `round`, and the original delivery is round 0. `missing` reuses 0, so that a
-    // handler that has finished in the meantime drops the message as a duplicate.
+    // The message's `round` tells a replay from a duplicate: a handler runs an event once per round, and the original
+    // delivery has round 0. `replay --missing` sends round 0 again, so a handler that has finished the event in the
+    // meantime drops the message as a duplicate.
     const rerun = encodeRerun({ round: missing ? 0 : round, handlers, ...(withEvents && { events: true }) })
     const message = { ...outgoingMessage(row), deduplicationId: sha256(`${name} ${round} ${keyText(row)}`), rerun }
     const outcome = await sender.send(message, Number.POSITIVE_INFINITY)

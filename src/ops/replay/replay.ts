@@ -37,8 +37,9 @@ export type ReplaySummary = MaybeUnchecked &
      */
     readonly notTaken?: number
     /**
-     * How many replayed events a handler will process a second time, including those for which the ledger cannot tell.
-     * A handler that increments a counter counts them twice. Absent if there are none.
+     * How many replayed events a handler will process a second time. Includes events for which the ledger does not show
+     * whether they were handled. A handler that increments a counter will count such events twice. Absent if there are
+     * none.
      */
     readonly repeated?: number
     /**
@@ -55,14 +56,14 @@ export type ReplaySummary = MaybeUnchecked &
     /** The number of unsent events for each reason. Absent if `left` is 0. */
     readonly leftBecause?: Readonly<Partial<Record<LeftReason, number>>>
     /**
-     * For each handler, the number of events that were skipped because an operator had discarded them. Absent if there
-     * are none. An event that was still sent to another handler also counts in `replayed`.
+     * For each handler, the number of events that it was not sent because an operator had discarded them. Absent if
+     * there are none. An event that was skipped for one handler but sent to another also counts in `replayed`.
      */
     readonly discarded?: Readonly<Record<string, number>>
     /**
-     * Values of `source`, `type` or `group` that matched no event, and are probably typos. It checks the entries of a
-     * list, and strings such as `'a,b'` that look like a list. Absent if all matched, or if this call did not read all
-     * selected events.
+     * Values of `source`, `type` or `group` that matched no event, and are probably typos. Only the entries of a list
+     * are checked, and strings such as `'a,b'` that look like a list. Absent if every value matched, or if this call
+     * did not read all selected events.
      */
     readonly unmatched?: Unmatched
     /**
@@ -81,8 +82,9 @@ export type ReplaySummary = MaybeUnchecked &
      */
     readonly mayBeLost?: true
     /**
-     * How many replayed events are older than the ledger's retention. The consumer cannot tell that they were handled
-     * before, so handlers write their follow-up events again, even without `withEvents`. Absent if there are none.
+     * How many replayed events are older than the ledger's retention. Normally a handler does not write its follow-up
+     * events again in a replay, unless you set `withEvents`. For these events it does, because the ledger no longer
+     * shows that they were handled. Absent if there are none.
      */
     readonly mayRepeatEvents?: number
     /**
@@ -96,17 +98,20 @@ export type ReplaySummary = MaybeUnchecked &
 
 /**
  * Resends delivered events to one consumer's queue. The listed handlers run again, even for events that they have
- * already finished. The events' outbox rows do not change, and other consumers receive nothing. Each group is sent in
- * order up to its newest event, so a handler that stores the latest state ends up with current data. For the same
- * reason, a group's oldest events are skipped if TTL may already have deleted later ones. Discarded events are skipped.
+ * already finished. The events' outbox rows do not change, and other consumers receive nothing. Discarded events are
+ * skipped.
+ *
+ * Each group is sent in order up to its newest event, so a handler that stores the latest state ends up with current
+ * data. TTL deletes expired rows in any order, so an old row can outlive newer ones of its group. Such rows are
+ * skipped, because they could overwrite newer data.
  *
  * Without `group`, the replay scans the whole table, provided that `onEstimate` approves the cost. It is safe to stop
  * at any time, and to run twice concurrently. Calling it with the same options resumes an interrupted replay. Once the
  * replay has finished, such a call does nothing for 30 days, unless `again` is set. With `missing`, each call starts
  * from the beginning, because the queue may have been purged again.
  *
- * Throws `INVALID_SETTING`, `INVALID_USE` without `onEstimate` or for a held group, and `UNAVAILABLE` if the queue does
- * not respond. AWS SDK errors are passed through.
+ * Throws `INVALID_SETTING`, and `UNAVAILABLE` if the queue does not respond. Throws `INVALID_USE` if a scan is needed
+ * and `onEstimate` is missing, or if a selected group is blocked by a dead letter. AWS SDK errors are passed through.
  */
 export async function replay(
   system: OutboxSystem,
@@ -186,7 +191,7 @@ type Sending = {
   readonly consumer: WiredConsumer | undefined
   readonly choose: Choose | undefined
   readonly unchecked: Unchecked
-  /** The replay's stored round number and checkpoint. Absent in a dry run. */
+  /** The stored record of this replay, with its id (`round`) and checkpoint. Absent in a dry run. */
   readonly record?: ReplayRecord
   readonly start?: Position | undefined
 }
@@ -206,8 +211,9 @@ async function sendAll(system: CheckedSystem, options: ReplayOptions, sending: S
   const matches = watchMatches(options)
 
   /**
-   * Whether the handler may subscribe to this event type. If not, the consumer drops the event. An explicit `type`
-   * option is trusted, because the subscription may have just been deployed.
+   * Whether the handler may subscribe to this event type. If it does not, the consumer drops the replayed event. If the
+   * operator set the `type` option, assume that it does: a subscription that was just deployed is not recorded in the
+   * ledger yet.
    */
   const mayTake = (name: string, type: string): boolean =>
     options.type !== undefined || ((consumer && typesOfHandler(consumer, name))?.includes(type) ?? true)

@@ -13,7 +13,8 @@ export function fitsReplay(image: RowImage, options: ReplayOptions): boolean {
   const { source, type, from = 0, to = Number.POSITIVE_INFINITY } = options
   const key = keyOf(image)
   if (key === undefined || (image['body'] === undefined && image['forgotten'] === undefined)) return false
-  // A row written by another program may lack `created`, so estimate the creation time from `due`.
+  // A row written by another program may lack `created`. Estimate the creation time from `due`, when the sweeper would
+  // pick up the row, which is normally `GRACE_MS` after creation.
   const created = numberOf(image['created']) ?? Math.max(0, (numberOf(image['due']) ?? 0) - GRACE_MS)
   const names = namesIn(image)
   return (

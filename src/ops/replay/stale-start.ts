@@ -5,10 +5,10 @@ import { isDiscarded } from '../store/row-event.ts'
 import type { CheckedSystem } from '../system.ts'
 
 /**
- * Returns a function that tells whether a row may have outlived newer rows of its group. Replaying only the older row
- * could leave the handler with outdated data. There are two cases:
+ * Returns a function that tells whether TTL may have deleted newer outbox rows of a group, while this older row still
+ * exists. Replaying only the older row could leave the handler with outdated data. There are two cases:
  * - The row has expired. DynamoDB deletes expired rows late and in any order.
- * - The row is old and was a dead letter. Its TTL starts only when it is redriven or discarded.
+ * - The row is old and was a dead letter. Its TTL started only when it was redriven or discarded.
  */
 export function createStaleCheck(system: CheckedSystem): (image: RowImage) => Promise<boolean> {
   let keepSeconds: Promise<number> | undefined
@@ -24,8 +24,9 @@ export function createStaleCheck(system: CheckedSystem): (image: RowImage) => Pr
 }
 
 /**
- * Reads the retention of relayed rows from the sweeper's heartbeat. Falls back to the default, because workers and
- * older sweepers do not record it.
+ * Reads how long outbox rows are kept after they are relayed, in seconds. The sweeper records this setting in its
+ * heartbeat item. Falls back to the default if there is no such record, as with older sweepers, or an outbox that has
+ * only workers.
  */
 export async function readKeepSeconds(system: CheckedSystem): Promise<number> {
   const told = (await readHeartbeats(system)).flatMap(({ keepSeconds }) => keepSeconds ?? [])

@@ -8,8 +8,8 @@ import { type ListedReplay, listReplays } from './dynamo-replay-record.ts'
 import type { ReplayOptions } from './replay-options.ts'
 
 /**
- * Maximum length of the stored resume command. It keeps the replay's record, which also holds the checkpoint, well
- * below DynamoDB's item size limit.
+ * The maximum length of the CLI command that is stored for resuming a replay. The command shares one DynamoDB item with
+ * the replay's checkpoint, and this limit keeps that item well below the maximum size.
  */
 const MAX_CHARACTERS = 2000
 

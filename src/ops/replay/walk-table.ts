@@ -20,8 +20,8 @@ export type Position = {
 }
 
 /**
- * The next row to replay. `leading` means that no row of its group has been sent yet. Only then may expired rows be
- * skipped, because skipping them later would leave a gap.
+ * The key of the next outbox row to replay. `leading` means that no row of its group has been sent yet. Rows whose TTL
+ * has expired are skipped only at the start of a group, because skipping one in the middle would leave a gap.
  */
 type Next = RowKey & { readonly leading?: true }
 
@@ -54,18 +54,18 @@ const SAVE_MS = 5000
  */
 const FRESH_MS = 5000
 /**
- * How many seconds a replay waits for the relay to send a pending row. If this times out once, the replay does not wait
- * for any other row.
+ * How many seconds a replay waits for the relay to send a row that is still pending. After one such timeout, the replay
+ * stops waiting for pending rows altogether.
  */
 const WAIT_SECONDS = 5
 /**
- * A replay could never finish a group that gets new events faster than it replays them. It gives up on the group once
- * its lag has grown by this much.
+ * If a group gets new events faster than they are replayed, its replay would never end. So the replay leaves the group
+ * unfinished once it has fallen this much further behind.
  */
 const BEHIND_MS = 60_000
 /**
- * The replay stops when the keys of its unfinished groups and events exceed this size, because the checkpoint must fit
- * in one DynamoDB item.
+ * The size limit for the list of unfinished groups and events in a replay's checkpoint. The checkpoint must fit into
+ * one DynamoDB item, so the replay stops when the list exceeds this size.
  */
 const MAX_OPEN_BYTES = 100_000
 
@@ -82,8 +82,8 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
   const store = createDynamoRowStore({ client, tableName, clock })
   const isStale = createStaleCheck(system)
   const open = new Map((walk.start?.open ?? first).map((key) => [laneOf(key), key]))
-  // Also replay events that are added to a group during the replay. The consumer may have handled them before the
-  // replayed ones, and the newest event must run last.
+  // Also replay events that are added to a group during the replay. The consumer may handle such a new event before the
+  // old, replayed ones. Sending it again makes sure that the newest event runs last.
   const follows = !dryRun && !missing && to === undefined
   let after = walk.start?.after
   let isPatient = !dryRun && !missing
@@ -135,8 +135,9 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
   const walkLane = async (key: Next, scanned?: Rows): Promise<boolean> => {
     const isBehind = watchLag(system)
     let isBlocked = false
-    // A replay normally skips expired rows at the start of a group, because rerunning them could overwrite newer data.
-    // `missing` sends only unhandled events, so it skips none.
+    // A replay normally skips rows with an expired TTL at the start of a group. Newer rows may already be deleted, so
+    // rerunning the old ones could leave outdated data. `replay --missing` never reruns a handled event, so it need not
+    // skip any.
     let leading = key.leading === true && !missing
     for await (const [image, readAt] of rowsOf(key, scanned)) {
       notice?.(image)
@@ -146,8 +147,8 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
       if (typeof row === 'string') leave?.(row)
       else if (await visit(row)) leading = false
       else return false
-      // A pending row blocks the rest of its group. With `missing` it is just skipped, because the relay will still
-      // deliver it.
+      // A row that the relay has not sent yet blocks the replay of the rest of its group, to keep the order. `replay
+      // --missing` just skips such a row, because the relay will still deliver it.
       isBlocked = row === 'pending' && !missing
       if (isBlocked) continue
       if (isOrderedKey(key)) open.set(laneOf(key), { ...nextKey(keyIn(image)), ...(leading && { leading }) })
@@ -173,8 +174,8 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
   }
 
   const scan = async (): Promise<void> => {
-    // Once the replay starts a group, it reads the rest of that group with Query. So ignore those rows when the scan
-    // reaches them.
+    // When the scan finds the first row of a group, the replay reads the rest of that group with `Query`. So ignore the
+    // group's other rows when the scan reaches them.
     const hasBegun = (key: RowKey): boolean => isOrderedKey(key) && key.pk === after?.pk && key.sk <= after.sk
     for await (const items of scanItems(system, { index: 0, total: 1, after })) {
       const readAt = clock.now()
@@ -201,8 +202,8 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
     await forEachConcurrently([...open.values()], CONCURRENT_LANES, runLane)
     if (group === undefined && !isStopped()) await scan()
   } catch (error) {
-    // Ignore a failure to save, so that the original error is thrown. The next run then resumes from the previous
-    // checkpoint.
+    // Try to save the checkpoint, but ignore a failure, so that the original error is thrown. The next run would then
+    // resume from the previous checkpoint.
     await savePosition().catch(() => {})
     throw error
   }

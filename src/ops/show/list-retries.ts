@@ -39,8 +39,8 @@ export type Retry = Names &
      */
     readonly reason: string
     /**
-     * Set if the wait is expected, and no attempt has failed: `turn` for a rate limit, or `page` for a paginated
-     * handler's next page. It stays set during the run that follows the wait.
+     * Set if the event has not failed, and is only in a routine wait: `turn` if it waits for a rate limit, or `page` if
+     * it is between two pages of work. It stays set during the run that follows the wait.
      */
     readonly planned?: 'turn' | 'page'
     /**
@@ -64,9 +64,9 @@ export type RetryList = MaybeUnchecked & {
 }
 
 /**
- * Lists the events that are retrying or waiting in a handler, 100 at a time by default. Later events of their groups
- * have not started, and are not listed. It reads about one page of the ledger's index, plus the rows of events that
- * have waited. Throws `INVALID_SETTING`, and AWS SDK errors unchanged.
+ * Lists the events that are retrying or waiting in a handler, 100 at a time by default. Events that are queued behind
+ * them in the same group are not listed. A call reads about one page of the ledger's GSI, plus the full ledger rows of
+ * events that had to wait. Throws `INVALID_SETTING`, and AWS SDK errors unchanged.
  */
 export async function listRetries(system: OutboxSystem, options: RetryOptions = {}): Promise<RetryList> {
   const tables = ledgers(checkSystem('listRetries', system))
@@ -107,8 +107,8 @@ async function withRows(listed: readonly Listed[], unchecked: Unchecked): Promis
     const rows = (await ifAllowed(readRows(ledger, entries), NEEDS_ROWS, unchecked)) ?? []
     for (const [n, entry] of entries.entries()) {
       if (isActive(rows[n])) retries.set(entry, retryOf(entry, rows[n]))
-      // The GSI is eventually consistent, and this event has already finished. Drop it, or it would be listed as a
-      // failure.
+      // The eventually consistent GSI still lists this event, but its ledger row shows that it has finished. Drop it,
+      // so that it is not reported as retrying.
       else if (isDone(rows[n])) retries.delete(entry)
     }
   }

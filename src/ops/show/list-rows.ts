@@ -19,8 +19,9 @@ import type { MaybeUnchecked } from '../unchecked.ts'
 export type ListOptions = ProgressOptions &
   ScanConsent & {
     /**
-     * The state to list. `worker` selects rows that are pending for a worker. `pull` is a deprecated alias of `worker`,
-     * and `waiting` is an alias of `scheduled`. Scheduled rows are returned with `state: 'waiting'`.
+     * The state of the outbox rows to list. `worker` selects rows that a worker has yet to poll. Scheduled rows are
+     * selected with `scheduled` or its alias `waiting`, and are returned with `state: 'waiting'`. `pull` is a
+     * deprecated alias of `worker`.
      */
     readonly state: RowState | 'scheduled' | 'pull'
     /** The maximum number of rows to return. Default: 1000. */
@@ -99,7 +100,8 @@ async function listShards(system: CheckedSystem, list: ShardList): Promise<RowLi
       found.push(...page)
       mine += page.length
       onProgress?.(found.length)
-      // Rows come ordered by `due`, so the rest of this shard cannot be in the result.
+      // Stop after `limit` rows of this shard. The GSI returns them ordered by `due`, so later ones cannot be among the
+      // earliest `limit` rows overall.
       if (mine > limit || signal?.aborted) break
     }
     cut ||= mine > limit

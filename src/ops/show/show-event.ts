@@ -71,11 +71,11 @@ export type EventView = MaybeUnchecked &
      * The event's state in each handler that has started it. Handlers that have yet to start are listed in `owedBy`.
      */
     readonly handlers: readonly (HandlerState & { readonly ledgerTable: string })[]
-    /** The event's dead letters, and its parked messages. */
+    /** One entry for each handler in which the event is a dead letter, or is waiting behind one (`parked`). */
     readonly deadLetters: readonly DeadItem[]
     /**
-     * Why the event was not sent. `unrouted`: it is pending, and no route matches. `ignored`: its routes have no
-     * destination, for example because its type is listed in `ignore`.
+     * Why the relay did not send the event. `unrouted`: no route matches it, so it is still pending. `ignored`: the
+     * matching routes have no destination, for example because a consumer lists its type in `ignore`.
      */
     readonly notSent?: 'unrouted' | 'ignored'
     readonly waitsBehind?: readonly Blocker[]
@@ -97,9 +97,8 @@ export type EventView = MaybeUnchecked &
   }
 
 /**
- * Returns the details of one event: its outbox row, handler states and operator actions, the handlers that have yet to
- * finish it, its dead letters, what it is waiting for, and its causes and follow-up events. Returns undefined if the
- * event is not found.
+ * Returns the details of one event, or undefined if it is not found. The details include its outbox row, its state in
+ * each handler, operator actions, its dead letters, what it is waiting for, and its ancestors and follow-up events.
  *
  * It reads the dead-letter queues only if the tables do not show where the event is. During that read, other processes
  * cannot receive those messages.
@@ -171,10 +170,11 @@ function whyNotSent({ row, ledgerEntries }: FoundEvent, { routes, all }: Recipie
   if (row === undefined) return undefined
   if (lacksRoute(row.summary, routes)) return 'unrouted'
   const { type = '', forgotten } = row.summary
-  // An empty destination list does not prove that the event was ignored: `forget` also leaves it empty, and a replay
-  // may have delivered the event since.
+  // The relay records an empty destination list for an ignored event. Do not report the event as ignored if `forget`
+  // may have emptied that list, or if it has ledger rows because a replay has delivered it since.
   if (row.sent?.to.length !== 0 || forgotten !== undefined || ledgerEntries.length > 0) return undefined
-  // Rows handled by a worker have no destinations either, so confirm that a route or consumer really ignores this type.
+  // An event that a worker polled from the outbox table has an empty destination list too. So confirm that a route or
+  // consumer really ignores this event type.
   const isIgnored =
     routesOf(row.summary, routes ?? []).some(({ to }) => to.length === 0) ||
     all.some(({ manifests }) => manifests.some(({ ignore }) => ignore.includes(type)))

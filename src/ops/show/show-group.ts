@@ -84,8 +84,8 @@ export type GroupView = MaybeUnchecked & {
 type EventInLedger = { readonly id: string; readonly event?: EventNames | undefined }
 
 /**
- * The outbox row and ledger entries for one sequence number. They can belong to several events, because a number can be
- * reused after its row expires.
+ * What is stored for one sequence number of a group: the outbox row, and the events found in the ledgers. There can be
+ * several events, because a number can be reused after its outbox row expires.
  */
 type Place = {
   readonly sequence: number
@@ -101,7 +101,8 @@ type GroupQuery = {
 
 /**
  * Returns one page of a group's events in order, with the state of each handler. It lists the events that are still in
- * the outbox table, plus retrying, parked and dead events whose outbox rows have expired.
+ * the outbox table. Events whose outbox rows have expired are listed only if they are retrying, dead, or waiting behind
+ * a dead letter.
  *
  * A page costs one query per event and ledger, plus a few more, regardless of the group's size. No queue is read.
  * Ledger reads that IAM denies are reported in `unchecked`.

@@ -62,8 +62,8 @@ export async function readTotals(
       if (where !== undefined) addOne(outbox, where)
       addOne(types, effect.names.type)
       const isDead = where === 'dead' || progress.some(({ state }) => state === 'dead')
-      // Prefer the handlers' states to the outbox state. An event that was discarded for all handlers will never run,
-      // even if it is still unsent.
+      // Decide from the handlers' states whether the event is unfinished, and use the outbox state only if no handler
+      // is known. An unsent event that was discarded for all handlers will never run, so it counts as finished.
       const isOpen = progress.length === 0 ? UNSENT.has(where) : progress.some(({ state }) => !FINAL.has(state))
       if (isDead) counts.dead += 1
       if (isDead || isOpen) counts.unfinished += 1

@@ -25,7 +25,10 @@ export type Blocker = Names &
     readonly reason?: string
   }
 
-/** Finds the earlier events that block this one: in a held group, in a FIFO queue, or in the outbox. */
+/**
+ * Finds the earlier events of the same group that block this event. A blocker can be a dead letter, a retry in a FIFO
+ * queue, or an outbox row that is not sent yet.
+ */
 export async function findBlockers(
   system: CheckedSystem,
   event: FoundEvent,
@@ -60,9 +63,10 @@ async function inHolds({ id, ledgerEntries }: FoundEvent, unchecked: Unchecked):
 }
 
 /**
- * Finds earlier events of the group that are being retried, and so block this event in a FIFO queue. A consumer that
- * has a ledger row for this event is already past them, and is skipped. A row with only a first claim does not count,
- * because a crash may have left it before the event ran.
+ * Finds earlier events of the group that are being retried, and so block this event in a FIFO queue.
+ *
+ * A consumer is skipped if it has already started this event, which its ledger row shows. A row that was only claimed
+ * for a first attempt is no proof. Consumers claim events ahead of time, and may crash before running them.
  */
 async function inQueues(
   system: CheckedSystem,

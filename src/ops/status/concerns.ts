@@ -80,8 +80,9 @@ const OLD_MESSAGE_MS = 300_000
 const NAMED_HOLDS = 5
 
 /**
- * Turns the collected status data into concerns and notes. `leftover` is the number of DLQ messages whose dead letters
- * are already resolved. `unrouted` contains one example pending event for each source and type that matches no route.
+ * Turns the data that `status` has collected into problems that need attention (`concerns`) and informational notes.
+ * `leftover` is the number of DLQ messages whose dead letters are already resolved. `unrouted` contains one example
+ * pending event for each source and type that matches no route.
  */
 export function judgeStatus(
   facts: StatusFacts,
@@ -110,8 +111,8 @@ export function judgeStatus(
       ...aboutLeftovers(leftover),
       ...unexplained.map(({ name, inFlight, visibilityMs, ageMs = 0 }) => ({
         kind: 'in-flight',
-        // Unless the messages are old, this note is only a guess, because a healthy but busy consumer also has messages
-        // in flight.
+        // The note suggests that the consumer may be failing to start. A healthy, busy consumer also has messages in
+        // flight, so mark the note as a guess unless the messages are old.
         isGuess: ageMs <= OLD_MESSAGE_MS,
         text:
           `${name} has ${count(inFlight, 'message')} in flight, and no handler has reported a failure. If its function could ` +
@@ -233,8 +234,10 @@ function* aboutHandlers({ at, handlers, holds, pauses, consumers }: StatusFacts,
 }
 
 /**
- * Whether a queue's old messages are harmless. They must be waiting for a rate limit or a paginated handler, be on
- * schedule, and be younger than 90% of the queue's retention period.
+ * Whether the old messages in a queue are harmless. That requires all of the following:
+ * - Events are waiting for a rate limit, or for the next page of work.
+ * - None of them has missed its scheduled time.
+ * - The oldest message has used up less than 90% of the queue's retention period.
  */
 function drainsInTime({ planned = [], ageMs = 0, retentionMs = LONGEST_RETENTION_MS }: Backlog): boolean {
   return planned.length > 0 && planned.every(({ late }) => late === 0) && ageMs < 0.9 * retentionMs

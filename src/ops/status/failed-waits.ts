@@ -7,16 +7,16 @@ import { failureKind } from '../failure-kind.ts'
 import { hasFailed, type OpenEvent, OVERDUE_ATTEMPTS, OVERDUE_MS, wasPostponed } from './open-events.ts'
 
 /*
- * Detects that most calls of a rate-limited handler are failing. A retry waits at the end of the backlog, so every call
- * could fail for hours before any event is overdue. Successful calls leave nothing in the GSI `open`, so the failure
- * rate is inferred in four ways:
+ * Detects that most calls of a rate-limited handler are failing. The usual check for repeated failures is too slow
+ * here: each retry goes to the end of the backlog, so it can take hours before any event has failed often enough.
+ * `status` reads only unfinished events and cannot count successful calls, so it infers the failure rate in four ways:
  *
- * 1. Compare the failed attempts with the number of calls that the limit allowed in the same period.
- * 2. Do the same for calls that failed without using up an attempt, as with `retryLater` or a commit that IAM denied.
- * 3. Look for a stored streak of consecutive failures. This also covers a handler that uses little of its limit.
- * 4. Compare the crashes with the handler's own rate-limit turns, because a crash resets the streak.
+ * 1. Compare the failed attempts with the number of calls that the rate limit allowed in the same period.
+ * 2. Do the same for calls that used up no attempt, as with `retryLater` or a commit that IAM denied.
+ * 3. Look for a stored streak of consecutive failures. This also works for a handler that is far below its limit.
+ * 4. Compare the crashes with the handler's scheduled calls. Rule 3 misses crashes, because they reset the streak.
  *
- * Rules 2 and 3 do not apply to a handler that may only be polling with `retryLater`.
+ * Rules 2 and 3 are skipped if the handler may just be using `retryLater` to poll for something.
  */
 
 /** Summarizes the events whose last handler call failed, and whose retry is now waiting in a rate limit's backlog. */
@@ -52,9 +52,15 @@ export type LimitedHandler = {
 
 const MIN_FAILED_ATTEMPTS = 5
 const MIN_CALLS = 10
-/** The time window for detecting an outage when the usual window of one minute contains too few calls. */
+/**
+ * The time window for detecting that a rate-limited handler's calls are failing, if the usual window of one minute
+ * contains too few calls.
+ */
 const OUTAGE_MS = 600_000
-/** Minimum number of upcoming scheduled calls used to estimate the call rate of a slow backlog. */
+/**
+ * A backlog's call rate is estimated from the calls that are scheduled for the next minute. If the rate limit is so low
+ * that there are fewer than this many, later calls are included too.
+ */
 const MIN_TURNS = 50
 
 /**
@@ -79,8 +85,8 @@ export function judgeFailedWaits(handler: LimitedHandler, now: number): FailedWa
 }
 
 /**
- * Whether more than half of the recent calls were failed attempts. It checks the period from each failure until now.
- * With one long window, earlier hours of success could hide a new outage.
+ * Whether more than half of the handler's recent calls were failed attempts. It tests several time windows, one from
+ * each failure until now. In a single long window, earlier hours of success could hide a new outage.
  */
 function mostAttemptsFail(handler: LimitedHandler, now: number): boolean {
   const isFailed = ({ error, row }: OpenEvent): boolean => error !== undefined && hasFailed(row, now)
@@ -109,8 +115,9 @@ function hasFailureStreak(handler: LimitedHandler, now: number): boolean {
   const nextCallAt = handler.waits.reduce((first, { row }) => Math.min(first, lastDue(row)), Number.POSITIVE_INFINITY)
   return eventsOf(handler).some(({ row: { streak } }) => {
     if (streak === undefined || streak.count < MIN_CALLS) return false
-    // A successful call does not clear the stored failure streak, so the streak may be outdated. Trust it if its last
-    // failure is recent. Allow up to `OUTAGE_MS` if the rate limit has not let this handler run again.
+    // A successful call does not clear the stored streak of failures, so the streak may be outdated. Trust it only if
+    // its last failure is recent. If the rate limit keeps the handler's next call far away, a failure up to `OUTAGE_MS`
+    // ago still counts as recent.
     const quietMs = Math.max(OVERDUE_MS, 3 * meanGap(streak))
     const isCurrent = now - streak.at <= quietMs || (nextCallAt - now > quietMs && now - streak.at <= OUTAGE_MS)
     return isCurrent && streak.at - streak.since > OVERDUE_MS
@@ -128,14 +135,14 @@ function mostCallsCrash({ waits }: LimitedHandler, now: number): boolean {
 }
 
 /**
- * Whether the handler's deferrals may be normal polling with `retryLater`, rather than an outage. In a backlog the two
- * look alike at first, because each event's first call is deferred.
+ * Whether the handler may be using `retryLater` to poll for something, rather than to wait out an outage. In a backlog,
+ * the two look alike at first, because each event's first call is deferred.
  *
- * It counts as polling if the handler requested most deferrals, and no polled event is overdue. An event is overdue
- * after either:
- * - more than a minute of deferrals, as it would be without a rate limit. If the handler chooses its delays, time in
- * the backlog does not count.
- * - three deferrals, and ten minutes since the first.
+ * It counts as polling if most deferrals were requested by the handler itself, and no event has been deferred for too
+ * long. Too long means either of these:
+ * - More than a minute, the same threshold as without a rate limit. If the handler chooses its own delays, time spent
+ *   waiting for the rate limit does not count.
+ * - At least three deferrals, the first of them ten minutes ago or more.
  */
 function mayBePolling(handler: LimitedHandler, now: number): boolean {
   const deferrals = eventsOf(handler).flatMap(({ row }) => deferralOf(row) ?? [])
@@ -148,8 +155,8 @@ function mayBePolling(handler: LimitedHandler, now: number): boolean {
 const eventsOf = ({ waits, retries }: LimitedHandler): readonly OpenEvent[] => [...waits, ...retries]
 
 /**
- * When the event last failed. Items from the GSI contain no errors, so fall back to the row's last update, which is
- * when the retry was scheduled.
+ * When the event last failed. If only the GSI item was read, it has no list of errors. Then use the ledger row's last
+ * update, which is when the retry was scheduled.
  */
 const failedAt = ({ row }: OpenEvent): number => (row.attempts > 0 ? row.errors?.at(-1)?.at : undefined) ?? row.changed
 
@@ -157,8 +164,9 @@ const callsOf = (event: OpenEvent): Series =>
   deferralOf(event.row) ?? { count: 1, since: failedAt(event), at: failedAt(event) }
 
 /**
- * Estimates the call rate from the due times of the next waiting events. The result can be above the configured rate if
- * the limit applies per `key`, or below it if the backlog was only sampled.
+ * Estimates how many calls per millisecond the rate limit allows, from the scheduled times of the next waiting events.
+ * The result can be above the configured rate if the limit applies per `key`. It can be below it if only a sample of
+ * the backlog was read.
  */
 function callsPerMs({ limit, line, isSample }: LimitedHandler, now: number): number {
   const ahead = line.flatMap(({ row }) => (lastDue(row) > now ? lastDue(row) - now : [])).sort((a, b) => a - b)

@@ -13,8 +13,8 @@ export type HandlerStatus = {
   readonly name: string
   readonly retrying: number
   /**
-   * The number of events that are deferred without using up an attempt, as after `retryLater`. Waits for a rate limit
-   * or a paginated handler's next page are counted in the status's `planned` instead.
+   * The number of events that are deferred without using up an attempt, as after `retryLater`. Events that wait for a
+   * rate limit or for their next page of work are not included. `status` reports those in its `planned` field.
    */
   readonly waiting: number
   readonly dead: number
@@ -55,11 +55,12 @@ export type Failures = {
   readonly planned?: readonly PlannedWaits[]
 }
 
-/** Returns the individual events that a `PlannedWaits` entry summarizes. */
+/** Returns the individual events in one handler's backlog, given the summary of that backlog. */
 export type WaitingOf = (waits: PlannedWaits) => readonly OpenEvent[]
 
 /**
- * Reads the retrying events and the dead letters from the GSI `open` of every ledger, and summarizes them per handler.
+ * Reads the retrying events and the dead letters from each ledger's GSI of unfinished events, and summarizes them per
+ * handler.
  */
 export async function readFailures(
   system: CheckedSystem,

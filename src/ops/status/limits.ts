@@ -39,8 +39,8 @@ export type LimitStatus = Backlog & {
    */
   readonly faster?: { readonly name: string; readonly limit: Rate }
   /**
-   * When the `faster` handler began to starve this handler, in epoch milliseconds. Absent until the starvation has
-   * lasted ten minutes.
+   * Since when the handler in `faster` has been using up the shared rate limit, so that this handler cannot run. In
+   * epoch milliseconds. Absent until that has lasted ten minutes.
    */
   readonly starvedSince?: number
 }
@@ -62,8 +62,8 @@ type Known = {
 }
 
 /**
- * One handler's rate limit and backlog. `waits` comes from its waiting ledger rows, and `declared` from the
- * configuration that its consumer recorded. Either can be missing.
+ * One handler's rate limit and backlog, from up to two sources. `waits` summarizes the ledger rows of its waiting
+ * events. `declared` is the rate limit setting that its consumer has recorded in the ledger.
  */
 type Line = Pick<LimitStatus, 'name' | 'limit'> & {
   readonly waits?: PlannedWaits
@@ -142,9 +142,9 @@ async function readLine(
   const isPaused = facts.pauses.some((pause) => covers(pause.name, name))
   const stopped: Backlog['stopped'] = isPaused ? 'paused' : waits?.late || starvedSince ? 'late' : undefined
   const lastAt = Math.max(facts.at, waits?.lastAt ?? 0)
-  // Normally the `queued` events run after the last scheduled one (`lastAt`). If the waiting events were only sampled
-  // (`capped`), `queued` includes scheduled events too. Then estimate the whole backlog from now, to avoid counting
-  // those twice.
+  // Estimate when the backlog ends. Normally, the events without a reserved time (`queued`) run after the last reserved
+  // time (`lastAt`). If only a sample of the waiting events was read (`capped`), `queued` also includes events with a
+  // reserved time. Adding those after `lastAt` would count them twice, so estimate the whole backlog from now instead.
   const endAt = Math.max(
     lastAt,
     waits?.capped ? facts.at + (waiting.length + queued) * intervalOf(limit) : lastAt + queued * intervalOf(limit),
@@ -191,9 +191,9 @@ function countPending({ manifest, types, queue }: Line, kinds: readonly PendingK
 }
 
 /**
- * Counts the events that the rate limiter has not scheduled yet, because they are behind another event of their group
- * or have not been received. They have no ledger rows, so the count comes from the queue depth or, for workers, from
- * the outbox.
+ * Counts the events for which the rate limiter has not reserved a time yet. They are behind another event of their
+ * group, or have not been received. They have no ledger rows, so the count comes from the queue depth. For a worker,
+ * which has no queue, it comes from the outbox table.
  */
 function countQueued({ queue, waits }: Line, waiting: readonly OpenEvent[], { workers }: Known['facts']): number {
   const sources = new Set(waiting.map(({ entry }) => entry.event?.source))
@@ -215,8 +215,8 @@ type Plan = {
   readonly waiting: readonly OpenEvent[]
   readonly queued: number
   /**
-   * When the last scheduled event is due. `endAt` is when the backlog ends if all `queued` events are also subject to
-   * the rate limit.
+   * The last start time that the rate limiter has reserved for a waiting event. `endAt` is later: it is when the
+   * backlog ends if all `queued` events must also pass this rate limit.
    */
   readonly lastAt: number
   readonly endAt: number
@@ -224,20 +224,21 @@ type Plan = {
 }
 
 /**
- * Counts the events that will become dead letters before the rate limit lets them run. Uncertain cases are not counted,
- * because a nonzero result changes the CLI's exit code.
+ * Counts the events that cannot run under the rate limit before SQS would delete their messages, and will therefore
+ * become dead letters. Uncertain cases are not counted, because a nonzero result changes the CLI's exit code.
  */
 async function countTooLate(system: CheckedSystem, line: Line, plan: Plan): Promise<number> {
   const { waiting, queued, lastAt, endAt, givenUpAfterMs } = plan
   const withTurn = waiting.filter((one) => lastDue(one.row) > sentAt(one) + givenUpAfterMs).length
   const now = system.clock.now()
-  // Skip the costly estimate if the backlog ends within hours. Only events that are already old could expire by then,
-  // and `status` reports those separately.
+  // Checking the events that are still queued is costly, so skip it if the backlog ends within a twentieth of the time
+  // that an event may wait. Only messages that are already old could expire that soon, and `status` reports old
+  // messages separately.
   if (queued === 0 || !line.declared?.isForAll || endAt - now < givenUpAfterMs / 20) return withTurn
   const heads = isFifo(line.queue?.queueUrl ?? '') ? waiting : []
   const found = (await ifAllowed(readFollowers(system, line.declared, heads), '', new Set())) ?? []
   const others = needAllTurns(line) && !line.waits?.capped ? Math.max(0, queued - found.length) : 0
-  // Assume the best case, in which the oldest events run first.
+  // The result must be a lower bound, so assume the best case: the events closest to expiry, the oldest, run first.
   const sent = [...found.sort((a, b) => a - b).slice(-queued), ...Array<number>(others).fill(now)]
   let inTime = 0
   for (const at of sent) if (lastAt + (inTime + 1) * intervalOf(line.limit) <= at + givenUpAfterMs) inTime += 1
@@ -245,8 +246,8 @@ async function countTooLate(system: CheckedSystem, line: Line, plan: Plan): Prom
 }
 
 /**
- * Returns an upper bound for when the event's SQS message was sent. A redrive or replay (`round` above 0) sends a new
- * message, so the original times no longer apply, and the row's last update is used.
+ * Returns the latest time at which the event's SQS message can have been sent. After a redrive or replay (`round` above
+ * 0), the message is newer than the event's original timestamps, so the ledger row's last update is used instead.
  */
 function sentAt({ entry, row }: OpenEvent): number {
   return row.round === 0 ? Math.min(entry.since, entry.sentAt ?? entry.since) : row.changed

@@ -8,20 +8,23 @@ import { ifAllowed } from '../unchecked.ts'
 import type { OpenEvent } from './open-events.ts'
 
 /*
- * Detects starvation under a shared rate limit. Handlers with the same limit name share one slot counter. If their
- * rates differ, the faster handler can take all slots. Each event of the slower handler then misses its turn and is
- * rescheduled, so its backlog appears to be on time but never drains.
+ * Detects starvation under a shared rate limit. Handlers that use the same limit name draw from one counter. If they
+ * configure different rates, the faster handler can use up all the capacity. Each event of the slower handler is then
+ * rescheduled whenever its time comes, so its backlog looks on schedule but never drains.
  */
 
 const STARVED_MS = 600_000
-/** A handler counts as starved if it missed more than this fraction of its recently scheduled calls. */
+/**
+ * The threshold for reporting a handler as starved by another handler under the same rate limit: more than this
+ * fraction of its recently due calls had to be rescheduled.
+ */
 const MOST = 0.75
 const MISSES_IN_A_ROW = 10
 const SAMPLE_ROWS = 500
 
 /**
- * Returns when these events began to miss their scheduled calls under a shared rate limit, in epoch milliseconds.
- * Undefined unless this starvation has lasted at least ten minutes.
+ * Returns since when these waiting events have kept being rescheduled because another handler uses up their shared rate
+ * limit, in epoch milliseconds. Returns undefined unless that has lasted at least ten minutes.
  */
 export async function readStarvedSince(
   ledger: LedgerTable,
@@ -31,8 +34,9 @@ export async function readStarvedSince(
   const now = ledger.clock.now()
   const windowMs = Math.max(STARVED_MS, 2 * intervalOf(limit))
   const from = now - windowMs
-  // Sample the rescheduled events and read their full rows. The GSI does not show whether an event was rescheduled
-  // because it was starved, because it failed, or because the limit changed.
+  // Read the full ledger rows for a sample of the rescheduled events. The GSI does not show why an event was
+  // rescheduled: another handler may have used up the rate limit, the event may have failed, or the limit may have
+  // changed.
   const requeued = waiting
     .filter(({ entry, row }) => row.changed > entry.since)
     .sort((a, b) => a.row.changed - b.row.changed)
@@ -45,12 +49,13 @@ export async function readStarvedSince(
   if (now - since < STARVED_MS) return undefined
 
   const recentMisses = every * misses.reduce((sum, one) => sum + countSince(one, from), 0)
-  // Estimate how many calls were due in the past window, which is not stored. If the backlog extends beyond the next
-  // window, use that window's count. Otherwise assume at least the full rate.
+  // Estimate how many calls were due in the last `windowMs`, to compare with the missed calls. That number is not
+  // stored, so use the calls that are due in the next `windowMs`. If the backlog ends before then, assume at least the
+  // full configured rate.
   const upcoming = waiting.filter(({ row }) => lastDue(row) <= now + windowMs).length
   const turns = upcoming < waiting.length ? upcoming : Math.max(upcoming, windowMs / intervalOf(limit))
-  // With only a few waiting events, the misses may never reach the `MOST` threshold. So one event that misses many
-  // calls in a row counts as starvation too.
+  // With only a few waiting events, the share of missed calls may never reach the threshold (`MOST`). So also report
+  // starvation if a single event has missed its scheduled call many times in a row.
   const keepsMissing = misses.some(({ count, at }) => count >= MISSES_IN_A_ROW && at >= from)
   return keepsMissing || recentMisses > MOST * turns ? since : undefined
 }

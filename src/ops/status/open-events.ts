@@ -10,9 +10,9 @@ import { openEntries } from '../store/open-lists.ts'
 import { ifAllowed, type Unchecked } from '../unchecked.ts'
 
 /*
- * Reads a ledger's retrying and waiting events at a bounded cost. The GSI `open` lists them cheaply, but only the full
- * row shows whether an event waits for a rate limit or its next page of work, and why it failed before. So this file
- * reads a sample of full rows, and extrapolates to the other events of the same handler.
+ * Reads a ledger's retrying and waiting events at a bounded cost. The ledger's GSI lists them cheaply, but lacks
+ * details: whether an event waits for a rate limit or for its next page of work, and why it failed before. So this file
+ * reads the full ledger rows of a sample, and extrapolates to the other events of the same handler.
  */
 
 /**
@@ -47,20 +47,23 @@ const MAX_PLANNED_IN_SHARD = 1000
 const MAX_ROWS = 500
 const CONCURRENT_ROWS = 100
 
-/** Whether `status` reports the event as part of a backlog, and not as a retry. */
+/**
+ * Whether `status` counts the event as part of a normal backlog, rather than as a failure. It must be waiting for a
+ * rate limit or its next page of work, and have fewer than `OVERDUE_ATTEMPTS` failed attempts.
+ */
 export const isPlanned = ({ plan, row }: OpenEvent): boolean => plan !== undefined && row.attempts < OVERDUE_ATTEMPTS
 
 /**
- * Whether the handler has thrown or crashed on an event that is waiting for a rate limit. A crash shows as a row that
- * is still claimed although it is not due yet.
+ * Whether the handler has thrown or crashed on an event that is now waiting for a rate limit. A crash leaves the ledger
+ * row claimed, so a claimed row whose next call is still in the future indicates one.
  */
 export const hasFailed = (row: LedgerRow, now: number): boolean =>
   row.attempts > 0 || (isClaimed(row) && lastDue(row) > now)
 
 /**
- * Whether the handler ran and deferred the event without using up an attempt, as with `retryLater`. This is inferred
- * from a run without a failure. Redrives, replays and paginated handlers also add to `runs`, so their events are
- * excluded.
+ * Whether the handler ran and deferred the event without using up an attempt, as with `retryLater`. This is inferred:
+ * the ledger row counts a run, but no failure. A redrive, a replay or a page of work also counts as a run, so this
+ * returns false for those events.
  */
 export const wasPostponed = (row: LedgerRow, now: number): boolean =>
   row.runs > 0 && row.round === 0 && !isKeptForever(row) && !isClaimed(row) && !hasFailed(row, now)
@@ -76,8 +79,8 @@ export async function readOpenEvents(
   const events: OpenEvent[] = []
   const capped = new Set<string>()
   /**
-   * Counts the backlog events of the current handler in the current shard. One counter is enough, because entries
-   * arrive sorted by shard and then by handler.
+   * Counts the backlog events that were listed for the current handler in the current GSI shard. The GSI items arrive
+   * sorted by shard and then by handler, so the counter is simply reset when either changes.
    */
   let range = { end: '', planned: 0 }
   const sampler = createSampler(ledger, unchecked, (event) => {
@@ -110,8 +113,9 @@ export async function readOpenEvents(
 }
 
 /**
- * Decides why an event's full row must be read: to learn what it waits for (`plan`), or why it failed (`error`).
- * Returns undefined if no read is needed. `known` is what a similar event was found to wait for.
+ * Decides whether an event's GSI item is enough, or its full ledger row must be read. Returns `plan` to read it to
+ * learn what the event waits for, `error` to learn why it failed, or undefined for no read. `known` is what an earlier,
+ * similar event turned out to wait for.
  */
 function purposeOfRead(
   row: LedgerRow,
@@ -126,9 +130,12 @@ function purposeOfRead(
 }
 
 type Sampler = {
-  /** Passes the event to `report` immediately, or queues it if its full row has to be read first. */
+  /**
+   * Passes the event to `report`. If the event's full ledger row is needed, the event is buffered for a batch read
+   * first.
+   */
   readonly add: (entry: OpenEntry) => Promise<void>
-  /** Reads and reports the queued events. */
+  /** Reads the full ledger rows of the buffered events, and passes those events to `report`. */
   readonly flush: () => Promise<void>
 }
 
@@ -142,8 +149,8 @@ function createSampler(ledger: LedgerTable, unchecked: Unchecked, report: (event
   const plans = new Map<string, Plan>()
   const planKey = ({ name, failure }: LedgerRow): string => `${name} ${failure}`
   /**
-   * The most recently read error per handler, reused for events whose full row is not read. Failed attempts and
-   * postponed calls have separate entries.
+   * The last error that was read for each handler. It is assumed to apply also to the events whose full ledger row is
+   * not read. Failed attempts and deferrals (`retryLater`) have separate entries.
    */
   const errors = new Map<string, string>()
   const errorKey = (row: LedgerRow): string => `${row.name} ${hasFailed(row, ledger.clock.now())}`
@@ -163,7 +170,8 @@ function createSampler(ledger: LedgerTable, unchecked: Unchecked, report: (event
     const rows = await ifAllowed(readRows(ledger, entries), NEEDS_ROWS, unchecked)
     for (const [n, entry] of entries.entries()) {
       const row = rows === undefined ? entry.row : rows[n]
-      // The index is eventually consistent, so the event may have finished.
+      // The GSI is eventually consistent, so a listed event may have finished. Report it only if its ledger row
+      // confirms that it has not.
       if (row !== undefined && isActive(row)) reportRead(entry, row)
     }
   }

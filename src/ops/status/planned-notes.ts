@@ -9,8 +9,9 @@ import type { PlannedWaits } from './planned.ts'
 import type { StatusFacts } from './status-facts.ts'
 
 /*
- * Decides how `status` reports a backlog. It is an informational note if the backlog drains on schedule. It is a
- * concern if the backlog has stalled, most calls fail, or it will not drain in time.
+ * Decides how `status` reports events that wait for a rate limit or for their next page of work. A backlog that drains
+ * on schedule is only an informational note. It is reported as a problem if it has stalled, if most calls fail, or if
+ * messages will expire before it drains.
  */
 
 /**

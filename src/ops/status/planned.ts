@@ -10,8 +10,8 @@ import { type FailedWaits, judgeFailedWaits } from './failed-waits.ts'
 import { isPlanned, type OpenEvent, OVERDUE_ATTEMPTS, OVERDUE_MS, readOpenEvents, wasPostponed } from './open-events.ts'
 
 /**
- * A handler's expected backlog: events that wait for a rate limit, or for a paginated handler's next page. Includes
- * events that are running after such a wait. Times are in epoch milliseconds.
+ * A handler's normal backlog: the events that wait for a rate limit, or for their next page of work. Includes events
+ * that are running after such a wait. Times are in epoch milliseconds.
  */
 export type PlannedWaits = {
   readonly name: string
@@ -27,8 +27,8 @@ export type PlannedWaits = {
   /** When the oldest event began to wait. */
   readonly since: number
   /**
-   * When the first waiting event is due. `lastAt` is when the last one is due, not counting events queued behind these
-   * in their FIFO groups.
+   * When the first waiting event is due. `lastAt` is when the last waiting event is due. Neither covers events that are
+   * still queued behind a waiting event in its FIFO group.
    */
   readonly nextAt: number
   readonly lastAt: number
@@ -38,8 +38,8 @@ export type PlannedWaits = {
   readonly example: string
   readonly pages?: number
   /**
-   * The waiting events that have already failed and are waiting for a retry. After three failed attempts, an event is
-   * reported in the status's `handlers` instead.
+   * A summary of the waiting events whose last call failed, and whose retry now waits for the rate limit. After three
+   * failed attempts, an event leaves this backlog, and `status` reports it under `handlers` instead.
    */
   readonly failed?: FailedWaits
   /** How many of the events have already run and were postponed without using an attempt, as after `retryLater`. */
@@ -50,8 +50,8 @@ export type PlannedWaits = {
 export type JudgedRetry = Retry & { readonly isOverdue: boolean }
 
 /**
- * Tells whether a worker's outbox row has a good reason to be late. That is the case if its event, or another in its
- * group, waits for a rate limit or a paginated handler's next page.
+ * Tells whether an outbox row that is overdue for a worker has a good reason to be late. It has one if its event, or
+ * another event in its group, waits for a rate limit or for its next page of work.
  */
 export type Explains = (source: string, row: IndexedRow) => boolean
 
@@ -101,16 +101,16 @@ function judgeRetry(event: OpenEvent, now: number): JudgedRetry {
 function isOverdue({ entry, row }: OpenEvent, now: number): boolean {
   if (row.attempts >= OVERDUE_ATTEMPTS) return true
   if (row.turn === undefined && row.paged === undefined) return now - entry.since > OVERDUE_MS
-  // With a rate-limited or paginated handler, a healthy event can be old. So ignore its age, and check the runs since
-  // its last committed page and the time since its first failure.
+  // With a rate limit or pages of work, a healthy event can be old, so its age says nothing. Instead, report it if it
+  // has run several times without committing a page, or if its first failure is more than a minute old.
   const runsSinceLastPage = row.runs - (row.paged?.runs ?? 0)
   const failedAt = row.errors?.[0]?.at ?? row.changed
   return runsSinceLastPage >= OVERDUE_ATTEMPTS || now - failedAt > OVERDUE_MS
 }
 
 /**
- * Whether an event should have run by now. A claimed event is late only after both its lease expiry and its due time.
- * After a crash, the lease can expire long before the retry is due.
+ * Whether an event should have run by now. If its ledger row is claimed, both the lease and the due time must have
+ * passed. The lease alone is not enough: after a crash, it can expire long before the rate limit allows the retry.
  */
 function isLate({ row }: OpenEvent, now: number): boolean {
   return now - Math.max(lastDue(row), isClaimed(row) ? row.lease : 0) > LATE_MS
@@ -155,9 +155,11 @@ function failuresUnder(
 }
 
 /**
- * Returns a check for whether a worker's outbox row is delayed by an expected wait of its event or group. If a backlog
- * was only sampled, the check accepts every row from that backlog's sources. A stalled backlog still shows up in the
- * sample.
+ * Returns a check for whether a worker's outbox row is late only because its event or group waits for a rate limit or
+ * for its next page of work.
+ *
+ * If only a sample of a backlog was read, most waiting events are unknown. The check then passes every row from that
+ * backlog's sources. This hides no outage, because a stalled backlog is detected from the sample.
  */
 function explainsRows({ waits, capped }: Listed): Explains {
   const events = waits.flatMap(({ entry: { id, name, event } }) => (event === undefined ? [] : { id, ...event, name }))

@@ -6,9 +6,11 @@ import type { StatusFacts } from './status-facts.ts'
 const MAX_READ = 200
 
 /**
- * Counts stale DLQ messages, whose dead letters are already resolved. They remain after a replay has handled a dead
- * letter, because consumers cannot delete from the DLQ. Returns 0 if the ledgers still contain a dead letter, if any
- * DLQ message is not stale, or if the queues cannot be read.
+ * Counts stale DLQ messages, whose dead letters are already resolved. For example, if a replay handles a dead letter,
+ * its DLQ message remains, because consumers cannot delete from the DLQ.
+ *
+ * The count explains why the DLQ alarm is on although nothing is wrong. So this returns 0 if there is any real dead
+ * letter in a ledger or a DLQ, or if the queues cannot be read.
  */
 export async function countResolvedCopies(
   system: CheckedSystem,

@@ -25,7 +25,10 @@ export type { Pulse, RowCount } from './status-facts.ts'
 
 export type OutboxStatus = StatusFacts & Verdict & MaybeUnchecked
 
-/** The status with its concerns and notes as structured objects, before they are formatted for output. */
+/**
+ * The result of `status` before it is formatted for output. Its problems (`concerns`) and notes are still structured
+ * objects.
+ */
 export type NotedStatus = Omit<OutboxStatus, keyof Verdict> & NotedVerdict
 
 /** Maximum number of query pages to count per GSI shard: about 5 MB, or 25,000 rows. */
@@ -98,7 +101,8 @@ export async function readNotedStatus(system: OutboxSystem): Promise<NotedStatus
     readingFailures,
     readPauses(checked, unchecked),
     readVerified(checked, unchecked),
-    // Discard this call's warnings, because `readPauses` already reports any ledger that IAM denies access to.
+    // Ignore the warnings of `readWiring` about ledgers that IAM denies access to. `readPauses` reports the same
+    // ledgers.
     readWiring(checked, new Set()),
   ])
   const counted = { ...pulse, pending, waiting, workers, dead, ...failures, pauses, ...omitUndefined({ verified }) }

@@ -16,9 +16,9 @@ const STUCK_SECONDS = 1200
 const SAMPLE_ROWS = 500
 
 /**
- * Detects a consumer that has a standard queue and cannot reach its ledger. Nothing else shows this: the consumer
- * cannot record failures, and `ApproximateAgeOfOldestMessage` ignores messages received three times. So this samples
- * the outbox table for sent events that the consumer has not finished.
+ * Detects a consumer that has a standard queue and cannot reach its ledger. No other check shows this. The consumer
+ * cannot record its failures, and `ApproximateAgeOfOldestMessage` ignores messages that were received three times. So
+ * this function samples the outbox table, and looks for sent events that the consumer has not finished.
  */
 export async function findStuck(
   system: CheckedSystem,
@@ -46,15 +46,16 @@ export async function findStuck(
 }
 
 /**
- * Whether an event is overdue and no handler has finished it. One finished handler proves that the ledger works, and
- * the other handlers may simply have been added later.
+ * Whether an overdue event suggests that the consumer cannot use its ledger: it has no known reason to wait, and no
+ * handler has finished it. If even one handler has finished it, the ledger works. The other handlers may simply have
+ * been added later.
  */
 const isUnfinished = ({ isExcused, traces }: Loss): boolean => !isExcused && !traces.some(({ row }) => isDone(row))
 
 /**
- * Whether an event may lack a ledger row only because the consumer ignores its type. Older releases do not record their
- * event types, so this cannot be checked. For them, assume so if the ledger has any rows, which shows that they can
- * write to it.
+ * Whether the event may have no ledger row simply because the consumer ignores its type. That is in doubt only for
+ * consumers on older releases, which do not record their event types. If such a consumer's ledger has any rows, it can
+ * evidently write there, so assume that it ignored the event.
  */
 async function mayIgnore({ recipient: { current, ledger } }: Loss): Promise<boolean> {
   return current === undefined && (await sampleRetention(ledger.client, ledger.tableName)) !== undefined

@@ -18,7 +18,7 @@ import { readSent, type Sent } from '../../table/sent.ts'
 import { orderedNames, type RowSummary, SUMMARY_ATTRIBUTES, summarizeRow } from '../row-summary.ts'
 import type { CheckedSystem } from '../system.ts'
 
-/** An entry in the index `pending`, which contains all rows that are not relayed yet. */
+/** An item of the outbox table's GSI `pending`, which contains all rows that are not relayed yet. */
 export type IndexedRow = RowKey & {
   /**
    * The event id. Absent if the row has no `id` attribute or the GSI does not project it. In that case, read the full
@@ -124,7 +124,8 @@ export async function readRow(system: CheckedSystem, key: RowKey): Promise<Found
   const { Item } = await system.dynamo.send(command)
   const names = Item === undefined ? undefined : orderedNames(Item)
   if (names === undefined) return foundRow(Item ?? {})[0]
-  // Compare the ids, because the event's row may have expired and another event may now have its sequence number.
+  // Check that the pointer still leads to the same event. The event's row may have expired, and another event may have
+  // reused its sequence number.
   const found = await readRow(system, rowKey(names))
   return found?.summary.id === Item?.['id']?.S ? found : undefined
 }
@@ -196,8 +197,8 @@ export async function findWorkerSources({
 }
 
 /**
- * An event with both a group and an idempotency key has a second row that reserves the key. Reads the event id from
- * that row, which outlives the event's own row.
+ * Reads an event id from the pointer row that reserves an idempotency key. Only an event with both a key and a group
+ * has such a row, in addition to its own outbox row. The pointer row can still exist after the event's row has expired.
  */
 export async function readKeptId({ dynamo, outboxTable }: CheckedSystem, key: RowKey): Promise<string | undefined> {
   if (outboxTable === undefined) return undefined

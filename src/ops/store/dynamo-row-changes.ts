@@ -21,8 +21,8 @@ export type RowChange = 'written' | 'changed'
  * Writes operators' changes to outbox rows, as defined in `table/transitions.ts`. Each write uses optimistic locking,
  * so it succeeds only if the row is unchanged since it was read:
  *
- *     operator A   reads: dead, round 0 ──▶ pending, round 1
- *     operator B   reads: dead, round 0 ───────────▶ the condition fails, because A has changed the row
+ *     operator A   reads: dead, 0 redrives ──▶ writes: pending, 1 redrive
+ *     operator B   reads: dead, 0 redrives ───────────▶ the condition fails, because A has changed the row
  *
  * If A's write succeeds but its response is lost, the AWS SDK retries, and that retry also fails the condition. A is
  * then told that the row has changed, although the row is pending as A intended.
@@ -55,8 +55,8 @@ export async function forgetKey(
   { source, key, id }: Pick<Event, 'source' | 'key' | 'id'>,
 ): Promise<void> {
   if (key === undefined || outboxTable === undefined) return
-  // Ignore a failed condition. It means that the key's row has expired or belongs to a newer event, so there is nothing
-  // to erase.
+  // Ignore a failed condition. It means that the row that reserves this idempotency key has expired, or belongs to a
+  // newer event, so there is nothing to erase.
   await sendUpdate(dynamo, guardedUpdate(outboxTable, { ...rowKey({ source, key }), storedId: id }, TO_FORGET_KEY))
 }
 
@@ -67,8 +67,9 @@ function actOn({ clock }: CheckedSystem, row: RowSummary, entry: HistoryEntry): 
 async function changeRow(system: CheckedSystem, row: RowSummary, change: Change): Promise<RowChange> {
   const { dynamo, outboxTable = '' } = system
   let found = await sendUpdate(dynamo, guardedUpdate(outboxTable, { ...row, storedId: row.id }, change))
-  // The condition compares the `id` attribute with `row.id`. If another program wrote the row without a usable id,
-  // `row.id` was generated and cannot match. Retry with the stored value that the failed write returned.
+  // The update requires the stored `id` attribute to equal `row.id`. If another program wrote the row without a usable
+  // id, `row.id` is a generated value, and the condition fails. In that case, retry with the stored `id`, which the
+  // failed write has returned.
   if (found !== undefined && storedIdOf(found) !== row.id && identify(found, row).id === row.id)
     found = await sendUpdate(dynamo, guardedUpdate(outboxTable, { ...row, storedId: storedIdOf(found) }, change))
   return found === undefined ? 'written' : 'changed'

@@ -6,19 +6,23 @@ import { VERIFIER_PK } from '../../table/definition.ts'
 import { itemKey } from '../../table/row.ts'
 import type { CheckedSystem } from '../system.ts'
 
-/* Reads the verifier's items from the outbox table. `ops/verify` writes these items and defines their types. */
+/*
+ * Reads the state of the verifier, the Lambda function that runs `verify` daily, from the outbox table. The code in
+ * `ops/verify` writes these items and defines their types.
+ */
 
 export const VERIFIER_FORMAT = '1'
 /**
- * Sort key prefix of the overflow items, which list the lost events that do not fit in the verifier's state item. State
- * items are keyed by Region name, and `~` sorts after all of them.
+ * The verifier (the daily `verify` run) stores lost events in a state item, and in overflow items if there are too
+ * many. This is the sort key prefix of the overflow items. State items use the Region name as their sort key, and `~`
+ * sorts after every Region name, so a query can exclude the overflow items.
  */
 export const PAGE_PREFIX = '~'
 
 /**
- * Reads the verifier's state for the client's Region with one query. Returns undefined if no verifier has run there.
- * Throws `INVALID_USE` if the state has an unknown format, so that the caller cannot overwrite its record of lost
- * events. AWS SDK errors are passed through.
+ * Reads the state of the verifier (the daily `verify` run) for the client's Region, with one query. Returns undefined
+ * if no verifier has run there. Throws `INVALID_USE` if a newer release wrote the state in an unknown format. That
+ * keeps the caller from overwriting the recorded lost events. AWS SDK errors are passed through.
  */
 export async function readVerifierItem<State>({
   dynamo,
@@ -45,7 +49,10 @@ export async function readVerifierItem<State>({
   return undefined
 }
 
-/** Reads the lost events from the overflow items with these sort keys. Returns undefined if any item is missing. */
+/**
+ * Reads the lost events that did not fit into the verifier's state item, from the overflow items with these sort keys.
+ * Returns undefined if any of those items is missing.
+ */
 export async function readLossPages<Loss>(system: CheckedSystem, keys: readonly string[]): Promise<Loss[] | undefined> {
   const { dynamo: client, outboxTable: tableName = '', clock } = system
   const losses: Loss[] = []
@@ -59,7 +66,10 @@ export async function readLossPages<Loss>(system: CheckedSystem, keys: readonly 
   return losses
 }
 
-/** The verifier's record of a lost event. It remains after the event's outbox row has expired. */
+/**
+ * A lost event, as recorded by the verifier (the daily `verify` run). The record remains after the event's outbox row
+ * has expired.
+ */
 export type StoredLoss = {
   readonly id: string
   readonly ledgerTable: string

@@ -6,12 +6,12 @@ import { keyOf, type PendingRow, type RowImage, readRow, textOf } from '../../ta
 import { GRACE_MS, pendingShard, rowState } from '../../table/row.ts'
 
 /**
- * Why a selected event was not sent again.
+ * Why a replay did not send a selected event.
  *
  * - `pending`: the event, or an earlier one in its group, has not been delivered yet.
  * - `waiting`: the event is scheduled for later.
- * - `expired`: TTL may already have deleted later events of its group.
- * - `refused`: its row cannot be parsed, or the queue rejected the event.
+ * - `expired`: TTL may already have deleted later events of its group, so it could overwrite newer data.
+ * - `refused`: its outbox row cannot be parsed, or the queue rejected the event.
  */
 export type LeftReason = 'pending' | 'waiting' | 'canceled' | 'dead' | 'discarded' | 'forgotten' | 'expired' | 'refused'
 
@@ -55,8 +55,10 @@ export function identityOf(row: PendingRow): { readonly id: string; readonly typ
 /**
  * The earliest time at which a handler can have received the event, in epoch milliseconds.
  *
- * Normally this is `due` minus the sweeper's grace period, which also covers timers and redrives. But a destination in
- * `accepted` may have received the event before `due` last changed, so then it is the creation time.
+ * A row's `due` is set when the event becomes ready to send: when it is written, when its timer fires, or when it is
+ * redriven. It is at most `GRACE_MS` after that moment, so the result is normally `due` minus `GRACE_MS`. But the
+ * destinations listed in `accepted` may have received the event before `due` last changed. If there are any, the result
+ * is the creation time.
  */
 export function firstDelivery({
   created = 0,

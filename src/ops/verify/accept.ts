@@ -26,22 +26,23 @@ export function acceptLoss(
 }
 
 /**
- * The data needed to recheck a lost event without its outbox row. `source` and `life` (the creation time) distinguish
- * events that share an id.
+ * The data needed to recheck a lost event after its outbox row has expired. Two events can share an id, and `source`
+ * and `life` (the creation time) tell them apart.
  */
 export type EarlierLoss = Omit<UnaccountedEvent, 'expired'> &
   Partial<Pick<KeptEvent, 'source' | 'life'>> & {
     /**
-     * The event's type and earliest delivery time, stored only if no known handler subscribes to it. A later run uses
-     * them to check whether the consumer ignores the type, which means that the event was not lost.
+     * The event's type and earliest delivery time. They are stored only if no known handler subscribes to the type. A
+     * later `verify` run may learn that the consumer ignores this type, in which case the event was not lost after all.
      */
     readonly unowed?: Pick<KeptEvent, 'type' | 'first'>
   }
 
 /**
- * Rechecks an event that an earlier run reported as lost, using only the ledger. If it is still lost, returns it with
- * its unfinished handlers. Returns undefined if a handler or an operator has since resolved it. If its consumer cannot
- * be checked, returns it unchanged.
+ * Rechecks an event that an earlier `verify` run reported as lost, using only the ledger. Returns:
+ * - the event with its unfinished handlers, if it is still lost
+ * - undefined, if a handler or an operator has resolved it since
+ * - the event unchanged, if its consumer cannot be checked
  */
 export async function stillLost({ recipients, times }: Check, lost: EarlierLoss): Promise<EarlierLoss | undefined> {
   const recipient = recipients.all.find(({ name }) => name === lost.consumer)
@@ -51,8 +52,8 @@ export async function stillLost({ recipients, times }: Check, lost: EarlierLoss)
   const { traces } = account
   const unowed = traces.length === 0 && lost.unowed && { ...lost.unowed, expires: Number.POSITIVE_INFINITY }
   if (unowed && classifyDelivery(unowed, traces, recipient, times()).status === 'finished') return undefined
-  // Recompute the expected handlers, because a consumer version with different handlers may have received the event in
-  // the meantime.
+  // Work out again which handlers must finish the event. Since it was reported as lost, it may have reached a version
+  // of the consumer that has different handlers.
   const stored = traces.flatMap(({ row }) => row?.version ?? [])
   const took = recipient.manifests.filter(({ version }) => stored.includes(version))
   const type = traces.find(({ row }) => row?.event !== undefined)?.row?.event?.type

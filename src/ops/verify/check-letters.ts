@@ -15,17 +15,19 @@ import { addUnaccounted, type Tally } from './findings.ts'
 import { batchReadRecords, createReader, isAccepted, type Reader } from './look-up.ts'
 
 /**
- * Adds one entry of the ledger's GSI to the tally, and returns the event if it may be lost. It is synchronous and never
- * throws.
+ * Adds one item of the ledger's GSI to the totals of the `verify` run, and returns its event if it may be lost. It is
+ * synchronous and never throws.
  */
 type Count = (tally: Tally) => readonly Loss[]
 
 const NOTHING: Count = () => []
 
 /**
- * Returns a check that finds redriven or parked events whose SQS message never arrived. It works from the ledger,
- * because such an event's outbox row may have expired, and external events have none. It skips events that the scan of
- * the outbox table will check.
+ * Returns a check for events that were sent back to the queue from the ledger, but never arrived. These are redriven
+ * dead letters, and events that were waiting behind a dead letter.
+ *
+ * The check starts from the ledger, because such an event's outbox row may have expired, and events from other sources
+ * have none. It skips events that the scan of the outbox table will check.
  */
 export function createLetterCheck(check: Check, ledger: LedgerTable): (entry: OpenEntry) => Promise<Count> {
   const sharing = check.recipients.all.filter(({ ledgerTable }) => ledgerTable === ledger.tableName)
@@ -42,7 +44,8 @@ export function createLetterCheck(check: Check, ledger: LedgerTable): (entry: Op
     const { traces } = account
     const open = openHandlers([], traces).filter(({ hasLetter }) => hasLetter)
     const { status, handlers } = classifyUnfinished(open, recipient, check.times())
-    // The GSI has one entry per handler. Count the event only once, at its first unfinished handler.
+    // The GSI has one item per event and handler. To count the event only once, count it only for its first unfinished
+    // handler.
     if (handlers[0] !== name) return NOTHING
     const scanned = await findScanned(check, recipient, id, event)
     if (scanned?.status === 'young') return NOTHING
@@ -75,8 +78,8 @@ export function createLetterCheck(check: Check, ledger: LedgerTable): (entry: Op
 }
 
 /**
- * Checks whether the outbox scan also covers this event and consumer, so that it is not counted twice. If so, returns
- * that delivery.
+ * Checks whether the scan of the outbox table will also check this event for this consumer, so that the caller does not
+ * count it twice. If so, returns the delivery that the scan will see.
  */
 async function findScanned(
   check: Check,

@@ -31,8 +31,8 @@ import {
 } from './look-up.ts'
 
 /**
- * What the scan has seen of one FIFO group so far. An unfinished event is not lost if it is merely queued behind an
- * earlier one. Consumers are identified by queue URL.
+ * What `verify` remembers about the earlier events of the FIFO group that it is scanning. It needs this because an
+ * unfinished event is not lost if it is merely queued behind an earlier one. Consumers are identified by queue URL.
  */
 export type Lane = {
   pk: string
@@ -56,8 +56,8 @@ type Seen = EventRecords & Pick<QueuePosition, 'isBehind' | 'isPassed'>
 type LookupResult = Seen | 'forgotten' | 'denied'
 
 /**
- * Adds one scan page to the tally, and returns its possibly lost events in order. It is synchronous and never throws,
- * so a page is never partially counted.
+ * Adds one page of scanned outbox rows to the totals of the `verify` run, and returns the page's possibly lost events
+ * in order. It is synchronous and never throws, so a page is never partially counted.
  */
 type Count = (tally: Tally, lane: Lane) => readonly Loss[]
 
@@ -83,8 +83,9 @@ export function createRowCheck(check: Check): (images: readonly RowImage[]) => P
       )
       const open = own.filter(({ event }) => !isSettled(recipient, event, prefetched.get(event), times))
       for (const delivery of own) looked.set(delivery, { traces: prefetched.get(delivery.event) ?? [] })
-      // Read a group's later events first. Otherwise we could read event 1 just before events 1 and 2 both run, then
-      // see only event 2 as handled, and wrongly report event 1 as lost.
+      // `verify` concludes that an unfinished event is lost if a later event of its FIFO group was handled. So read the
+      // later events first. In the opposite order, we could see event 1 as unfinished, both events could then run, and
+      // we would see event 2 as handled and wrongly report event 1.
       const handled = await lookAhead(recipient, new Set(open.map(({ event }) => event.key.pk)), rows, prefetched)
       await forEachConcurrently(open, CONCURRENT_READS, async (delivery) => {
         looked.set(
@@ -102,8 +103,9 @@ export function createRowCheck(check: Check): (images: readonly RowImage[]) => P
 }
 
 /**
- * Whether the result of {@link batchReadRecords} proves that an event is finished, so that no strongly consistent query
- * is needed. That batch read covers only the handlers listed in the consumer's manifests.
+ * Whether the cheap batch read ({@link batchReadRecords}) already proves that all handlers have finished an event. If
+ * not, the caller needs a strongly consistent query. The batch read covers only the handlers that the consumer has
+ * recorded in its ledger.
  */
 export function isSettled(
   recipient: Recipient,
@@ -112,8 +114,8 @@ export function isSettled(
   times: Times,
 ): boolean {
   if (!traces?.every(({ row }) => row !== undefined && isDone(row) && isSameEvent(event, row))) return false
-  // Rows without a `version` may come from an older release that did not record its handlers, so the batch read may
-  // have missed a handler.
+  // The batch read fetched only the rows of handlers that the consumer has recorded. Ledger rows without a `version`
+  // may come from an older release that recorded none, so there may be other, unfinished handlers.
   if (traces.length > 0 && traces.every(({ row }) => row?.version === undefined)) return false
   return ['finished', 'ignored'].includes(classifyDelivery(event, traces, recipient, times).status)
 }
@@ -188,8 +190,9 @@ function classifyInGroup({ times, lane, key }: Counting, recipient: Recipient, e
   const { queueUrl } = recipient
   const moved = lane.moved?.[queueUrl] ?? 0
   const handled = lane.handled?.[queueUrl] ?? 0
-  // If an earlier event of the group was handled recently, treat this event as still queued. Under a rate limit, a
-  // group can take days to drain without any ledger row showing a wait.
+  // If an earlier event of the group was handled recently, the group is still draining, so treat this event as queued
+  // and not as lost. Under a rate limit that can take days, and the queued events have no ledger rows to show that they
+  // are waiting.
   const isMoving = times.now < handled + times.afterMs
   const verdict = classifyDelivery(event, seen.traces, recipient, {
     ...times,

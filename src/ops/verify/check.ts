@@ -11,8 +11,8 @@ export const AFTER_SECONDS = { min: 0, max: 14 * 86_400, default: OVERDUE_MS / 1
 
 export type CheckOptions = {
   /**
-   * The grace period in seconds: events sent more recently are not checked. From 0 to 14 days. Default: 21600, which is
-   * six hours.
+   * Events that were sent less than this many seconds ago are not checked, because they may still be on their way. From
+   * 0 to 14 days. Default: 21600, which is six hours.
    */
   readonly afterSeconds?: number
   /** Consumers to skip, by their `name` in the system. Their events count as `unknown`. Default: none. */
@@ -38,7 +38,10 @@ export type Loss = {
    */
   readonly isExcused: boolean
   readonly recipient: Recipient
-  /** The event from the outbox table. Absent if it was found only as a message stored in the ledger. */
+  /**
+   * The event as read from the outbox table. Absent if `verify` found the event only in the ledger, as a dead letter or
+   * an event waiting behind one.
+   */
   readonly event?: KeptEvent
   /** The event's source, type, group and sequence number. Undefined if the message is not a valid event. */
   readonly names: Pick<EventNames, 'source' | 'type' | 'group' | 'sequence'> | undefined
@@ -50,7 +53,7 @@ export type Loss = {
 
 /**
  * Prepares a `verify` run by reading each consumer's recorded handlers and pauses. If IAM denies access to a consumer's
- * ledger, `isRequired` decides whether that is reported in `unchecked`.
+ * ledger, a warning is added to `unchecked`, unless `isRequired` returns false for that consumer.
  */
 export async function openCheck(
   system: CheckedSystem,

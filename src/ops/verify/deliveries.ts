@@ -26,8 +26,10 @@ export type KeptEvent = SentEvent &
   }
 
 /**
- * One event sent to one destination. It is untraceable (`unknown`), still within the grace period (`young`), or ready
- * to be checked (`due`).
+ * One event sent to one destination. Its `status` says whether `verify` can check it:
+ * - `due`: it can.
+ * - `young`: it was sent too recently to be reported as lost.
+ * - `unknown`: no ledger can tell whether it was handled, and `why` gives the reason.
  */
 export type Delivery =
   | { readonly status: 'unknown'; readonly why: UnknownReason; readonly recipient?: Recipient }
@@ -39,8 +41,8 @@ export type Scope = {
   readonly system: CheckedSystem
   readonly recipients: Recipients
   /**
-   * Whether an earlier run recorded this event as lost. Such an event is checked even within the grace period, and
-   * never counts as merely waiting.
+   * Whether an earlier `verify` run recorded this event as lost. Such an event is checked however recently it was sent,
+   * and is reported as lost even if it seems to be only waiting.
    */
   readonly wasLost?: (recipient: Recipient, event: Identity) => boolean
 }

@@ -14,17 +14,17 @@ export type Deployed = {
 }
 
 /**
- * Decides which handlers a repair resends a lost event to. It skips removed handlers, because their message would block
- * its group for 10 minutes and then become a dead letter.
+ * Decides which handlers `verify --repair` resends a lost event to. It skips handlers that were removed, because a
+ * message for such a handler would block its group for 10 minutes and then become a dead letter.
  *
- * A handler counts as removed only if the deployment lists its handlers. The list in the ledger is not enough, because
- * it is outdated until a new deployment first runs.
+ * A handler counts as removed only if the deployment's configuration lists the consumer's handlers without it.
+ * Consumers also record their handlers in the ledger, but that list stays outdated until a new deployment first runs.
  */
 export function deployedFor({ recipients }: Check, { found, recipient, names, traces }: Loss): Deployed {
   const taking =
     names === undefined ? recipient.handlers : declaredSubscribers(recipient, recipients.routes, names.type)
-  // An event without ledger rows is resent without handler names. The receiving consumer runs its current handlers,
-  // even if they were renamed.
+  // If no handler has seen the event, the repair message names no handlers. The consumer then runs whichever handlers
+  // it has for the type, so a renamed handler gets the event too.
   if (traces.length === 0) {
     const isSent = taking?.length !== 0 || (recipient.current?.ignore.includes(names?.type ?? '') ?? false)
     return { handlers: found.handlers, isSent, isWhole: isSent }
@@ -34,8 +34,9 @@ export function deployedFor({ recipients }: Check, { found, recipient, names, tr
 }
 
 /**
- * Returns the deployed handlers that may subscribe to an event type, or undefined if the deployment lists no handlers.
- * That list has only names. Their types come from the routes, or from what the consumer recorded when it last ran.
+ * Returns the deployed handlers that may subscribe to an event type, or undefined if the deployment's configuration
+ * lists no handlers. The configuration gives only handler names. Their event types are inferred from the routes, or
+ * from what the consumer recorded when it last ran.
  */
 function declaredSubscribers(
   { handlers: declared, current, queueUrl }: Recipient,

@@ -9,14 +9,16 @@ import { MAX_EVENTS } from './findings.ts'
 import { addCount, type CountedLosses, isSameKind, type KeptLoss, type KeptLosses } from './kept-losses.ts'
 
 /*
- * The verifier's state item lists up to 1,000 lost events. The rest are listed in immutable overflow items (pages). The
- * state item still counts those events, so `status` and older releases get the correct total without reading the
- * overflow items. If an overflow item is missing, event ids are lost, but the alarm still fires.
+ * The verifier (the daily `verify` run) keeps its state in one DynamoDB item, which lists up to 1,000 lost events. Any
+ * further ones are listed in immutable overflow items, called pages in the code. The state item still counts those
+ * events, so `status` and older releases get the correct total without reading the overflow items. If an overflow item
+ * is missing, its event ids are gone, but the alarm still fires.
  */
 
 /**
- * The lost events as the verifier's state item stores them. It lists the first 1,000, and only counts the rest. `pages`
- * has the keys of the overflow items that list those. `paged` is the part of a count that the overflow items cover.
+ * The lost events as the verifier's state item stores them. The first 1,000 are listed, and the rest are only counted.
+ * `pages` has the keys of the overflow items that list the rest. In each count, `paged` says how many of the counted
+ * events are listed in overflow items.
  */
 type StoredLosses = KeptLosses & {
   readonly counted: readonly (CountedLosses & { readonly paged?: number })[]
@@ -24,14 +26,20 @@ type StoredLosses = KeptLosses & {
 }
 
 /**
- * TTL of an overflow item. The verifier has no permission to delete items, so TTL cleans them up, including any
- * orphaned by a crash.
+ * TTL of the overflow items, which list the lost events that do not fit into the verifier's state item. The verifier
+ * has no permission to delete items, so TTL cleans them up, including any orphaned by a crash.
  */
 const KEEP_SECONDS = 400 * 86_400
-/** A replaced overflow item is kept this long, because another process may still be reading it. */
+/**
+ * When an overflow item with lost events is no longer needed, it is kept for this long, because another process may
+ * still be reading it.
+ */
 const KEEP_REPLACED_SECONDS = 3600
 
-/** Reads the overflow items and merges their lost events back into `listed`. Appends the items' sort keys to `keys`. */
+/**
+ * Reads the lost events that did not fit into the verifier's state item from the overflow items, and merges them back
+ * into `listed`. Appends the sort keys of the overflow items to `keys`.
+ */
 export async function readPages(system: CheckedSystem, losses: KeptLosses, keys: string[]): Promise<KeptLosses> {
   const { listed, counted, pages = [] } = losses as StoredLosses
   const further = pages.length === 0 ? undefined : await readLossPages<KeptLoss>(system, pages)
@@ -44,16 +52,20 @@ export async function readPages(system: CheckedSystem, losses: KeptLosses, keys:
 }
 
 type Writing = {
-  /** The revision of the state that is being replaced. `before` contains the keys of that state's overflow items. */
+  /**
+   * The revision of the verifier state that is being replaced. `before` has the keys of its overflow items, which list
+   * the lost events that do not fit into the state item.
+   */
   readonly revision: number
   readonly before: readonly string[]
-  /** Output parameter that collects the keys of the new state's overflow items. */
+  /** An output parameter. The writer appends the keys of the overflow items that the new verifier state refers to. */
   readonly pages: string[]
 }
 
 /**
- * Returns a function that moves all lost events after the first 1,000 into overflow items, and returns what remains for
- * the state item. Unchanged overflow items are not rewritten.
+ * Returns a function that prepares the lost events for saving. The verifier's state item has room for 1,000, so the
+ * function writes the rest to overflow items, and returns what remains for the state item. Unchanged overflow items are
+ * not rewritten.
  */
 export function createPageWriter(
   { dynamo, outboxTable: tableName, clock }: CheckedSystem,
@@ -64,8 +76,9 @@ export function createPageWriter(
     const name = `${PAGE_PREFIX}${await dynamo.config.region()} ${sha256(text).slice(0, 32)} `
     const known = before.find((key) => key.startsWith(name))
     if (known !== undefined) return known
-    // Include the revision in the key. Otherwise a new item could share its key with a replaced item of the same
-    // content, whose TTL another process is about to shorten.
+    // The key is a hash of the content plus the state's revision. Without the revision, a new item could get the key of
+    // an obsolete item with the same content. Another process that is cleaning up the obsolete item would then make the
+    // new one expire.
     const key = { pk: VERIFIER_PK, sk: `${name}${revision}` }
     const set = { losses: { B: gzipSync(text) }, expires: numberValue(Math.floor(clock.now() / 1000) + KEEP_SECONDS) }
     await updateItem(dynamo, { tableName, key, set })
@@ -86,7 +99,9 @@ export function createPageWriter(
   }
 }
 
-/** Shortens the TTL of overflow items that the verifier's state no longer refers to. */
+/**
+ * Shortens the TTL of overflow items (extra lists of lost events) that the verifier's state item no longer refers to.
+ */
 export async function releasePages(system: CheckedSystem, keys: readonly string[]): Promise<void> {
   const { dynamo, outboxTable: tableName, clock } = system
   const set = { expires: numberValue(Math.floor(clock.now() / 1000) + KEEP_REPLACED_SECONDS) }

@@ -9,7 +9,10 @@ import type { Findings } from './findings.ts'
 import type { KeptLosses } from './kept-losses.ts'
 import type { Pass } from './pass.ts'
 
-/** The persistent state of one Region's verifier. Times are in epoch milliseconds. */
+/**
+ * The persistent state of the verifier, the Lambda function that runs `verify` daily. Each Region has its own. Times
+ * are in epoch milliseconds.
+ */
 export type VerifierState = {
   /** When the verifier first ran. */
   readonly since: number
@@ -25,16 +28,17 @@ export type VerifierState = {
     /** The names of the consumers that were known during that run. */
     readonly consumers: readonly string[]
     /**
-     * A fingerprint of the consumers, and of which ledgers the run could read. If the run skipped checks and this
-     * changes, as after an IAM fix, the verifier scans again early. `verify --accept` clears it.
+     * A fingerprint of the consumers that the last run knew, and of the ledgers that it could read. If that run had to
+     * skip checks, a changed fingerprint (for example after an IAM fix) makes the verifier scan again early. `verify
+     * --accept` clears the fingerprint.
      */
     readonly sight?: string | undefined
   }
   /** The checkpoint of the run in progress, and the new lost events that it has found. */
   readonly running?: { readonly pass: Pass; readonly found: KeptLosses } | undefined
   /**
-   * Who last ran `verify --accept`, when and why. Acceptances are normally recorded in the ledger too. That is
-   * impossible if the event's id was not stored, or its consumer was removed.
+   * Who last ran `verify --accept`, when and why. An accepted loss is normally recorded in the ledger too. But if the
+   * verifier only counted the event without its id, or its consumer was removed, this is the only record.
    */
   readonly accepted?: Omit<HistoryEntry, 'action'>
 }

@@ -33,8 +33,8 @@ export type EarlierLosses = {
   /** One note for each consumer that has recorded losses, but that this `verify` call does not check. */
   readonly notes: readonly string[]
   /**
-   * Accepts the losses that the daily verifier recorded, and removes them from its state. Call this last, after this
-   * `verify` call has finished its own scan.
+   * Implements `verify --accept` for the lost events that the daily verifier has recorded: marks them as accepted, and
+   * removes them from the verifier's state. Call this last, after this `verify` call has finished its own scan.
    */
   readonly accept: (act: Omit<HistoryEntry, 'action'>) => Promise<void>
 }
@@ -77,9 +77,9 @@ export async function openEarlierLosses(check: Check): Promise<EarlierLosses | u
 }
 
 /**
- * Whether this `verify` call may report and accept a recorded loss. Normally the call must be checking the loss's
- * consumer. If the daily verifier no longer knows that consumer either, it was removed, and any call may accept the
- * loss.
+ * Whether this `verify` call may report and accept a lost event that the daily verifier has recorded. Normally the
+ * event's consumer must be one that this call checks. If neither this call nor the daily verifier knows the consumer,
+ * it was removed, and any call may accept the loss.
  */
 function isInScope(check: Check, { last }: VerifierState, loss: KeptLoss | CountedLosses): boolean {
   const recipient = recipientOf(check, loss)
@@ -87,8 +87,9 @@ function isInScope(check: Check, { last }: VerifierState, loss: KeptLoss | Count
 }
 
 /**
- * Accepts recorded losses. It writes each acceptance to the ledger before it updates the verifier's state, so that
- * after a crash the next run can still clear these losses.
+ * Marks lost events that the daily verifier has recorded as accepted by the operator. It writes each acceptance to the
+ * ledger first, and then removes the events from the verifier's state. If it crashes in between, the verifier's next
+ * run finds the acceptances and removes the events.
  */
 async function acceptStored(check: Check, shown: KeptLosses, act: Omit<HistoryEntry, 'action'>): Promise<void> {
   const { system } = check
@@ -108,7 +109,8 @@ async function acceptStored(check: Check, shown: KeptLosses, act: Omit<HistoryEn
       if (recipient !== undefined) await acceptLoss({ found: loss, recipient }, act)
     })
     const losses = { listed: others, counted: state.losses.counted.filter((some) => !isInScope(check, state, some)) }
-    // Restart any verifier run in progress, because its counts include the losses that were just accepted.
+    // Drop the checkpoint of any daily verifier run in progress, so that the run starts over. Its counts include the
+    // lost events that were just accepted.
     const next = { ...state, losses, accepted: act, running: undefined }
     const last = state.last && { last: { ...state.last, sight: undefined } }
     if (await writeVerifierState(system, stored, { ...next, ...last })) return

@@ -13,8 +13,9 @@ export type UnaccountedEvent = {
    */
   readonly handlers: readonly string[]
   /**
-   * Describes the event if its outbox row has expired. `sentAt` is in epoch milliseconds. The verifier does not save
-   * the key, group or payload, because `forget` cannot erase personal data from its records.
+   * Set if the event's outbox row has expired: what the daily verifier saved about the event. `sentAt` is in epoch
+   * milliseconds. The key, group and payload are not saved, because they may be personal data and `forget` cannot erase
+   * the verifier's records.
    */
   readonly expired?: { readonly source?: string; readonly type?: string; readonly sentAt?: number }
 }
@@ -25,8 +26,9 @@ export type OvertakenGroup = {
   readonly source: string
   readonly group: string
   /**
-   * The handlers in `late`, plus those that receive only the group's later events. Handlers often write the same item,
-   * so the resent event could overwrite their work too.
+   * The handlers whose work may be affected: those that get the resent event (`late`), plus those that handle only the
+   * group's later events. Handlers often write to the same item, so the resent event could overwrite what the second
+   * kind has written.
    */
   readonly handlers: readonly string[]
   /** The handlers that receive the resent event, possibly out of order. */
@@ -34,8 +36,8 @@ export type OvertakenGroup = {
   /** When the repaired event was written, in epoch milliseconds. Absent if its outbox row has expired. */
   readonly from?: number
   /**
-   * The event that blocks the resent one: either a later event that is still in the queue, or a dead letter that holds
-   * the group.
+   * An event that keeps the resent event from running. It is either a later event of the group that is waiting or
+   * retrying in the queue, or a dead letter that blocks the group.
    */
   readonly blockedBy?: {
     readonly id: string
@@ -52,24 +54,26 @@ export type Findings = MaybeUnchecked & {
   /** True if no event appears to be lost and `unchecked` is empty. */
   readonly ok: boolean
   /**
-   * The total number of deliveries to the system's consumers, including those counted as unaccounted, waiting or
-   * unknown.
+   * The total number of deliveries to the system's consumers. It includes those that are also counted as possibly lost
+   * (`unaccounted`), `waiting` or `unknown`.
    */
   readonly checked: number
   /**
-   * The number of possibly lost deliveries: a handler should have handled the event but has not, and the event is not
-   * discarded, erased, moved, dead or parked. Events in a long backlog look the same as lost ones.
+   * The number of possibly lost deliveries: a handler should have handled the event, but has not. This excludes dead
+   * letters, events waiting behind one, and events that were discarded, erased or moved to another handler. Events in a
+   * long backlog look the same as lost ones.
    */
   readonly unaccounted: number
   /** The first 1,000 of the possibly lost events. */
   readonly events: readonly UnaccountedEvent[]
   /**
-   * The number of deliveries that are not overdue: the event is within the grace period, its handler is paused, its
-   * next attempt is on schedule, or it is behind such an event in a FIFO group.
+   * The number of deliveries that are not reported as lost, because they have a reason to be unfinished. The event was
+   * sent less than `afterSeconds` ago, its handler is paused, its next attempt is on schedule, or it is queued behind
+   * such an event in a FIFO group.
    */
   readonly waiting: number
   /**
-   * The number of deliveries that were not checked because they are within the grace period `afterSeconds`. Absent if
+   * The number of deliveries that were not checked, because they were sent less than `afterSeconds` ago. Absent if
    * there are none.
    */
   readonly young?: number
@@ -86,8 +90,8 @@ export type Findings = MaybeUnchecked & {
   /** The `unknown` count, broken down by reason. Absent if `unknown` is 0. */
   readonly unknownBecause?: Readonly<Partial<Record<UnknownReason, number>>>
   /**
-   * The number of lost deliveries that an operator has decided not to recover. They are not counted in `unaccounted`.
-   * Absent if there are none.
+   * The number of lost deliveries that an operator has decided not to recover, with `verify --accept`. They are not
+   * counted in `unaccounted`. Absent if there are none.
    */
   readonly accepted?: number
   /**
@@ -107,7 +111,10 @@ export type Tally = {
   checked: number
   unaccounted: number
   waiting: number
-  /** The number of deliveries within the grace period. Absent in checkpoints from older releases. */
+  /**
+   * The number of deliveries that were sent too recently to be reported as lost. Absent in checkpoints from older
+   * releases.
+   */
   young?: number
   accepted: number
   readonly events: UnaccountedEvent[]

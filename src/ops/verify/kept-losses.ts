@@ -10,8 +10,8 @@ import { MAX_EVENTS, type UnaccountedEvent } from './findings.ts'
 import { CONCURRENT_READS } from './look-up.ts'
 
 /**
- * The verifier's record of a lost event. It omits the event's key, group and payload, so it contains no personal data
- * for `forget` to erase.
+ * A lost event, as recorded by the verifier (the daily `verify` run). The record omits the event's key, group and
+ * payload, so it contains no personal data for `forget` to erase.
  */
 export type KeptLoss = EarlierLoss &
   Partial<Pick<KeptEvent, 'type' | 'sentAt'>> & {
@@ -25,8 +25,8 @@ export type KeptLoss = EarlierLoss &
   }
 
 /**
- * Beyond `MAX_KEPT`, lost events are only counted, without their ids. Each count covers one consumer's events whose
- * outbox rows expire in the same hour.
+ * A count of lost events whose ids were not recorded, because the verifier already lists the maximum (`MAX_KEPT`). Each
+ * count covers one consumer's events whose outbox rows expire in the same hour.
  */
 export type CountedLosses = Pick<KeptLoss, 'consumer' | 'ledgerTable' | 'expires'> & { count: number }
 
@@ -63,8 +63,8 @@ export function recipientOf({ recipients }: Check, { consumer, ledgerTable }: Ow
 }
 
 /**
- * Returns a function that adds a run's lost events to `found`. Events that are already listed in `before` go into
- * `again` instead, so that none is counted twice.
+ * Returns a function that adds the lost events of the current `verify` run to `found`. If an earlier run has already
+ * recorded an event (in `before`), it goes into `again` instead, so that it is not counted twice.
  */
 export function collectLosses(check: Check, before: KeptLosses, found: KeptLosses, again = new Set<KeptLoss>()) {
   const find = createFinder(check, before)
@@ -82,8 +82,9 @@ export function collectLosses(check: Check, before: KeptLosses, found: KeptLosse
 }
 
 /**
- * Returns a function that finds the recorded loss for a consumer and event. A loss that was found only in the ledger
- * has no `source`, so it is matched by id alone.
+ * Returns a function that finds the verifier's record of a lost event, given the consumer and the event. It compares
+ * id, source and creation time. An event that was found only in the ledger is recorded without a `source`, so its id
+ * alone decides.
  */
 export function createFinder(check: Check, { listed }: KeptLosses) {
   const known = Map.groupBy(listed, ({ id }) => id)
@@ -127,9 +128,12 @@ export function hasExpired({ expires }: Pick<KeptLoss, 'expires'>, now: number):
 }
 
 /**
- * Returns the earlier counts of lost events that a complete scan cannot clear. Normally a loss is resolved if the scan
- * does not find it again. That proves nothing if its outbox row has expired, its consumer was not checked, or IAM
- * denied access to a ledger (`wasDenied`).
+ * Some lost events from earlier runs were only counted, without their ids. Returns the counts that must be kept after a
+ * complete scan.
+ *
+ * Normally the old counts are dropped, because the scan finds every event that is still lost. But it cannot find an
+ * event if its outbox row has expired, if its consumer was not checked, or if IAM denied access to a ledger
+ * (`wasDenied`).
  */
 export function unproven(check: Check, before: KeptLosses, found: KeptLosses, wasDenied: boolean): CountedLosses[] {
   const { now } = check.times()
@@ -143,8 +147,9 @@ export function unproven(check: Check, before: KeptLosses, found: KeptLosses, wa
 }
 
 /**
- * Merges the lost events from a complete run with those recorded earlier. This never drops an individually listed loss:
- * only {@link stillOpen} does.
+ * Merges the lost events from a complete `verify` run with those recorded earlier. An earlier loss that is listed by id
+ * is always kept, even if this run did not find it. Only {@link stillOpen} removes such losses, after checking the
+ * ledger.
  */
 export function mergeLosses(check: Check, before: KeptLosses, found: KeptLosses, wasDenied: boolean): KeptLosses {
   const merged = { listed: [...before.listed], counted: unproven(check, before, found, wasDenied) }
@@ -154,8 +159,9 @@ export function mergeLosses(check: Check, before: KeptLosses, found: KeptLosses,
 }
 
 /**
- * Rechecks lost events in the ledgers, and drops those that have since been handled, closed, erased or accepted. Once
- * `enough` are confirmed as still lost, the rest are kept without checking.
+ * Rechecks lost events in the ledgers, and returns those that are still lost. An event is dropped if it has since been
+ * handled, discarded, erased or moved, or if an operator has accepted the loss. Once `enough` events are confirmed as
+ * still lost, the rest are returned without checking.
  */
 export async function stillOpen(check: Check, listed: readonly KeptLoss[], enough = MAX_KEPT): Promise<KeptLoss[]> {
   const open: KeptLoss[] = []

@@ -51,7 +51,7 @@ export async function batchReadRecords(
 
 /** Everything that a consumer's ledger stores about one event. Times are in epoch milliseconds. */
 export type EventRecords = {
-  /** One record for each handler that has a ledger row or a stored message for the event. */
+  /** One record for each handler that has a ledger row for the event, or a saved copy of its SQS message. */
   readonly traces: readonly ConsistentRecord[]
   /** When an operator last accepted the event's loss with `verify --accept`. */
   readonly accepted?: number | undefined
@@ -78,7 +78,8 @@ export function createReader({ ledger, owns, queueUrls }: Recipient): Reader {
     const hold = isActive(row) ? placeInHold(row)?.hold : undefined
     const first = hold === undefined ? undefined : await head(hold)
     const redrives = (row?.history ?? []).filter(({ action }) => action === 'redrive').map(({ at }) => at)
-    // Prefer `redrivenAt`, because a dead row's history also lists redrives that SQS rejected.
+    // When the event was last redriven. Use the row's `history` only if `redrivenAt` is not set, because the history
+    // also lists redrives whose message SQS rejected.
     const sentAgainAt = redrivenAt || Math.max(0, ...redrives)
     return {
       name,
@@ -105,8 +106,9 @@ export function createReader({ ledger, owns, queueUrls }: Recipient): Reader {
 }
 
 /**
- * Whether an operator's `verify --accept` still covers this lost event. A later redrive sends a new message, and so
- * does reaching the front of a held group. Losing that message is a new loss.
+ * Whether an operator has accepted the loss of this event with `verify --accept`, and the acceptance still applies. It
+ * no longer applies if the event was sent again afterward, because losing that message is a new loss. An event is sent
+ * again when it is redriven, or when the dead letter that it was waiting behind is resolved.
  */
 export function isAccepted(
   { accepted }: EventRecords,
@@ -143,12 +145,12 @@ export function lastHandled(
 }
 
 /**
- * Whether a later event of the FIFO group was handled while this one is unfinished. SQS delivers a group in order, so
+ * Whether a later event of the FIFO group was handled while this event is unfinished. SQS delivers a group in order, so
  * this event's message must then be lost.
  *
- * Returns false in two cases where a lower sequence number can be queued later:
- * - The event was resent, and joined the end of its group.
- * - It was written after the handled event. Sequence numbers taken from an item's version can restart.
+ * Returns false if this event may have entered the queue after the handled one, despite its lower sequence number:
+ * - It was resent, and joined the end of its group.
+ * - It was written later. Sequence numbers can restart if they come from an item's version number.
  */
 export function isOvertaken(
   { sequence = Number.POSITIVE_INFINITY, first = 0, life = 0, wasRedriven }: Partial<KeptEvent>,
@@ -172,9 +174,9 @@ export type IsBehind = (
 type Waiting = { readonly groupHash: string; readonly sequence: number; readonly traces: readonly HandlerRecord[] }
 
 /**
- * Creates the check for whether an event is blocked by an earlier one in its FIFO group. It queries the ledger's GSI
- * `open`, because the blocking event's outbox row may have expired. Each consumer's retrying events are read once, and
- * only if one of its events appears to be lost.
+ * Creates the check for whether an event is blocked by an earlier one in its FIFO group. It looks for the blocking
+ * event in the ledger's GSI of unfinished events, because its outbox row may have expired. A consumer's retrying events
+ * are read at most once, when the first of its events appears to be lost.
  */
 export function createQueueCheck(timesNow: () => Times, unchecked: Unchecked): IsBehind {
   const known = new Map<Recipient, Promise<ReadonlyMap<string, readonly Waiting[]>>>()
@@ -183,8 +185,8 @@ export function createQueueCheck(timesNow: () => Times, unchecked: Unchecked): I
     for await (const entry of openEntries(recipient.ledger, { list: 'retrying' }, unchecked)) {
       const { name, row, event: { sequence } = {} } = entry
       if (sequence === undefined || !recipient.owns(name) || !isActive(row)) continue
-      // After a crash, a row stays claimed while its retry waits for a rate limit. In the GSI that looks overdue, so
-      // read the full row, which shows the wait.
+      // After a crash, the ledger row stays claimed while its retry waits for a rate limit. The GSI item does not show
+      // that wait, so the event looks overdue. Read the full row to tell the difference.
       const mayWait = isClaimed(row) && !classifyUnfinished([{ name, row }], recipient, timesNow()).blocks
       const [whole = row] = (mayWait && (await ifAllowed(readRows(recipient.ledger, [entry]), '', new Set()))) || []
       const traces = [{ name, row: whole }]

@@ -13,9 +13,11 @@ import type { Check, Loss } from './check.ts'
 import type { OvertakenGroup } from './findings.ts'
 
 /*
- * Finds the groups in which a repair can deliver a lost event after later events. The state of the later events is not
- * checked: an event that also appears lost may still be queued, and a parked event also runs before the resent event.
- * Group names may be personal data, so the verifier does not store these results.
+ * Finds the groups in which `verify --repair` may deliver a lost event after later events.
+ *
+ * Any later event counts, whatever its state. One that also appears lost may in fact still be queued, and one that
+ * waits behind a dead letter also runs before the resent event. Group names may be personal data, so the daily verifier
+ * does not store these results.
  */
 
 export type OrderWatch = {
@@ -26,8 +28,8 @@ export type OrderWatch = {
   readonly noteLate: (loss: Loss, handlers: readonly string[]) => void
   readonly noteRows: (images: readonly RowImage[]) => void
   /**
-   * Returns the groups that a repair can reorder. Call this after the scan. If there are such groups, it queries the
-   * ledger's GSI `open` for events that block them.
+   * Returns the groups whose order a repair can break. Call this after the scan. If there are any, it also queries the
+   * ledger's GSI for events that would block the resent event.
    */
   readonly groups: () => Promise<readonly OvertakenGroup[]>
 }
@@ -41,13 +43,13 @@ type Watched = Pick<OvertakenGroup, 'source' | 'group'> & {
   /** The types of the events that follow the first resent event. Undefined until the scan has seen such an event. */
   laterTypes?: Set<string>
   /**
-   * The earliest creation time of the first resent event and the events after it. A later event can have an earlier
-   * time, because producers' clocks differ.
+   * The earliest creation time among the first resent event and the group's later events. That is not always the first
+   * event's time, because producers' clocks differ.
    */
   from?: number
   /**
-   * True if the first resent event still has its outbox row. If not, later events may exist whose rows have expired
-   * too.
+   * True if the group's first resent event still has its outbox row. If that row has expired, the rows of later events
+   * may have expired too. The group is then reported even if the scan finds no later event.
    */
   isKept?: boolean
 }

@@ -13,22 +13,22 @@ import { createRowCheck, type Lane, newLane } from './check-rows.ts'
 import { addNote, addUnchecked, emptyTally, type Tally } from './findings.ts'
 
 /**
- * The checkpoint of one `verify` run over the ledgers' stored messages and the outbox table. It is plain JSON, so
- * another process can resume from it.
+ * The checkpoint of one `verify` run, which first reads the dead letters in the ledgers and then scans the outbox
+ * table. It is plain JSON, so another process can resume from it.
  */
 export type Pass = {
   /** When the run began, in epoch milliseconds. */
   readonly began: number
   readonly tally: Tally
   /**
-   * For each ledger table, the pagination cursor in its GSI `open`, or `true` once all its stored messages have been
-   * checked.
+   * How far the run has read each ledger's dead letters, keyed by table name: a pagination cursor in the ledger's GSI,
+   * or `true` once it has read them all.
    */
   readonly letters: Record<string, string | true>
   /** The last row of the outbox table that was counted. */
   after?: RowKey | undefined
   readonly lane: Lane
-  /** How many outbox rows and stored messages have been read. */
+  /** How many outbox rows and ledger GSI items the run has read. */
   seen: number
   whole: boolean
 }
@@ -76,8 +76,9 @@ export async function continuePass(check: Check, pass: Pass, visit: Visit = {}):
   }
 
   for (const note of check.recipients.unrouted) addNote(pass.tally, note)
-  // Check the messages stored in the ledgers before scanning the outbox. Those whose outbox rows have expired are the
-  // oldest of their groups, so a repair must resend them first.
+  // Check the dead letters in the ledgers, and the events waiting behind them, before scanning the outbox. Some of them
+  // are so old that their outbox rows have expired. They come first in their groups, so a repair must resend them
+  // first.
   const followed = check.recipients.all.filter(({ unknown }) => unknown === undefined)
   for (const [name, ledger] of new Map(followed.map(({ ledger }) => [ledger.tableName, ledger]))) {
     const after = pass.letters[name]
@@ -108,8 +109,9 @@ export async function continuePass(check: Check, pass: Pass, visit: Visit = {}):
 }
 
 /**
- * Returns a note for each handler of a lost event that seems to have been removed. If the deployment does not list its
- * handlers, this relies on the consumer's last run, and may be outdated.
+ * Returns a note for the operator if a lost event's handler seems to have been removed, so that a repair would not
+ * help. If the deployment's configuration does not list the handlers, this relies on the list from the consumer's last
+ * run, which may be outdated.
  */
 function removedHandlers({ found, isExcused, recipient, event }: Loss): readonly string[] {
   const { name, current, handlers: deployed = current && handlerNames(current) } = recipient

@@ -37,17 +37,21 @@ type Reasons = Readonly<Partial<Record<UnrepairedReason, number>>>
 /** The result of a repair. All numbers count deliveries, where a delivery is one event sent to one destination. */
 export type RepairCounts = {
   /**
-   * The number of lost deliveries that were resent. They still count as `unaccounted` until their handlers have run.
+   * The number of lost deliveries that were resent. `verify` keeps reporting them as possibly lost (`unaccounted`)
+   * until their handlers have run.
    */
   readonly repaired: number
   /** The number of lost deliveries that were not resent, by reason. Absent if there are none. */
   readonly unrepaired?: Reasons
   /**
-   * The number of apparently waiting deliveries that were resent as a precaution, because they may be lost too. Absent
-   * if there are none.
+   * The number of deliveries that seemed to be only waiting, for example for a retry, and were resent anyway in case
+   * their messages are lost too. Absent if there are none.
    */
   readonly resent?: number
-  /** The number of apparently waiting deliveries that could not be resent, by reason. Absent if there are none. */
+  /**
+   * The number of deliveries that seemed to be only waiting, and that the repair tried to resend as a precaution but
+   * could not, by reason. Absent if there are none.
+   */
   readonly notResent?: Reasons
 }
 
@@ -96,7 +100,8 @@ export function createRepair(
     for (const { ledgerEntry } of handlerRecordsOf(handlers, traces)) {
       if (ledgerEntry === undefined) continue
       const stored = storedLetter(system, ledgerEntry)
-      // Mark the message as already redriven, so that it is sent with a new SQS deduplication id.
+      // Pass the dead letter as already redriven, which makes `redrive` use a new SQS deduplication id. With the id of
+      // the lost message, SQS could drop this one as a duplicate.
       const letter = { ...stored, consumer: recipient, item: { ...stored.item, redriven: true as const } }
       if ((await redrive([{ letter }]))[0]?.outcome === 'kept') return 'refused'
     }
@@ -114,8 +119,9 @@ export function createRepair(
       const message = { ...outgoingMessage(row), deduplicationId, ...(rerun !== undefined && { rerun }) }
       if (!(await send(system, recipient.queueUrl, message))) return 'refused'
     }
-    // Record the repair. The resent message is queued behind later events of its group, and `verify` would otherwise
-    // take their completion as proof that it was lost.
+    // Record in the ledger that the event was resent. `verify` normally concludes that an event is lost if later events
+    // of its group were handled. The resent message is queued behind those, so without this record the next run would
+    // report it again.
     if (event.group !== undefined && isFifo(recipient.queueUrl)) {
       const noted = { id: event.id, queue: queueName(recipient.queueUrl) }
       await ifAllowed(writeLossResolution(recipient.ledger, 'repaired', noted, act), '', new Set())
@@ -159,8 +165,9 @@ async function send({ sqs }: CheckedSystem, queueUrl: string, message: OutgoingM
 }
 
 /**
- * Returns one `rerun` message attribute per message to send. Each lists the handlers to run, and keeps the lost
- * message's `round`. A handler that has finished in the meantime then drops the message as a duplicate.
+ * Returns the `rerun` message attributes for resending a lost event, one per message. Each attribute lists the handlers
+ * to run, and has the same redrive counter (`round`) as the lost message. A handler that has finished in the meantime
+ * therefore drops the message as a duplicate.
  *
  * Returns `[undefined]` if no handler has seen the event. Without the attribute, the consumer runs all its current
  * handlers for the type.
@@ -170,8 +177,9 @@ function rerunsOf({ traces }: Loss, handlers: readonly string[]): readonly (stri
   return [...Map.groupBy(handlers, roundOf)].map(([round, names]) => encodeRerun({ round, handlers: names }))
 
   /**
-   * Returns the `round` of the lost message: 0 for the original delivery, or higher for a redrive. Lost redrives are
-   * normally resent from the ledger. They get here only if an older release did not store the message.
+   * Returns the redrive counter (`round`) of the lost message: 0 for the original delivery, or higher for a redrive. A
+   * lost redrive is normally resent from the copy in the ledger, without this function. The exception is a dead letter
+   * from an older release, which saved no copy.
    */
   function roundOf(name: string): number {
     const row = handlerRecordsOf([name], traces)[0]?.row

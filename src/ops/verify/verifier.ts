@@ -28,7 +28,7 @@ export type VerifierRun = {
 export type VerifierReport = {
   readonly unaccounted: number
   readonly unchecked: readonly string[]
-  /** How many outbox rows and stored messages the current run has read. Absent if no run is in progress. */
+  /** How many outbox rows and ledger GSI items the current scan has read. Absent if no scan is in progress. */
   readonly seen?: number | undefined
   /** True if the verifier has not completed a run for two days. */
   readonly isLate: boolean
@@ -39,8 +39,9 @@ const DAY_MS = 86_400_000
 const STORE_EVERY_MS = 60_000
 
 /**
- * Runs one invocation of the verifier. It rechecks the recorded lost events, and then starts or resumes the daily scan.
- * The state is saved with optimistic locking, so one of two concurrent invocations stops, and no row is counted twice.
+ * Runs one invocation of the verifier, the Lambda function that checks daily for lost events. It rechecks the lost
+ * events that it has recorded, and then starts or resumes the daily scan. Its state is saved with optimistic locking.
+ * If two invocations overlap, one of them stops, so no row is counted twice.
  *
  * On an AWS SDK error, it saves its checkpoint and rethrows.
  */
@@ -48,8 +49,9 @@ export async function runVerifier(outbox: OutboxSystem, { until, queueUrls }: Ve
   const system = checkSystem('runVerifier', outbox)
   const { clock } = system
   const read = (await readWholeState(system)) ?? { state: { since: clock.now(), losses: noLosses() }, revision: 0 }
-  // Report denied access only for this outbox's own queues. SSM lists every consumer in the account, and one behind an
-  // event bus may belong to a team that has granted no access.
+  // Warn about a ledger that IAM denies access to only if the outbox sends directly to that consumer's queue. The list
+  // of consumers comes from SSM and covers the whole account. A consumer behind an event bus may belong to another
+  // team, which has granted no access.
   const check = await openCheck(system, {}, ({ queueUrl }) => queueUrls.includes(queueUrl))
   const state = await review(check, read.state)
   const isSame = JSON.stringify(state) === JSON.stringify(read.state)
@@ -74,11 +76,13 @@ async function review(check: Check, state: VerifierState): Promise<VerifierState
   const { losses, last } = state
   const { now } = check.times()
   const isNewDay = last === undefined || now - last.began >= DAY_MS
-  // Recheck all lost events once a day. On other invocations, stop after confirming that 1,000 are still lost, because
-  // the alarm stays on anyway.
+  // Recheck all recorded lost events once a day. On other invocations, stop once 1,000 are confirmed as still lost. The
+  // alarm for lost events then stays on, whatever the rest would show.
   const listed = await stillOpen(check, losses.listed, isNewDay && !state.running ? undefined : MAX_EVENTS)
-  // Scan again early in two cases. After a repair, losses that are only counted have no ids to recheck, so only a scan
-  // can clear them. After a permission change, a denied ledger may now be readable.
+  // Besides the daily scan, start a scan in two cases:
+  // - Some lost events were resolved, which suggests a repair. Others were only counted, without ids to recheck, so
+  //   only a scan can show that they are resolved too.
+  // - The last scan skipped checks, and the consumers or IAM permissions have changed since.
   const wasRepaired = listed.length < losses.listed.length && losses.counted.some((some) => !hasExpired(some, now))
   const seesMore = last !== undefined && last.unchecked.length > 0 && last.sight !== accessFingerprint(check)
   const isDue = isNewDay || wasRepaired || seesMore

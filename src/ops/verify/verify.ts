@@ -35,15 +35,17 @@ export type VerifyOptions = ProgressOptions &
   ScanConsent &
   CheckOptions & {
     /**
-     * Pass `{ by, reason }` to resend every checked event to the handlers that have yet to finish it. This includes
-     * events that seem to be merely waiting. Default: nothing is sent.
+     * Pass `{ by, reason }` to resend each unfinished event that the check finds, to the handlers that have yet to
+     * finish it. This includes events that seem to be only waiting, because their messages may be lost too. Default:
+     * nothing is sent.
      */
     readonly repair?: Signed
     /** Makes `repair` a dry run: nothing is sent, and the expected counts are returned in `planned`. Default: false. */
     readonly dryRun?: boolean
     /**
-     * Pass `{ by, reason }`, both required, to accept all unaccounted events as lost, so that they are no longer
-     * reported. They are not discarded, so an event that is still queued will run. Default: nothing is written.
+     * Pass `{ by, reason }`, both required, to record that you will not recover the possibly lost events. `verify` then
+     * no longer reports them. They are not discarded, so an event that is in fact still queued will run. Default:
+     * nothing is written.
      */
     readonly accept?: Signed
     /** Maximum events per second that `repair` sends, 1–1000. Default: 100. */
@@ -70,8 +72,8 @@ export type VerifyResult = Findings &
     /** Only with `dryRun`: what the repair would do. */
     readonly planned?: RepairCounts
     /**
-     * Only with `accept`: how many losses this call accepted, and the first 1,000 of those events. They are included in
-     * `accepted`.
+     * Only with `accept`: how many lost events this call has marked as accepted, and the first 1,000 of them. The
+     * `accepted` count includes them.
      */
     readonly noted?: { readonly count: number; readonly events: readonly UnaccountedEvent[] }
   }
@@ -81,12 +83,12 @@ const NEEDS_SCAN = '`verify` reads the whole table. Set `onEstimate`: it gets th
 /**
  * Checks that every event has reached all handlers that should have run it, and lists the events that have not. If
  * `onEstimate` approves the cost, it scans the outbox table and looks up each event in the ledgers of the consumers it
- * was sent to. It also finds redriven and parked events whose message never arrived. It cannot inspect queued messages,
- * so a long backlog looks the same as a loss. With `verify: true` on the outbox, the result includes the losses that
- * the daily verifier has recorded, even if their rows have expired.
+ * was sent to. It also finds events that were sent again from the ledger, as in a redrive, and never arrived. It cannot
+ * inspect queued messages, so a long backlog looks the same as a loss. With `verify: true` on the outbox, the result
+ * includes the lost events that the daily check has recorded, even if their outbox rows have expired.
  *
  * Without `repair` or `accept`, it writes nothing. It is safe to stop at any time, and to run twice concurrently. A
- * repair can run an event after later events of its group, so use `dryRun` first and check `overtaken`.
+ * repair can run an event after later events of its group, so use `dryRun` first and check `overtaken` in the result.
  *
  * Throws `INVALID_SETTING`, `INVALID_USE` without `onEstimate`, and `UNAVAILABLE` if a queue does not respond. AWS SDK
  * errors are passed through.
@@ -126,8 +128,8 @@ type Run = {
 }
 
 /**
- * Runs one full scan. Losses that the daily verifier recorded but this scan did not find are added to the tally and
- * returned.
+ * Runs one full scan for lost events. The daily verifier may have recorded lost events that this scan cannot find, for
+ * example because their outbox rows have expired. Those are added to the totals, and returned.
  */
 async function findLosses({ check, pass, earlier, options }: Run, visit: Visit): Promise<KeptLosses> {
   const { signal, onProgress } = options
@@ -235,8 +237,9 @@ export function checkVerify({ consumers }: CheckedSystem, options: VerifyOptions
 }
 
 /**
- * Estimates the read units: the table scan, plus half a unit per ledger row. It assumes that every event goes to every
- * handler, and counts one handler for a consumer that declares none.
+ * Estimates the read units of a `verify` run: the outbox table scan, plus half a unit per ledger row. It assumes that
+ * every event goes to every handler. A consumer whose handlers are not listed in the configuration counts as one
+ * handler.
  */
 async function estimateVerify(system: CheckedSystem): Promise<ScanEstimate> {
   const scan = estimateScan(await readTableSize(system))

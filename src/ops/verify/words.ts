@@ -39,7 +39,10 @@ export function lookedUp({ checked, young = 0, unknownBecause = {} }: Findings):
   return checked - young - except - denied - decoded - tooOld
 }
 
-/** Counts the deliveries that are past the grace period but waiting for a known reason, such as a retry or a pause. */
+/**
+ * Counts the deliveries that are old enough to be reported as lost, but are waiting for a known reason, such as a retry
+ * or a pause.
+ */
 export function excused({ waiting, young = 0 }: Findings): number {
   return waiting - young
 }
@@ -123,7 +126,10 @@ function blockerText({ id, handler, state }: NonNullable<OvertakenGroup['blocked
     : `It queues behind ${shellWord(id)}, which is ${state} in ${handler}. If that event waits for the repaired one, neither runs: see "A redrive waits behind a later event" in the runbook.`
 }
 
-/** Sorts blocked groups first, because they may need an operator to continue. */
+/**
+ * Sorts the groups whose order a repair can break, for display. Groups in which another event blocks the resent one
+ * come first, because an operator may have to unblock them.
+ */
 export function worstFirst(groups: readonly OvertakenGroup[]): readonly OvertakenGroup[] {
   return groups.toSorted((a, b) => Number(b.blockedBy !== undefined) - Number(a.blockedBy !== undefined))
 }

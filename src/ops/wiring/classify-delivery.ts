@@ -19,11 +19,14 @@ export type HandlerRecord = {
   /** When an operator last redrove the event. */
   readonly sentAgainAt?: number | undefined
   /**
-   * True if the event is parked behind other events of a held group. No SQS message is then expected, even if its row
-   * still shows a pending retry.
+   * True if the event is stored in the ledger, waiting behind earlier events of a group that a dead letter has blocked.
+   * No SQS message is then expected for it, even if its ledger row still shows a pending retry.
    */
   readonly isHeld?: boolean
-  /** When the event became the first in line of its held group. Undefined if it is not first. */
+  /**
+   * If the event had to wait behind a dead letter: when it became the first in line of its group. Undefined if it is
+   * not first.
+   */
   readonly headSince?: number | undefined
 }
 
@@ -54,7 +57,7 @@ export type QueuePosition = {
   readonly isPassed?: boolean
 }
 
-/** The default grace period before an unfinished event is reported as lost: six hours. */
+/** By default, an unfinished event is reported as lost only after this long: six hours. */
 export const OVERDUE_MS = 21_600_000
 
 /** The facts about a sent event that are needed to decide whether it is lost. Times are in epoch milliseconds. */
@@ -68,8 +71,8 @@ export type SentEvent = {
 
 export type Verdict = {
   /**
-   * `unaccounted` means possibly lost. `ignored` means that there is no way to tell: the event has no ledger row, but a
-   * consumer version that ignores its type may have received it.
+   * `unaccounted` means that the event may be lost. `ignored` means that there is no way to tell. The event has no
+   * ledger row, but it may have reached a version of the consumer that ignores its type, and so writes none.
    */
   readonly status: 'finished' | 'waiting' | 'unaccounted' | 'ignored'
   /** The handlers that have yet to finish the event. Also empty if no known consumer version has a handler for it. */
@@ -83,8 +86,8 @@ export type Verdict = {
 }
 
 /**
- * An event that is still waiting this close to the expiry of its outbox row is reported as lost. This leaves an
- * operator time to resend it while the row exists.
+ * A lost event can be resent only while its outbox row exists. So an event that is still waiting this close to the
+ * row's expiry is reported as lost, which leaves an operator time to resend it.
  */
 const REPAIR_WINDOW_MS = 2 * 86_400_000
 
@@ -107,8 +110,8 @@ export function classifyDelivery(
   const open = openHandlers(owed, traces)
   const more = { lacksManifest, skipped: findSkipped(event, traces, took, versions) }
   const standing = { ...times, since: Math.max(times.since ?? 0, lastChange(traces)) }
-  // A paused handler keeps the message in the queue without writing a ledger row. So look for pauses among all handlers
-  // that ever subscribed to this type and have no row.
+  // Check whether a pause keeps the message in the queue. A paused handler writes no ledger row, so any handler without
+  // a row could be the cause, if it has ever subscribed to this event type.
   const rowless = everTook.map(({ name }) => name).filter((name) => !traces.some((one) => one.name === name))
   const blocks = !times.isPassed && waitsForPause(rowless, open, versions, standing)
   if (open.length === 0 && traces.length > 0) return { status: 'finished', handlers: [], blocks, ...more }
@@ -118,18 +121,19 @@ export function classifyDelivery(
     ...(blocks && { status: 'waiting' as const, blocks }),
     ...more,
   }
-  // Once its outbox row expires, a lost event cannot be resent. So shortly before that, report even an event that seems
-  // to be waiting. There is no need if the ledger stores its message, which never expires.
+  // Once its outbox row expires, a lost event cannot be resent. So shortly before that, report the event as lost even
+  // if it seems to be only waiting. That is unnecessary if the ledger has a copy of its message, because the copy never
+  // expires and can be resent instead.
   const needsRow = open.length === 0 || open.some(({ hasLetter }) => !hasLetter)
   return needsRow && times.now >= event.expires - REPAIR_WINDOW_MS ? { ...verdict, status: 'unaccounted' } : verdict
 }
 
 /**
  * Returns the handlers that should run an event whose ledger rows do not say which consumer version received it.
- * Normally these are the current subscribers.
+ * Normally these are the handlers that currently subscribe to its type.
  *
- * Rows written by `discard --related` have no version either. For those, exclude handlers added or renamed since, or a
- * repair would run the discarded event.
+ * The rows that `discard --related` writes name no version either. For such an event, exclude handlers that were added
+ * or renamed after the discard. They have no `discarded` row, so the event would look lost, and a repair would run it.
  */
 function owedWithoutVersion(
   { type, first }: SentEvent,
@@ -141,8 +145,10 @@ function owedWithoutVersion(
   if (stopped.length === 0) return current
   const { handlers } = historyOf(versions).ofType(type)
   const firstRun = (name: string): number => handlers.find((one) => one.name === name)?.from ?? 0
-  // `discard` can target a handler that is deployed but has not run yet. So extend the cutoff to that handler's first
-  // run. Other handlers from the same deployment were left out on purpose, and should still run.
+  // Find the cutoff: handlers that first ran after it count as added after the discard. `discard` can also write a row
+  // for a handler that is deployed but has not run yet, so move the cutoff to that handler's first run. Another handler
+  // from the same deployment then counts as known. If it has no `discarded` row, the operator left it out on purpose,
+  // and it should still run.
   const knownUntil = Math.max(first, lastChange(stopped), ...stopped.map(({ name }) => firstRun(name)))
   return current.filter((name) => firstRun(name) <= knownUntil)
 }
@@ -160,7 +166,8 @@ export function classifyUnfinished(
   if (times.isPassed) return { status: 'unaccounted', handlers, blocks: false }
   const onTime = open.filter((trace) => times.now < (expectedAt(trace) ?? 0) + times.afterMs)
   const isPaused = waitsForPause(handlers.length === 0 ? versions.names : handlers, open, versions, times)
-  // A redriven event that has not run yet does not block its group, because its message is at the end of the queue.
+  // The event blocks its FIFO group if it is paused or has a retry on schedule. A redriven event that has not run yet
+  // does not, because its message is at the end of the queue.
   const blocks = isPaused || onTime.some(({ row }) => isActive(row))
   return { status: blocks || onTime.length > 0 || times.isBehind ? 'waiting' : 'unaccounted', handlers, blocks }
 }
@@ -170,8 +177,8 @@ export function classifyUnfinished(
  * (`owed`) with no row.
  */
 export function openHandlers(owed: readonly string[], traces: readonly HandlerRecord[]): readonly HandlerRecord[] {
-  // A `<consumer>/-` row is a dead letter that reached no handler. It represents all handlers, because redriving or
-  // discarding it applies to all of them.
+  // A ledger row named `<consumer>/-` is a dead letter that reached no handler. It stands in for all of the consumer's
+  // handlers, because redriving or discarding it applies to all of them.
   const whole = traces.find(({ name, row }) => name.endsWith('/-') && stateOf(row) !== 'moved')
   const rowless = owed.filter((name) => !traces.some((trace) => trace.name === name))
   const own = whole === undefined ? traces : traces.filter((trace) => trace === whole || trace.hasLetter)
@@ -182,14 +189,14 @@ export function openHandlers(owed: readonly string[], traces: readonly HandlerRe
 }
 
 /**
- * How long Lambda may take to poll a message after an expected wait, for a rate limit or a paginated handler's next
- * page. It applies even if the grace period `afterMs` is 0.
+ * The time allowed for Lambda to poll a message that has become due after a rate-limit wait, or between two pages of
+ * work. It is allowed even if `verify` runs with `afterSeconds: 0`.
  */
 const POLLING_MS = 60_000
 
 /**
- * When the event's next message should reach the handler. Undefined if none is expected, because the event is handled,
- * closed, dead, or parked behind another event.
+ * When the event's next SQS message should reach the handler. Undefined if no message is expected: the event is
+ * handled, discarded, erased or moved, is a dead letter, or is waiting behind one.
  */
 export function expectedAt({
   row,
@@ -203,14 +210,15 @@ export function expectedAt({
   switch (stateOf(row)) {
     case 'dead':
       return undefined
-    // The attempts are used up. Until the dead letter is stored in the ledger, the SQS message is its only copy, so a
-    // redelivery is still expected.
+    // The event has used up its attempts, and is about to become a dead letter. Until its message is saved in the
+    // ledger, it exists only in SQS, so one more delivery is expected.
     case 'exhausted':
       return hasLetter ? undefined : row.changed
     case 'parked':
       return Math.max(headSince, row.changed, sentAgainAt)
     default: {
-      // Use the later time. After a crash, an event's lease can expire long before the rate limit allows its retry.
+      // The next attempt needs both an expired lease and its reserved time under the rate limit, so use the later of
+      // the two. After a crash, the lease can expire long before the reserved time.
       const turn = turnOf(row)
       const due = Math.max(nextTry(row) ?? 0, turn?.at ?? 0)
       return Math.max(turn || isBetweenPages(row) ? due + POLLING_MS : due, headSince, sentAgainAt)
@@ -224,9 +232,11 @@ export function lastChange(traces: readonly HandlerRecord[]): number {
 }
 
 /**
- * Whether a pause of one of these handlers explains why the event is unfinished. After a pause, the consumer gets a
- * grace period to work off its backlog. The event's total wait outside of pauses is limited too, because repeated short
- * pauses would otherwise hide a lost event for days.
+ * Whether a pause of one of these handlers explains why the event is unfinished. The pause must be active, or have
+ * ended less than `afterMs` ago, which gives the consumer time to work off its backlog.
+ *
+ * Repeated short pauses could hide a lost event for days. So pauses stop being an explanation once the event has waited
+ * too long in total while the handler was not paused.
  */
 function waitsForPause(
   names: readonly string[],
@@ -256,8 +266,8 @@ function findSkipped(
   versions: Versions,
 ): readonly string[] {
   const rows = traces.flatMap(({ row }) => (row?.version === undefined ? [] : [row]))
-  // A redrive or replay (round > 0) overwrites the row's timestamps, so use the earliest possible delivery time
-  // instead.
+  // Find when the consumer received the event. A redrive or replay (`round` above 0) overwrites the ledger row's
+  // timestamps. In that case, use the earliest time at which the event can have been delivered.
   const takenAt = Math.min(...rows.map((row) => (row.round > 0 ? first : (row.since ?? row.changed))))
   const { handlers } = historyOf(versions).ofType(type)
   const wasKnown = (name: string): boolean => handlers.some((one) => one.name === name && one.from <= takenAt)
@@ -292,8 +302,8 @@ export type Identity = {
 }
 
 /**
- * Whether a ledger row belongs to this event. The id alone is not enough: another source may use the same id, and
- * legacy ids hashed from a key repeat when the key is reused.
+ * Whether a ledger row belongs to this event. The id alone is not enough. Another source may use the same id. And older
+ * releases derived the id from the event's key, so it repeats when a key is reused.
  */
 export function isSameEvent({ source, life }: Identity, row: Partial<Pick<LedgerRow, 'event' | 'round'>>): boolean {
   const isSameSource = source === undefined || (row.event?.source ?? source) === source

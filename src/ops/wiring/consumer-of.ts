@@ -22,8 +22,12 @@ export type ConsumerMatch<Consumer> = {
 }
 
 /**
- * Finds the consumer that a handler belongs to, among those that use the handler's ledger. The rules are tried in
- * order, and the first with a match wins. The last rule applies only if the consumers' manifests have been loaded.
+ * Finds the consumer that a handler belongs to, among the consumers that use the handler's ledger. It tries these rules
+ * in order, and the first with a match wins:
+ * 1. The consumer reads the queue that delivered the message.
+ * 2. Its name is the `consumer/` prefix of the handler's name.
+ * 3. It is the only consumer of the ledger, and the queue is unknown.
+ * 4. One of its versions has used that prefix. This needs the versions to be loaded from the ledger.
  */
 export function matchConsumer<Consumer extends ConsumerResources | WiredConsumer>(
   all: readonly Consumer[],
@@ -47,8 +51,9 @@ export function consumerOf({ consumers }: OutboxSystem, clue: HandlerClue): Cons
 }
 
 /**
- * Returns every consumer with this name, whether in `system.consumers` or in its `createConsumer` call. Use it for
- * operations that must reach all matches, such as a pause.
+ * Returns every consumer with this name. A consumer can have two names, and either matches: the one in
+ * `system.consumers`, and the one in its `createConsumer` call. Use this for operations that must reach all matches,
+ * such as a pause.
  */
 export function consumersNamed(consumers: readonly WiredConsumer[], name: string): readonly WiredConsumer[] {
   return consumers.filter((one) => covers(one.name, name) || hasOrHadName(one, name))

@@ -13,8 +13,8 @@ export type Doubt =
 export type OnDoubt = (doubt: Doubt) => void
 
 /**
- * `true` if this kind of doubt means that a handler we do not know about could receive the event. `false` if all
- * possible handlers are known, and only which of them will run is uncertain.
+ * For each reason why an event's handlers may be uncertain: `true` if a handler that we do not know about could receive
+ * the event. `false` if all possible handlers are known, and it is only uncertain which of them will run.
  */
 const HIDES_HANDLERS = {
   'no-manifest': true,
@@ -73,7 +73,9 @@ export function doubtText(doubt: Doubt): string {
   return `which handlers of ${doubt.consumer} have not started: ${why}`
 }
 
-/** Returns a callback that adds each doubt to `unchecked` as a warning message. */
+/**
+ * Returns a callback that turns each uncertainty about an event's handlers (a `Doubt`) into a warning in `unchecked`.
+ */
 export function reportIn(unchecked: Unchecked): OnDoubt {
   return (doubt) => void unchecked.add(doubtText(doubt))
 }

@@ -12,7 +12,7 @@ import { subscribedHandlers } from './version-history.ts'
 
 /* Finds the consumers and workers that have received an event, or will receive it. It sends no request. */
 
-/** A consumer or a worker. */
+/** A receiver of events: either a Lambda consumer, or a worker that polls the outbox table. */
 export type Subscriber = Versions &
   Pick<Recipient, 'name' | 'ledgerTable' | 'owns'> &
   Partial<Pick<Recipient, 'declared' | 'hasUnknownTypes'>>
@@ -117,8 +117,9 @@ function consumersAt(hash: string, facts: EventFacts): readonly Recipient[] {
 }
 
 /**
- * Finds the consumers of an event whose outbox row is gone. Only a ledger row from the original delivery (round 0) then
- * proves that a consumer received the event, and when.
+ * Finds the consumers of an event whose outbox row is gone. The only remaining proof that the event was sent to a
+ * consumer, and when, is a ledger row from the original delivery. Rows from a redrive or replay (`round` above 0) do
+ * not count.
  */
 function deliveriesWithoutRow(facts: EventFacts): readonly ExpectedDelivery<Recipient>[] {
   return facts.recipients.all.flatMap((subscriber) => {
@@ -145,8 +146,8 @@ function mayTake({ declared, current, hasUnknownTypes }: Subscriber, { type }: E
 }
 
 /**
- * Whether workers have finished the event. They then mark its row as relayed but, unlike the relay, store no
- * destinations.
+ * Whether workers, which poll the outbox table, have finished the event. They then mark its outbox row as relayed.
+ * Unlike the relay, they store no destinations in the row.
  */
 function isFinishedByWorkers(facts: EventFacts): boolean {
   const { system, row, sentTo, source } = facts

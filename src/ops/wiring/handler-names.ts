@@ -14,8 +14,8 @@ export type MaybeWarned = {
 export const consumerPart = (name: string): string => name.replace(/\/.*/, '')
 
 /**
- * Returns a consumer's handler names as its deployment declares them, or else as the consumer recorded them when it
- * last ran.
+ * Returns a consumer's handler names from the deployment's configuration. If that lists none, returns the names that
+ * the consumer recorded in its ledger when it last ran.
  */
 export function handlersOf({ handlers, current }: WiredConsumer): readonly string[] {
   return handlers ?? (current === undefined ? [] : handlerNames(current))
@@ -35,23 +35,25 @@ export function typesIn(manifest: Manifest | undefined, name: string): readonly 
 }
 
 /**
- * Returns a handler's event types as the deployment declares them, or else as recorded when it last ran. Undefined if
- * they are unknown.
+ * Returns a handler's event types from the deployment's configuration, or else as recorded in the ledger when the
+ * handler last ran. Undefined if they are unknown.
  */
 export function typesOfHandler(consumer: WiredConsumer, name: string): readonly string[] | undefined {
   if (consumer.decodeFirst) return undefined
   return typesIn(consumer.declared, name) ?? typesIn(lastWith(consumer, name), name)
 }
 
-/** Returns the manifest of the most recent consumer version that includes this handler. */
+/** Returns the stored description (manifest) of the most recent consumer version that includes this handler. */
 export function lastWith({ current, manifests = [] }: WiredConsumer, name: string): Manifest | undefined {
   return [current, ...manifests].find((one) => one !== undefined && hasHandler(one, name))
 }
 
 /**
- * Checks that a handler exists in one of these consumers before messages are sent to it. Throws `INVALID_SETTING` if
- * the deployment lists its handlers and this one is missing. Without such a list it only returns a warning, because a
- * new handler is not recorded until its consumer has run.
+ * Checks that a handler exists in one of these consumers, before messages are sent to it. Throws `INVALID_SETTING` if
+ * the deployment's configuration lists the handlers and this one is missing.
+ *
+ * Without that list, it relies on the handlers that the consumer recorded when it last ran. A newly deployed handler
+ * would be missing there, so it only returns a warning.
  */
 export function checkReceiver(consumers: readonly WiredConsumer[], name: string, unchecked: Unchecked): string[] {
   const known = consumers.flatMap(handlersOf)

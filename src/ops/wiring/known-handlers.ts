@@ -12,7 +12,7 @@ export type KnownHandler = {
    * How the handler relates to the event type.
    *
    * - `current`: it subscribes in the deployed version, or in the version that last ran.
-   * - `possible`: it is deployed, but its event types are not declared.
+   * - `possible`: it is deployed, but the deployment's configuration does not list its event types.
    * - `former`: it subscribed in an earlier version, which a rollback could restore.
    */
   readonly kind: 'current' | 'possible' | 'former'
@@ -50,14 +50,15 @@ function findHandlers({ all, others, routes }: Recipients, type: string): readon
     ),
     ...ofOthers('current', firstOfEach(others)),
   ]
-  // The stored routes can be a minute out of date. So if no known handler subscribes to the type, assume that any
-  // consumer may have just subscribed.
+  // Normally the routes show which consumers can receive the event type. But the stored routes can be a minute out of
+  // date. If no known handler subscribes to the type, a subscription may have just been deployed, so assume that any
+  // consumer can receive it.
   const mayReceive = (consumer: Recipient): boolean =>
     routes === undefined ||
     current.length === 0 ||
     routesInto(consumer, routes).some((route) => route.type?.includes(type) ?? true)
-  // If the deployment does not declare event types, a newly added subscription is invisible until the consumer runs. So
-  // any handler of a consumer that may receive this type is a possible subscriber.
+  // If the deployment's configuration does not list event types, we learn about a new subscription only when the
+  // consumer next runs. So if the event can reach such a consumer, treat all its handlers as possible subscribers.
   const isPossible = (one: Recipient): boolean => one.hasUnknownTypes || (one.declared === undefined && mayReceive(one))
   return firstOfEach([
     ...current,

@@ -21,12 +21,12 @@ import { consumerPart } from './handler-names.ts'
 import { type Recipients, readRecipients } from './recipients.ts'
 
 /*
- * Determines which handlers have yet to handle an event. As in `verify`, `expected-deliveries.ts` finds the event's
- * consumers and workers, and `classify-delivery.ts` classifies each delivery. Unlike `verify`, this also covers events
- * that are within the grace period, not yet relayed, or meant for workers.
+ * Determines which handlers have yet to handle an event. `expected-deliveries.ts` finds the event's consumers and
+ * workers, and `classify-delivery.ts` applies the rules of `verify` to each of them. Unlike `verify`, this also covers
+ * events that were sent only recently, are not relayed yet, or are meant for workers.
  */
 
-/** One handler's progress on one event. */
+/** The state of one event in one handler. */
 export type HandlerProgress = Headway & {
   /** The handler's full name, as `consumer/handler`. */
   readonly name: string
@@ -39,7 +39,7 @@ export type HandlerProgress = Headway & {
   readonly state: NameInHandler | 'skipped' | 'unknown'
   /**
    * Why the handler last failed, waited or was skipped. It is `paused` if a pause keeps the handler from starting.
-   * Absent once the event is handled or closed.
+   * Absent once the event is handled, discarded, erased or moved to another handler.
    */
   readonly reason?: string
 }
@@ -63,8 +63,8 @@ export type EventProgress = Owed & {
 }
 
 /**
- * Computes each handler's progress on an event, without any I/O. `unread` lists the ledger tables in which the event
- * could not be looked up.
+ * Computes an event's state in each handler, without any I/O. `unread` lists the ledger tables in which the event could
+ * not be looked up.
  */
 export type FindProgress = (event: StoredEvent, unread?: ReadonlySet<string>) => EventProgress
 
@@ -73,8 +73,8 @@ export const PAUSED = 'paused'
 const SKIPPED = 'a version without this handler took the event'
 
 /**
- * Reads manifests, pauses and routes once, and returns a function that computes the handlers' progress on any event.
- * `onDoubt` is called whenever a result is uncertain.
+ * Reads the consumers' handlers, pauses and routes once. Returns a function that uses them to compute any event's state
+ * in each handler. `onDoubt` is called whenever a result is uncertain.
  */
 export async function readProgress(system: CheckedSystem, onDoubt: OnDoubt = () => {}): Promise<FindProgress> {
   return progressAmong(system, await readRecipients(system), onDoubt)
@@ -119,9 +119,11 @@ export function progressAmong(
 }
 
 /**
- * Whether `forget` keeps handlers from running this event. It marks both the outbox row and the ledger. For a legacy
- * event (`life` is set), only the outbox row counts: its id is a hash of its key, so the ledger's mark may be for an
- * earlier event.
+ * Whether `forget` keeps handlers from running this event. `forget` records the erasure in both the outbox row and the
+ * ledger, and normally either record is enough.
+ *
+ * For an event from an older release (`life` is set), only the outbox row counts. Its id is a hash of its key, so the
+ * ledger's record may be about an earlier event with the same key.
  */
 function isStoppedByForget({ row, forgotten, isEnded }: StoredEvent, life: number | undefined): boolean {
   // A message that was already sent still runs, unless `forget` was called with the `undelivered` option.
@@ -173,8 +175,8 @@ function missingHandlers({ subscriber, first }: ExpectedDelivery, facts: EventFa
   const { system, type, row, onDoubt } = facts
   const now = system.clock.now()
   const traces = ownLedgerEntries(subscriber, facts).map(handlerRecordOf)
-  // Prefer the version that the deployment declares, because it will receive the next message even if it has not run
-  // yet.
+  // Take the handlers from the deployment's configuration if it lists them, rather than from the consumer's last run.
+  // The deployed version will receive the next message, even if it has not run yet.
   const versions = { ...subscriber, current: subscriber.declared ?? subscriber.current }
   const verdict = classifyDelivery({ type, first, expires: Number.POSITIVE_INFINITY }, traces, versions, {
     now,
@@ -182,13 +184,13 @@ function missingHandlers({ subscriber, first }: ExpectedDelivery, facts: EventFa
   })
   const doubt = doubtAbout(subscriber, verdict, traces)
   if (doubt !== undefined) onDoubt(doubt)
-  // Also check `accepted`, where a worker's outbox row lists the finished handlers. Their ledger rows may already have
-  // expired.
+  // A handler without a ledger row has normally not started. But a worker also lists its finished handlers in the
+  // outbox row (`accepted`), and their ledger rows may have expired since. Exclude those handlers.
   const isMissing = (name: string): boolean => !traces.some((one) => one.name === name) && !row?.accepted.includes(name)
   const { ledgerTable, pauseEnds } = subscriber
   const isPaused = (name: string): boolean => pauseEnds.some((pause) => covers(pause.name, name) && now < pause.end)
-  // Report skipped handlers only once the event is finished. Until then, a consumer version that includes them may
-  // still receive it.
+  // A handler is skipped if the event reached a consumer version that did not include it. Report that only once the
+  // other handlers have finished. Until then, a redelivery may still reach a version that includes the handler.
   const skipped = verdict.handlers.length === 0 && first !== NOT_SENT ? (verdict.skipped ?? []) : []
   return [
     ...verdict.handlers.filter(isMissing).map(
@@ -208,8 +210,8 @@ function doubtAbout(subscriber: Subscriber, verdict: Verdict, traces: readonly H
   if (verdict.status === 'ignored') return { kind: 'sometimes-ignored', consumer }
   if (hasUnknownTypes && (traces.length === 0 || current === undefined)) return { kind: 'types-unknown', consumer }
   if (verdict.lacksManifest) return { kind: (declared ?? current) ? 'version-unknown' : 'no-manifest', consumer }
-  // No declared handler subscribes to this type. The consumer may ignore it, or convert it with `decode`. We cannot
-  // tell, because the consumer has not recorded its configuration yet.
+  // None of the deployed handlers subscribes to this event type. The consumer may ignore the type, or convert it to
+  // another with `decode`. We cannot tell, because the consumer has not recorded those settings in its ledger yet.
   if (current === undefined && traces.length + verdict.handlers.length === 0) return { kind: 'no-manifest', consumer }
   return undefined
 }

@@ -24,7 +24,8 @@ export type Recipients = Pick<Wiring, 'others' | 'routes'> & {
   /** A note for each consumer that handles an event type that no route sends to it. */
   readonly unrouted: readonly string[]
   /**
-   * Finds the consumers whose current or former queue has this hash. `region` is the Region stored in the outbox row.
+   * Finds the consumers that an outbox row was sent to, given the hash that the row stores for a destination. Both
+   * current and former queues match. `region` is the Region stored in the outbox row.
    */
   readonly of: (hash: string, region: string | undefined) => readonly Recipient[]
 }
@@ -46,8 +47,9 @@ export async function readRecipients(system: CheckedSystem, except: readonly str
       ...consumers.filter((one) => one !== consumer && one.ledgerTable === ledger.tableName).flatMap(namesOf),
       ...others.filter((one) => one.ledger.tableName === ledger.tableName).map((one) => one.name),
     ]
-    // Ledger rows are named `consumer/handler`, using the name from `createConsumer`. Until the consumer has recorded
-    // that name, assume that it owns every row that belongs to no other consumer or worker.
+    // Ledger rows are named `consumer/handler`, using the name passed to `createConsumer`. That name is unknown until
+    // the consumer has run and recorded it. Until then, assume that the consumer owns every row that belongs to no
+    // other consumer or worker.
     const owns = (handler: string): boolean =>
       names.includes(consumerIn(handler)) || (manifests?.length === 0 && !foreign.includes(consumerIn(handler)))
     const unknown = isExcepted ? 'except' : pauseEnds === undefined ? 'denied' : undefined

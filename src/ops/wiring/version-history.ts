@@ -1,8 +1,9 @@
 import { MANIFEST_EVERY_MS, type Manifest } from '../../ledger/dynamo-manifests.ts'
 
 /*
- * A ledger keeps the manifest of each version for 400 days, so a consumer can have hundreds. This file summarizes them
- * once, so that the work for one event does not grow with their number. Times are in epoch milliseconds.
+ * For each deployed version of a consumer, the ledger keeps an item that lists its handlers (a manifest) for 400 days.
+ * A consumer can therefore have hundreds. This file summarizes them once, so that checking an event does not get slower
+ * with their number. Times are in epoch milliseconds.
  */
 
 /** The period in which a handler may have run, in epoch milliseconds. */
@@ -18,8 +19,8 @@ type TypeHistory = {
 export type VersionHistory = {
   readonly byVersion: ReadonlyMap<string, readonly Manifest[]>
   /**
-   * The latest time at which the consumer may have run with `decodeFirst`. That option can change event ids and types,
-   * so `verify` cannot trace events delivered until then.
+   * The latest time at which the consumer may have run with `decodeFirst`. With that option, a custom `decode` function
+   * can change event ids and types. So `verify` cannot find events delivered up to that time in the ledger.
    */
   readonly decodedUntil: number
   readonly shortestKeepSeconds: number
@@ -29,7 +30,10 @@ export type VersionHistory = {
 
 const histories = new WeakMap<readonly Manifest[], VersionHistory>()
 
-/** Summarizes a consumer's versions from its manifests. The result is cached per `manifests` array. */
+/**
+ * Summarizes a consumer's version history from the handler lists (manifests) that its versions have stored. The result
+ * is cached per `manifests` array.
+ */
 export function historyOf({ manifests }: { readonly manifests: readonly Manifest[] }): VersionHistory {
   const history = histories.get(manifests) ?? summarize(manifests)
   histories.set(manifests, history)

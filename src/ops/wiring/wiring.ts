@@ -15,23 +15,24 @@ import { ifAllowed, type Unchecked } from '../unchecked.ts'
 export type WiredConsumer = ConsumerResources & {
   readonly ledger: LedgerTable
   /**
-   * One manifest for each consumer version that has run, most recently seen first. Undefined if IAM denies reading the
-   * ledger.
+   * The stored handler list (manifest) of each consumer version that has run, most recently seen first. Undefined if
+   * IAM denies reading the ledger.
    */
   readonly manifests: readonly Manifest[] | undefined
   /**
-   * The newest manifest whose handlers match those that the deployment declares, or else simply the newest manifest.
+   * The consumer version that is presumably running: the newest one whose handlers match the deployment's
+   * configuration. If none matches, it is simply the newest version.
    */
   readonly current: Manifest | undefined
   /**
-   * The handlers and event types that are deployed now. If the deployment lists the types (`takes`), this manifest is
-   * built from that list. If it only has their hash (`takesHash`), this is the stored manifest with the same hash.
-   * Otherwise undefined.
+   * The handlers and event types that are deployed now, even if that version has not run yet. They come from the
+   * configuration's `takes`. If the configuration has only a hash of the types (`takesHash`), they come from the
+   * recorded version with the same hash. Otherwise undefined.
    */
   readonly declared: Manifest | undefined
   /**
-   * True if the deployed handlers' event types are unknown: the deployment lists only handler names, and that version
-   * has not yet run and stored its manifest.
+   * True if the deployed handlers' event types are unknown. The deployment's configuration lists only handler names,
+   * and the deployed version has not yet run and recorded its types in the ledger.
    */
   readonly hasUnknownTypes: boolean
   /** The consumer's current and former queues. A deployment may have replaced a queue that still contained messages. */
@@ -41,13 +42,13 @@ export type WiredConsumer = ConsumerResources & {
 export type Wiring = {
   readonly consumers: readonly WiredConsumer[]
   /**
-   * The manifests that belong to none of the `consumers`, such as those of workers. Within each ledger, the most
-   * recently seen comes first.
+   * The stored handler lists (manifests) that belong to none of the `consumers`, such as those of workers. Within each
+   * ledger, the most recently seen comes first.
    */
   readonly others: readonly (Manifest & { readonly ledger: LedgerTable })[]
   /**
-   * The routing rules, as the sweepers stored them on their last run. Undefined if they are unknown. That case adds no
-   * warning to `unchecked`.
+   * The relay's routes, as the sweepers stored them in the outbox table on their last run. Undefined if they are
+   * unknown. No warning is added to `unchecked` for that, so callers must report it themselves.
    */
   readonly routes: readonly RouteOutline[] | undefined
 }
@@ -121,8 +122,9 @@ function isDeclared({ handlers, takesHash }: ConsumerResources, manifest: Manife
 const NEVER_RUN = { version: '', ignore: [], keepSeconds: 0, firstSeen: 0, lastSeen: 0 }
 
 /**
- * Builds a manifest from the handlers that the deployment declares, taking the other fields from `current`. Returns
- * undefined unless every handler's event types are declared.
+ * Describes the deployed consumer version in the same format as a version recorded in the ledger (a manifest). The
+ * handlers come from the deployment's configuration, and the other fields from `current`. Returns undefined unless the
+ * configuration lists every handler's event types.
  */
 function declaredVersion(
   { handlers = [], takes = {}, decodeFirst }: ConsumerResources,
