@@ -17,7 +17,7 @@ const turns = async (count: number): Promise<void> => {
   for (let n = 0; n < count; n++) await new Promise((resolve) => setImmediate(resolve))
 }
 
-it('coalesce batches jobs without running two jobs with the same key concurrently', async () => {
+it('request batching (`coalesce`) never has two operations on the same key in flight at once', async () => {
   const property = fc.asyncProperty(jobs, fc.integer({ min: 1, max: 5 }), async (all, maxJobs) => {
     const underWay = new Set<string>()
     const send = async (sent: readonly Job[]): Promise<number[]> => {

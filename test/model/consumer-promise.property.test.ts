@@ -93,13 +93,13 @@ describe('a consumer', () => {
   const outages: Record<string, (command: string) => boolean> = {
     'its ledger': (command) => /Batch(ExecuteStatement|GetItem)/.test(command),
     'the table that its handler writes to': (command) => command === 'TransactWriteItemsCommand',
-    'that table and the visibility calls of SQS': (command) =>
+    "its handler's table and SQS's ChangeMessageVisibility": (command) =>
       command === 'TransactWriteItemsCommand' || command === 'ChangeMessageVisibilityBatchCommand',
-    'all of them': (command) => command !== START,
-    'a function that can start': (command) => command === START,
+    'DynamoDB and SQS': (command) => command !== START,
+    'its own Lambda function': (command) => command === START,
   }
   it.each(sweep(Object.entries(outages)))(
-    'recovers and handles every event after 13 days without %s',
+    'handles every event after a 13-day outage of %s',
     proves('outage-of-13-days'),
     async (_, refuses) => {
       let isDown = true
@@ -120,7 +120,7 @@ describe('a consumer', () => {
   )
 
   it(
-    'counts a crash against the event that caused it, not the rest of the batch',
+    'counts a process crash as a failed attempt only for the event that caused it, not for its whole batch',
     proves('crashing-neighbor'),
     async () => {
       const GOOD = volume(1000, 200)

@@ -32,7 +32,7 @@ describe('jsonText', () => {
 })
 
 describe('canonicalJson', () => {
-  it('ignores the order of properties, and differs for different values', () => {
+  it('returns the same text regardless of property order, and different text for different values', () => {
     const reverse = (value: unknown): unknown => {
       if (Array.isArray(value)) return value.map(reverse)
       if (typeof value !== 'object' || value === null) return value

@@ -92,7 +92,7 @@ const ours = orderedRow('g', 7, { extra: { id: { S: 'ours' } } })
 const theirs = orderedRow('g', 7, { region: 'eu-west-1', extra: { id: { S: 'theirs' } } })
 const restored = { pk: 'K#shop/ours', sk: '-' }
 
-it('the relay keeps trying to restore an event that another Region overwrote', async () => {
+it('the relay retries restoring an unsent event that global table replication has overwritten', async () => {
   const world = createRelayWorld()
   const record = replacing({ ...ours, body: { B: gzipSync('{"large":1}').toString('base64') } }, theirs)
   world.store.fail('restore')
@@ -106,11 +106,15 @@ it('the relay keeps trying to restore an event that another Region overwrote', a
 })
 
 it.each([
-  ['dead row stays dead', deadRow(ours), 'd#0'],
-  ['row of workers stays theirs', { ...ours, shard: { S: 'w#shop#1' } }, 'w#shop#1'],
-  ['relayed row is not restored', relayedRow(ours), undefined],
-  ['forgotten row is not restored', { ...ours, forgotten: { N: '1' } }, undefined],
-])('when overwritten by another Region, a %s', async (_, before, shard) => {
+  ['a dead letter is restored as a dead letter', deadRow(ours), 'd#0'],
+  [
+    'an event that was waiting for a worker is restored for that worker',
+    { ...ours, shard: { S: 'w#shop#1' } },
+    'w#shop#1',
+  ],
+  ['an event that was already relayed is not restored', relayedRow(ours), undefined],
+  ['an event that `forget` erased is not restored', { ...ours, forgotten: { N: '1' } }, undefined],
+])('when global table replication overwrites an outbox row, %s', async (_, before, shard) => {
   const world = createRelayWorld()
   await world.relayRecords([replacing(before, theirs)])
   expect(world.store.get(restored)?.['shard']?.S).toBe(shard)

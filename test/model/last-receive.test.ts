@@ -28,11 +28,11 @@ const fail = (error: Error): never => {
   throw error
 }
 
-describe("when a message nears SQS's maxReceiveCount", () => {
+describe("when an SQS message is close to the queue's maxReceiveCount,", () => {
   it.for([
     ['a rate limit', { rateLimit: { runs: 1, perSeconds: 3 } }, 0],
     ['a slow handler', {}, 16_000],
-  ] as const)('a redriven group keeps its order even if delayed by %s', async ([, options, ms]) => {
+  ] as const)('a redriven group stays in order even if %s delays its events', async ([, options, ms]) => {
     const parked = volume(70, 40)
     let isBroken = true
     const site = open((_, { clock }) => (isBroken ? fail(permanentError('no')) : clock.sleep(ms)), {
@@ -55,7 +55,7 @@ describe("when a message nears SQS's maxReceiveCount", () => {
     expect([site.effects, site.breaches]).toEqual([upTo(parked).map((n) => `h g${n}`), []])
   })
 
-  it.runIf(TRIES_ALL)('a rate-limited group of 1,300 redriven events loses no event', async () => {
+  it.runIf(TRIES_ALL)('no event is lost from a rate-limited group of 1,300 redriven events', async () => {
     let isBroken = true
     const options = { rateLimit: { runs: 1, perSeconds: 3 }, onDeadLetter: 'hold' } as const
     const site = open(() => isBroken && fail(permanentError('no')), options)
@@ -70,16 +70,19 @@ describe("when a message nears SQS's maxReceiveCount", () => {
     expect([site.effects, site.dead(), site.breaches]).toEqual([upTo(1300).map((n) => `h g${n}`), [], []])
   })
 
-  it.for([{}, { isStandard: true }])('only the failing event of a group becomes a dead letter: %j', async (queue) => {
-    const site = open((name) => name === 'g1' && fail(new Error('broken')), {}, queue)
-    for (const _ of upTo(10)) site.write('g')
-    await site.useUpReceives(949)
-    await site.pass(MINUTE)
-    expect([site.effects.length, site.dead().length, site.dead()[0]?.runs]).toEqual([9, 1, 2])
-    expect(site.deadLetters.depth().visible).toBe(1)
-  })
+  it.for([{}, { isStandard: true }])(
+    'only the failing event becomes a dead letter, not the rest of its group (queue settings: %j)',
+    async (queue) => {
+      const site = open((name) => name === 'g1' && fail(new Error('broken')), {}, queue)
+      for (const _ of upTo(10)) site.write('g')
+      await site.useUpReceives(949)
+      await site.pass(MINUTE)
+      expect([site.effects.length, site.dead().length, site.dead()[0]?.runs]).toEqual([9, 1, 2])
+      expect(site.deadLetters.depth().visible).toBe(1)
+    },
+  )
 
-  it('an event in the middle of a group is still retried after one failure', async () => {
+  it("an event that fails once is still retried, in its group's order", async () => {
     const failing = new Set(['g2'])
     const site = open((name) => failing.delete(name) && fail(new Error('once')))
     for (const _ of upTo(3)) site.write('g')
@@ -89,18 +92,21 @@ describe("when a message nears SQS's maxReceiveCount", () => {
   })
 
   it.for([
-    ['again and again', 0, {}],
-    ['at once, after 949 receives', 949, { seconds: 12.9 * 86_400 }],
-  ] as const)('the event can wait almost 13 days if the handler calls retryLater %s', async ([, receives, wait]) => {
-    const site = open((_, { clock }) => clock.now() < end && fail(retryLater(wait)))
-    const end = site.scheduler.now() + 12.7 * DAY
-    site.write('g')
-    if (receives > 0) await site.useUpReceives(receives)
-    await site.pass(14 * DAY)
-    expect(site.effects).toEqual(['h g1'])
-  })
+    ['repeated retryLater calls', 0, {}],
+    ['one retryLater call', 949, { seconds: 12.9 * 86_400 }],
+  ] as const)(
+    'its event is still handled after the handler postpones it for almost 13 days with %s',
+    async ([, receives, wait]) => {
+      const site = open((_, { clock }) => clock.now() < end && fail(retryLater(wait)))
+      const end = site.scheduler.now() + 12.7 * DAY
+      site.write('g')
+      if (receives > 0) await site.useUpReceives(receives)
+      await site.pass(14 * DAY)
+      expect(site.effects).toEqual(['h g1'])
+    },
+  )
 
-  it('endless retryLater calls end in a dead letter at the 1,000th receive', async () => {
+  it('a handler that always throws retryLater gets a dead letter at the 1,000th receive', async () => {
     const site = open(() => fail(retryLater()))
     site.write('g')
     await site.useUpReceives(990)
@@ -108,7 +114,7 @@ describe("when a message nears SQS's maxReceiveCount", () => {
     expect(site.dead()).toMatchObject([{ failure: expect.stringContaining('received 1000 times') }])
   })
 
-  it('the event is still handled after a pause of almost 13 days', async () => {
+  it('its event is still handled after an operator pauses the handler for almost 13 days', async () => {
     const site = open(() => {})
     await site.operate((system) => ops.pause(system, { name: 'c/h', by }))
     site.write('g')
@@ -119,7 +125,7 @@ describe("when a message nears SQS's maxReceiveCount", () => {
     expect(site.effects).toEqual(['h g1'])
   })
 
-  it('the event is still handled after a ten-minute pause', async () => {
+  it('its event is still handled after an operator pauses the handler for ten minutes', async () => {
     const site = open(() => {})
     const until = site.scheduler.now() + 10 * MINUTE
     await site.operate((system) => ops.pause(system, { name: 'c/h', by, until }))
@@ -129,7 +135,7 @@ describe("when a message nears SQS's maxReceiveCount", () => {
     expect([site.effects, site.dead()]).toEqual([['h g1'], []])
   })
 
-  it('a rate-limited event is still handled after the handler pauses itself', async () => {
+  it('its event is still handled after a rate-limited handler pauses itself with retryLater', async () => {
     let runs = 0
     const site = open(() => ++runs === 1 && fail(retryLater({ seconds: 60, all: true })), {
       rateLimit: { runs: 3, perSeconds: 1 },
@@ -140,7 +146,7 @@ describe("when a message nears SQS's maxReceiveCount", () => {
     expect([site.effects.toSorted(), site.dead()]).toEqual([['h a1', 'h b1'], []])
   })
 
-  it('the event is not dead-lettered while a timed-out handler is still running', async () => {
+  it('its event is not dead-lettered while the handler is still running past its timeout', async () => {
     const site = open((name) => name === 'g1' && new Promise(() => {}), { timeoutSeconds: 3 })
     for (const _ of upTo(2)) site.write('g')
     await site.useUpReceives(949)

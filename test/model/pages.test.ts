@@ -75,7 +75,7 @@ const commitFault = (kind: Fault['kind'], nth: number, seconds = 0): Fault => ({
   seconds,
 })
 
-describe.for(RUNNERS)('a handler that checkpoints its work in pages, in a %s', (runner) => {
+describe.for(RUNNERS)('in a %s, a fan-out handler that works in checkpointed pages', (runner) => {
   it('gets a distinct idempotency key for each page', async () => {
     const site = open(undefined, { runner })
     await site.settle()
@@ -87,7 +87,7 @@ describe.for(RUNNERS)('a handler that checkpoints its work in pages, in a %s', (
   })
 
   it.for(['lost', 'retried', 'cut-off', 'crash-before', 'crash-after', 'crash-answered', 'freeze', 'slow'] as const)(
-    'writes each page exactly once when a commit is hit by the fault "%s"',
+    'writes each page exactly once despite the injected fault "%s" in ctx.commit',
     async (kind) => {
       for (const nth of [0, 2, 4]) {
         const site = open(undefined, { runner, workers: 2, faults: [commitFault(kind, nth, 70)] })
@@ -106,7 +106,7 @@ describe.for(RUNNERS)('a handler that checkpoints its work in pages, in a %s', (
     expect(site.effects).toEqual(upTo(5))
   })
 
-  it.for([1, 3])('fails if it swallows the commit error of page %d and returns', async (bad) => {
+  it.for([1, 3])('fails if it catches and ignores the error from ctx.commit on page %d', async (bad) => {
     const refused = [
       {
         Put: {
@@ -128,13 +128,13 @@ describe.for(RUNNERS)('a handler that checkpoints its work in pages, in a %s', (
     ])
   })
 
-  it('fails if a page after the first returns without committing', async () => {
+  it('fails if it commits the first page, but returns from the second without calling ctx.commit', async () => {
     const site = open(({ page, commit }) => page === 1 && commit(), { runner })
     await site.settle()
     expect(stateOf(site.row())).toBe('dead')
   })
 
-  it('fails if `next` equals the current cursor, even with its properties in a different order', async () => {
+  it('fails if it commits the same cursor twice in a row, even with the properties reordered', async () => {
     const site = open(({ page, commit }) => commit(page === 1 ? { page: 2, of: 'a' } : { of: 'a', page: 2 }), {
       runner,
     })
@@ -187,7 +187,7 @@ describe.for(RUNNERS)('a handler that checkpoints its work in pages, in a %s', (
     expect([keys, site.effects, site.logs]).toEqual([[undefined, { N: digits }], upTo(2), []])
   })
 
-  it('triggers one warning if the cursor loops back to the start', async () => {
+  it('gets one logged warning about a possible endless loop if its cursor returns to the first page', async () => {
     const site = open(
       ({ page, commit }) => commit(site.runs.length < 10 && { page: page < 3 ? page + 1 : undefined }),
       {
@@ -201,7 +201,7 @@ describe.for(RUNNERS)('a handler that checkpoints its work in pages, in a %s', (
     expect(JSON.stringify(site.ledger.items())).not.toContain('firstCursor')
   })
 
-  it('leaves no hash of its first cursor in the ledger after `forget`', async () => {
+  it('has even the hash of its cursor erased from the ledger by `forget`', async () => {
     const site = open(({ page, commit }) => (page === 3 ? Promise.reject(permanentError('no')) : commit()), { runner })
     await site.settle()
     expect(site.row()?.firstCursor).toHaveLength(12)
@@ -209,13 +209,13 @@ describe.for(RUNNERS)('a handler that checkpoints its work in pages, in a %s', (
     expect(JSON.stringify(site.ledger.items())).not.toContain('firstCursor')
   })
 
-  it('runs the remaining pages even if its `when` filter becomes false after the first page', async () => {
+  it('finishes all pages of an event, even if its `when` filter stops matching after the first page', async () => {
     const site = open(undefined, { runner, options: { when: (): boolean => site.effects.length === 0 } })
     await site.settle()
     expect(site.effects).toEqual(upTo(5))
   })
 
-  it('does not see changes that an earlier page made to the event object', async () => {
+  it('gets a fresh copy of the event for each page, even if an earlier page mutated the event', async () => {
     const seen: unknown[] = []
     const fan = ({ data }: Event, { cursor = 0, commit }: HandlerContext) => {
       seen.push(...(data as string[]).splice(cursor, 2))
@@ -278,7 +278,7 @@ describe.for(RUNNERS)('a handler that checkpoints its work in pages, in a %s', (
     expect(site.effects).toEqual(upTo(10))
   })
 
-  it("lets the event's other handlers run and retry between its pages", async () => {
+  it('does not make other handlers of the same event wait until its last page', async () => {
     const pagesAt: number[] = []
     const other = ({ attempt }: HandlerContext) =>
       pagesAt.push(site.effects.length) && attempt === 1 && Promise.reject(new Error('once'))
@@ -306,7 +306,7 @@ describe.for(RUNNERS)('a handler that checkpoints its work in pages, in a %s', (
   })
 })
 
-it('long paginated handlers do not keep a worker from handling a new event', async () => {
+it('a worker handles a new event promptly while long fan-outs are in progress', async () => {
   const site = open(
     ({ name, commit, process }) => process.clock.sleep(500).then(() => commit(name === 'k1' ? false : undefined)),
     {
@@ -322,7 +322,7 @@ it('long paginated handlers do not keep a worker from handling a new event', asy
   expect([site.effects.length, site.runs.length]).toEqual([401, 401])
 })
 
-it("a worker runs a group's pages in order under a rate limit", async () => {
+it('a worker runs the pages of a rate-limited fan-out in order, one event of the group after another', async () => {
   const [events, pages] = [volume(10, 3), volume(60, 10)]
   const site = open(undefined, { runner: 'worker', pages, options: { rateLimit: { runs: 6, perSeconds: 60 } } })
   for (let n = 1; n < events; n += 1) site.write('g')
@@ -331,7 +331,7 @@ it("a worker runs a group's pages in order under a rate limit", async () => {
   expect([site.effects, site.rows().map(stateOf)]).toEqual([inOrder, Array(events).fill('handled')])
 })
 
-describe('a handler that checkpoints its work in pages, in an SQS consumer', () => {
+describe('in an SQS consumer, a fan-out handler that works in checkpointed pages', () => {
   const replay = (site: ReturnType<typeof open>, more = {}) =>
     site.operate((system) =>
       ops.replay(system, {
@@ -356,7 +356,7 @@ describe('a handler that checkpoints its work in pages, in an SQS consumer', () 
     ])
   })
 
-  it('keeps its progress when the event is dead-lettered for too many receives', async () => {
+  it('resumes from its checkpoint when redriven after too many SQS receives', async () => {
     const site = open(({ commit, process }) => process.clock.sleep(1500).then(() => commit()), { functionMs: 3000 })
     site.calm()
     await site.useUpReceives(947)
@@ -367,7 +367,7 @@ describe('a handler that checkpoints its work in pages, in an SQS consumer', () 
     expect(site.effects).toEqual(upTo(5))
   })
 
-  it('finishes ten rate-limited events of one group without reaching maxReceiveCount', async () => {
+  it('finishes ten rate-limited fan-outs in one group before their messages reach maxReceiveCount', async () => {
     const pages = volume(60, 6)
     const site = open(undefined, { pages, options: { rateLimit: { runs: 6, perSeconds: 60 } } })
     for (let n = 1; n < 10; n += 1) site.write('g')
@@ -378,7 +378,7 @@ describe('a handler that checkpoints its work in pages, in an SQS consumer', () 
     expect([site.effects.length, site.rows().map(stateOf)]).toEqual([10 * pages, Array(10).fill('handled')])
   })
 
-  it('resumes without backoff, even if its message has a high receive count', async () => {
+  it('continues promptly in the next invocation, even if its message has a high receive count', async () => {
     const site = open(({ commit, process }) => process.clock.sleep(5000).then(() => commit()), { pages: 12 })
     await site.until(() => site.queue.depth().visible > 0, MINUTE)
     for (let receives = 0; receives < 200; receives += 1) site.queue.receive(1, 0)
@@ -393,7 +393,7 @@ describe('a handler that checkpoints its work in pages, in an SQS consumer', () 
     expect(site.effects).toEqual(upTo(5))
   })
 
-  it('keeps its ledger rows until after the events it scheduled are due', async () => {
+  it('has its ledger rows retained until after the follow-up events that it scheduled are due', async () => {
     const site = open(({ page, commit, context, process }) => {
       const events = [{ source: 'mail', type: 'later', data: null, deliverAt: process.clock.now() + 90 * DAY }]
       return page === 1 ? context.commit([], { events, next: { page: 2 } }) : commit()
@@ -440,7 +440,7 @@ describe('a handler that checkpoints its work in pages, in an SQS consumer', () 
     expect(site.logs.join()).not.toContain('go round')
   })
 
-  it('ignores a leftover cursor when a handled event is replayed', async () => {
+  it('starts a replay at the first page, even if the ledger still has a cursor from the earlier run', async () => {
     const site = open()
     await site.settle()
     const item = site.ledger.items().find(({ sk }) => sk?.S === 'c/fan')
@@ -453,7 +453,7 @@ describe('a handler that checkpoints its work in pages, in an SQS consumer', () 
     expect(site.effects).toEqual([...upTo(5), ...upTo(5)])
   })
 
-  it('does not resume a new replay from the cursor of a discarded replay', async () => {
+  it('starts a second replay at the first page if the first replay failed halfway and was discarded', async () => {
     let isBroken = false
     const site = open(({ page, commit }) => (page === 3 && isBroken ? Promise.reject(permanentError('no')) : commit()))
     await site.settle()
@@ -468,7 +468,7 @@ describe('a handler that checkpoints its work in pages, in an SQS consumer', () 
     expect([site.effects, site.events()]).toEqual([[...upTo(5), ...upTo(2), ...upTo(5)], 5])
   })
 
-  it('resumes from its cursor when a discarded event is replayed', async () => {
+  it('resumes from its checkpoint if its event failed halfway, was discarded, and is then replayed', async () => {
     let isBroken = true
     const site = open(({ page, commit }) => (page === 3 && isBroken ? Promise.reject(permanentError('no')) : commit()))
     await site.settle()
@@ -481,7 +481,7 @@ describe('a handler that checkpoints its work in pages, in an SQS consumer', () 
     expect([site.effects, site.events(), site.row()?.expires === FOREVER]).toEqual([upTo(5), 5, false])
   })
 
-  it('runs pages and events in order after a blocked group is redriven', async () => {
+  it('keeps pages and events in order when the dead letter that blocks their group is redriven', async () => {
     let isBroken = true
     const handle = ({ name, page, commit }: Page) =>
       name === 'g1' && page === 2 && isBroken ? Promise.reject(permanentError('no')) : commit()

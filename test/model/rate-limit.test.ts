@@ -59,7 +59,7 @@ const gate = (kind: Fault['kind'], nth: number, times: number, seconds = 0): Fau
   seconds,
 })
 
-describe.for(RUNNERS)('the rate limit in a %s', (runner) => {
+describe.for(RUNNERS)("in a %s, a handler's rate limit", (runner) => {
   it.for([
     { runs: 5, perSeconds: 1 },
     { runs: 10, perSeconds: 60 },
@@ -85,7 +85,7 @@ describe.for(RUNNERS)('the rate limit in a %s', (runner) => {
     expect(peakOf(site.starts(), 1000)).toBe(2)
   })
 
-  it('starts no further events after the handler throws `retryLater({ all: true })`', async () => {
+  it('admits no further events after the handler pauses itself with `retryLater({ all: true })`', async () => {
     const handle = (name: string) => name && Promise.reject(retryLater({ seconds: 600, all: true }))
     const site = open({ runs: 3, perSeconds: 1 }, 3, { runner, handle })
     await site.pass(MINUTE)
@@ -100,7 +100,7 @@ describe.for(RUNNERS)('the rate limit in a %s', (runner) => {
     expect(site.runs.at(-1)?.name).toBe('k6')
   })
 
-  it('applies separately to each `rateLimit.key`', async () => {
+  it('applies separately to each value of `rateLimit.key`, such as each recipient', async () => {
     const site = open({ runs: 1, perSeconds: 60, key: ({ data }) => data as string }, 0, { runner })
     site.writeMany(5, 'ann@example.com')
     await site.pass(10_000)
@@ -122,7 +122,7 @@ describe.for(RUNNERS)('the rate limit in a %s', (runner) => {
   it.for([
     ['throws', () => assertNever()],
     ['returns an object', () => ({}) as never],
-  ] as const)('fails the attempt if the `key` function %s', async ([, key]) => {
+  ] as const)('causes a failed attempt if its `rateLimit.key` function %s', async ([, key]) => {
     const site = open({ runs: 1, perSeconds: 1, key }, 1, { runner })
     await site.pass(MINUTE)
     expect([site.runs, site.rows().map(stateOf), site.rows()[0]?.attempts]).toEqual([[], ['dead'], 2])
@@ -140,7 +140,7 @@ describe.for(RUNNERS)('the rate limit in a %s', (runner) => {
     },
   )
 
-  it('does not cause a redelivery loop for an event whose handler crashed', async () => {
+  it('does not cause rapid redeliveries of an event that is waiting to be retried after a crash', async () => {
     const handle = (_: string, __: HandlerContext, process: Process) =>
       site.runs.length === 1 && (process.kill('once') ?? new Promise(() => {}))
     const site = open({ runs: 1, perSeconds: 540 }, 1, { runner, handle })
@@ -156,7 +156,7 @@ describe.for(RUNNERS)('the rate limit in a %s', (runner) => {
     expect([site.runs.length, site.rows().map(stateOf)]).toEqual([2, ['handled']])
   })
 
-  it('drains a backlog that was scheduled by a process with its clock a day ahead', async () => {
+  it('does not stall a backlog that was postponed by a process whose clock was a day ahead', async () => {
     let skew = 86_400_000
     const site = open({ runs: 1, perSeconds: 5 }, 10, { runner, skewOf: () => skew })
     await site.until(() => site.rows().filter(turnOf).length === 9, MINUTE)
@@ -166,7 +166,7 @@ describe.for(RUNNERS)('the rate limit in a %s', (runner) => {
     await site.drain(13, 2 * MINUTE)
   })
 
-  it('logs a warning when another handler uses the same limit name with a higher rate', async () => {
+  it('causes a warning if another handler configures a higher rate under the same `rateLimit.name`', async () => {
     const site = open({ name: 'provider', runs: 10, perSeconds: 1 }, 1, { runner })
     await site.drain()
     site.limit.now = { name: 'provider', runs: 1, perSeconds: 10 }
@@ -203,7 +203,7 @@ function assertNever(): never {
   throw new Error('no tenant')
 }
 
-describe('the rate limit', () => {
+describe("a handler's rate limit", () => {
   it.for([{ isStandard: true, batch: 30 }, { isStandard: true }, { batch: 1, atOnce: 12 }])(
     'is not exceeded with the queue settings %j',
     async (mapping) => {
@@ -246,14 +246,14 @@ describe('the rate limit', () => {
     expect(peakOf(site.starts(), 1000)).toBeLessThanOrEqual(runs)
   })
 
-  it('is not exceeded when clocks are skewed by 2 percent of its period', async () => {
+  it("is not exceeded when the consumers' clocks differ by 2 percent of the rate limit's window", async () => {
     let n = 0
     const site = open({ runs: 20, perSeconds: 10 }, 80, { atOnce: 4, batch: 3, skewOf: () => (n++ % 2) * 200 })
     await site.drain()
     expect(peakOf(site.starts(), 10_000)).toBeLessThanOrEqual(20)
   })
 
-  it('is not blocked by a process whose clock was a day ahead', async () => {
+  it('keeps admitting events after it was used by a process whose clock was a day ahead', async () => {
     let n = 0
     const site = open({ runs: 1, perSeconds: 1 }, 1, { skewOf: () => (n++ === 0 ? 86_400_000 : 0) })
     await site.drain()
@@ -261,7 +261,7 @@ describe('the rate limit', () => {
     await site.drain(4, 20_000)
   })
 
-  it('postpones events while IAM denies updates to the rate counter', async () => {
+  it('postpones events while IAM denies updates to its counter in DynamoDB', async () => {
     const site = open({ runs: 5, perSeconds: 1 }, 1, { faults: [gate('denied', 0, 1e6)] })
     await site.pass(MINUTE)
     expect([site.runs, site.rows()]).toMatchObject([
@@ -272,14 +272,17 @@ describe('the rate limit', () => {
     await site.drain()
   })
 
-  it.for([3, 4, 5])('does not run an event twice if UpdateItem response number %d is 150 seconds late', async (nth) => {
-    const faults = [gate('slow-answer', nth, 1, 150)]
-    const site = open({ runs: 86_400, perSeconds: 86_400 }, 1, { runner: 'worker', workers: 2, faults })
-    await site.pass(5 * MINUTE)
-    expect([site.runs.length, site.rows().map(stateOf)]).toEqual([1, ['handled']])
-  })
+  it.for([3, 4, 5])(
+    'does not cause a duplicate run if DynamoDB answers its UpdateItem call number %d only after 150 seconds',
+    async (nth) => {
+      const faults = [gate('slow-answer', nth, 1, 150)]
+      const site = open({ runs: 86_400, perSeconds: 86_400 }, 1, { runner: 'worker', workers: 2, faults })
+      await site.pass(5 * MINUTE)
+      expect([site.runs.length, site.rows().map(stateOf)]).toEqual([1, ['handled']])
+    },
+  )
 
-  it('is not exceeded if the process wakes early from its sleep', async () => {
+  it('is not exceeded if a process that is waiting for capacity wakes up too early', async () => {
     const starts: number[] = []
     const handlers = ({ clock }: Process) => {
       const { sleep } = clock
@@ -292,7 +295,7 @@ describe('the rate limit', () => {
     expect([starts.length, peakOf(starts, 1000)]).toEqual([10, 2])
   })
 
-  it('does not make an invocation sleep through a 15-second wait for capacity', async () => {
+  it('returns an event to the queue instead of sleeping in Lambda if the wait is 15 seconds', async () => {
     const slept: number[] = []
     let gateMoves = true
     const handle = (_: string, __: HandlerContext, { born, clock }: Process) => {
@@ -307,7 +310,7 @@ describe('the rate limit', () => {
     expect(Math.max(...slept)).toBeLessThan(3000)
   })
 
-  it('starts no redriven event close to the Lambda timeout', async () => {
+  it('does not make a redriven event start too close to the Lambda timeout', async () => {
     const starts: number[] = []
     let isBroken = true
     const options = { rateLimit: { runs: 50, perSeconds: 10 }, onDeadLetter: 'hold' } as const
@@ -324,7 +327,7 @@ describe('the rate limit', () => {
     expect([starts.length, Math.max(...starts) < 4600]).toEqual([30, true])
   })
 
-  it('starts no further events after the worker is stopped', async () => {
+  it('admits no waiting events after the worker is told to stop', async () => {
     const stop = new AbortController()
     const site = open({ runs: 5, perSeconds: 1 }, 3, {
       runner: 'worker',
@@ -336,18 +339,25 @@ describe('the rate limit', () => {
   })
 
   it.for([
-    ['waits for its turn', { runs: 1, perSeconds: 86_400 }, []],
-    ['keeps missing its slots', { runs: 5, perSeconds: 1 }, [gate('slow-answer', 0, 1e6, 6)]],
-  ] as const)('backs off to stay below maxReceiveCount for a message that %s', async ([, limit, faults]) => {
-    const site = open(limit, 0, { faults, batch: 1 })
-    if (faults.length === 0) site.writeMany(1)
-    await site.pass(5000)
-    site.writeMany(1)
-    await site.until(() => site.queue.depth().visible > 0, MINUTE)
-    for (let receives = 0; receives < 400; receives += 1) site.queue.receive(1, 0)
-    await site.pass(60 * MINUTE)
-    expect(site.counts.get('deferred')).toBe(1)
-  })
+    ['must wait a day for capacity', { runs: 1, perSeconds: 86_400 }, []],
+    [
+      'keeps missing its start time because DynamoDB is slow',
+      { runs: 5, perSeconds: 1 },
+      [gate('slow-answer', 0, 1e6, 6)],
+    ],
+  ] as const)(
+    'spaces out redeliveries, to stay below maxReceiveCount, of a message that %s',
+    async ([, limit, faults]) => {
+      const site = open(limit, 0, { faults, batch: 1 })
+      if (faults.length === 0) site.writeMany(1)
+      await site.pass(5000)
+      site.writeMany(1)
+      await site.until(() => site.queue.depth().visible > 0, MINUTE)
+      for (let receives = 0; receives < 400; receives += 1) site.queue.receive(1, 0)
+      await site.pass(60 * MINUTE)
+      expect(site.counts.get('deferred')).toBe(1)
+    },
+  )
 
   it('causes no timeouts in a Lambda function limited to 3 seconds', async () => {
     const site = open({ runs: 2, perSeconds: 1 }, 20, { functionMs: 3000 })
@@ -359,7 +369,7 @@ describe('the rate limit', () => {
     ['at once', 5000, 7 * MINUTE],
     ['later', 2 * MINUTE, 30_000],
   ] as const)(
-    'does not make new events wait for a purged backlog (new events arrive %s)',
+    'does not make new events wait behind a backlog that was purged from the queue (new events arrive %s)',
     async ([, afterMs, withinMs]) => {
       const site = open({ runs: 1, perSeconds: 5 }, 300)
       for (let ms = 0; ms < MINUTE && site.rows().filter(turnOf).length <= 280; ms += 250) await site.pass(250)
@@ -373,7 +383,7 @@ describe('the rate limit', () => {
     },
   )
 
-  it('does not lengthen the first retryLater delay of an event that had to wait', async () => {
+  it('does not count its waiting time toward the backoff of a later retryLater call', async () => {
     const site = open({ runs: 1, perSeconds: 2400 }, 2, {
       handle: (name) => site.runs.length === 2 && name && Promise.reject(retryLater()),
     })
@@ -394,14 +404,14 @@ describe('the rate limit', () => {
     expect([site.rows().map(stateOf), site.runs.length, site.breaches]).toEqual([['dead'], 3, []])
   })
 
-  it("does not delay dead-lettering a backlog that is about to exceed the queue's retention", async () => {
+  it("dead-letters the waiting events before the queue's retention period would delete them", async () => {
     const site = open({ runs: 1, perSeconds: 100 }, 20, { retentionSeconds: 600 })
     await site.pass(11 * MINUTE)
     const states = site.rows().map(stateOf)
     expect([site.runs.length, states.filter((state) => state === 'dead').length]).toEqual([6, 14])
   })
 
-  it('does not run a postponed event that `forget` has erased', async () => {
+  it('does not admit an event that `forget` erased while the event was waiting', async () => {
     const site = open({ runs: 1, perSeconds: 100 }, 2)
     await site.pass(10_000)
     const { id = '' } = site.rows().find(turnOf) ?? {}

@@ -218,7 +218,7 @@ async function play({ runner, holds, rateLimit, events, acts, answers, commands,
     }
 }
 
-it('a rate-limited, paginated handler commits pages in order despite random faults and operator commands', {
+it('a rate-limited fan-out handler commits its pages in order despite random faults and operator commands', {
   timeout: 600_000,
 }, async () => {
   await fc.assert(fc.asyncProperty(plan, play), runs(60))

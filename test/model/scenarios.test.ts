@@ -101,7 +101,7 @@ const doubling = (error: () => Error): Scenario => ({
 })
 
 const SCENARIOS: Readonly<Record<string, Scenario>> = {
-  "lists a retrying event, stores each attempt's error cause and stack trace, and logs no error message": {
+  "stores each failed attempt's error for operators, but keeps the error message out of the logs": {
     not: { ...NO_CONTEXT, ...NO_LETTERS },
     trouble: throwing(broken, /g1/),
     play: async (site) => {
@@ -133,7 +133,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       expect(await site.dead()).toMatchObject([{ id }])
     },
   },
-  'does not rerun a finished handler in a redrive, even after its ledger row has expired': {
+  'redrives an event only to the handler that failed, even after the record of the successful handler has expired': {
     not: { ...NO_CONTEXT, ...NO_LETTERS },
     trouble: throwing(refused),
     play: async (site) => {
@@ -190,8 +190,10 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       expect(new Set(site.attempts)).toEqual(new Set([1]))
     },
   },
-  'doubles the delay after each retryLater': doubling(() => retryLater()),
-  'doubles the delay after each UNAVAILABLE error': doubling(() => new OutboxError('UNAVAILABLE', 'no answer')),
+  'doubles the retry delay each time the handler throws retryLater': doubling(() => retryLater()),
+  'doubles the retry delay each time the handler throws an UNAVAILABLE error': doubling(
+    () => new OutboxError('UNAVAILABLE', 'no answer'),
+  ),
   'shortens the delay of a retry at random with `jitter`': {
     options: { maxAttempts: 9, backoff: { firstSeconds: 100, capSeconds: 100, jitter: true } },
     trouble: throwing(broken),
@@ -256,7 +258,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       expect(site.mails().filter((name) => name.startsWith('g7'))).toEqual(['g7-1', 'g7-2', 'g7-3'])
     },
   },
-  'counts an event that `when` skips as handled, without running the handler or using its rate limit': {
+  'marks an event as handled if the `when` filter excludes it, without using up the rate limit': {
     not: NO_OPTIONS,
     options: { when: ({ data }) => data === 'critical', rateLimit: { runs: 1, perSeconds: 600 } },
     play: async (site) => {
@@ -268,7 +270,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       expect([await site.dead(), await site.retrying()]).toEqual([[], []])
     },
   },
-  'does not call `when` during a pause, and dead-letters the event if `when` returns undefined': {
+  "dead-letters an event if the handler's `when` filter returns undefined, but not while the handler is paused": {
     not: NO_OPTIONS,
     options: { when: (() => {}) as never },
     play: async (site) => {
@@ -334,7 +336,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       expect([await site.dead(), site.mails()]).toEqual([[], ['g2']])
     },
   },
-  'reports why a handler has paused itself, and lets `forget` erase that reason with the event': {
+  'stores the reason that a handler gives for pausing itself, until `forget` erases the event': {
     not: NO_CONTEXT,
     trouble: throwing(() => retryLater({ seconds: 600, all: true, reason: SECRET })),
     play: async (site) => {
@@ -385,7 +387,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
 }
 
-describe.for([...RUNNERS, ...sweep(OWN_LOOPS)])('a %s', (runner) => {
+describe.for([...RUNNERS, ...sweep(OWN_LOOPS)])('event processing (%s)', (runner) => {
   const scenarios = Object.entries(SCENARIOS).filter(([, { not }]) => not?.[runner] === undefined)
   it.for(scenarios)('%s', async ([, { trouble = () => {}, play, not: _, ...more }]) => {
     const site = open(runner, trouble, more)

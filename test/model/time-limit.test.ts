@@ -50,7 +50,7 @@ function open(first: First, options: HandlerOptions, more: SiteOptions = {}, oth
   }
 }
 
-describe.for(RUNNERS)('when a handler exceeds timeoutSeconds in a %s', (runner) => {
+describe.for(RUNNERS)('when a handler in a %s runs longer than its timeoutSeconds,', (runner) => {
   const limited = (first: First, more: SiteOptions = {}) => {
     const site = open(first, { timeoutSeconds: 3, maxAttempts: 1 }, { runner, ...more })
     site.write('g')
@@ -64,7 +64,7 @@ describe.for(RUNNERS)('when a handler exceeds timeoutSeconds in a %s', (runner) 
       ({ signal }) => once(signal, 'abort').then(() => Promise.reject(new Error('aborted'))),
     ],
     [
-      'catches the refusal of its commit',
+      'calls ctx.commit and ignores its error',
       (context, event) => once(context.signal, 'abort').then(() => count('h', event, context).catch(() => {})),
     ],
   ])('the attempt fails with a TimeoutError even if the handler then %s', async (_, first) => {
@@ -74,7 +74,7 @@ describe.for(RUNNERS)('when a handler exceeds timeoutSeconds in a %s', (runner) 
     expect(site.row()?.failure).toMatch(/^TimeoutError: the handler has not ended after 3 s \(timeoutSeconds\)/)
   })
 
-  it('a late commit is rejected even if the abort signal has not fired yet', async () => {
+  it('ctx.commit is rejected, even if the abort signal is late to fire', async () => {
     const site = limited((context, event, { clock }) => {
       const { now } = clock
       Object.assign(clock, { now: () => now() + 3001 })
@@ -91,7 +91,7 @@ describe.for(RUNNERS)('when a handler exceeds timeoutSeconds in a %s', (runner) 
     expect([stateOf(site.row()), site.effects, site.ends, site.runs.length]).toEqual(['handled', ['h g1'], [], 1])
   })
 
-  it('a throttled commit is no longer retried', async () => {
+  it('ctx.commit stops retrying a throttled transaction', async () => {
     const faults = [
       { role: 'consumer', op: 'TransactWriteItems', nth: 0, times: 1e6, kind: 'throttled', seconds: 0 },
     ] as const
@@ -100,7 +100,7 @@ describe.for(RUNNERS)('when a handler exceeds timeoutSeconds in a %s', (runner) 
     expect((site.row()?.changed ?? 0) - (site.run('g1')?.at ?? 0)).toSatisfy((ms) => ms > 0 && ms < 3200)
   })
 
-  it('a permanentError thrown after the timeout does not prevent a retry', async () => {
+  it('the event is retried, even if the aborted handler then throws permanentError', async () => {
     const first: First = ({ signal }) => once(signal, 'abort').then(() => Promise.reject(permanentError('no answer')))
     const site = open(first, { timeoutSeconds: 3, maxAttempts: 2 }, { runner })
     site.write('g')
@@ -108,17 +108,17 @@ describe.for(RUNNERS)('when a handler exceeds timeoutSeconds in a %s', (runner) 
     expect([stateOf(site.row()), site.runs.length]).toEqual(['dead', 2])
   })
 
-  it('a retryLater thrown after the timeout does not count as a failed attempt', async () => {
+  it('no failed attempt is counted if the aborted handler then throws retryLater', async () => {
     const site = limited(({ signal }) => once(signal, 'abort').then(() => Promise.reject(retryLater({ seconds: 600 }))))
     await site.pass(MINUTE)
     expect([stateOf(site.row()), site.row()?.attempts]).toEqual(['waiting', 0])
   })
 })
 
-describe('a timed-out handler that ignores its abort signal', () => {
+describe('a handler that ignores its abort signal and keeps running past timeoutSeconds', () => {
   const options = { timeoutSeconds: 3, maxAttempts: 2, backoff: { firstSeconds: 0 } }
 
-  it('makes the Lambda process exit two seconds after the timeout', async () => {
+  it('is stopped two seconds later by exiting the Lambda process', async () => {
     const site = open(never, options)
     for (const group of ['g', 'g']) site.write(group)
     await site.pass(MINUTE)
@@ -135,7 +135,7 @@ describe('a timed-out handler that ignores its abort signal', () => {
     expect(site.deadLetters.depth().visible).toBe(1)
   })
 
-  it("blocks the event's group until the process exits, even after committing", async () => {
+  it('blocks the next event of its group until the process exits, even if the handler has already committed', async () => {
     const site = open((context, event) => count('h', event, context).then(never), options)
     for (const group of ['g', 'g']) site.write(group)
     await site.pass(MINUTE)
@@ -143,7 +143,7 @@ describe('a timed-out handler that ignores its abort signal', () => {
     expect((site.ends[0] ?? 0) - (site.run('g1')?.at ?? 0)).toBeLessThan(5500)
   })
 
-  it('makes the process exit only after the other running handlers have finished', async () => {
+  it('causes the process to exit only after the other running handlers have finished', async () => {
     const site = open((context, event) => count('h', event, context).then(never), options, { atOnce: 1 }, 2700)
     site.calm()
     site.write('g')
@@ -193,7 +193,7 @@ describe('a timed-out handler that ignores its abort signal', () => {
   })
 
   it.for([{ runner: 'worker' }, { canExit: false }] as const)(
-    "blocks the event's group while running if the process cannot exit: %j",
+    'blocks the next event of its group until it returns, if its process cannot be exited (%j)',
     async (more) => {
       const site = open(
         (_, __, { clock }) => clock.sleep(20_000),
@@ -213,12 +213,15 @@ describe('a timed-out handler that ignores its abort signal', () => {
 })
 
 describe.for([{}, { timeoutSeconds: 60 }])(
-  'a handler with the options %j that is still running at the Lambda timeout',
+  'when a handler with the options %j is still running at the Lambda timeout,',
   (limit) => {
     it.each<[string, First]>([
-      ['ignores its signal', never],
-      ['throws at its signal', ({ signal }) => once(signal, 'abort').then(() => Promise.reject(new Error('aborted')))],
-    ])('fails with the Lambda timeout as the reason if the handler %s', async (_, first) => {
+      ['ignores its abort signal', never],
+      [
+        'throws when it is aborted',
+        ({ signal }) => once(signal, 'abort').then(() => Promise.reject(new Error('aborted'))),
+      ],
+    ])('the recorded failure names the Lambda timeout if the handler %s', async (_, first) => {
       const site = open(first, { maxAttempts: 1, ...limit })
       site.write('g')
       await site.pass(3 * MINUTE)
@@ -231,12 +234,12 @@ describe.for([{}, { timeoutSeconds: 60 }])(
   },
 )
 
-describe.for(RUNNERS)('when a %s runs out of time before timeoutSeconds has elapsed', (runner) => {
+describe.for(RUNNERS)('when a %s aborts a handler because its own time is up, before timeoutSeconds,', (runner) => {
   it.each<[string, First]>([
     ['returns', ({ signal }) => once(signal, 'abort')],
     ['commits', (context, event) => once(context.signal, 'abort').then(() => count('h', event, context))],
-    ['gives up', ({ signal }) => once(signal, 'abort').then(() => permanentError('no answer'))],
-  ])('the attempt fails even if the aborted handler %s', async (_, first) => {
+    ['returns a permanentError', ({ signal }) => once(signal, 'abort').then(() => permanentError('no answer'))],
+  ])('the attempt counts as an ordinary failure even if the handler then %s', async (_, first) => {
     const site = open(first, { timeoutSeconds: 60, maxAttempts: 2 }, { runner })
     site.write('g')
     await site.pass(3 * MINUTE)
@@ -246,7 +249,7 @@ describe.for(RUNNERS)('when a %s runs out of time before timeoutSeconds has elap
   })
 })
 
-it('the Lambda timeout costs no attempt for a handler that started late in the batch', async () => {
+it('no failed attempt is counted if a handler hits the Lambda timeout only because it started late in the batch', async () => {
   const attempts: number[] = []
   const handlers = ({ clock }: Process) => {
     const handle = async (event: Event, context: HandlerContext) => {
@@ -262,11 +265,11 @@ it('the Lambda timeout costs no attempt for a handler that started late in the b
   expect([attempts, site.effects]).toEqual([[1, 1], [1, 2, 3, 4, 5, 6, 7, 8, 9].map((n) => `h g${n}`)])
 })
 
-describe.for(RUNNERS)('event loop blocking in a %s', (runner) => {
+describe.for(RUNNERS)('in a %s, a handler that blocks the event loop until timeoutSeconds has passed', (runner) => {
   const blocks: First = (_, __, process) => process.clock.sleep(100).then(() => blockEventLoop(process, 6000))
   const options = { timeoutSeconds: 5, maxAttempts: 2 }
 
-  it('counts as a failure only for the event whose handler is blocking', async () => {
+  it("uses up only its own event's attempts, although concurrent events time out too", async () => {
     const site = open(blocks, options, { runner }, 1000)
     for (const group of 'abcdgefhij') site.write(group)
     await site.pass(5 * MINUTE)
@@ -278,14 +281,14 @@ describe.for(RUNNERS)('event loop blocking in a %s', (runner) => {
     expect(site.logged('the event loop was blocked').length).toBeGreaterThan(8)
   })
 
-  it('is treated as a normal timeout if only one handler is running', async () => {
+  it('fails with an ordinary timeout if no other event is running', async () => {
     const site = open(blocks, options, { runner })
     site.write('g')
     await site.pass(MINUTE)
     expect([stateOf(site.row()), site.runs.length, site.logged('blocked')]).toEqual(['dead', 2, []])
   })
 
-  it('is not reported for a handler that only hangs on a promise', async () => {
+  it('is distinguished in the logs from a handler that only waits for a promise', async () => {
     const site = open(({ signal }) => once(signal, 'abort'), options, { runner }, 1000)
     for (const group of 'agb') site.write(group)
     await site.pass(MINUTE)
@@ -293,7 +296,7 @@ describe.for(RUNNERS)('event loop blocking in a %s', (runner) => {
   })
 })
 
-it('a crash is recorded as a crash, even if an earlier attempt hit the Lambda timeout', async () => {
+it("an event's failure reason names the crash of its latest attempt, not the Lambda timeout of an earlier attempt", async () => {
   const site = open(({ attempt }, _, process) => (attempt === 2 && process.kill('out of memory')) || never(), {
     maxAttempts: 2,
   })

@@ -40,7 +40,7 @@ const claim = (pk: string) => ({
 })
 
 describe('The DynamoDB emulator counts', () => {
-  it('two write units for each KB in a transaction, and one for an index entry', async () => {
+  it('two write units per KB of a transactional write, plus one for each GSI entry', async () => {
     await transact(put('a'))
     expect(used()).toEqual({ requests: 1, writeUnits: 3, readUnits: 0 })
     await transact(put('b', 1500), put('c'))
@@ -64,7 +64,7 @@ describe('The DynamoDB emulator counts', () => {
     expect(units).toEqual([1, 1, 3, 4])
   })
 
-  it('read units by read type: 0.5 eventually consistent, 1 strongly consistent, 2 transactional', async () => {
+  it('reads as 0.5 units if eventually consistent, 1 if strongly consistent, and 2 if transactional', async () => {
     await transact(put('j', 3000), put('k', 3000))
     used()
     const keys = ['j', 'k'].map((pk) => ({ pk: { S: pk }, sk: { S: '-' } }))

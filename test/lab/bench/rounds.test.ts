@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest'
 import { holds, renderLine, renderTable } from './figure.ts'
 import { compare, interleave, median } from './rounds.ts'
 
-describe('Benchmark rounds', () => {
-  it('alternate the order in which the compared implementations run', async () => {
+describe('A benchmark that compares two implementations', () => {
+  it('alternates which implementation runs first in each repetition', async () => {
     const ran: string[] = []
     const side = (name: string) => ({ prepare: () => async () => void ran.push(name) })
     const samples = await interleave([side('a'), side('b')], { rounds: 3, warmUp: 1 })
@@ -11,12 +11,12 @@ describe('Benchmark rounds', () => {
     expect(samples.map((of) => of.length)).toEqual([3, 3])
   })
 
-  it('fail if the verify callback rejects', async () => {
+  it('fails if an implementation does not pass its correctness check', async () => {
     const lazy = { prepare: () => async () => {}, verify: () => Promise.reject(new Error('not done')) }
     await expect(interleave([lazy], { rounds: 1, warmUp: 0 })).rejects.toThrow('not done')
   })
 
-  it('are compared by the median of the per-round ratios', () => {
+  it('computes their ratio in each repetition, and reports the median', () => {
     expect([median([3, 1, 2]), median([4, 1, 3, 2])]).toEqual([2, 2.5])
     const samples = (...values: number[]) => values.map((cpu) => ({ cpu, time: 0 }))
     const compared = compare({ unit: 's', of: ({ cpu }) => cpu }, samples(1, 10, 2), samples(2, 20, 4))
@@ -27,13 +27,13 @@ describe('Benchmark rounds', () => {
 describe('A benchmark result', () => {
   const figure = { key: 'x', label: 'x', value: 0.6 }
 
-  it('fails only if the value is beyond the limit or NaN', () => {
+  it('fails the benchmark if it is NaN or outside its allowed range', () => {
     const bounds = [{ atLeast: 0.6 }, { atMost: 0.6 }, { atLeast: 0.61 }, { atMost: 0.59 }]
     expect(bounds.map((bound) => holds({ ...figure, bound }))).toEqual([true, true, false, false])
     expect([holds(figure), holds({ ...figure, value: Number.NaN })]).toEqual([true, false])
   })
 
-  it('is printed with the compared values and any exceeded limit', () => {
+  it('is printed with the measurements of both implementations, and flagged if it is out of range', () => {
     const figures = [
       { ...figure, sides: { unit: 'ms', ours: 3, peer: 48_213.4 }, spread: 0.1 },
       { key: 'y', label: 'why', value: 7.1264, bound: { atMost: 2 } },

@@ -26,14 +26,18 @@ it.for<[string, readonly Step[], Command]>([
   ['redrive --as', [...HELD, { do: 'rename' }], { do: 'redrive --as' }],
   ['discard --all', HELD, { do: 'discard', target: { all: true } }],
   ['discard --all --parked', HELD, { do: 'discard', target: { all: true }, parked: true }],
-  ['discard of the first event of a hold', HELD, { do: 'discard', target: { event: 0 } }],
-  ['discard of an event that is dead and parked', HELD, { do: 'discard', target: { event: 1 } }],
-  ['forget of the first event of a hold', HELD, { do: 'forget', event: 0 }],
+  ['discard, for a dead letter that blocks its group,', HELD, { do: 'discard', target: { event: 0 } }],
+  [
+    'discard, for an event that is dead for one handler and blocked for another,',
+    HELD,
+    { do: 'discard', target: { event: 1 } },
+  ],
+  ['forget, for a dead letter that blocks its group,', HELD, { do: 'forget', event: 0 }],
   ['replay', HANDLED, { do: 'replay', lane: 'strict', group: 'g' }],
   ['pause', HELD, { do: 'pause', lane: 'strict' }],
   ['resume', [...HELD, { do: 'pause', lane: 'strict' }], { do: 'resume', lane: 'strict' }],
 ])(
-  '%s can safely be rerun after an interruption at any of its AWS requests',
+  'the command %s can safely be rerun after it was interrupted at any AWS request',
   { timeout: 600_000 },
   async ([, before, command]) => {
     for (const [how, againAfterSeconds] of sweep([

@@ -5,8 +5,9 @@ import { planOf } from './arbitraries.ts'
 import { FOCI } from './foci.ts'
 import { play } from './play.ts'
 
-describe('simulation of the whole pipeline with random faults', { timeout: 600_000 }, () => {
-  it('the result of each transaction matches what was actually written', () => holds(planOf(FOCI.writers), 120, play))
+describe('in a simulation of the whole pipeline with random faults,', { timeout: 600_000 }, () => {
+  it('the outcome that a producer is told matches what its transaction actually wrote', () =>
+    holds(planOf(FOCI.writers), 120, play))
 
   it(
     'relay and sweepers keep each group in order if a queue fails',
@@ -20,7 +21,7 @@ describe('simulation of the whole pipeline with random faults', { timeout: 600_0
     () => holds(planOf(FOCI.stream), 90, play),
   )
 
-  it('dead outbox rows are sent again after a redrive', () => holds(planOf(FOCI.rounds), 200, play))
+  it('an event that the relay dead-lettered is sent again after a redrive', () => holds(planOf(FOCI.rounds), 200, play))
 
   it('a stale stream record does not change the state of a redriven outbox row', () =>
     holds(planOf(FOCI.returns), 120, play))
@@ -28,12 +29,12 @@ describe('simulation of the whole pipeline with random faults', { timeout: 600_0
   it('a group is sent in order despite clock skew', () => holds(planOf(FOCI.clocks), 50, play))
 
   it(
-    'a rejected event is not dead-lettered while earlier events of the group are pending',
+    'an event that SQS rejects is dead-lettered only after the earlier events of its group are sent',
     proves('refused-for-content'),
     () => holds(planOf(FOCI.graves), 170, play),
   )
 
-  it('with two queues, a group is marked as relayed only as far as both have accepted', () =>
+  it("an event for two queues is marked as relayed only once both have accepted it and its group's earlier events", () =>
     holds(planOf(FOCI.wide), 16, play))
 
   it('an outage of one queue does not delay the events for a healthy queue', () =>
@@ -48,15 +49,15 @@ describe('simulation of the whole pipeline with random faults', { timeout: 600_0
     holds(planOf(FOCI.commits), 130, play))
 
   it(
-    'handlers that fail, hang or crash use up only their own attempts',
+    'a handler that fails, hangs or crashes does not use up the attempts of other events',
     proves('one-failure-in-batch', 'crashing-neighbor', 'crash-while-dead-lettering'),
     () => holds(planOf(FOCI.crashes), 150, play),
   )
 
-  it('a failed ledger read does not invalidate the successful writes of the same batch', () =>
+  it('a consumer still uses the successful writes of a ledger batch if reading back a failed write also fails', () =>
     holds(planOf(FOCI.rereads), 60, play))
 
-  it('a consumer does not change the visibility of a message that another process has since received', () =>
+  it('a consumer does not change the visibility timeout of a message that SQS has redelivered to another process', () =>
     holds(planOf(FOCI.hidden), 70, play))
 
   it('dead letters are neither lost nor duplicated if a process crashes', () => holds(planOf(FOCI.letters), 100, play))
@@ -84,7 +85,8 @@ describe('simulation of the whole pipeline with random faults', { timeout: 600_0
     expect(breaches).toEqual([])
   })
 
-  it('an event written again after its outbox row expired counts as new', () => holds(planOf(FOCI.expiry), 90, play))
+  it('an event that is written again after TTL has deleted its outbox row is delivered as a new event', () =>
+    holds(planOf(FOCI.expiry), 90, play))
 
   it('delivery finishes and every guarantee holds when all kinds of fault are combined', () =>
     holds(planOf(FOCI.all), 70, play))

@@ -58,13 +58,16 @@ it("executeStatements falls back to the local emulator's PartiQL syntax after a 
 it.each([
   ['ValidationError', ['known,known', 'local', 'known', 'local']],
   ['AccessDenied', ['known,known', 'known']],
-])('executeStatements keeps the default PartiQL syntax if every statement fails with %s', async (code, expected) => {
-  const { run, sent } = engine(() => code)
-  expect([await run(mark('a'), fire('b')), await run(mark('c'))]).toEqual([[code, code], [code]])
-  expect(sent()).toEqual(expected)
-})
+])(
+  "executeStatements does not switch to the local emulator's PartiQL syntax if every statement fails with %s",
+  async (code, expected) => {
+    const { run, sent } = engine(() => code)
+    expect([await run(mark('a'), fire('b')), await run(mark('c'))]).toEqual([[code, code], [code]])
+    expect(sent()).toEqual(expected)
+  },
+)
 
-it('executeStatements returns to the default PartiQL syntax once the fallback syntax is rejected', async () => {
+it("executeStatements switches back to DynamoDB's PartiQL syntax if the local emulator's syntax is rejected", async () => {
   let refused = 'attribute_not_exists'
   const { run, sent } = engine((text) => (text.includes(refused) ? 'ValidationError' : undefined))
   await run(mark('a'))

@@ -19,8 +19,8 @@ it.each([
   ['a key that is cut off', 'Bad key ann@examp', 'Bad key …@…'],
   ['values inside a map and a list', 'Bad: Müller, 4111', 'Bad: …, …'],
   ['a value inside a longer word', 'Bad: u0022Müller', 'Bad: …'],
-  ['quotes of other data', `Bad: 'my secret' or "yours" in {S: hers}`, 'Bad: … or … in …'],
-])('redacts %s from the error message', (_, message, shown) => {
+  ['any quoted data', `Bad: 'my secret' or "yours" in {S: hers}`, 'Bad: … or … in …'],
+])('redacts %s from a DynamoDB error message', (_, message, shown) => {
   expect(reasonFor(message)).toBe(`ValidationError: ${shown}`)
 })
 

@@ -24,8 +24,8 @@ async function setting({ config }: DynamoDBClient, name: string) {
   return typeof value === 'function' ? value() : value
 }
 
-describe('an SDK client on Lambda', () => {
-  it('is preconfigured with the same defaults that the SDK would resolve', async () => {
+describe('an AWS SDK client that the package creates on Lambda', () => {
+  it("gets explicit settings that equal the SDK's own defaults", async () => {
     const names = Object.keys(sdkDefaults())
     const settings = (client: DynamoDBClient) => Promise.all(names.map((name) => setting(client, name)))
     expect(names).toContain('useFipsEndpoint')
@@ -46,20 +46,20 @@ describe('an SDK client on Lambda', () => {
   })
 
   it.each(['AWS_CONFIG_FILE', 'AWS_SHARED_CREDENTIALS_FILE', 'AWS_DISABLE_CLOCK_SKEW_CORRECTION'])(
-    'gets no preconfigured defaults if %s is set',
+    'leaves resolving the default settings to the SDK if %s is set',
     (variable) => {
       vi.stubEnv(variable, 'set')
       expect(sdkDefaults()).toEqual({})
     },
   )
 
-  it('gets no preconfigured defaults if ~/.aws exists', () => {
+  it('leaves resolving the default settings to the SDK if ~/.aws exists', () => {
     mkdirSync(join(home, '.aws'))
     expect(sdkDefaults()).toEqual({})
   })
 })
 
-it('outside Lambda, an existing SDK client honors an environment variable that is set later', async () => {
+it('outside Lambda, an SDK client honors AWS_USE_FIPS_ENDPOINT even if it is set after the client was created', async () => {
   vi.stubEnv('AWS_LAMBDA_FUNCTION_NAME', undefined)
   const client = createDynamoClient()
   vi.stubEnv('AWS_USE_FIPS_ENDPOINT', 'true')

@@ -55,7 +55,7 @@ describe('The abort signal of a request with a timeout', () => {
     expect(found).toEqual([0, 0, 0])
   })
 
-  it('can come from a replaced global AbortController, as under jsdom', async () => {
+  it('still works if the global AbortController has been replaced, as jsdom does', async () => {
     vi.stubGlobal(
       'AbortController',
       class {

@@ -42,7 +42,7 @@ it.each<[Change, boolean]>([
   [{ expect: { round: { N: '0' }, other: { N: '0' } }, mayLack: ['round', 'other'] }, false],
   [{ condition: '#round < :limit', values: { ':limit': { N: '2' } } }, true],
   [{ condition: '#round < :limit', values: { ':limit': { N: '2' } }, expect: { round: undefined } }, false],
-])('the condition %j evaluates to %s for the item { round: 1 }', async (condition, holds) => {
+])('an UpdateItem condition built from %j evaluates to %s for the item { round: 1 }', async (condition, holds) => {
   const result = await applied({ round: 1 }, { remove: ['round'], ...condition })
   expect(result).toEqual(holds ? {} : 'ConditionalCheckFailedException')
 })

@@ -28,9 +28,9 @@ describe('systemClock.sleep', () => {
 })
 
 it.for([
-  ['the machine', systemClock],
-  ['a test', { ...systemClock, sleep: (ms: number, signal?: AbortSignal) => systemClock.sleep(ms, signal) }],
-] as const)('startTimer does not fire a canceled timer (on the clock of %s)', async ([, clock]) => {
+  ['the system clock', systemClock],
+  ['a custom clock', { ...systemClock, sleep: (ms: number, signal?: AbortSignal) => systemClock.sleep(ms, signal) }],
+] as const)('startTimer does not fire a canceled timer (with %s)', async ([, clock]) => {
   const stopped = vi.fn()
   startTimer(clock, 1, stopped)()
   await new Promise<void>((resolve) => startTimer(clock, 2, resolve))

@@ -4,8 +4,8 @@ import { createManualClock } from '../../../src/testing/clocks.ts'
 
 const never = () => new Promise<never>(() => {})
 
-describe('createTimeBudget', () => {
-  it('expires early, leaving a safety margin of up to five seconds', async () => {
+describe('the time budget of a Lambda invocation', () => {
+  it('runs out up to five seconds before the Lambda timeout, as a safety margin', async () => {
     const clock = createManualClock()
     const [long, short] = [createTimeBudget(clock, 60_000), createTimeBudget(clock, 4_000)]
     await clock.advance(2_999)
@@ -16,7 +16,7 @@ describe('createTimeBudget', () => {
     expect(long.over()).toBe(true)
   })
 
-  it('aborts a call after five seconds or half the remaining time, whichever is shorter', async () => {
+  it('aborts an AWS call after five seconds or half the remaining time, whichever is shorter', async () => {
     const clock = createManualClock()
     const budget = createTimeBudget(clock, 60_000)
     let aborted: unknown
@@ -62,7 +62,7 @@ describe('createTimeBudget', () => {
     expect(clock.sleepers()).toBe(0)
   })
 
-  it('still times out a call after an idle period', async () => {
+  it('still times out a call that starts after all earlier calls have finished', async () => {
     const clock = createManualClock()
     const budget = createTimeBudget(clock, 60_000)
     expect(await budget.call(async () => 'answer')).toBe('answer')

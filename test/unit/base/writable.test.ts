@@ -43,7 +43,7 @@ it('the logger prints [unreadable] for a field whose getter or toJSON throws', (
   expect(JSON.parse(logged({ order })).order).toEqual({ id: 1, odd: '[unreadable]', total: '[unreadable]' })
 })
 
-it('limits the length of the log line for a large, cyclic object graph', () => {
+it('the logger limits the length of a log line for a large, cyclic object graph', () => {
   const web: object[] = Array.from({ length: 50 }, () => ({}))
   for (const one of web) Object.assign(one, web)
   const line = logged({ web, eventId: 'e-1' })

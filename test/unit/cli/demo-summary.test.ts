@@ -12,7 +12,7 @@ const FIGURES = {
 }
 const summary = render(summarize(FIGURES), { width: 80, systemFlags: '' })
 
-it('prints the summary in four sections: written, faults injected, result and timing', () => {
+it('the demo prints its summary in four sections: Written, Faults injected, Result and Timing', () => {
   expect(summary).toBe(`
 Written
   1,000 orders (890 paid, 110 unpaid) with 3,000 events

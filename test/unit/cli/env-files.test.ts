@@ -45,6 +45,6 @@ it('warns that references such as $HOST in an env file are not expanded', () => 
   expect(warnings.join()).not.toContain('desk@')
 })
 
-it('does not warn about an unexpanded $HOST in a value that is overridden', () => {
+it('does not warn about `A=$HOST` in an env file if a later file or the environment overrides A', () => {
   expect(load(['A=$HOST\nB=$HOST', '', 'B=later'], { A: '' })).toEqual({ env: { A: '', B: 'later' }, warnings: [] })
 })

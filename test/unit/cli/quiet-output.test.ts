@@ -32,7 +32,7 @@ it('`status` suggests a bad deployment as a possible cause of old SQS messages',
   expect(asResult(busy(undefined)).notes).toEqual([expect.stringContaining('bad deployment')])
 })
 
-it('merges "Not checked" lines that differ only in the consumer or table name', () => {
+it('the CLI merges its "Not checked: ..." notices into one line if they differ only in the consumer or table name', () => {
   const unchecked = [
     ...['pay', 'ship', 'mail'].map(
       (name) => `how long the messages of ${name} have waited: only CloudWatch knows that`,
@@ -48,7 +48,7 @@ it('merges "Not checked" lines that differ only in the consumer or table name', 
   ])
 })
 
-it('`redrive` suggests a replay only for groups known to be out of order', () => {
+it("`redrive` suggests a replay to restore a group's order only if later events are known to have run first", () => {
   const outcomes = [
     { id: '1', source: 'shop', group: 'sure', handler: 'shop/pay', overtaken: 'yes' },
     { id: '2', source: 'shop', group: 'unsure', handler: 'shop/pay', overtaken: 'unknown' },

@@ -32,52 +32,52 @@ it.each([
   ['running', { ...withHandler({ status: 'running' }), owedBy: [{ name, state: 'running' }] }],
   ['scheduled', { state: 'waiting', handlers: [], owedBy: [notStarted] }],
   ['handled, and their rows have expired', { state: undefined }],
-])('collapses similar follow-up events into a count if they are %s', (_, more) => {
+])("the CLI's list of follow-up events collapses similar events into a count if they are %s", (_, more) => {
   expect(shown(several(more))).toBe('e-0 5')
 })
 
-it('collapses rate-limited follow-up events even if their retry times differ', () => {
+it("the CLI's list of follow-up events collapses rate-limited events into a count, even if their retry times differ", () => {
   const turn = (at: number) => ({ name: 'mail', runs: 1, perSeconds: 1, token: 't', at })
   const waiting = (n: number) => withHandler({ status: 'failed', waits: 1, token: 't', turn: turn(n * 1000) })
   expect(shown(several().map(({ id }, n) => event(id, waiting(n))))).toBe('e-0 5')
 })
 
-it('collapses similar events into a count only if there are at least five', () => {
+it("the CLI's list of follow-up events collapses similar events into a count only if there are at least five", () => {
   expect(shown(several({}, 4))).toBe('e-0 e-1 e-2 e-3')
   expect(shown(several({}, 5))).toBe('e-0 4')
 })
 
 it.each([
-  ['is dead in a handler', withHandler({ status: 'dead' })],
+  ['is a dead letter of a handler', withHandler({ status: 'dead' })],
   ['is retrying', withHandler({ status: 'failed', due: 5 })],
-  ['is dead in the outbox', { state: 'dead', handlers: [] }],
+  ['the relay has dead-lettered', { state: 'dead', handlers: [] }],
   ['waits for a paused handler', { state: 'pending', handlers: [], owedBy: [{ ...notStarted, reason: 'paused' }] }],
-  ['has skipped a handler', { skippedBy: [{ name: 'crm/note', state: 'skipped' }] }],
+  ['arrived while one of its handlers was not deployed', { skippedBy: [{ name: 'crm/note', state: 'skipped' }] }],
   ['was sent, and has not reached one of its handlers', { owedBy: [notStarted] }],
-  ['has only a stored message in one of its handlers', { owedBy: [{ name: 'crm/note', state: 'unknown' }] }],
-  ['no handler has', { handlers: [] }],
-  ['no table has', { state: undefined, handlers: [] }],
-])('never collapses an event that %s', (_, more) => {
+  ['has an unknown state for one of its handlers', { owedBy: [{ name: 'crm/note', state: 'unknown' }] }],
+  ['no handler has received', { handlers: [] }],
+  ['is in neither the outbox table nor a ledger', { state: undefined, handlers: [] }],
+])("the CLI's list of follow-up events gives a separate line to each event that %s", (_, more) => {
   expect(shown(several(more))).toBe(ALL)
 })
 
-it('never collapses the requested event or a possible parent of other events', () => {
+it("the CLI's list of follow-up events gives a separate line to the queried event, and to any that may have follow-ups", () => {
   expect(shown(several(), { own: 'e-5' })).toBe('e-0 4 e-5')
   expect(shown([...several(), event('e-6', { depth: 2, cause: 'e-5' })])).toBe('e-0 4 e-5 e-6')
   expect(shown(several(), { more: true })).toBe('e-0 4 e-5')
 })
 
 it.each([
-  ['cause', {}, { cause: 'other' }],
+  ['parent event', {}, { cause: 'other' }],
   ['source', {}, { source: 'other' }],
   ['type', {}, { type: 'other' }],
   ['state', {}, { state: undefined }],
-  ['mark as forgotten', {}, { forgotten: true }],
+  ['erasure by `forget`', {}, { forgotten: true }],
   ['handler', {}, withHandler({ name: 'mail/other' })],
-  ['state in a handler', {}, withHandler({ closed: 'discarded' })],
+  ["handler's state", {}, withHandler({ closed: 'discarded' })],
   ['number of pages', {}, withHandler({ pages: 3 })],
-  ['failure', withHandler({ status: 'running' }), withHandler({ status: 'running', failure: 'Error: down' })],
-  ['handler to come', { state: 'pending' }, { state: 'pending', owedBy: [notStarted] }],
-])('lists an event separately if its %s differs from the collapsed events', (_, usual, other) => {
+  ['error message', withHandler({ status: 'running' }), withHandler({ status: 'running', failure: 'Error: down' })],
+  ['list of outstanding handlers', { state: 'pending' }, { state: 'pending', owedBy: [notStarted] }],
+])("the CLI's list of follow-up events does not collapse an event with others if its %s differs", (_, usual, other) => {
   expect(shown([...several(usual), event('e-6', other)])).toBe('e-0 5 e-6')
 })

@@ -21,7 +21,7 @@ it('prints a table with a line for each row', () => {
 `)
 })
 
-it('wraps only the wide column if a table does not fit', () => {
+it('wraps only the column marked `wide` if a table does not fit the terminal', () => {
   const rows = [
     ['a '.repeat(60), 'x'],
     ['b', 'y'],
@@ -32,7 +32,7 @@ it('wraps only the wide column if a table does not fit', () => {
   expect(text.match(/x/g)).toHaveLength(1)
 })
 
-it('prints a message only once for consecutive table rows with the same message', () => {
+it('prints a failure message only once for consecutive table rows that share it', () => {
   const entries = [1, 2, 3].map((n) => ({ cells: [`event-${n}`, 'shop/mail'], text: n < 3 ? 'full' : 'gone' }))
   const lines = renderEntries(['event', 'handler'], entries, 80).match(/[\w-]+[\w/ │-]*\w/g)
   expect(lines?.map((line) => line.replaceAll(/[ │]+/g, ' '))).toEqual([

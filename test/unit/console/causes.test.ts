@@ -44,11 +44,11 @@ function causesOf(change: Partial<StatusFacts>, old: readonly string[] = [], mor
   })
 }
 
-it('reports no problems for a healthy system', () => {
+it('the console reports no problems for a healthy system', () => {
   expect(causesOf({ verified: VERIFIED })).toEqual([])
 })
 
-it('reports 25 consumers failing with similar errors as one problem', () => {
+it('the console reports 25 consumers failing with similar errors as one problem', () => {
   const names = Array.from({ length: 25 }, (_, n) => `c${n}`)
   const handlers = names.map((name, n) =>
     handler(`${name}/run`, { retrying: 2, overdue: 2, failure: `Error: request ${n} timed out` }),
@@ -59,7 +59,7 @@ it('reports 25 consumers failing with similar errors as one problem', () => {
   expect(causes[0]?.failure).toEqual({ text: 'Error: request 0 timed out', example: 'c0/run-1' })
 })
 
-it("reports a handler's dead letters, DLQ copies and held groups as one problem", () => {
+it("the console reports a handler's dead letters, their DLQ copies and the groups they block as one problem", () => {
   const holds = ['a', 'b'].map((group) => ({
     source: 'shop',
     group,
@@ -76,13 +76,13 @@ it("reports a handler's dead letters, DLQ copies and held groups as one problem"
 
 it.each([
   ['in the outbox table', { dead: { count: 3, capped: false } }, /^3 dead/],
-  ['that only a dead-letter queue has', { consumers: [consumer('shop', { copies: 4 })] }, /3 more messages/],
-])("reports dead letters %s separately from a handler's dead letters", (_, change, text) => {
+  ['that exist only in a DLQ', { consumers: [consumer('shop', { copies: 4 })] }, /3 more messages/],
+])("the console reports dead letters %s separately from a handler's dead letters", (_, change, text) => {
   const causes = causesOf({ handlers: [handler('shop/pay', { dead: 1 })], ...change })
   expect(causes.map((cause) => cause.text)).toEqual(['shop/pay: 1 dead', expect.stringMatching(text)])
 })
 
-it("reports a handler's dead letters and retries separately if their errors differ", () => {
+it("the console reports a handler's dead letters and retries as two problems if their errors differ", () => {
   const ofDead = { since: at - 2 * HOUR, failure: 'Error: refused', example: 'bad' }
   const pay = handler('shop/pay', { retrying: 3, overdue: 3, dead: 1, parked: 2, ofDead })
   const holds = [{ source: 'shop', group: 'a', id: 'bad', handler: 'shop/pay', since: at, parked: 2 }]
@@ -97,7 +97,7 @@ it("reports a handler's dead letters and retries separately if their errors diff
   ])
 })
 
-it('reports a paused consumer and the resulting backlog as one problem', () => {
+it('the console reports a paused consumer and the resulting backlog as one problem', () => {
   const handlers = [handler('shop/pay', { waiting: 5, overdue: 5, dead: 1 })]
   const [dead, paused, ...rest] = causesOf({ handlers, pauses: [pause('shop')] }, ['shop'])
   expect(dead?.text).toBe('shop/pay: 1 dead')
@@ -109,7 +109,7 @@ it('reports a paused consumer and the resulting backlog as one problem', () => {
   expect(rest).toEqual([])
 })
 
-it('reports operator pauses with the same reason as one problem', () => {
+it('the console reports several consumers that an operator paused for the same reason as one problem', () => {
   const own = { name: 'mail/send', ledgerTable: 'ledger', until: at + HOUR }
   const pauses = [own, pause('a'), pause('b'), pause('c', 'other')]
   expect(causesOf({ handlers: [handler('mail/send', { waiting: 1 })], pauses })).toMatchObject([
@@ -120,7 +120,7 @@ it('reports operator pauses with the same reason as one problem', () => {
   expect(causesOf({ pauses: [own] })).toMatchObject([{ text: expect.stringContaining('has paused itself') }])
 })
 
-it('reports a stopped sweeper as the cause of overdue pending events', () => {
+it('the console reports a stopped sweeper as the cause of events that are overdue in the outbox', () => {
   const overdue = { count: 1, capped: false, overdueMs: HOUR }
   expect(causesOf({ sweepers: STOPPED, pending: overdue, workers: [{ source: 'jobs', ...overdue }] })).toMatchObject([
     {
@@ -132,7 +132,7 @@ it('reports a stopped sweeper as the cause of overdue pending events', () => {
   ])
 })
 
-it('sorts problems by severity', () => {
+it('the console sorts problems by severity', () => {
   const stuck: Concern = { kind: 'stuck', consumer: 'stock', text: 'stock is stuck', command: 'doctor' }
   const facts = {
     sweepers: STOPPED,
@@ -164,7 +164,7 @@ it('sorts problems by severity', () => {
   )
 })
 
-it('links to the verify screen if the verifier could not check some events', () => {
+it('the console links to its verify screen if the last `verify` run could not check some events', () => {
   expect(causesOf({ verified: { ...VERIFIED, unchecked: ['the events of mail'] } })).toMatchObject([
     { mood: 'bad', text: expect.stringContaining('the events of mail'), next: { screen: '/verify' } },
   ])

@@ -5,7 +5,7 @@ import { countKinds, firstAndUrgent, foldLines, foldRetries, foldSteps } from '.
 
 const times = <Item>(length: number, make: (n: number) => Item) => Array.from({ length }, (_, n) => make(n))
 
-describe("collapsing repeated steps in an event's history", () => {
+describe("the console's timeline of an event", () => {
   const failed = (failure: string, stack = ['at ship (ship.ts:3:1)']) => ({
     state: 'failed',
     text: 'failed',
@@ -54,7 +54,7 @@ describe("collapsing repeated steps in an event's history", () => {
       ],
     ],
     [
-      'merges the progress steps of a paginated handler',
+      'merges the "pages written" entries of a fan-out handler',
       times(1200, (n) => ({ state: 'waits', text: `${(n + 2).toLocaleString('en')} pages written` })),
       [[1199, 1200]],
     ],
@@ -67,7 +67,7 @@ it('foldLines collapses a long run of identical lines into a count', () => {
   expect(foldLines(`a\na\n${'<b>\n'.repeat(1200)}a\n`)).toEqual(['a', 'a', '<b>  (1,200 times)', 'a'])
 })
 
-it('a truncated list keeps its first items, plus a limited number of urgent items', () => {
+it('a long list in the console shows its first items, plus a few later items that need attention', () => {
   const all = times(1000, (n) => n)
   expect(firstAndUrgent(all, 2, (n) => n === 999)).toEqual([0, 1, 999])
   expect(firstAndUrgent(all, 2, (n) => n >= 500)).toEqual([0, 1, 500, 501])
@@ -93,7 +93,7 @@ it('the event summary lists dead and retrying events before handled events', () 
   })
 })
 
-it('lists a single retrying event before hundreds of rate-limited events', () => {
+it('the console lists a single retrying event before hundreds of rate-limited events', () => {
   const retry = { handler: 'mail/send', since: 0, attempts: 0, reason: 'waits' }
   const turn = { name: 'provider', runs: 1, perSeconds: 1, at: 0 }
   const folded = foldRetries([
@@ -103,7 +103,7 @@ it('lists a single retrying event before hundreds of rate-limited events', () =>
   expect(folded.map(({ first, all }) => `${all.length} from ${first.id}`)).toEqual(['1 from r', '300 from w299'])
 })
 
-describe('the form for sending an event', () => {
+describe("the console's form for sending an event", () => {
   it('is prefilled from an earlier event if there is one', () => {
     expect(draftOf('a', { source: 'crm', data: null })).toEqual({ type: 'a', source: 'crm', group: '', data: 'null' })
     expect(draftOf('a', {}, 'crm')).toMatchObject({ source: 'crm', data: '{}' })

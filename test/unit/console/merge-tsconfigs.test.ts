@@ -26,9 +26,12 @@ it.each<[object, object, string[]?]>([
   [{ target: 'es2020' }, { target: 'es2022' }],
   [DECORATORS, DECORATORS],
   [DECORATORS, {}, ['web']],
-])('no merge is needed for the root options %j and the package options %j', (ofRoot, ofPackage, include) => {
-  expect(merge(ofRoot, ofPackage, include).merged).toBeUndefined()
-})
+])(
+  'in a monorepo, no merged tsconfig is needed if the root has %j and the package has %j',
+  (ofRoot, ofPackage, include) => {
+    expect(merge(ofRoot, ofPackage, include).merged).toBeUndefined()
+  },
+)
 
 it.each<[object, object, object, string[]?]>([
   [{ jsx: 'react-jsx' }, { ...DECORATORS, jsx: 'preserve' }, { ...DECORATORS, jsx: 'react-jsx' }],
@@ -36,9 +39,12 @@ it.each<[object, object, object, string[]?]>([
   [{ target: 'esnext' }, { target: 'ES2021' }, { useDefineForClassFields: false }],
   [{ verbatimModuleSyntax: true }, DECORATORS, { verbatimModuleSyntax: false }],
   [DECORATORS, DECORATORS, DECORATORS, ['web']],
-])('merges the root compiler options %j with the package options %j', (ofRoot, ofPackage, expected, include) => {
-  expect(merge(ofRoot, ofPackage, include).merged?.config.compilerOptions).toMatchObject(expected)
-})
+])(
+  "in a monorepo, the root's compiler options %j are merged with the package's %j",
+  (ofRoot, ofPackage, expected, include) => {
+    expect(merge(ofRoot, ofPackage, include).merged?.config.compilerOptions).toMatchObject(expected)
+  },
+)
 
 it("the merged tsconfig keeps the root's path aliases and included files", () => {
   const paths = { '~/*': [`\${configDir}/lib/*`], db: ['./db.ts'] }

@@ -49,7 +49,7 @@ describe('a payload from a third-party producer', () => {
     ['0.10000000000000001', 0.1, 0.1],
     ['19.990000000000000000', 19.99, 19.99],
     ['1.5e+300', 1.5e300, 1.5e300],
-  ])('has the number %s parsed according to the `largeNumbers` option', (text, standard, asBigint) => {
+  ])('that contains the number %s is parsed according to the `largeNumbers` option', (text, standard, asBigint) => {
     for (const body of waysOf(`{"ids": [${text}]}`)) {
       expect(dataOf(body)).toEqual({ ids: [standard] })
       expect(dataOf(body, { largeNumbers: 'bigint' })).toEqual({ ids: [asBigint] })
@@ -109,7 +109,7 @@ describe('an incoming SQS message', () => {
     })
   })
 
-  it('from EventBridge Scheduler has its JSON string detail parsed into an object', () => {
+  it('from EventBridge Scheduler has its `detail` parsed if that is a JSON string', () => {
     expect(dataOf(fromBus('"{}"', 'aws.scheduler'))).toEqual({})
   })
 

@@ -32,7 +32,7 @@ it('checkSystem accepts handler names only in the form consumer/handler', () => 
   expect(() => check(['ship'])).toThrow('consumers[0].handlers must be a list of names such as "shipping/ship"')
 })
 
-it('measures the size of environment variables as their JSON byte length', () => {
+it("the size of a function's environment variables is measured as the byte length of their JSON", () => {
   const variables = { OUTBOX_TABLE: 'outbox', OUTBOX_ROUTES: JSON.stringify([{ type: ['größe\\', 'b'], to: [] }]) }
   expect(environmentBytes(variables)).toBe(Buffer.byteLength(JSON.stringify(variables)))
 })
@@ -54,7 +54,7 @@ it.each(['order.placed', 'Object Created', 'ORDER#PLACED', 'c++', 'https://examp
   (name) => expect(patternsInRoutes([{ source: name, type: [name] }])).toEqual([]),
 )
 
-it('the name of the routes file changes when the routes change', () => {
+it("the file that stores the relay's routes gets a new name when the routes change", () => {
   const nameOf = (type: string): string => splitRoutes([{ type, to: [{ queueUrl: '<queue>' }] }], /(<\w+>)/).name
   expect(nameOf('order.placed')).toBe(nameOf('order.placed'))
   expect(nameOf('order.placed')).not.toBe(nameOf('order.paid'))

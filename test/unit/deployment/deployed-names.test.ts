@@ -16,7 +16,7 @@ const consumer = (name: string, outboxTable?: string) =>
   })
 const parameter = (name: string, value: string) => ({ name: `/dynamodb-outbox/${name}`, value })
 
-describe('readDeployedOutboxes', () => {
+describe('discovering deployed outboxes from SSM parameters', () => {
   const consumersOf = (...parameters: readonly ReturnType<typeof parameter>[]) =>
     readDeployedOutboxes(parameters).map(({ name, consumers }) => [name, consumers.map((one) => one.name)])
   const other = parameter('Elsewhere/Other', consumer('other'))
@@ -45,7 +45,7 @@ describe('readDeployedOutboxes', () => {
     ])
   })
 
-  it('flags a consumer whose outbox is ambiguous', () => {
+  it('flags a consumer that could belong to more than one outbox', () => {
     const sender = (table: string) =>
       JSON.stringify({ ...JSON.parse(outbox(table)), queues: ['https://sqs/1/both.fifo'] })
     const [first] = readDeployedOutboxes([

@@ -77,7 +77,7 @@ it.each<[string, (json: string) => string]>([
   ['in single quotes', (json) => `'${json}'`],
   ['in double quotes', (json) => `"${json}"`],
   ['with escaped quotes', (json) => json.replaceAll('"', '\\"')],
-  ['from a file of Windows', (json) => `\uFEFF${json}\r\n`],
+  ['with a byte order mark and CRLF', (json) => `\uFEFF${json}\r\n`],
 ])('parses a JSON environment variable that is supplied %s', (_, write) => {
   const settings = { LEDGER_TABLE: 'ledger', QUEUE_URL: 'https://sqs/1/orders.fifo' }
   expect(consumerSettingsIn({ OUTBOX_CONSUMER: write(JSON.stringify(settings)) })).toEqual(settings)

@@ -72,7 +72,7 @@ describe('reads from the outbox table', () => {
     expect(await store.countShard('d#0', signal)).toBe(0)
   })
 
-  it('return the valid entries of a page, and whether another page follows', async () => {
+  it('skip malformed items in a query result, and report whether more results follow', async () => {
     const pk = { S: 'K#s/k' }
     const sk = { S: '-' }
     const Items = [
@@ -92,7 +92,7 @@ describe('reads from the outbox table', () => {
     expect(await store.readGroup({ pk: 'G#s/g', limit: 5 }, signal)).toEqual({ images: [row], more: true })
   })
 
-  it("report a group's previous row as present, absent, or busy in a transaction", async () => {
+  it("tell whether a group's previous event exists, does not exist, or is locked by a transaction in progress", async () => {
     const pair = { pk: 'G#s/g', before: '0000000000000001', row: '0000000000000002' } as never
     const lookAt = async (answer: unknown) => {
       const { store, signal } = scripted(answer)
@@ -140,7 +140,7 @@ describe('writes to the outbox table', () => {
   })
 })
 
-it('the row store passes the abort signal to every DynamoDB request', async () => {
+it("every DynamoDB request to the outbox table gets the caller's abort signal", async () => {
   const { store, sent, signal } = scripted()
   await store.readRows([key], signal)
   await store.readGroup({ pk: 'G#s/g', limit: 1 }, signal)

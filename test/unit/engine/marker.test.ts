@@ -41,7 +41,7 @@ function pending(image: Parameters<typeof readRow>[0]): PendingRow {
 }
 
 describe('marking outbox rows as relayed', () => {
-  it('writes batches of 25 rows, and the remainder on flush', async () => {
+  it('updates 25 rows per request, and the remaining rows on flush', async () => {
     const { store, marker, put, flush, counts, clock } = setUp()
     for (let n = 0; n < 60; n += 1) marker.mark(put(`k${n}`))
     await clock.advance(0)
@@ -59,7 +59,7 @@ describe('marking outbox rows as relayed', () => {
     expect(store.get(row)?.['expires']).toEqual({ N: String(Math.floor(clock.now() / 1000) + 100) })
   })
 
-  it('writes a row only once if the row is submitted twice', async () => {
+  it('updates a row only once, even if asked twice', async () => {
     const { marker, put, flush, counts } = setUp()
     const row = put('k')
     marker.mark(row)
@@ -86,7 +86,7 @@ describe('marking outbox rows as relayed', () => {
     expect(stateOf(store.get(keyOfRow(image)))).toBe('pending')
   })
 
-  it('retries only rows with a transient conflict, for three attempts in total', async () => {
+  it('retries a row only after a transient conflict, for up to three attempts', async () => {
     const { store, marker, put, flush, counts } = setUp()
     store.disturbMarks('busy', 'failed', 'ok', 'busy', 'busy')
     const rows = ['a', 'b', 'c'].map(put)

@@ -24,7 +24,7 @@ describe('a PartiQL statement that fails within an HTTP 200 batch response', () 
     expect(world.log).toEqual([warning({ marks: 1, reason: 'TransactionConflict' })])
   })
 
-  it('is logged if the sweeper was firing a timer', async () => {
+  it("is also logged if it was the sweeper's write to fire a timer", async () => {
     const world = createRelayWorld()
     world.store.put(unorderedRow('secret', { due: world.clock.now() - 5000, shard: 't#3' }))
     // The read of the row consumes the 'ok', so the write that fires the timer is denied.

@@ -7,8 +7,8 @@ import { createRelayWorld, numbered, records } from '../../support/relay-world.t
 
 const HOUR = 3_600_000
 
-describe('the relay, for rows without a group,', () => {
-  it('sends 1,000 rows in 100 full batches, ten batches at a time', async () => {
+describe('for events without a group, the relay', () => {
+  it('sends 1,000 events in 100 full batches, ten batches at a time', async () => {
     const world = createRelayWorld()
     const rows = Array.from({ length: 1000 }, (_, n) => unorderedRow(`order-${n}`))
     expect(await world.relay(rows)).toEqual([])
@@ -42,7 +42,7 @@ describe('the relay, for rows without a group,', () => {
     expect(world.queue.requests).toEqual([])
   })
 
-  it("sends another Region's rows only if configured to take over that Region", async () => {
+  it('sends events that were written in another Region only if configured to take over that Region', async () => {
     const world = createRelayWorld()
     await world.relay([unorderedRow('a', { region: 'eu-west-1' })])
     expect(world.queue.requests).toEqual([])
@@ -52,7 +52,7 @@ describe('the relay, for rows without a group,', () => {
   })
 
   it(
-    'sends only rows that are still pending when old stream records are replayed',
+    'sends only the events that are still unsent when old stream records are delivered again',
     proves('stream-from-the-start', 'records-dropped-or-doubled'),
     async () => {
       const world = createRelayWorld()
@@ -68,7 +68,7 @@ describe('the relay, for rows without a group,', () => {
     },
   )
 
-  it("does not resend a relayed row, even if the producer's clock was ahead", async () => {
+  it("does not resend an event for an old stream record, even if the producer's clock made the event look new", async () => {
     const world = createRelayWorld()
     const row = unorderedRow('a', { created: world.clock.now() + HOUR })
     world.store.put(relayedRow(row))
@@ -76,7 +76,7 @@ describe('the relay, for rows without a group,', () => {
     expect(world.queue.requests).toEqual([])
   })
 
-  it('sends a redriven row with a new deduplication id', async () => {
+  it('sends a redriven event with a new deduplication id', async () => {
     const world = createRelayWorld()
     const old = world.clock.now() - HOUR
     const row = unorderedRow('a', { created: old })
@@ -87,9 +87,9 @@ describe('the relay, for rows without a group,', () => {
   })
 })
 
-describe('the relay, when something fails,', () => {
+describe('when something fails, the relay', () => {
   it(
-    'dead-letters only the row whose content the queue rejects',
+    'dead-letters only the event whose content SQS rejects, and sends the rest of the batch',
     proves('refused-for-content', 'entry-refused-in-200'),
     async () => {
       const world = createRelayWorld()
@@ -105,19 +105,23 @@ describe('the relay, when something fails,', () => {
     },
   )
 
-  it('marks the sent rows as relayed even if a later send throws', proves('later-chunk-throws'), async () => {
-    const world = createRelayWorld()
-    const rows = Array.from({ length: 30 }, (_, n) => unorderedRow(`k${n}`))
-    world.queue.before = async (messages) => {
-      if (messages.some(({ body }) => body.includes('k25'))) throw new Error('socket hang up')
-    }
-    expect(await world.relay(rows)).toEqual([])
-    expect(world.queue.requests.length).toBeGreaterThanOrEqual(5)
-    const states = rows.map((row) => stateOf(world.store.get(keyOfRow(row))))
-    expect(states.slice(0, 20)).toEqual(Array(20).fill('relayed'))
-    expect(states[25]).toBe('pending')
-    expect(world.counts.get('leftToSweeper')).toBe(10)
-  })
+  it(
+    'marks the events that it has sent as relayed, even if a later send throws',
+    proves('later-chunk-throws'),
+    async () => {
+      const world = createRelayWorld()
+      const rows = Array.from({ length: 30 }, (_, n) => unorderedRow(`k${n}`))
+      world.queue.before = async (messages) => {
+        if (messages.some(({ body }) => body.includes('k25'))) throw new Error('socket hang up')
+      }
+      expect(await world.relay(rows)).toEqual([])
+      expect(world.queue.requests.length).toBeGreaterThanOrEqual(5)
+      const states = rows.map((row) => stateOf(world.store.get(keyOfRow(row))))
+      expect(states.slice(0, 20)).toEqual(Array(20).fill('relayed'))
+      expect(states[25]).toBe('pending')
+      expect(world.counts.get('leftToSweeper')).toBe(10)
+    },
+  )
 
   it('lets Lambda retry every stream record if all destinations are down', proves('outage-of-permission'), async () => {
     const world = createRelayWorld()
@@ -129,7 +133,7 @@ describe('the relay, when something fails,', () => {
     expect(world.store.calls.get('deadLetter')).toBeUndefined()
   })
 
-  it('lets Lambda retry old stream records if the outbox table cannot be read', async () => {
+  it('lets Lambda retry old stream records if it cannot read the outbox table to see whether they were sent', async () => {
     const world = createRelayWorld()
     const old = unorderedRow('old', { created: world.clock.now() - 600_000 })
     const gone = unorderedRow('gone', { created: world.clock.now() - 600_000 })
@@ -153,7 +157,7 @@ describe('the relay, when something fails,', () => {
     expect(world.counts.get('leftToSweeper')).toBe(1)
   })
 
-  it('leaves the remaining rows to the sweeper near the Lambda timeout', async () => {
+  it('leaves the remaining events to the sweeper near the Lambda timeout', async () => {
     const world = createRelayWorld()
     world.queue.before = () => world.clock.sleep(1000)
     const rows = Array.from({ length: 1000 }, (_, n) => unorderedRow(`k${n}`))
@@ -165,7 +169,7 @@ describe('the relay, when something fails,', () => {
     expect(world.counts.get('relayed') ?? 0).toBe(1000 - (world.counts.get('leftToSweeper') ?? 0))
   })
 
-  it('keeps sending other rows while one request is slow', proves('slow-send'), async () => {
+  it('keeps sending other groups while one SQS request is slow', proves('slow-send'), async () => {
     const world = createRelayWorld()
     const release = Promise.withResolvers<void>()
     const arrived = Promise.withResolvers<void>()

@@ -27,8 +27,8 @@ function setUp() {
   }
 }
 
-describe('while DynamoDB throttles the writes that mark rows as relayed', () => {
-  it('a stream invocation sends its events and returns without waiting for the throttling to end', async () => {
+describe('when DynamoDB throttles the writes that mark events as relayed,', () => {
+  it('a stream-triggered relay sends its events and returns without waiting for the throttling to end', async () => {
     const world = setUp()
     world.throttle(60_000)
     const begun = world.clock.now()
@@ -61,7 +61,7 @@ describe('while DynamoDB throttles the writes that mark rows as relayed', () => 
   }
 
   it.each([0, 3])(
-    'a stream invocation still sends a low-traffic group with %i relayed and eight pending rows',
+    'the relay still sends a low-traffic group without delay if it has %i sent and eight unsent events',
     async (relayed) => {
       const world = setUp()
       for (const row of group(1, relayed)) world.store.put(relayedRow(row))
@@ -72,7 +72,7 @@ describe('while DynamoDB throttles the writes that mark rows as relayed', () => 
     },
   )
 
-  it('a stream invocation still sends a low-traffic group after a burst of seven rows', async () => {
+  it('the relay still sends a low-traffic group without delay after a burst of seven events', async () => {
     const world = setUp()
     for (const row of group(1, 12)) world.store.put(relayedRow(row))
     for (const n of range(13, 19)) world.store.put(orderedRow('g', n, { created: world.clock.now() + 9000 }))
@@ -80,14 +80,14 @@ describe('while DynamoDB throttles the writes that mark rows as relayed', () => 
     expect(arrivals(world.queue, 'shop/g')).toEqual(range(13, 20))
   })
 
-  it('the relay hands a group over to another invocation after a burst of eight rows', async () => {
+  it('the relay treats a group as busy after a burst of eight events, and passes it to another invocation', async () => {
     const world = setUp()
     for (const row of group(1, 11)) world.store.put(relayedRow(row))
     for (const n of range(12, 19)) world.store.put(orderedRow('g', n, { created: world.clock.now() + 9000 }))
     expect(await relayInCrowd(world, 20)).toEqual(['e', 'g'])
   })
 
-  it('the relay delegates all backlogged groups to other invocations if estimating traffic fails', async () => {
+  it('the relay passes all backlogged groups to other invocations if it cannot read which groups are low-traffic', async () => {
     const world = setUp()
     const { readRows } = world.store
     let reads = 0
@@ -102,7 +102,7 @@ describe('while DynamoDB throttles the writes that mark rows as relayed', () => 
     expect([arrivals(world.queue, 'shop/g'), world.pending()]).toEqual([[1, 2], 0])
   })
 
-  it('the relay delegates all but the four smallest new groups to other invocations', async () => {
+  it('the relay sends the four new groups with the fewest events itself, and passes the rest to other invocations', async () => {
     const world = setUp()
     await meetThrottling(world)
     const earlier = Object.entries({ a: 6, b: 5, c: 4, d: 3, e: 2, f: 1 })
@@ -113,9 +113,9 @@ describe('while DynamoDB throttles the writes that mark rows as relayed', () => 
   })
 
   it.each([
-    ['nine pending rows', range(1, 9), 10],
-    ['pending rows whose numbers lie apart', [5, 19], 20],
-  ])('the relay delegates a low-traffic group with %s to another invocation', async (_, pending, next) => {
+    ['nine unsent events', range(1, 9), 10],
+    ['unsent events with gaps in their sequence numbers', [5, 19], 20],
+  ])('the relay passes even a low-traffic group to another invocation if it has %s', async (_, pending, next) => {
     const world = setUp()
     for (const n of pending) world.store.put(orderedRow('g', n))
     expect(await relayInCrowd(world, next)).toEqual(['d', 'e', 'g'])
@@ -125,13 +125,16 @@ describe('while DynamoDB throttles the writes that mark rows as relayed', () => 
   it.each([
     [59_000, 2],
     [60_000, 6],
-  ])('%i ms after the last throttle, other invocations take %i of six backlogged groups', async (calmMs, count) => {
-    const world = setUp()
-    world.store.put(orderedRow('g', 1))
-    expect(await relayInCrowd(world, 2, {}, calmMs)).toHaveLength(count)
-  })
+  ])(
+    "the relay's priority for low-traffic groups ends after a minute (after %i ms, %i of six groups are deferred)",
+    async (calmMs, count) => {
+      const world = setUp()
+      world.store.put(orderedRow('g', 1))
+      expect(await relayInCrowd(world, 2, {}, calmMs)).toHaveLength(count)
+    },
+  )
 
-  it('a relay that was not throttled yet delegates all backlogged groups to other invocations', async () => {
+  it('a relay instance that has not seen the throttling still passes all backlogged groups to other invocations', async () => {
     const world = setUp()
     const names = ['a', 'b', 'c', 'd', 'e', 'f']
     await world.relay(singles(1))
@@ -149,7 +152,7 @@ describe('while DynamoDB throttles the writes that mark rows as relayed', () => 
     expect(await relayInCrowd(world, 2, {}, 59_000)).toHaveLength(2)
   })
 
-  it('throttling in an SQS-triggered invocation also makes stream invocations prioritize low-traffic groups', async () => {
+  it('the relay prioritizes low-traffic groups even if it saw the throttling only in an SQS-triggered invocation', async () => {
     const world = setUp()
     await world.relay(group(1, 30))
     world.throttle(1000)
@@ -160,13 +163,13 @@ describe('while DynamoDB throttles the writes that mark rows as relayed', () => 
     expect(world.hints).toHaveLength(2)
   })
 
-  it('the relay delegates all backlogged groups to other invocations if a destination is catching up', async () => {
+  it('the relay does not prioritize low-traffic groups while a destination is catching up after an outage', async () => {
     const world = setUp()
     world.store.put(orderedRow('g', 1))
     expect(await relayInCrowd(world, 2, { extra: { ahead: { SS: ['other'] } } })).toHaveLength(6)
   })
 
-  it('the relay delegates a single backlogged group to another invocation without a query', async () => {
+  it('the relay passes a backlogged group to another invocation without spending a query on it', async () => {
     const world = setUp()
     world.throttle(60_000)
     await world.relay(group(1, 2))
@@ -174,7 +177,7 @@ describe('while DynamoDB throttles the writes that mark rows as relayed', () => 
     expect([world.hints.length, world.store.calls.get('readGroup')]).toEqual([1, undefined])
   })
 
-  it('an SQS-triggered relay invocation keeps retrying the writes, so no event is sent twice', async () => {
+  it('a relay invocation that has taken over a busy group retries the writes, so that no event is sent twice', async () => {
     const world = setUp()
     await world.relay(group(1, 30))
     await world.relay(group(31, 32))
@@ -194,10 +197,10 @@ describe('while DynamoDB throttles the writes that mark rows as relayed', () => 
   })
 
   it.each([
-    ['of a group', group(1, 200), 75],
+    ['of one group', group(1, 200), 75],
     ['of many groups', range(1, 600).map((n) => orderedRow(`g${n}`, 1)), 300],
     ['without a group', singles(600), 300],
-  ])('the sweeper pauses sending rows %s, and returns before its timeout', async (_, rows, most) => {
+  ])('the sweeper stops sending further events %s, and returns before its timeout', async (_, rows, most) => {
     const world = setUp()
     await world.backlog(rows)
     world.throttle(90_000)
@@ -213,7 +216,7 @@ describe('while DynamoDB throttles the writes that mark rows as relayed', () => 
     expect([world.queue.delivered.length, world.pending()]).toEqual([rows.length, 0])
   })
 
-  it('the sweeper sends a pending row that lies between two relayed rows', async () => {
+  it('the sweeper sends an event that was left pending between two relayed events of its group', async () => {
     const world = setUp()
     await world.backlog(group(1, 4).map((row, n) => (n % 2 === 0 ? relayedRow(row) : row)))
     await world.sweep()
@@ -238,7 +241,7 @@ describe('while DynamoDB throttles the writes that mark rows as relayed', () => 
     expect(world.log.map(({ fields }) => fields['reason'])).toEqual(['ThrottlingException'])
   })
 
-  it('the sweeper picks up no more rows after 53 seconds, to avoid overlapping with the next sweep', async () => {
+  it('the sweeper picks up no more events after 53 seconds, to avoid overlapping with the next sweep', async () => {
     const world = setUp()
     await world.backlog(singles(600))
     world.throttle(54_000)
@@ -249,7 +252,7 @@ describe('while DynamoDB throttles the writes that mark rows as relayed', () => 
 })
 
 it.each(['denied', 'busy'] as const)(
-  'the sweeper sends all events even if marking them as relayed fails as "%s"',
+  'the sweeper sends all events even if DynamoDB answers "%s" to every write that marks them as relayed',
   async (kind) => {
     const world = setUp()
     await world.backlog([...singles(400), ...group(1, 100)])

@@ -92,7 +92,7 @@ describe('a class instance in the payload', () => {
   })
 })
 
-describe('the warning about payload properties that the schema strips', () => {
+describe('the warning that a payload has properties that its schema does not declare', () => {
   const data = {
     id: 'u-1',
     passwordHash: 'SECRET',
@@ -105,7 +105,7 @@ describe('the warning about payload properties that the schema strips', () => {
     ['Zod with a transform', user.transform(({ id, cards }) => ({ userId: id, count: cards.length }))],
     ['Valibot', v.object({ id: v.string(), cards: v.array(v.object({ last: v.number() })) })],
     ['ArkType', type({ '+': 'delete', id: 'string', cards: type({ '+': 'delete', last: 'number' }).array() })],
-  ])('is logged once, without the property values: %s', async (_, schema) => {
+  ])('is logged once, and omits the property values (schema library: %s)', async (_, schema) => {
     for (const way of WAYS)
       expect(await write([typed(schema, data)], way)).toEqual({
         stored: data,
@@ -135,37 +135,37 @@ describe('the warning about payload properties that the schema strips', () => {
 
   const whole = { id: z.string(), passwordHash: z.string(), cards: z.unknown() }
   it.each<[string, StandardSchema]>([
-    ['a loose object of Zod', z.looseObject({ id: z.string() })],
-    ['a loose object of Valibot', v.looseObject({ id: v.string() })],
-    ['an object of ArkType', type({ id: 'string' })],
-    ['a transform that renames', z.object(whole).transform(({ id, cards }) => ({ key: id, list: cards }))],
-    ['a transform to text', z.object(whole).transform(({ id }) => id)],
+    ['a Zod looseObject', z.looseObject({ id: z.string() })],
+    ['a Valibot looseObject', v.looseObject({ id: v.string() })],
+    ['an ArkType object', type({ id: 'string' })],
+    ['a transform that renames properties', z.object(whole).transform(({ id, cards }) => ({ key: id, list: cards }))],
+    ['a transform to a string', z.object(whole).transform(({ id }) => id)],
     ['a transform to a Map', z.record(z.string(), z.any()).transform((all) => new Map(Object.entries(all)))],
     [
-      'a transform of Valibot',
+      'a Valibot transform',
       v.pipe(
         v.looseObject({}),
         v.transform((all) => ({ all })),
       ),
     ],
-    ['a morph of ArkType', type({ id: 'string', passwordHash: 'string', cards: 'unknown' }).pipe((all) => ({ all }))],
-  ])('is not logged for %s', async (_, schema) => {
+    ['an ArkType morph', type({ id: 'string', passwordHash: 'string', cards: 'unknown' }).pipe((all) => ({ all }))],
+  ])('is not logged if the schema is %s', async (_, schema) => {
     expect((await write([typed(schema, data)])).warnings).toEqual([])
   })
 
-  it("costs an extra call of the schema's transform only for the first event", async () => {
+  it("needs an extra run of the schema's transform only for the first event", async () => {
     const rename = vi.fn(({ id }) => ({ key: id }))
     await write([typed(z.object({ id: z.string() }).transform(rename), { id: 'a' })])
     expect(rename).toHaveBeenCalledTimes(3)
   })
 })
 
-describe('a schema that rejects the payload after JSON serialization', () => {
+describe('when a payload fails its schema only after conversion to JSON,', () => {
   it.each<[string, StandardSchema]>([
     ['Zod', z.object({ at: z.date() })],
     ['Valibot', v.object({ at: v.date() })],
     ['ArkType', type({ at: 'Date' })],
-  ])('%s: the error for a Date suggests a schema to use instead', async (_, schema) => {
+  ])('the error for a Date field suggests a schema that accepts a date string (%s)', async (_, schema) => {
     for (const way of WAYS)
       await expect(write([typed(schema, { at: new Date() })], way)).rejects.toThrow(
         /^events\[0\]\.data\.at does not fit.* checked as JSON, in which data\.at, a Date, is text.*z\.coerce\.date/,
@@ -176,12 +176,15 @@ describe('a schema that rejects the payload after JSON serialization', () => {
     [z.object({ a: z.instanceof(URL) }), new URL('a:b'), /data\.a, an instance of a class, is plain data/],
     [z.object({ a: z.object({ grams: z.number() }) }), new Weight(), /data\.a, an instance.*toJSON/],
     [z.object({ a: z.object({ at: z.string(), n: z.number() }) }), { at: new Date() }, /its type\. For the reasons/],
-  ])('the error mentions JSON serialization only if it caused the failure: %#', async (schema, a, message) => {
-    await expect(write([typed(schema, { a })])).rejects.toThrow(message)
-  })
+  ])(
+    'the error blames the conversion, which it does not do for other schema failures (case %#)',
+    async (schema, a, message) => {
+      await expect(write([typed(schema, { a })])).rejects.toThrow(message)
+    },
+  )
 })
 
-it('an event is written even if the check for schema-stripped properties throws', async () => {
+it('an event is still written if its schema throws during the check for undeclared payload properties', async () => {
   const transform = vi.fn((): object => expect.fail('only once')).mockReturnValueOnce({})
   const event = typed(z.object({ id: z.number() }).transform(transform), { id: 1 })
   const outbox = createOutbox({ tableName: 'outbox', region: 'eu-west-1' })

@@ -16,7 +16,7 @@ const OrderPlaced = defineEvent({
 })
 
 describe('defineEvent', () => {
-  it('gives new events the input type of the schema, and handlers its output type', async () => {
+  it("types the payload as the schema's input for producers, and as its output for handlers", async () => {
     const event = OrderPlaced.create({ source: 'shop', key: 'o-1', data: { total: 1, items: [], at: '2026-01-31' } })
     expectTypeOf(event.type).toEqualTypeOf<'order.placed'>()
     expectTypeOf(event).toExtend<NewEvent>()

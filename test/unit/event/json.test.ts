@@ -29,17 +29,17 @@ class Money {
 
 describe('serializing a payload to JSON', () => {
   it.each([
-    ['undefined members', { a: undefined, b: 1 }],
+    ['undefined properties', { a: undefined, b: 1 }],
     ['undefined and holes in arrays', [undefined, 1]],
-    ['numbers JSON can write', [1.23e40, 1e-7, 2 ** 53 + 2, 1e21, -0, 0.1]],
+    ['finite numbers', [1.23e40, 1e-7, 2 ** 53 + 2, 1e21, -0, 0.1]],
     ['instances of a plain class', { prices: [new Money(), new (class extends Money {})()] }],
     ['boxed values', [Object('a'), Object(1), Object(false)]],
     ['dates', { at: new Date(0) }],
-    ['toJSON of a class', { price: { toJSON: () => ({ amount: 1, unit: undefined }) } }],
-    ['toJSON that only a proxy knows', new Proxy({ a: 1 }, { get: (_, name) => name === 'toJSON' && (() => 'b') })],
+    ['an object with toJSON', { price: { toJSON: () => ({ amount: 1, unit: undefined }) } }],
+    ['a Proxy that provides toJSON', new Proxy({ a: 1 }, { get: (_, name) => name === 'toJSON' && (() => 'b') })],
     ['objects without a prototype', Object.assign(Object.create(null), { a: 1 })],
-    ['odd member names', { '': 1, 'a b': 2, '"': 3, '\u2028': 4 }],
-    ['text of all kinds', ['', 'a"\\\n\u0000\u001f', '\ud800', '😀', '\u2028']],
+    ['unusual property names', { '': 1, 'a b': 2, '"': 3, '\u2028': 4 }],
+    ['strings with special characters', ['', 'a"\\\n\u0000\u001f', '\ud800', '😀', '\u2028']],
     ['symbol keys', { [Symbol('x')]: 1, a: 1 }],
   ])('serializes %s as JSON.stringify does', proves('json-semantics'), (_, value) => {
     expect(jsonText(value, 'data')).toBe(JSON.stringify(value))
@@ -70,7 +70,13 @@ describe('serializing a payload to JSON', () => {
       'a plain object or an array with its content',
     ],
     ['an Error', { e: new Error('x') }, 'data.e', 'an Error', 'its name and message'],
-    ['an Error with members', Object.assign(new Error('x'), { code: 1 }), 'data', 'an Error', 'its name and message'],
+    [
+      'an Error with extra properties',
+      Object.assign(new Error('x'), { code: 1 }),
+      'data',
+      'an Error',
+      'its name and message',
+    ],
     ['an invalid date', { d: new Date('nonsense') }, 'data.d', 'an invalid date', 'a valid date'],
     ['a cycle', cycle, 'data.self.inner[0]', 'a reference to an outer object (a cycle)', 'data without cycles'],
     ['undefined itself', undefined, 'data', 'undefined', 'a JSON value, or null for "no data"'],
@@ -96,7 +102,7 @@ describe('serializing a payload to JSON', () => {
     expect(refusal(Array(most / 2 + 1).fill(1)).path).toBe(`data[${most / 2}]`)
   })
 
-  it('truncates a long path in the error', () => {
+  it('truncates a long property path in an error message', () => {
     const { path, message } = refusal({ ['p'.repeat(400)]: 1n })
     expect(path).toBe(`data.${'p'.repeat(295)}…`)
     expect(message).toMatch(/^data\.p{295}… is a bigint/)
@@ -116,7 +122,7 @@ describe('serializing a payload to JSON', () => {
     expect(jsonText({ toJSON: 'no function' }, 'data')).toBe('{"toJSON":"no function"}')
   })
 
-  it('tells plain objects from Maps and Sets regardless of realm or prototype', () => {
+  it("rejects a Map or Set even if it comes from another VM context or has a plain object's prototype", () => {
     expect(jsonText(runInNewContext('({ a: [1] })'), 'data')).toBe('{"a":[1]}')
     expect(refusal(runInNewContext('new Map()')).message).toMatch(/is a (Map|Set)/)
     for (const odd of [new Map(), new Set()]) {
@@ -124,7 +130,7 @@ describe('serializing a payload to JSON', () => {
     }
   })
 
-  it('includes the path in an error message, but never the value', () => {
+  it('names the invalid property in an error message, but never its value', () => {
     const { message } = refusal({ secret: { toString: () => 'hunter2', big: 123456789123456789n } })
     expect(message).toMatch(/^data\.secret\.toString is a function/)
     expect(message).not.toContain('hunter2')

@@ -45,8 +45,8 @@ function open() {
   return { clock, ledger, dependencies, run, gate, begin, attempt: () => runAttempt(dependencies, task) }
 }
 
-describe('a rate-limited handler attempt', () => {
-  it('may wait two seconds for the rate limit, not counting DynamoDB latency', async () => {
+describe('a rate-limited handler', () => {
+  it('may wait up to two seconds in the process for capacity, not counting DynamoDB latency', async () => {
     const { clock, gate, attempt } = open()
     const begun = clock.now()
     const takeSlot = gate({ afterMs: 3000, inMs: -100 }, { afterMs: 3000, inMs: 1500 })
@@ -54,7 +54,7 @@ describe('a rate-limited handler attempt', () => {
     expect(takeSlot.mock.calls.map(([, latest]) => latest - begun)).toEqual([2000, 5000])
   })
 
-  it('is postponed after waiting two seconds for the rate limit', async () => {
+  it('is postponed if it has already waited two seconds in the process for capacity', async () => {
     const { clock, gate, attempt } = open()
     const takeSlot = gate({ afterMs: 0, inMs: 1900 })
     vi.spyOn(clock, 'sleep').mockImplementationOnce(async (ms) => clock.advance(ms + 200))
@@ -65,7 +65,7 @@ describe('a rate-limited handler attempt', () => {
     [14_000, 1],
     [15_000, 0],
   ] as const)(
-    'after spending %d ms of 30 s on the rate limiter, runs the handler %d time(s)',
+    'starts only if enough of its 30 s is left (after %d ms spent on the rate limiter, it runs %d times)',
     async ([afterMs, runs]) => {
       const { gate, run, attempt } = open()
       gate({ afterMs, inMs: 500 })
@@ -74,7 +74,7 @@ describe('a rate-limited handler attempt', () => {
     },
   )
 
-  it('is postponed if a busy event loop delays the start', async () => {
+  it('is postponed if a busy event loop makes it miss its reserved start time', async () => {
     const { clock, ledger, run, attempt } = open()
     vi.spyOn(ledger.limits, 'takeSlot').mockImplementation(async () => {
       // The pause check runs just before the handler starts, so advancing the clock there makes the handler miss its
@@ -85,7 +85,7 @@ describe('a rate-limited handler attempt', () => {
     expect([await attempt(), run.mock.calls]).toEqual([{ status: 'retry', due: clock.now(), because: 'stored' }, []])
   })
 
-  it('is retried after the lease expires if the ledger cannot store the postponement', async () => {
+  it('is retried after its lease expires if the ledger fails to record that it must wait', async () => {
     const { clock, ledger, attempt } = open()
     const lease = clock.now() + 32_000
     vi.spyOn(ledger.limits, 'takeTurn').mockResolvedValue(clock.now() + 5000)
@@ -94,8 +94,8 @@ describe('a rate-limited handler attempt', () => {
   })
 })
 
-describe('an attempt that must be repeated in isolation', () => {
-  it('is retried when its lease expires if the ledger is unavailable', async () => {
+describe('an event that must be rerun alone, because another event may have caused its failure,', () => {
+  it('waits for its lease to expire if the ledger is unavailable', async () => {
     const { ledger, dependencies, begin } = open()
     const attempt = await begin()
     vi.spyOn(ledger, 'renew').mockResolvedValue(NO_ANSWER)
@@ -103,7 +103,7 @@ describe('an attempt that must be repeated in isolation', () => {
     expect(outcome).toEqual({ status: 'retry', due: attempt.claim.lease, because: 'ledger' })
   })
 
-  it('is not retried if another process has handled the event in the meantime', async () => {
+  it('is not rerun if another process has handled it in the meantime', async () => {
     const { clock, ledger, dependencies, begin } = open()
     const attempt = await begin()
     clock.advance(40_000)
@@ -117,12 +117,15 @@ it.for([
   ['a stored result', 5],
   ['a stored turn', 5],
   ['a result that is not stored', 300],
-] as const)('the backoff for ledger outages resets only on a successful write (%s: %d s)', async ([end, seconds]) => {
-  const { clock, ledger, dependencies, attempt } = open()
-  dueAfterOutage(dependencies, 50)
-  if (end === 'a stored turn') vi.spyOn(ledger.limits, 'takeTurn').mockResolvedValue(clock.now() + 5000)
-  if (end === 'a result that is not stored') vi.spyOn(ledger, 'complete').mockResolvedValue(NO_ANSWER)
-  await attempt()
-  clock.advance(600_000)
-  expect(dueAfterOutage(dependencies, 50) - clock.now()).toBe(seconds * 1000)
-})
+] as const)(
+  'the retry backoff of a ledger outage is reset only by a successful ledger write (after %s, the delay is %d s)',
+  async ([end, seconds]) => {
+    const { clock, ledger, dependencies, attempt } = open()
+    dueAfterOutage(dependencies, 50)
+    if (end === 'a stored turn') vi.spyOn(ledger.limits, 'takeTurn').mockResolvedValue(clock.now() + 5000)
+    if (end === 'a result that is not stored') vi.spyOn(ledger, 'complete').mockResolvedValue(NO_ANSWER)
+    await attempt()
+    clock.advance(600_000)
+    expect(dueAfterOutage(dependencies, 50) - clock.now()).toBe(seconds * 1000)
+  },
+)

@@ -43,13 +43,13 @@ describe('defining a handler with on()', () => {
     expect(make(options)).toMatchObject(options)
   })
 
-  it('normalizes the names and definitions in `emits` to a list of unique event types', () => {
+  it('accepts both type names and event definitions in `emits`, and removes duplicates', () => {
     const Sent = defineEvent({ type: 'sent', schema: z.object({}) })
     const declared = [[Sent, 'read', 'sent'], [], undefined].map((emits) => make({ emits }).emits)
     expect(declared).toEqual([['sent', 'read'], [], undefined])
   })
 
-  it('passes the validated event to `rateLimit.key`', async () => {
+  it('passes the event to the `rateLimit.key` function after the schema has parsed its payload', async () => {
     const Sent = defineEvent({ type: 'sent', schema: z.object({ tenant: z.string().toLowerCase() }) })
     const shared: RateLimit = { ...limit, key: ({ source }) => source }
     on(Sent, 'a', (_, { cursor }) => ({ TableName: 't', ExclusiveStartKey: cursor }) satisfies QueryCommandInput, {
@@ -82,7 +82,7 @@ describe('createConsumer', () => {
   })
 })
 
-describe('the pagination cursor `next`', () => {
+describe('the cursor that a fan-out handler passes to ctx.commit as `next`', () => {
   const text = (next: unknown) => cursorText(next, {} as Claim)
 
   it.each([undefined, null, false, ''])('marks the last page if it is %j', (next) => {
@@ -115,13 +115,16 @@ describe('the pagination cursor `next`', () => {
     [{ rows: [{ at: new URL('https://example.com') }] }, ['URL', 'next[…][…][…]']],
     [{ 'ann@example.com': new Date(0) }, ['Date', 'next[…]']],
     [{ bytes: Buffer.from('a'), at: NumberValue.from('1'), text: 'a' }, []],
-  ])('is checked for class instances, such as Dates, that serialize to strings (%#)', (next, expected) => {
-    const named: string[] = []
-    cursorText(next, {} as Claim, (...both) => named.push(...both))
-    expect(named).toEqual(expected)
-  })
+  ])(
+    'is checked for values, such as Dates, that the next page would get back as strings (case %#)',
+    (next, expected) => {
+      const named: string[] = []
+      cursorText(next, {} as Claim, (...both) => named.push(...both))
+      expect(named).toEqual(expected)
+    },
+  )
 
-  it('rejects an object that resembles a NumberValue but contains no number', () => {
+  it("is rejected if it contains an object that only resembles DynamoDB's NumberValue", () => {
     expect(() => text({ at: { toAttributeValue: () => ({}) } })).toThrow('must be JSON or a key of DynamoDB')
   })
 

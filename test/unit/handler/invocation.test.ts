@@ -14,13 +14,16 @@ const begin = (left: number, leaseSeconds?: number) => {
 
 describe('a Lambda invocation', () => {
   it.each([
-    ['30 s', 30_000, undefined, { lease: 32_000, deadline: 29_000 }],
-    ['30 s and a longer lease', 30_000, 60, { lease: 60_000, deadline: 29_000 }],
-    ['30 s and a shorter lease', 30_000, 10, { lease: 32_000, deadline: 29_000 }],
-    ['1 s', 1000, undefined, { lease: 3000, deadline: 800 }],
-  ])('with %s gives handlers a deadline before the timeout and a lease beyond the timeout', (_, left, lease, times) => {
-    expect(begin(left, lease).invocation).toMatchObject(times)
-  })
+    ['30 s left', 30_000, undefined, { lease: 32_000, deadline: 29_000 }],
+    ['30 s left and a 60 s lease configured', 30_000, 60, { lease: 60_000, deadline: 29_000 }],
+    ['30 s left and a 10 s lease configured', 30_000, 10, { lease: 32_000, deadline: 29_000 }],
+    ['1 s left', 1000, undefined, { lease: 3000, deadline: 800 }],
+  ])(
+    "with %s sets the handlers' deadline before the Lambda timeout, and their lease expiry after it",
+    (_, left, lease, times) => {
+      expect(begin(left, lease).invocation).toMatchObject(times)
+    },
+  )
 
   it('leaves no timer running after ending', () => {
     const { clock, invocation } = begin(30_000)
@@ -29,7 +32,7 @@ describe('a Lambda invocation', () => {
     expect([clock.sleepers(), invocation.signal.aborted]).toEqual([0, false])
   })
 
-  it('starts no further handler if past durations suggest that time would run out', async () => {
+  it('starts no further handler if earlier handlers took longer than the remaining time safely allows', async () => {
     const { clock, invocation } = begin(30_000)
     await clock.advance(4000)
     invocation.noteRun(4000)
@@ -40,7 +43,7 @@ describe('a Lambda invocation', () => {
   })
 })
 
-describe('the visibility timeout of an SQS batch', () => {
+describe('the visibility timeout of the messages in an SQS batch', () => {
   const messages = Array.from({ length: 25 }, (_, n) =>
     readMessage(sqsRecord({ body: '{}', messageId: `m${n}`, receiptHandle: `h${n}` })),
   )
@@ -62,10 +65,10 @@ describe('the visibility timeout of an SQS batch', () => {
   })
 
   it.each<[string, ConsumerQueue['setVisibility']]>([
-    ['answers nothing', async () => []],
-    ['answers undefined', async () => undefined as never],
-    ['rejects', () => Promise.reject(new Error('down'))],
-  ])('is best effort, so valid messages are still processed if the queue %s', async (_, setVisibility) => {
+    ['returns no results', async () => []],
+    ['returns undefined', async () => undefined as never],
+    ['throws', () => Promise.reject(new Error('down'))],
+  ])('is extended on a best-effort basis, so the batch is still processed if the call %s', async (_, setVisibility) => {
     const nameless = readMessage(sqsRecord({ body: '{}', messageId: '', receiptHandle: 'h' }))
     expect([...(await hideUntilLeaseEnds(queueOf(setVisibility), [...messages, nameless], 1000))]).toEqual([nameless])
   })
@@ -85,7 +88,7 @@ describe('the visibility timeout of an SQS batch', () => {
     expect([secondsUntil(1001, 0), secondsUntil(1000, 0), secondsUntil(86_400_000, 0)]).toEqual([2, 1, 37_200])
   })
 
-  it('is set again only for the messages whose update failed', async () => {
+  it('is updated again only for the messages whose first update failed', async () => {
     const clock = testClock(0)
     const tried: number[] = []
     const failing = (times: number) =>

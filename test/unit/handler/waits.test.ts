@@ -16,7 +16,7 @@ it('the retry delay grows from 5 s to 300 s as a ledger outage continues', () =>
   expect([...waits, secondsAt(50)]).toEqual([5, 10, 20, 300, 5])
 })
 
-it('the retry delay during a ledger outage depends on the SQS receive count', () => {
+it('the retry delay during a ledger outage is shorter for a message with a low SQS receive count', () => {
   const { clock, secondsAt } = open()
   expect(secondsAt(100)).toBe(300)
   clock.advance(600_000)

@@ -17,10 +17,10 @@ const setup = (send?: (jobs: readonly Job[]) => Promise<readonly number[]>) => {
 }
 const job = (n: number, key = `k${n}`): Job => ({ key, n })
 
-describe('request coalescing', () => {
+describe('batching of ledger operations', () => {
   afterEach(() => void vi.useRealTimers())
 
-  it('batches all jobs from one event loop iteration into one request, even across microtasks', async () => {
+  it('combines all operations from one event loop iteration into one request, even across microtasks', async () => {
     const { call, requests } = setup()
     const deep = async (n: number, depth: number): Promise<number> => {
       for (let i = 0; i < depth; i++) await undefined
@@ -32,7 +32,7 @@ describe('request coalescing', () => {
     expect(requests).toHaveLength(1)
   })
 
-  it('batches jobs that arrive while a request is in flight into the next request', async () => {
+  it('combines the operations that arrive while a request is in flight into the next request', async () => {
     const gate = Promise.withResolvers<void>()
     const { call, requests } = setup(async (jobs) => {
       await gate.promise
@@ -50,19 +50,19 @@ describe('request coalescing', () => {
     expect(requests.map((jobs) => jobs.length)).toEqual([1, 5])
   })
 
-  it('splits jobs that do not fit into one request', async () => {
+  it('splits operations that do not fit into one request', async () => {
     const { call, requests } = setup()
     await Promise.all(Array.from({ length: 60 }, (_, n) => call(job(n))))
     expect(requests.map((jobs) => jobs.length)).toEqual([25, 25, 10])
   })
 
-  it('sends jobs with the same key in separate requests, in order', async () => {
+  it('sends operations on the same key in separate requests, in order', async () => {
     const { call, requests } = setup()
     await Promise.all([call(job(1, 'a')), call(job(2, 'a')), call(job(3, 'b')), call(job(4, 'a'))])
     expect(requests.map((jobs) => jobs.map(({ n }) => n))).toEqual([[1, 3], [2], [4]])
   })
 
-  it('rejects only the jobs of the request that failed', async () => {
+  it('rejects only the operations of the request that failed', async () => {
     let failing = true
     const { call } = setup(async (jobs) => {
       if (failing) throw new Error('down')
@@ -76,14 +76,14 @@ describe('request coalescing', () => {
     expect(await call(job(3))).toBe(3)
   })
 
-  it('rejects a job whose result is missing from the response', async () => {
+  it('rejects an operation whose result is missing from the response', async () => {
     const { call } = setup(async () => [7])
     const [first, second] = await Promise.allSettled([call(job(1)), call(job(2))])
     expect(first).toEqual({ status: 'fulfilled', value: 7 })
     expect(second).toMatchObject({ reason: { message: expect.stringContaining('returned no answer') } })
   })
 
-  it('leaves no timer pending after all jobs have completed', async () => {
+  it('leaves no timer pending after all operations have completed', async () => {
     vi.useFakeTimers({ toFake: ['setImmediate'] })
     const { call } = setup()
     const answers = Promise.all([call(job(1, 'a')), call(job(2, 'a'))])

@@ -34,12 +34,12 @@ const request = (fields: Partial<ClaimRequest> = {}): ClaimRequest => ({
 
 const ANEW = { status: 'free', state: { status: 'running', attempts: 0, round: LIFE, runs: 2 } }
 
-describe('deciding whether a handler may claim an event', () => {
+describe('the decision whether a handler may claim an event', () => {
   it('allows the claim if the event has no ledger row', () => {
     expect(decideClaim(undefined, request(), NOW)).toEqual({ ...ANEW, state: { ...ANEW.state, runs: 1 } })
   })
 
-  it('treats an expired row as missing, even if TTL has not deleted it yet', () => {
+  it('treats an expired ledger row as missing, even if TTL has not deleted it yet', () => {
     for (const status of ['running', 'alone', 'failed', 'dead', 'done'] as const) {
       const expired = entry({ status, attempts: 8, lease: NOW + 1, expires: NOW / 1000 })
       expect(decideClaim(expired, request(), NOW)).toEqual(ANEW)
@@ -51,7 +51,7 @@ describe('deciding whether a handler may claim an event', () => {
     expect(decideClaim(entry({ status: 'dead' }), request(), NOW)).toEqual({ status: 'dead' })
   })
 
-  it('skips a message that predates a finished redrive or replay', () => {
+  it('skips a late copy of the original message after a redrive or replay has finished', () => {
     const old = request({ round: LIFE - 1 })
     expect(decideClaim(entry({ status: 'done' }), old, NOW)).toEqual({ status: 'done' })
     expect(decideClaim(entry({ status: 'dead' }), old, NOW)).toEqual({ status: 'dead' })
@@ -76,7 +76,7 @@ describe('deciding whether a handler may claim an event', () => {
     }
   })
 
-  it('takes over an expired lease only if the event is retried in isolation', () => {
+  it("lets a crashed process's event be retried only alone, with no other event running", () => {
     const lapsed = entry({ status: 'running', lease: NOW, attempts: 2 })
     expect(decideClaim(lapsed, request(), NOW)).toEqual({ status: 'suspect' })
     expect(decideClaim(lapsed, request({ alone: true }), NOW)).toEqual({
@@ -86,12 +86,12 @@ describe('deciding whether a handler may claim an event', () => {
     })
   })
 
-  it('starts the backoff after a crash at the moment the lease expires', () => {
+  it('measures the retry backoff after a crash from the moment the lease expired', () => {
     const lapsed = entry({ status: 'alone', lease: NOW })
     expect(decideClaim(lapsed, request({ alone: true }), NOW)).toEqual({ status: 'deferred', until: NOW + 5000 })
   })
 
-  it('counts a crash as a failed attempt if the event was running in isolation', () => {
+  it('counts a crash as a failed attempt if no other event was running in the process', () => {
     const crashed = entry({ status: 'alone', lease: NOW - 4999, attempts: 0 })
     expect(decideClaim(crashed, request({ alone: true }), NOW)).toEqual({ status: 'deferred', until: NOW + 1 })
     expect(decideClaim(crashed, request({ alone: true }), NOW + 1)).toEqual({
@@ -110,7 +110,7 @@ describe('deciding whether a handler may claim an event', () => {
     })
   })
 
-  it('allows a retry only once it is due, and keeps the attempt count', () => {
+  it('allows a retry only after its backoff has elapsed, and keeps the attempt count', () => {
     const failed = entry({ status: 'failed', due: NOW + 1, attempts: 3 })
     expect(decideClaim(failed, request(), NOW)).toEqual({ status: 'deferred', until: NOW + 1 })
     expect(decideClaim(failed, request(), NOW + 1)).toEqual({
@@ -119,7 +119,7 @@ describe('deciding whether a handler may claim an event', () => {
     })
   })
 
-  it('keeps the number of the latest redrive when an older message arrives', () => {
+  it('still counts an attempt toward the latest redrive if an older copy of the message triggers it', () => {
     const failed = entry({ status: 'failed', round: LIFE + 9 })
     expect(decideClaim(failed, request(), NOW)).toMatchObject({ state: { round: LIFE + 9 } })
     expect(decideClaim(failed, request({ round: LIFE + 10 }), NOW)).toMatchObject({ state: { round: LIFE + 10 } })
@@ -134,7 +134,7 @@ describe('deciding whether a handler may claim an event', () => {
     expect(decideClaim(silent, request(), NOW)).toMatchObject({ exhausted: { failure: 'no reason stored' } })
   })
 
-  it('ignores timestamps written by a clock more than ten minutes ahead', () => {
+  it('ignores a lease or retry time that was written by a clock more than ten minutes ahead', () => {
     const ahead = { lease: NOW + 86_400_000, due: NOW + 86_400_000, changed: NOW + 600_001 }
     const inTime = { ...ahead, changed: NOW + 600_000 }
     for (const status of ['running', 'alone', 'failed'] as const) {

@@ -77,20 +77,20 @@ describe("the ledger's PartiQL statements", () => {
   })
 })
 
-describe('a ledger write', () => {
+describe('a conditional write to the ledger', () => {
   const write = async (...answers: readonly unknown[]) => {
     const { client, inputs } = scripted(...answers)
     const answer = await createDynamoStore({ client, tableName: 'ledger', clock: testClock() }).write(insert('e1'))
     return { answer, requests: inputs.length, inputs }
   }
 
-  it("takes the conflicting row from DynamoDB's error, without an extra read", async () => {
+  it("that fails its condition takes the existing row from DynamoDB's error, without an extra read", async () => {
     const { answer, requests } = await write(responses({ Error: { Code: 'DuplicateItem', Message: '', Item: stored } }))
     expect(answer).toMatchObject({ status: 'refused', entry: { status: 'done', token: 't9' } })
     expect(requests).toBe(1)
   })
 
-  it("fetches the conflicting row with a consistent read if DynamoDB's error omits the row", async () => {
+  it("that fails its condition fetches the existing row with a consistent read if DynamoDB's error omits it", async () => {
     const read: Partial<BatchGetItemCommandOutput> = { Responses: { ledger: [stored] } }
     const { answer, inputs } = await write(responses(refused('DuplicateItem')), read)
     expect(answer).toMatchObject({ status: 'refused', entry: { token: 't9' } })
@@ -99,12 +99,12 @@ describe('a ledger write', () => {
     })
   })
 
-  it('reports a conflict without a row if the conflicting row has been deleted', async () => {
+  it('that fails its condition still reports a conflict if the existing row has since been deleted', async () => {
     const { answer } = await write(responses(refused('ConditionalCheckFailed')), { Responses: { ledger: [] } })
     expect(answer).toEqual({ status: 'refused', entry: undefined })
   })
 
-  it('tries up to four times to read a conflicting row left in UnprocessedKeys', async () => {
+  it('that fails its condition tries up to four times to read the existing row, despite UnprocessedKeys', async () => {
     const Keys = [{ pk: { S: 'e1' }, sk: { S: 'c/h' } }]
     const unprocessed = { Responses: {}, UnprocessedKeys: { ledger: { Keys, ConsistentRead: true } } }
     const found = await write(responses(refused('DuplicateItem')), unprocessed, { Responses: { ledger: [stored] } })
@@ -119,7 +119,7 @@ describe('a ledger write', () => {
     expect(never).toMatchObject({ answer: { status: 'failed', reason: 'RowNotRead', retryable: false }, requests: 5 })
   })
 
-  it('reports whether its error code is retryable', async () => {
+  it("that fails reports whether DynamoDB's error is retryable", async () => {
     const code = async (Code: string) =>
       (await write(responses({ Error: { Code: Code as never, Message: '' } }))).answer
     expect(await code('ThrottlingError')).toEqual({ status: 'failed', reason: 'ThrottlingError', retryable: true })
@@ -136,7 +136,7 @@ describe('a ledger write', () => {
     })
   })
 
-  it('fails as retryable if the response has no entry for its statement', async () => {
+  it('fails as retryable if the PartiQL batch response has no entry for it', async () => {
     const unanswered = { status: 'failed', reason: 'NoAnswer', retryable: true }
     expect((await write(responses())).answer).toEqual(unanswered)
     expect((await write({})).answer).toEqual(unanswered)
@@ -161,15 +161,19 @@ describe('a ledger write', () => {
   })
 })
 
-it('a lost response to a claim delays the event until the lease expires', proves('ledger-unreachable'), async () => {
-  const clock = testClock()
-  const { client, ledgerTable: tableName } = createFakeDynamo({ clock })
-  const ledger = createClaims({ store: createDynamoStore({ client, tableName, clock }), clock, keepSeconds: 86_400 })
-  const key = { id: 'lost', name: 'c/h' }
-  const lease = clock.now() + 60_000
-  const request = { ...key, round: 1, lease, alone: false, maxAttempts: 8, backoff: DEFAULT_BACKOFF }
-  addFaults(client).next('BatchExecuteStatementCommand', { after: networkError() })
-  const claim = expect.objectContaining({ ...key, status: 'running' })
-  expect(await ledger.claim(request)).toEqual({ status: 'unavailable', reason: 'TimeoutError', claim })
-  expect(await ledger.claim(request)).toEqual({ status: 'deferred', until: lease })
-})
+it(
+  "if DynamoDB's response to a claim is lost, the event cannot be claimed again until that claim's lease expires",
+  proves('ledger-unreachable'),
+  async () => {
+    const clock = testClock()
+    const { client, ledgerTable: tableName } = createFakeDynamo({ clock })
+    const ledger = createClaims({ store: createDynamoStore({ client, tableName, clock }), clock, keepSeconds: 86_400 })
+    const key = { id: 'lost', name: 'c/h' }
+    const lease = clock.now() + 60_000
+    const request = { ...key, round: 1, lease, alone: false, maxAttempts: 8, backoff: DEFAULT_BACKOFF }
+    addFaults(client).next('BatchExecuteStatementCommand', { after: networkError() })
+    const claim = expect.objectContaining({ ...key, status: 'running' })
+    expect(await ledger.claim(request)).toEqual({ status: 'unavailable', reason: 'TimeoutError', claim })
+    expect(await ledger.claim(request)).toEqual({ status: 'deferred', until: lease })
+  },
+)

@@ -23,7 +23,7 @@ it.for([
   [[400, 200], 600],
   [[200, 9000], 5000],
 ] as const)(
-  'after DynamoDB latencies of %j ms, the rate limiter schedules a handler %d ms ahead',
+  'the rate limiter allows for DynamoDB latency: after round trips of %j ms, it reserves a start time %d ms ahead',
   async ([roundTrips, lead]) => {
     const { clock, limits, faults } = open()
     for (const ms of roundTrips) {
@@ -42,7 +42,7 @@ it('the rate limiter includes failed conditional writes when estimating DynamoDB
   expect(await limits.takeSlot({ ...rateOf(1, 60), key: 'other' }, clock.now())).toBe(clock.now() + 400)
 })
 
-it('the rate limiter detects another handler using the same limit at a higher rate', async () => {
+it('the rate limiter detects another handler that uses the same `rateLimit.name` with a higher rate', async () => {
   const { clock, start } = open()
   const fasterThan = async (rate: ReturnType<typeof rateOf>) => {
     const limits = start()
@@ -70,19 +70,19 @@ async function openIdleLine() {
   return { ...opened, wait: async () => (await opened.limits.takeTurn(rate)) - opened.clock.now(), rate }
 }
 
-it("the rate limiter drops unused reservations, even if another process's clock is a day ahead", async () => {
+it('the rate limiter frees the start times reserved for an abandoned backlog, even if one clock is a day ahead', async () => {
   const { clock, start, rate, wait } = await openIdleLine()
   await start(DAY).takeSlot(rate, clock.now() + DAY)
   expect(await wait()).toBe(0)
 })
 
-it('the rate limiter keeps reservations if the check for recent handler activity fails', async () => {
+it("the rate limiter keeps a backlog's reserved start times if it cannot check whether the backlog was abandoned", async () => {
   const { faults, wait } = await openIdleLine()
   faults.next('BatchGetItemCommand', ...Array(10).fill({ before: networkError() }))
   expect(await wait()).toBe(110_000)
 })
 
-it('the rate limiter drops reservations made by a clock that is a day ahead', async () => {
+it('the rate limiter ignores start times that were reserved by a process whose clock is a day ahead', async () => {
   const { clock, start, limits } = open()
   const rate = rateOf(1, 10)
   await start(DAY).takeTurn(rate)

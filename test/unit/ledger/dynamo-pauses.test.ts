@@ -18,7 +18,7 @@ function open() {
   }
 }
 
-it("a handler's pause state is read even if a sibling handler's state is cached", async () => {
+it('a consumer reads whether a handler is paused even if it has cached that for another handler', async () => {
   const { pauses, pause } = open()
   await pause('c/b')
   await pauses.refresh(['c/a'])
@@ -26,7 +26,7 @@ it("a handler's pause state is read even if a sibling handler's state is cached"
   expect([pauses.until('c/a'), pauses.until('c/b')]).toEqual([0, NEVER])
 })
 
-it('refreshes of the pause state share one read until the cache expires', async () => {
+it('repeated checks for paused handlers share one DynamoDB read until the cache expires', async () => {
   const { clock, faults, pauses, pause } = open()
   const reads = (): number => faults.inputs('BatchGetItemCommand').length
   await pause('c')
@@ -41,7 +41,7 @@ it('refreshes of the pause state share one read until the cache expires', async 
   expect(reads()).toBe(2)
 })
 
-it("a handler that pauses itself during a refresh still sees an operator's pause", async () => {
+it("an operator's pause is not missed if the handler pauses itself while the pause cache is being refreshed", async () => {
   const { clock, faults, pauses, pause } = open()
   await pauses.refresh(['c/a'])
   await pause('c/a')

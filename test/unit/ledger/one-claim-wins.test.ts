@@ -54,7 +54,7 @@ describe('a claim on a ledger row', () => {
     expect(rows.row(key)).toMatchObject({ status: 'failed', token: 'other-5' })
   })
 
-  it('reports whether the previous owner crashed or only let the lease expire', async () => {
+  it('that takes over an expired lease reports whether the previous run counts as a crash of this event', async () => {
     const { clock, request, claims } = setup()
     expect(await claims.claim(request())).not.toHaveProperty('takenOver')
     clock.advance(60_000)
@@ -70,7 +70,7 @@ describe('a claim on a ledger row', () => {
   })
 })
 
-describe('a write to a claimed ledger row', () => {
+describe("writing a handler's result to the ledger", () => {
   const claimed = async () => {
     const parts = setup()
     const outcome = await parts.claims.claim(parts.request())

@@ -15,21 +15,24 @@ it("a handler's repeated pauses during a five-day outage are recorded as one int
   expect(spans).toEqual([[START, expect.any(Number)]])
 })
 
-it.for([10 * MINUTE, HOUR, 4 * HOUR])('short pauses %i ms apart do not evict a long pause from the history', (gap) => {
-  const end = START + 48 * HOUR
-  let spans: readonly Span[] = [[START, end]]
-  for (let n = 1; n <= 30; n++) spans = withOwnPause(spans, end + n * gap, end + n * gap + 1000)
-  expect([spans.length, spans[0]]).toEqual([8, [START, end]])
-  expect(timeOutside(spans, START, end + 30 * gap)).toBe(30 * gap - 6000)
-})
+it.for([10 * MINUTE, HOUR, 4 * HOUR])(
+  "a handler's pause history keeps a long pause even after 30 short pauses that are %i ms apart",
+  (gap) => {
+    const end = START + 48 * HOUR
+    let spans: readonly Span[] = [[START, end]]
+    for (let n = 1; n <= 30; n++) spans = withOwnPause(spans, end + n * gap, end + n * gap + 1000)
+    expect([spans.length, spans[0]]).toEqual([8, [START, end]])
+    expect(timeOutside(spans, START, end + 30 * gap)).toBe(30 * gap - 6000)
+  },
+)
 
-it('a pause recorded by an older release is assumed to start at time 0', () => {
+it('a pause that an older release stored without a start time is assumed to start at epoch 0', () => {
   expect(ownSpans({ until: 9 })).toEqual([[0, 9]])
   expect(ownSpans({ until: 9, spans: [[3, 5]] }).at(-1)).toEqual([0, 9])
   expect(operatorSpans({ resumed: 9, operatorSpans: [[3, 5]] })).toEqual([[0, 9]])
 })
 
-it("`resume` ends a handler's self-imposed pause early", () => {
+it('`resume` also ends a pause that the handler started itself with retryLater', () => {
   const item = { resumed: 4, spans: [[3, 9]] }
   expect([ownSpans(item), operatorSpans(item)]).toEqual([[[3, 4]], []])
 })

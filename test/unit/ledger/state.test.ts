@@ -40,7 +40,7 @@ test.for(ROWS)('a ledger row has the state "%s" if its attributes are %j', ([sta
   expect([stateOf(row), openState(row), nextTry(row)]).toEqual([state, listed, next])
 })
 
-test('a missing row has the state "none"', () => {
+test('a missing ledger row has the state "none"', () => {
   expect(stateOf(undefined)).toBe('none')
 })
 

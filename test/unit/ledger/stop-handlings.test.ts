@@ -41,7 +41,7 @@ it('discarding skips an event that was handled in the meantime', async () => {
   expect((await read()).map((row) => stateOf(row))).toEqual(['handled', 'discarded'])
 })
 
-it("discarding skips a ledger row that no longer matches the caller's filter", async () => {
+it('discarding skips an event whose ledger row has changed and no longer matches the selection', async () => {
   const shop = openWiredShop()
   const [dead] = await shop.order([1])
   const { stop, read } = open([dead], shop, { takes: false })
@@ -75,7 +75,7 @@ it.each([
   [7, 30],
   [90, 90],
 ])(
-  'a ledger with %i-day retention remembers a discarded event %i days past the delivery time',
+  'a ledger with %i-day retention remembers a discarded scheduled event for %i days after it would have been due',
   async (keepDays, days) => {
     const { stop, read, now } = open(['later'], undefined, { inMs: 200 * DAY, keepDays })
     await stop()

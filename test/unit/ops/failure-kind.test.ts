@@ -27,7 +27,7 @@ const SQL = ['deadlock detected', 'duplicate key']
 it.each<[string, readonly string[], Throw]>([
   ['JSON', CARD, (code, name) => json({ code, name })],
   [
-    'nested JSON after a status',
+    'an HTTP status followed by nested JSON',
     CARD,
     (code, id) => new Error(`402 ${JSON.stringify({ error: { decline_code: code, id } }, null, 2)}`),
   ],
@@ -35,14 +35,22 @@ it.each<[string, readonly string[], Throw]>([
   ['JSON with a numeric code', ['21211', '21610'], (code, name) => json({ code: Number(code), amount: name.length })],
   ['JSON with a list', CARD, (code, name) => json({ errors: [code], users: [name, name] })],
   ['JSON with a long code', ['ERR_40001', 'ERR_40002'], (code, name) => json({ code, name })],
-  ['JSON with codes that are data', CARD, (code, name) => json({ code, promoCode: name, country_code: name })],
+  [
+    'JSON that also has fields such as promoCode',
+    CARD,
+    (code, name) => json({ code, promoCode: name, country_code: name }),
+  ],
   ['JSON with a summary', CARD, (code, name) => json({ error_summary: code, jobTitle: name })],
   ['JSON inside JSON', CARD, (code, name) => json({ body: JSON.stringify({ code, name }) })],
   ['JSON that is cut off', CARD, (code, name) => json({ code, trace: name.repeat(200) })],
-  ['an inspected object', CARD, (code, name) => new Error(`{ code: '${code}', name: '${name}' }`)],
-  ['a long query with a cause', SQL, (why, name) => wrapped(`Failed query: ${QUERY} ${name}`, `${why} "${name}"`)],
-  ['a long query with values', SQL, (why, name) => wrapped(`update t set a = '${name}', ${'b = c, '.repeat(90)}`, why)],
-  ['a long message in another script', SQL, (why) => wrapped('注文'.repeat(200), why)],
+  ['util.inspect output', CARD, (code, name) => new Error(`{ code: '${code}', name: '${name}' }`)],
+  ['a long SQL query', SQL, (why, name) => wrapped(`Failed query: ${QUERY} ${name}`, `${why} "${name}"`)],
+  [
+    'a long SQL query with literal values',
+    SQL,
+    (why, name) => wrapped(`update t set a = '${name}', ${'b = c, '.repeat(90)}`, why),
+  ],
+  ['long Japanese text', SQL, (why) => wrapped('注文'.repeat(200), why)],
 ])('listDeadLetters groups dead letters by cause if the error message is %s', async (_, causes, errorOf) => {
   const { direct } = await openDead(causes, errorOf)
   const { groups, items } = await listDeadLetters(direct)
@@ -54,14 +62,14 @@ it.each<[string, readonly string[], Throw]>([
     expect(await redrive(direct, { select: { failure }, ...ANN })).toMatchObject({ done: 3 })
 })
 
-it('redrive can select dead letters by an error pattern from an earlier release', async () => {
+it('`redrive` still accepts an error pattern as an earlier release printed it, to select dead letters', async () => {
   const { direct } = await openDead(CARD, (code, name) => json({ code, name }))
   const failure = failureKind('Error: {"code":"card_expired","name":"ann"}')
   expect(failure).toBe('Error: {…:…,…:…}')
   expect(await redrive(direct, { select: { failure }, ...ANN })).toMatchObject({ done: 6 })
 })
 
-it("truncating a worker's long error message keeps the error's cause", () => {
+it("a worker that truncates a long error message keeps the text of the error's `cause`", () => {
   for (let length = 400; length < 600; length += 1) {
     const answer = gaveUp('accounting/store-invoice', thrownReason(wrapped('q'.repeat(length), 'deadlock detected')))
     expect('reason' in answer && failureReason(answer.reason)).toMatch(

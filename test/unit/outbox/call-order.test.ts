@@ -37,7 +37,7 @@ describe('concurrent transact calls for the same group', () => {
     expect(results.map(({ events }) => (events[0]?.sequence ?? 0) % 1e9)).toEqual(results.map((_, n) => n + 1))
   })
 
-  it('run one at a time, even across outbox instances', async () => {
+  it('run one at a time within a process, even if each uses its own createOutbox instance', async () => {
     const options = { client: createFakeDynamo().client, ...where, clock: createManualClock() }
     const results = await Promise.all(
       Array.from({ length: 100 }, () => createOutbox(options).transact({ events: [event] })),
@@ -46,7 +46,7 @@ describe('concurrent transact calls for the same group', () => {
   })
 
   it.each([{ tableName: 'other' }, { region: 'eu-west-1' }])(
-    'do not wait for a call on a different outbox: %o',
+    'do not wait for each other if they use different outbox tables or Regions: %o',
     async (other) => {
       const options = { client: createFakeDynamo().client, ...where, clock: createManualClock() }
       const silent = Object.assign(Object.create(options.client), { send: () => new Promise(() => {}) })
@@ -56,7 +56,7 @@ describe('concurrent transact calls for the same group', () => {
   )
 
   it.each([{}, { deadline: NOON + 60_000 }])(
-    'all commit with few retries after DynamoDB stalls (options: %o)',
+    'all commit with few retries after DynamoDB was unresponsive for a few seconds (options: %o)',
     async (more) => {
       const clock = { ...createManualClock(NOON), random: () => 0.5 }
       const dynamo = createFakeDynamo()
@@ -94,7 +94,7 @@ describe('concurrent transact calls for the same group', () => {
 
   it.each([
     ['read the next sequence number again after a conflict', [], [1, 2]],
-    ['keep their sequence number if the request may have been applied', [networkError()], [1, 1, 1]],
+    ['keep their sequence number on a retry if an earlier request may have been applied', [networkError()], [1, 1, 1]],
   ])('%s', async (_, before, expected) => {
     const options = { client: createFakeDynamo().client, ...where, clock: testClock() }
     const errors = [...before, transactionCanceled('TransactionConflict')]

@@ -46,7 +46,7 @@ function rowOf(item: AttributeItem, n = 0): TransactionParts['rows'][number] {
   return { path: `events[${n}]`, write: put(item, 'outbox') }
 }
 
-describe("the check of DynamoDB's transaction limits", () => {
+describe("the client-side check of DynamoDB's transaction limits", () => {
   const writes = (count: number) => Array.from({ length: count }, (_, n) => put(itemOf(20, n)))
 
   it('accepts 100 actions, and rejects 101 with a breakdown of the count', proves('transaction-limits'), () => {
@@ -80,13 +80,17 @@ describe("the check of DynamoDB's transaction limits", () => {
     expect(refusal({ writes: [{} as never] })).toBe('taken')
   })
 
-  it('reserves 2 KiB of the item size limit in each outbox row', proves('transaction-limits'), () => {
-    const most = MAX_ITEM_BYTES - ROW_RESERVE_BYTES
-    expect(refusal({ rows: [rowOf(itemOf(most))] })).toBe('taken')
-    expect(refusal({ rows: [rowOf(itemOf(20)), rowOf(itemOf(most + 1, 1), 1)] })).toContain(
-      'events[1] has 407553 bytes after compression, and 2048 must stay free',
-    )
-  })
+  it(
+    "requires an event's outbox row to stay 2 KiB below the item size limit, leaving room for later updates",
+    proves('transaction-limits'),
+    () => {
+      const most = MAX_ITEM_BYTES - ROW_RESERVE_BYTES
+      expect(refusal({ rows: [rowOf(itemOf(most))] })).toBe('taken')
+      expect(refusal({ rows: [rowOf(itemOf(20)), rowOf(itemOf(most + 1, 1), 1)] })).toContain(
+        'events[1] has 407553 bytes after compression, and 2048 must stay free',
+      )
+    },
+  )
 
   it('accepts 4 MB in total, and rejects one byte more', proves('transaction-limits'), () => {
     const ten = Array.from({ length: 10 }, (_, n) => put(itemOf(MAX_ITEM_BYTES, n)))
@@ -120,32 +124,44 @@ describe('itemSize', () => {
   })
 })
 
-describe('the check for two transaction actions on the same item', () => {
+describe('the client-side check for two transaction actions on the same item', () => {
   const key = { pk: { S: 'a' }, sk: { N: '1' } }
 
   const a = (text: string) => put({ ...key, a: { S: text } })
   const n = (N: string) => update({ n: { N } })
 
   it.each<[string, readonly AttributeWrite[]]>([
-    ['two keys', [update(key), { ConditionCheck: { TableName: 'orders', Key: key, ConditionExpression: 'x' } }]],
-    ['a key in another order of members', [update(key), update({ sk: key.sk, pk: key.pk })]],
-    ['a number written otherwise', [n('1'), n('1.0')]],
-    ['a put and a key', [a('1'), update(key)]],
-    ['two puts, told by the key of a third', [a('1'), a('2'), update({ ...key, pk: { S: 'b' } })]],
-    ['two equal puts', [a('1'), a('1')]],
-    ['a table by name and by ARN', [update(key), update(key, 'arn:aws:dynamodb:eu-central-1:1:table/orders')]],
-  ])('rejects the transaction: %s', proves('two-actions-one-item'), (_, writes) => {
+    [
+      'an Update and a ConditionCheck with the same key',
+      [update(key), { ConditionCheck: { TableName: 'orders', Key: key, ConditionExpression: 'x' } }],
+    ],
+    ['the same key with its attributes in a different order', [update(key), update({ sk: key.sk, pk: key.pk })]],
+    ['the numeric keys 1 and 1.0', [n('1'), n('1.0')]],
+    ['a Put and an Update with the same key', [a('1'), update(key)]],
+    [
+      'two Puts with the same key, if a third action reveals the key schema',
+      [a('1'), a('2'), update({ ...key, pk: { S: 'b' } })],
+    ],
+    ['two identical Puts', [a('1'), a('1')]],
+    [
+      'the same key in a table that is given once by name and once by ARN',
+      [update(key), update(key, 'arn:aws:dynamodb:eu-central-1:1:table/orders')],
+    ],
+  ])('rejects %s', proves('two-actions-one-item'), (_, writes) => {
     expect(refusal({ writes })).toBe(
       'Not sent: writes[0] and writes[1] are for the same item. DynamoDB allows one action for each item. Combine them.',
     )
   })
 
   it.each<[string, readonly AttributeWrite[]]>([
-    ['two puts whose keys are not known', [a('1'), a('2')]],
-    ['text and number', [update(key), update({ ...key, sk: { S: '1' } })]],
-    ['large numbers that a double cannot tell apart', [n('9007199254740993'), n('9007199254740992')]],
-    ['one key in two tables', [update(key), update(key, 'invoices')]],
-  ])('accepts actions on items that may be different: %s', (_, writes) => {
+    ['two different Puts if the key schema is unknown', [a('1'), a('2')]],
+    ['the string "1" and the number 1 as different keys', [update(key), update({ ...key, sk: { S: '1' } })]],
+    [
+      'two large numeric keys that would be equal as JavaScript numbers',
+      [n('9007199254740993'), n('9007199254740992')],
+    ],
+    ['the same key in two tables', [update(key), update(key, 'invoices')]],
+  ])('accepts %s', (_, writes) => {
     expect(refusal({ writes })).toBe('taken')
   })
 

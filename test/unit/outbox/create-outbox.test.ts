@@ -162,13 +162,26 @@ describe('a transaction', () => {
   const unanswered = always(networkError())
   const [conflict, unknown] = [{ code: 'EVENT_CONFLICT' }, { code: 'OUTCOME_UNKNOWN' }]
   it.each<[what: string, found: Script['found'], outcome: object, OnExisting?]>([
-    ['its own row', (row) => row, { duplicate: false }],
-    ['the same event of another call', another, { duplicate: true, events: [{ id: 'another', inserted: false }] }],
-    ['an event that can be left out', another, { code: 'TRANSACTION_BUSY' }, 'commit'],
-    ['another event', (row) => ({ ...another(row), hash: { S: 'another' } }), conflict],
-    ['no answer of the table', () => expect.unreachable(), unknown],
+    ['succeeds if its own write is there', (row) => row, { duplicate: false }],
+    [
+      'reports a duplicate if another call wrote the same event',
+      another,
+      { duplicate: true, events: [{ id: 'another', inserted: false }] },
+    ],
+    [
+      'fails as retryable if it finds a duplicate and onExisting is "commit"',
+      another,
+      { code: 'TRANSACTION_BUSY' },
+      'commit',
+    ],
+    [
+      'reports a conflict if a different event has the same key',
+      (row) => ({ ...another(row), hash: { S: 'another' } }),
+      conflict,
+    ],
+    ['reports an unknown outcome if that read fails too', () => expect.unreachable(), unknown],
   ])(
-    'with an unknown outcome is checked by reading the outbox table, finding %s',
+    'whose response was lost reads its event back from the outbox table, and %s',
     async (_, found = () => undefined, outcome, onExisting = 'cancel') => {
       for (const answers of [unanswered, [awsError('IdempotentParameterMismatchException')]]) {
         const call = open({ answers, found }).outbox.transact({ events: [event], onExisting })
@@ -192,9 +205,9 @@ describe('a transaction', () => {
   })
 
   it.each([
-    ['keeps its number if it may have been applied', [networkError()], 1],
-    ['gets the next number if it was not applied', [], 2],
-  ])('that conflicts on a sequence number %s', async (_, before, numbers) => {
+    ["keeps its event's sequence number if an earlier request may have been applied", [networkError()], 1],
+    ['picks a new sequence number if no earlier request can have been applied', [], 2],
+  ])('that is retried after a TransactionConflict %s', async (_, before, numbers) => {
     const pages = [[], [{ sk: { S: '0099999999999999' } }]]
     const { outbox, sent } = open({ answers: [...before, transactionCanceled('TransactionConflict')], pages })
     await outbox.transact({ events: [auto] })
@@ -202,9 +215,9 @@ describe('a transaction', () => {
   })
 
   it.each([
-    ['has an unknown outcome if an answer was lost', [networkError()], 'OUTCOME_UNKNOWN'],
-    ['was not written if each try was answered', [], 'UNAVAILABLE'],
-  ])('canceled by DynamoDB while the outbox table is unreadable %s', async (_, before, code) => {
+    ['reports an unknown outcome if an earlier response was lost', [networkError()], 'OUTCOME_UNKNOWN'],
+    ['reports that nothing was written if no response was lost', [], 'UNAVAILABLE'],
+  ])('that fails a condition and then cannot read the outbox table %s', async (_, before, code) => {
     const found = (): never => {
       throw awsError('AccessDeniedException')
     }
@@ -241,7 +254,7 @@ describe('a transaction', () => {
 })
 
 describe('events in a transaction', () => {
-  it('may share a key only if their content is identical', proves('two-actions-one-item'), async () => {
+  it('may share an idempotency key only if their content is identical', proves('two-actions-one-item'), async () => {
     const { outbox, sent } = open()
     const twins = [
       { ...event, data: { x: 1, y: 2 } },
@@ -269,7 +282,7 @@ describe('events in a transaction', () => {
     expect(await open().stored(given, { ...given, sequence: 2 }, other, { ...auto, source: 'store' })).toHaveLength(4)
   })
 
-  it('get the current valid traceparent as a default header', async () => {
+  it('get the current W3C traceparent as a header, unless they set their own', async () => {
     const traces = async (traceparent: unknown) => {
       const own = { ...event, key: 'own', headers: { traceparent: 'mine' } }
       const stored = await open({ traceparent: () => traceparent as string }).stored(event, own)
@@ -297,7 +310,7 @@ describe('events in a transaction', () => {
   })
 })
 
-describe('automatic sequence numbers', () => {
+describe('the sequence numbers that the producer assigns within a group', () => {
   const midnight = Date.UTC(2026, 10, 30)
   const firstToday = 20_787 * 1e9 + 1
   const firstYesterday = firstToday - 1e9
@@ -306,7 +319,7 @@ describe('automatic sequence numbers', () => {
   const numbersOf = async (pages: readonly (readonly object[])[], ...events: readonly NewEvent[]) =>
     (await open({ pages }).outbox.transact({ events })).events.map(({ sequence }) => sequence)
 
-  it("continue from each group's highest stored number", async () => {
+  it("continue from the group's highest stored number", async () => {
     const other = { ...auto, group: 'h' }
     const { outbox, sent } = open({ pages: [[row(9e15)], [row(8e15)]] })
     const { events } = await outbox.transact({ events: [auto, other, event, auto] })
@@ -319,7 +332,7 @@ describe('automatic sequence numbers', () => {
     ])
   })
 
-  it("ignore a limited number of unrelated items in the group's partition", async () => {
+  it("are not affected by a few items that another program wrote to the group's partition", async () => {
     expect(await numbersOf([[foreign], [foreign, foreign], [{}, row(9e15)]], auto)).toEqual([9e15 + 1])
     const { outbox, queries } = open({ pages: Array(30).fill([foreign]) })
     await expect(outbox.transact({ events: [auto] })).rejects.toMatchObject({
@@ -335,7 +348,7 @@ describe('automatic sequence numbers', () => {
     )
   })
 
-  it('are rejected in a group that already uses explicit sequence numbers', async () => {
+  it('cannot be used in a group whose earlier events were numbered by the caller', async () => {
     await expect(numbersOf([[row(41)]], auto)).rejects.toMatchObject({
       code: 'INVALID_EVENT',
       message: expect.stringContaining('numbers of your own'),
@@ -343,19 +356,25 @@ describe('automatic sequence numbers', () => {
   })
 
   it.each<[string, highest: number | undefined, now: number, next: number, others: number[]]>([
-    ['start at the first number of the current day in a new group', undefined, midnight + 300_000, firstToday, []],
-    ['continue from the highest number of the current day', firstToday + 7, midnight + 300_000, firstToday + 8, []],
-    ["jump to the new day's range after midnight", firstYesterday + 57, midnight + 300_000, firstToday, []],
+    ["start at a number derived from today's date if the group is new", undefined, midnight + 300_000, firstToday, []],
+    [
+      "continue from the group's highest number if that was assigned today",
+      firstToday + 7,
+      midnight + 300_000,
+      firstToday + 8,
+      [],
+    ],
+    ['jump to a new, date-based range after midnight', firstYesterday + 57, midnight + 300_000, firstToday, []],
     ["never decrease, even if an earlier producer's clock was ahead", firstToday + 7, midnight - 1, firstToday + 8, []],
     [
-      "require the previous day's next number to be unused just after midnight",
+      "guard against a producer that is still using yesterday's date-based range just after midnight",
       firstYesterday + 57,
       midnight,
       firstToday,
       [firstYesterday + 58],
     ],
     [
-      "require the next day's first number to be unused just before midnight",
+      "guard against a producer that is already using tomorrow's date-based range just before midnight",
       firstYesterday + 57,
       midnight - 300_000,
       firstYesterday + 58,

@@ -24,47 +24,51 @@ function refusal(write: unknown, kind: ClientKind): string {
 }
 
 describe('a transaction action', () => {
-  it('must use AttributeValues with `client`, and native values with `documentClient`', proves('item-forms'), () => {
-    expect([refusal(native, 'documentClient'), refusal(attributes, 'client')]).toEqual(['taken', 'taken'])
-    expect(refusal(native, 'client')).toBe(
-      'Not sent: writes[3].Put must have AttributeValues such as { S: "text" }, because the outbox was created with `client`. For native values, as ElectroDB makes them, create it with `documentClient`.',
-    )
-    expect(refusal(attributes, 'documentClient')).toBe(
-      'Not sent: writes[3].Put must have native values such as "text", not AttributeValues. To use those, create the outbox with `client`.',
-    )
-  })
+  it(
+    'must use AttributeValues if createOutbox got a `client`, and native values if it got a `documentClient`',
+    proves('item-forms'),
+    () => {
+      expect([refusal(native, 'documentClient'), refusal(attributes, 'client')]).toEqual(['taken', 'taken'])
+      expect(refusal(native, 'client')).toBe(
+        'Not sent: writes[3].Put must have AttributeValues such as { S: "text" }, because the outbox was created with `client`. For native values, as ElectroDB makes them, create it with `documentClient`.',
+      )
+      expect(refusal(attributes, 'documentClient')).toBe(
+        'Not sent: writes[3].Put must have native values such as "text", not AttributeValues. To use those, create the outbox with `client`.',
+      )
+    },
+  )
 
   const update = { TableName, UpdateExpression: 'SET a = :a' }
   it.each<[string, ClientKind, object]>([
-    ['native key', 'client', { Update: { ...update, Key: { pk: 'a' } } }],
-    ['key of AttributeValues', 'documentClient', { Update: { ...update, Key: { pk: { S: 'a' } } } }],
+    ['key with native values', 'client', { Update: { ...update, Key: { pk: 'a' } } }],
+    ['key with AttributeValues', 'documentClient', { Update: { ...update, Key: { pk: { S: 'a' } } } }],
     [
-      'native value',
+      'native expression value',
       'client',
       { Update: { ...update, Key: { pk: { S: 'a' } }, ExpressionAttributeValues: { ':a': 1 } } },
     ],
-  ])('is rejected if it has a %s and the outbox uses `%s`', proves('item-forms'), (_, kind, write) => {
+  ])('is rejected if it has a %s although createOutbox got a `%s`', proves('item-forms'), (_, kind, write) => {
     expect(refusal(write, kind)).toMatch(/^Not sent: writes\[3\]\.Update must have .*AttributeValues/)
   })
 
   const ONE = 'writes[3] must have exactly one of Put, Update, Delete, ConditionCheck'
   it.each([
-    ['nothing', undefined, ONE],
-    ['no action', {}, ONE],
-    ['an action that is undefined', { Put: undefined }, ONE],
-    ['two actions', { ...native, Delete: { TableName, Key: { pk: 'a' } } }, ONE],
-    ['another action', { Get: { TableName, Key: { pk: 'a' } } }, ONE],
-    ['no table', { Put: { Item: { pk: 'a' } } }, 'writes[3].Put must have a TableName'],
-    ['an action of null', { Put: null }, 'writes[3].Put must have a TableName'],
-    ['no item', { Put: { TableName } }, 'writes[3].Put must have an Item'],
-    ['an item of null', { Put: { TableName, Item: null } }, 'writes[3].Put must have an Item'],
-    ['no key', { Update: { TableName, Item: { pk: 'a' } } }, 'writes[3].Update must have a Key'],
-    ['a key of text', { Delete: { TableName, Key: 'a' } }, 'writes[3].Delete must have a Key'],
-  ])('is rejected if it is malformed: %s', (_, write, says) => {
+    ['is undefined', undefined, ONE],
+    ['is an empty object', {}, ONE],
+    ['has only an undefined Put', { Put: undefined }, ONE],
+    ['has both a Put and a Delete', { ...native, Delete: { TableName, Key: { pk: 'a' } } }, ONE],
+    ['is a Get', { Get: { TableName, Key: { pk: 'a' } } }, ONE],
+    ['has no TableName', { Put: { Item: { pk: 'a' } } }, 'writes[3].Put must have a TableName'],
+    ['has a null Put', { Put: null }, 'writes[3].Put must have a TableName'],
+    ['is a Put without an Item', { Put: { TableName } }, 'writes[3].Put must have an Item'],
+    ['is a Put with a null Item', { Put: { TableName, Item: null } }, 'writes[3].Put must have an Item'],
+    ['is an Update without a Key', { Update: { TableName, Item: { pk: 'a' } } }, 'writes[3].Update must have a Key'],
+    ['has a string as its Key', { Delete: { TableName, Key: 'a' } }, 'writes[3].Delete must have a Key'],
+  ])('is rejected as malformed if it %s', (_, write, says) => {
     expect(refusal(write, 'documentClient')).toBe(`Not sent: ${says}.`)
   })
 
-  it('may have unused operations set to undefined', () => {
+  it('may include an unused operation, such as `Delete: undefined`', () => {
     expect(refusal({ Delete: undefined, ...native }, 'documentClient')).toBe('taken')
     const check = { TableName, Key: { pk: 'a' }, ConditionExpression: 'x' }
     expect(refusal({ ConditionCheck: check }, 'documentClient')).toBe('taken')

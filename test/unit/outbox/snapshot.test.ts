@@ -16,7 +16,7 @@ function open() {
   return { outbox, body, item: () => dynamo.table('ledger').get('o', '-') }
 }
 
-it('collect ignores mutations made after an event or write was added', async () => {
+it('outbox.collect is not affected if the caller mutates an event or item after adding it', async () => {
   const { outbox, body, item } = open()
   await outbox.collect((tx) => {
     const [data, headers, time] = [new Order(), { step: '1' }, new Date(0)]
@@ -47,12 +47,12 @@ it('transact stores a NumberValue-like object as a DynamoDB number', async () =>
   expect(item()?.['total']).toEqual({ N: '12' })
 })
 
-it("collect validates an enqueued event against the event's schema", async () => {
+it("outbox.collect validates an enqueued event against the event's schema", async () => {
   const call = open().outbox.collect((tx) => tx.enqueue(Changed.create({ source: 's', data: {} as never })))
   await expect(call).rejects.toMatchObject({ details: { path: 'events[0].data.status' } })
 })
 
-it('transact ignores mutations of the arguments made after the call', async () => {
+it('transact is not affected if the caller mutates its arguments while the call is in progress', async () => {
   const { outbox, body, item } = open()
   const data = { pk: 'o', sk: '-', status: 'placed' }
   const events = ['a', 'b'].map((key) => Changed.create({ source: 's', key, data }))

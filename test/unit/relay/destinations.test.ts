@@ -20,7 +20,7 @@ describe('event routing', () => {
     expect(destinationsOf({ source: 'Shop', type: 'a' })).toBeUndefined()
   })
 
-  it('skips routes that filter on a field that the event lacks', () => {
+  it('skips a route that filters by source or type if the event has no such field', () => {
     expect(compileRoutes([{ to: queue('q') }]).destinationsOf({})).toEqual(['q'])
     expect(compileRoutes([{ source: 's', to: queue('q') }]).destinationsOf({ type: 't' })).toBeUndefined()
     expect(compileRoutes([{ type: 't', to: queue('q') }]).destinationsOf({ source: 's' })).toBeUndefined()

@@ -17,13 +17,13 @@ const failing = (names: readonly ('readRows' | 'readGroup' | 'readIndex' | 'mark
 }
 
 describe("the relay's metrics and logs", () => {
-  it('count sent and relayed events, and log nothing on success', async () => {
+  it('count the events that were sent and marked as relayed, and log nothing on success', async () => {
     const world = createRelayWorld()
     await world.relay([unorderedRow('a'), orderedRow('g', 1)])
     expect(told(world)).toEqual({ counts: { sent: 2, relayed: 2 }, log: [] })
   })
 
-  it('distinguish a malformed row from a row in a newer format', async () => {
+  it('distinguish a malformed outbox row from one that a newer release wrote', async () => {
     const world = createRelayWorld()
     await world.relay([unorderedRow('a', { body: '' }), unorderedRow('b', { extra: { v: { N: '2' } } })])
     expect(told(world)).toEqual({
@@ -34,13 +34,13 @@ describe("the relay's metrics and logs", () => {
     })
   })
 
-  it('count rows that match no route', async () => {
+  it('count events that match no route', async () => {
     const world = createRelayWorld({ routes: (queue) => [{ to: queue, type: 'another' }] })
     await world.relay([unorderedRow('a'), orderedRow('g', 1)])
     expect(told(world)).toEqual({ counts: { unroutedRows: 2, leftToSweeper: 2 }, log: [] })
   })
 
-  it('count a row that another program wrote without an id', async () => {
+  it('count an outbox row that another program wrote without an event id', async () => {
     const world = createRelayWorld()
     await world.relay([unorderedRow('a', { extra: { v: undefined, id: undefined } })])
     expect(told(world)).toEqual({ counts: { sent: 1, relayed: 1, foreignRows: 1 }, log: [] })
@@ -67,7 +67,7 @@ describe("the relay's metrics and logs", () => {
     })
   })
 
-  it('report failed sends, and the number of rows left to the sweeper', async () => {
+  it('report failed sends, and the number of events left to the sweeper', async () => {
     const world = createRelayWorld()
     world.queue.fails = ({ groupId }) => (groupId === 'shop/g' ? 'InternalError' : undefined)
     await world.relay([unorderedRow('a'), unorderedRow('b'), orderedRow('g', 1), orderedRow('g', 2)])
@@ -94,7 +94,7 @@ describe("the relay's metrics and logs", () => {
     })
   })
 
-  it('report a failure to mark a rejected row as dead', async () => {
+  it('report a failed attempt to dead-letter an event that SQS rejected', async () => {
     const world = createRelayWorld()
     world.queue.refuses = () => 'InvalidMessageContents'
     world.store.fail('deadLetter')
@@ -105,7 +105,7 @@ describe("the relay's metrics and logs", () => {
     })
   })
 
-  it('report rows that cannot be marked as relayed', async () => {
+  it('report sent events that could not be marked as relayed', async () => {
     const world = failing(['markRelayed'])
     await world.relay([unorderedRow('a'), unorderedRow('b')])
     expect(told(world)).toEqual({
@@ -156,7 +156,7 @@ describe("the relay's metrics and logs", () => {
 })
 
 describe('the sweeper', () => {
-  it('throws without writing a heartbeat if pending rows cannot be read', async () => {
+  it('throws, and does not write its heartbeat item, if it cannot read the unsent events', async () => {
     const world = failing(['readRows', 'readGroup'])
     world.store.put(unorderedRow('a', { created: 0 }))
     world.store.put(orderedRow('g', 1, { created: 0 }))
@@ -185,7 +185,7 @@ describe('the sweeper', () => {
     expect(world.store.calls.get('writeHeartbeat')).toBeUndefined()
   })
 
-  it('still emits metrics if the heartbeat write fails', async () => {
+  it('still emits metrics if writing its heartbeat item fails', async () => {
     const world = createRelayWorld()
     world.store.fail('writeHeartbeat')
     world.store.put(deadRow(unorderedRow('d')))

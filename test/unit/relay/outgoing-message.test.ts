@@ -12,7 +12,7 @@ function messageOf(image: Parameters<typeof readRow>[0]) {
   return outgoingMessage(reading.row satisfies PendingRow)
 }
 
-describe('outgoingMessage', () => {
+describe('building the SQS message for an event', () => {
   it(
     'derives the deduplication id from the event id and the redrive count',
     proves('ids-on-every-path', 'redrive-within-dedup'),

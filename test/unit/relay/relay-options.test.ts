@@ -13,7 +13,7 @@ const options: RelayOptions = {
 const wire = (more: object = {}) => wireRelay('createRelay', { ...options, ...more } as RelayOptions)
 
 describe('relay options', () => {
-  it("default to the client's Region, which `region` overrides and `takeOverRegions` extends", async () => {
+  it("default to the DynamoDB client's Region, unless `region` replaces it or `takeOverRegions` adds others", async () => {
     expect(await wire()()).toMatchObject({ region: 'eu-west-1', regions: new Set(['eu-west-1']) })
     expect(await wire({ region: 'us-east-1', takeOverRegions: ['eu-west-1'] })()).toMatchObject({
       region: 'us-east-1',

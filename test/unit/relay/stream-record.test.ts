@@ -8,8 +8,8 @@ const at = { regions: new Set([REGION]), now: NOW }
 const record = (newImage: object | undefined, options: object = {}) =>
   streamRecord({ newImage: newImage as never, sequence: 4, createdAt: NOW, ...options }) as never
 
-describe('parsing a DynamoDB stream record', () => {
-  it('uses the NewImage directly for a new row without a group', () => {
+describe("the relay's parser for DynamoDB stream records", () => {
+  it('takes a new event without a group straight from the NewImage, with no table read', () => {
     const hint = readRecord(record(unorderedRow('k')), at)
     expect(hint).toMatchObject({
       kind: 'image',
@@ -20,7 +20,7 @@ describe('parsing a DynamoDB stream record', () => {
     expect(hint).not.toHaveProperty('notInIndex')
   })
 
-  it('recognizes a grouped row even if the NewImage cannot be parsed', () => {
+  it('recognizes from the key that an event belongs to a group, even if the NewImage is malformed', () => {
     expect(readRecord(record(orderedRow('g', 1)), at).kind).toBe('group')
     expect(readRecord(record(orderedRow('g', 1, { extra: { body: undefined } })), at).kind).toBe('group')
     expect(readRecord(record(orderedRow('g', 1, { extra: { v: { N: '9' } } })), at).kind).toBe('group')
@@ -49,19 +49,19 @@ describe('parsing a DynamoDB stream record', () => {
     expect(readRecord(keyless as never, at)).toMatchObject({ kind: 'image', key: { pk: 'K#shop/k', sk: '-' } })
   })
 
-  it('recognizes a grouped row even if the record has no NewImage', () => {
+  it('recognizes from the key that an event belongs to a group, even if the record has no NewImage', () => {
     const { dynamodb, ...rest } = record(orderedRow('g', 1)) as { dynamodb: object }
     expect(readRecord({ ...rest, dynamodb: { ...dynamodb, NewImage: undefined } } as never, at).kind).toBe('group')
   })
 
-  it('requires a fresh table read for an event over two minutes old', () => {
+  it('asks for a table read instead of trusting the NewImage if the event is over two minutes old', () => {
     const old = NOW - 121_000
     expect(readRecord(record(unorderedRow('k', { created: old })), at).kind).toBe('read-back')
     expect(readRecord(record(unorderedRow('k', { created: NOW + 9e9 }), { createdAt: old }), at).kind).toBe('read-back')
     expect(readRecord(record(unorderedRow('k', { created: NOW - 119_000 })), at).kind).toBe('image')
   })
 
-  it('requires a table read if the record has no NewImage', () => {
+  it('asks for a table read if the record has no NewImage', () => {
     const keys = { pk: { S: 'K#shop/k' }, sk: { S: '-' } }
     expect(readRecord(record(undefined, { keys }), at).kind).toBe('read-back')
     const nulled = { eventName: 'INSERT', dynamodb: { Keys: keys, NewImage: null } }
@@ -71,12 +71,12 @@ describe('parsing a DynamoDB stream record', () => {
   it.each([
     ['a MODIFY', record(unorderedRow('k'), { eventName: 'MODIFY' })],
     ['a REMOVE', record(undefined, { eventName: 'REMOVE', keys: { pk: { S: 'a' }, sk: { S: 'b' } } })],
-    ['a row that is not pending', record(relayedRow(unorderedRow('k')))],
-    ['a row of another Region', record(unorderedRow('k', { region: 'eu-west-1' }))],
-    ['a row for workers', record(unorderedRow('k', { shard: 'w#shop#1' }))],
-    ['nothing', {} as never],
+    ['an event that is already marked as relayed', record(relayedRow(unorderedRow('k')))],
+    ['an event that was written in another Region', record(unorderedRow('k', { region: 'eu-west-1' }))],
+    ['an event that is meant for polling workers', record(unorderedRow('k', { shard: 'w#shop#1' }))],
+    ['an empty record', {} as never],
     ['null', null as never],
-    ['a change that is null', { eventName: 'INSERT', dynamodb: null } as never],
+    ['a record whose `dynamodb` property is null', { eventName: 'INSERT', dynamodb: null } as never],
   ])('skips %s', (_, odd) => {
     expect(readRecord(odd, at).kind).toBe('skip')
   })
@@ -86,7 +86,7 @@ describe('parsing a DynamoDB stream record', () => {
     expect(readRecord({ eventName: 'INSERT', dynamodb: {} }, at).kind).toBe('unreadable')
   })
 
-  it('flags a row without a `due` attribute as missing from the GSI', () => {
+  it("flags a row that lacks the GSI's sort key `due`, because the sweeper cannot find such a row", () => {
     expect(
       readRecord(record(unorderedRow('k', { shard: 'p#09', extra: { due: undefined, v: undefined } })), at),
     ).toMatchObject({ notInIndex: { shard: 'p#09' } })

@@ -37,10 +37,13 @@ const sweepLater = async (world: RelayWorld): Promise<void> => {
   await world.sweep()
 }
 
-describe('a timer is not sent if, just before firing,', () => {
+describe("a timer's event is not sent if, just before the timer fires,", () => {
   it.each<[string, (row: RowImage) => RowImage]>([
-    ['it is canceled', (row) => ({ ...relayedRow(row), canceled: { S: 'call' } })],
-    ['a later event takes its key', (row) => ({ ...row, id: { S: 'another' }, due: { N: '1800000000000' } })],
+    ['the timer is canceled', (row) => ({ ...relayedRow(row), canceled: { S: 'call' } })],
+    [
+      'it is replaced by a later event with the same key',
+      (row) => ({ ...row, id: { S: 'another' }, due: { N: '1800000000000' } }),
+    ],
   ])('%s', async (_, change) => {
     const world = withHints()
     const timer = world.timer('a', 0)
@@ -54,7 +57,7 @@ describe('a timer is not sent if, just before firing,', () => {
   })
 })
 
-describe('the sweeper delivers a due timer exactly once if, in the relay,', () => {
+describe('the sweeper delivers a due timer exactly once after the relay', () => {
   const statements = (answer: 'failed' | 'busy') => (world: RelayWorld) =>
     around(world, 'fire', (call) => {
       world.store.disturbMarks(answer)
@@ -62,12 +65,15 @@ describe('the sweeper delivers a due timer exactly once if, in the relay,', () =
     })
 
   it.each<[string, (world: RelayWorld) => () => void]>([
-    ['reading the timer fails', (world) => around(world, 'readRows', () => Promise.reject(DOWN))],
-    ['the request that fires the timer fails', (world) => around(world, 'fire', () => Promise.reject(DOWN))],
-    ['DynamoDB rejects the statement that fires the timer', statements('failed')],
-    ['the statement that fires the timer keeps conflicting', statements('busy')],
+    ['failed to read the timer', (world) => around(world, 'readRows', () => Promise.reject(DOWN))],
     [
-      'the response to the write that fires the timer is lost',
+      'got an error for the whole request that fires the timer',
+      (world) => around(world, 'fire', () => Promise.reject(DOWN)),
+    ],
+    ['got an error for the PartiQL statement that fires the timer', statements('failed')],
+    ['kept getting transaction conflicts when firing the timer', statements('busy')],
+    [
+      'lost the response to the write that fires the timer',
       (world) => around(world, 'fire', (call) => call().then(() => Promise.reject(DOWN))),
     ],
   ])('%s', async (_, disturb) => {
@@ -81,8 +87,8 @@ describe('the sweeper delivers a due timer exactly once if, in the relay,', () =
   })
 })
 
-describe("the relay's internal SQS messages", () => {
-  it('are not sent to a failing queue for 30 seconds', async () => {
+describe('the SQS messages that the relay sends to itself, for timers and busy groups,', () => {
+  it('are suspended for 30 seconds after a send to their queue has failed', async () => {
     const world = withHints()
     world.hints.refuses = true
     await world.relay([world.timer('a', 60_000)])
@@ -108,7 +114,7 @@ describe("the relay's internal SQS messages", () => {
     expect([world.queue.accepted.length, world.hints.sent]).toEqual([27, []])
   })
 
-  it('are dropped if a table read fails, leaving the events to the sweeper', async () => {
+  it('are not retried if reading the outbox table fails, because the sweeper will send the events', async () => {
     const world = withHints()
     await world.relay(rows(1, 26))
     world.store.fail('readGroup')
@@ -119,8 +125,8 @@ describe("the relay's internal SQS messages", () => {
   })
 })
 
-describe('a row never overtakes an earlier row of its group', () => {
-  it("if the earlier row's state cannot be read", async () => {
+describe('the relay never sends an event before an earlier event of its group,', () => {
+  it('even if it cannot read whether the earlier event was sent', async () => {
     const world = createRelayWorld()
     world.store.put(orderedRow('g', 1))
     world.store.fail('readRows')
@@ -128,7 +134,7 @@ describe('a row never overtakes an earlier row of its group', () => {
     expect(arrivals(world.queue, 'shop/g')).toEqual([1, 2])
   })
 
-  it('if the read that checks a gap in the sequence numbers fails', async () => {
+  it('even if the read that checks a gap in the sequence numbers fails', async () => {
     const world = createRelayWorld()
     for (const row of rows(1, 2)) world.store.put(row)
     world.store.tear(keyOfRow(orderedRow('g', 1)), 10_000)
@@ -136,7 +142,7 @@ describe('a row never overtakes an earlier row of its group', () => {
     expect([await world.relayRecords(records(rows(2, 2))), world.queue.accepted]).toEqual([[numbered(1)], []])
   })
 
-  it('if the search for the first pending row fails', async () => {
+  it("even if the query for the group's first unsent event fails", async () => {
     const world = createRelayWorld()
     for (const row of rows(1, 4)) world.store.put(row)
     around(world, 'readGroup', (call, { descending }: { descending?: boolean }) =>
@@ -146,7 +152,7 @@ describe('a row never overtakes an earlier row of its group', () => {
   })
 })
 
-describe('with two destinations', () => {
+describe('when an event is routed to two queues and one rejects it,', () => {
   function withTwo() {
     let other = undefined as unknown as FakeQueue
     const world = createRelayWorld({
@@ -158,7 +164,7 @@ describe('with two destinations', () => {
     return { ...world, other }
   }
 
-  it('failing to dead-letter an event for one destination causes no duplicate at the other', async () => {
+  it('the other queue gets no duplicate if the write that dead-letters the event fails', async () => {
     const world = withTwo()
     world.other.refuses = () => 'no'
     world.store.fail('deadLetter')
@@ -169,32 +175,35 @@ describe('with two destinations', () => {
   })
 
   it.each([
-    ['becomes dead', undefined],
-    ['stays pending', 'down'],
-  ])('a row that %s stores no rejection reason after a concurrent `forget`', async (_, outage) => {
-    const world = withTwo()
-    const { body: _body, ...erased } = orderedRow('g', 1)
-    world.other.outage = outage
-    world.queue.refuses = () => {
-      world.store.put({ ...erased, forgotten: { N: '1' } })
-      return 'secret'
-    }
-    await world.relay(rows(1, 1))
-    expect(JSON.stringify(world.store.all())).not.toContain('secret')
-    await sweepLater(world)
-    expect(stateOf(world.store.get(keyOfRow(erased)))).toBe('relayed')
-  })
+    ['up', undefined],
+    ['down', 'down'],
+  ])(
+    'the rejection reason is not stored if `forget` has just erased the event (the other queue is %s)',
+    async (_, outage) => {
+      const world = withTwo()
+      const { body: _body, ...erased } = orderedRow('g', 1)
+      world.other.outage = outage
+      world.queue.refuses = () => {
+        world.store.put({ ...erased, forgotten: { N: '1' } })
+        return 'secret'
+      }
+      await world.relay(rows(1, 1))
+      expect(JSON.stringify(world.store.all())).not.toContain('secret')
+      await sweepLater(world)
+      expect(stateOf(world.store.get(keyOfRow(erased)))).toBe('relayed')
+    },
+  )
 })
 
-describe('a sweep sends all readable events and then throws if unable to read', () => {
+describe('the sweeper sends what it can, and then throws, if it cannot read', () => {
   const shard = (start: string) => (call: () => Promise<unknown>, range: { shard: string }) =>
     range.shard.startsWith(start) ? Promise.reject(DOWN) : call()
 
   it.each<[string, keyof RowStore, Parameters<typeof around>[2], number]>([
-    ['the pending rows', 'readIndex', shard('p#'), 0],
-    ['the timers', 'readIndex', shard('t#'), 2],
-    ['a group', 'readGroup', () => Promise.reject(DOWN), 1],
-    ['a row', 'readRows', () => Promise.reject(DOWN), 1],
+    ['the GSI shards of unsent events', 'readIndex', shard('p#'), 0],
+    ['the GSI shards of timers', 'readIndex', shard('t#'), 2],
+    ["a group's outbox rows", 'readGroup', () => Promise.reject(DOWN), 1],
+    ['a single outbox row', 'readRows', () => Promise.reject(DOWN), 1],
   ])('%s', async (_, method, wrap, sent) => {
     const world = createRelayWorld()
     for (const row of [orderedRow('g', 1, { due: 1 }), unorderedRow('k', { due: 1 })]) world.store.put(row)
@@ -232,7 +241,7 @@ describe('when global table replication overwrites an outbox row,', () => {
 
   it.each([
     ['relayed', relayedRow(ours)],
-    ['forgotten', { ...ours, forgotten: { N: '1' } }],
+    ['erased by `forget`', { ...ours, forgotten: { N: '1' } }],
   ])('the relay does not restore an event that was already %s', async (_, old) => {
     const world = createRelayWorld()
     expect([await world.relayRecords(change(old)), world.store.all()]).toEqual([[], []])

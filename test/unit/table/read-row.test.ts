@@ -6,8 +6,8 @@ import { deadRow, orderedRow, REGION, relayedRow, unorderedRow } from '../../sup
 const OWN = new Set([REGION])
 const read = (image: Parameters<typeof readRow>[0]) => readRow(image, OWN)
 
-describe('readRow', () => {
-  it('parses all fields of a pending row without a group', () => {
+describe('parsing an outbox row', () => {
+  it('returns all fields of an unsent event without a group', () => {
     const image = unorderedRow('k', { redrives: 2, accepted: ['a', 'b'], body: '{}' })
     expect(read(image)).toEqual({
       kind: 'pending',
@@ -33,14 +33,14 @@ describe('readRow', () => {
     })
   })
 
-  it('parses the group and event id of a grouped row', () => {
+  it('returns the group and event id of an event in a group', () => {
     expect(read(orderedRow('g/1', 5))).toMatchObject({
       kind: 'pending',
       row: { group: 'shop/g/1', id: eventId({ source: 'shop', group: 'g/1', sequence: 5 }) },
     })
   })
 
-  it('recognizes rows that this relay must not send', () => {
+  it('recognizes rows that the relay must not send, such as those already sent or from another Region', () => {
     expect(read(relayedRow(unorderedRow('k'))).kind).toBe('settled')
     expect(read(deadRow(unorderedRow('k'))).kind).toBe('settled')
     expect(read(unorderedRow('k', { shard: 'w#shop#0' })).kind).toBe('passed')
@@ -49,7 +49,7 @@ describe('readRow', () => {
     expect(readRow(unorderedRow('k', { region: 'eu-west-1' }), new Set([REGION, 'eu-west-1'])).kind).toBe('pending')
   })
 
-  it('still returns a valid redrive count from a malformed row', () => {
+  it('still returns the redrive count if the rest of the row is malformed', () => {
     const malformed = (redrives?: object) => read(unorderedRow('k', { extra: { body: undefined, redrives } }))
     expect(malformed({ N: '2' })).toMatchObject({ kind: 'malformed', redrives: 2 })
     expect(malformed()).toMatchObject({ kind: 'malformed', redrives: 0 })

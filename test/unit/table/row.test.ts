@@ -55,8 +55,8 @@ describe("an outbox row's primary key", () => {
   })
 })
 
-describe("an outbox row's GSI shard", () => {
-  it("encodes the row's state", () => {
+describe("an outbox row's GSI partition key (`shard`)", () => {
+  it("shows the event's state, such as pending, scheduled or dead", () => {
     expect([undefined, 'p#00', 'd#0', 'w#shop#0', 't#0'].map((shard) => rowState(shard))).toEqual([
       'relayed',
       'pending',
@@ -67,7 +67,7 @@ describe("an outbox row's GSI shard", () => {
     expect(rowState(undefined, 'by a call')).toBe('canceled')
   })
 
-  it('is one of 64 for pending rows, and one of 8 for dead letters', () => {
+  it('has one of 64 values for unsent events, and one of 8 for dead letters', () => {
     expect(ALL_PENDING_SHARDS).toHaveLength(64)
     expect([ALL_PENDING_SHARDS[0], ALL_PENDING_SHARDS[7], ALL_PENDING_SHARDS[63]]).toEqual(['p#00', 'p#07', 'p#63'])
     expect(ALL_DEAD_SHARDS).toEqual(Array.from({ length: 8 }, (_, n) => `d#${n}`))
@@ -76,7 +76,7 @@ describe("an outbox row's GSI shard", () => {
     expect([...new Set(keys.map(deadShard))].toSorted()).toEqual(ALL_DEAD_SHARDS)
   })
 
-  it('is the same within a group, but varies across unrelated keys', () => {
+  it('is the same for all events of a group, but varies across unrelated events', () => {
     const group = [1, 2, 3].map((sequence) => rowKey({ source: 'shop', group: 'g', sequence }))
     expect(new Set(group.map(pendingShard)).size).toBe(1)
     const foreign = Array.from({ length: 500 }, (_, n) => ({ pk: `table ${n}`, sk: 'x' }))
@@ -85,8 +85,8 @@ describe("an outbox row's GSI shard", () => {
   })
 })
 
-describe('isDueAt', () => {
-  it('treats a time over 10 minutes ahead as already due, assuming clock skew', () => {
+describe('the check whether a pending outbox row is due', () => {
+  it('treats a due time over 10 minutes ahead as clock skew, and the row as due now', () => {
     const now = 1_800_000_000_000
     expect([now, now + 1, now + 600_000, now + 600_001].map((due) => isDueAt(due, now))).toEqual([
       true,

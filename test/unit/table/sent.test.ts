@@ -12,7 +12,7 @@ import { createRelayWorld } from '../../support/relay-world.ts'
 
 const queueUrl = 'https://sqs.eu-west-1.amazonaws.com/111111111111/shipping.fifo'
 
-describe('marking a row as relayed', () => {
+describe('marking an outbox row as relayed', () => {
   const setUp = () => {
     const world = createRelayWorld({
       routes: (queue, clock) => [
@@ -44,12 +44,12 @@ describe('marking a row as relayed', () => {
     expect([stateOf(row), readSent(row)?.to]).toEqual(['relayed', []])
   })
 
-  it('records an earlier delivery to a destination that is no longer routed', async () => {
+  it('also lists a destination that got the event earlier and has since been removed from the routes', async () => {
     expect(readSent(await setUp().relay('placed', { accepted: ['bus'] }))?.to).toEqual([queue, bus])
   })
 
   it.each(['invalid', 'denied'] as const)(
-    'is retried without the list of destinations if the write is %s',
+    'is retried without the list of destinations if DynamoDB rejects the write as %s',
     async (fault) => {
       const { relay, store, log, counts } = setUp()
       // An invalid PartiQL statement is first retried in the local emulator's syntax, so it has to fail twice.
@@ -66,7 +66,7 @@ describe('marking a row as relayed', () => {
     ['ValidationException', undefined],
     ['AccessDeniedException', undefined],
     ['TimeoutError', [queue]],
-  ])('is retried after a request-level %s, and records the destinations as %j', async (name, to) => {
+  ])('is retried if the whole request fails with %s (stored list of destinations: %j)', async (name, to) => {
     const { relay, store } = setUp()
     vi.spyOn(store, 'markRelayed').mockRejectedValueOnce(awsError(name))
     const row = await relay('placed')
@@ -83,7 +83,7 @@ describe('marking a row as relayed', () => {
     })
   })
 
-  it('costs no extra write unit, because the producer leaves headroom below 1 KB', async () => {
+  it('costs no extra write unit for a row near 1 KB, because the producer leaves room for the added attributes', async () => {
     // A row's size also depends on its timestamp and id. The manual clock makes both deterministic.
     const clock = createManualClock()
     const fake = createFakeDynamo({ clock })
@@ -97,7 +97,7 @@ describe('marking a row as relayed', () => {
     expect(Math.max(...sizes)).toBe(1024 - MARK_BYTES)
   })
 
-  it('adds no more bytes than the producer reserves, with three destinations', () => {
+  it('with three destinations adds no more bytes than the producer left room for', () => {
     const added =
       'expires'.length + 6 + 'sent'.length + encodeSent({ at: Date.UTC(2090, 0), to: [queue, queue, queue] }).length
     expect(added - 'shardp#00'.length).toBeLessThanOrEqual(MARK_BYTES)

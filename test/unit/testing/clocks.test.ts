@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { systemClock } from '../../../src/base/clock.ts'
 import { createManualClock, scaledClock } from '../../../src/testing/clocks.ts'
 
-describe('a manual clock', () => {
+describe('a manually advanced test clock', () => {
   it('resolves sleeps in time order when advanced', async () => {
     const clock = createManualClock(0)
     const log: string[] = []
@@ -30,7 +30,7 @@ describe('a manual clock', () => {
   })
 })
 
-describe('a scaled clock', () => {
+describe('a sped-up test clock', () => {
   it("runs faster than the machine's clock", () => {
     const origin = Date.now() - 1000
     const before = Date.now()

@@ -61,9 +61,9 @@ describe.each(Object.entries(ENDS))('calling `%s` on a claimed event returns fal
   })
 })
 
-describe.each(['acknowledge', 'fail', 'release'] as const)('after `%s` has ended a claim,', (first) => {
+describe.each(['acknowledge', 'fail', 'release'] as const)('after `%s` was called on a claimed event,', (first) => {
   it.each(['acknowledge', 'fail', 'release'] as const)(
-    'calling `%s` causes no state change, metric or log entry',
+    'a further call to `%s` causes no state change, metric or log entry',
     async (second) => {
       const kit = openLoop()
       await kit.write(inGroup('a'))
@@ -78,7 +78,7 @@ describe.each(['acknowledge', 'fail', 'release'] as const)('after `%s` has ended
   )
 })
 
-describe('a custom polling loop with createClaimer', () => {
+describe('a custom loop that polls the outbox table with createClaimer', () => {
   it.each([
     ['acknowledge', 'handled'],
     ['fail', 'failed'],
@@ -92,7 +92,7 @@ describe('a custom polling loop with createClaimer', () => {
     expect([await kit.answered(ENDS[name](one)), kit.counts.get(metric)]).toEqual([true, 1])
   })
 
-  it('claims an event in the legacy id format without permission to read the ledger', async () => {
+  it('claims an event with an id from the first release, even if IAM denies reading the ledger', async () => {
     const kit = openLoop()
     await kit.write({ key: 'a', data: 'a' })
     const id = hashedId('shop', 'a')
@@ -103,10 +103,10 @@ describe('a custom polling loop with createClaimer', () => {
   })
 
   it.each([
-    ['does not get it', undefined, 0],
-    ['gets it if its role may not read that', 'AccessDeniedException', 1],
-    ['does not get it while that cannot be read', 'InternalServerError', 0],
-  ])('polls for a redriven event that the ledger marks as erased, and %s', async (_, error, length) => {
+    ['does not claim a redriven event that `forget` has erased', undefined, 0],
+    ['claims a redriven event if IAM denies checking whether `forget` erased it', 'AccessDeniedException', 1],
+    ['does not claim a redriven event while DynamoDB cannot tell whether `forget` erased it', 'InternalServerError', 0],
+  ])('%s', async (_, error, length) => {
     const kit = openLoop({ maxAttempts: 1 })
     await kit.write(inGroup('a'))
     const one = await kit.claimOne()
@@ -127,7 +127,7 @@ describe('a custom polling loop with createClaimer', () => {
     expect(await kit.answered(one.acknowledge().then(kit.waiting))).toBe(0)
   })
 
-  it('does not reclaim an acknowledged event if updating the outbox row fails', async () => {
+  it('does not claim an acknowledged event again if marking its outbox row as relayed fails', async () => {
     const kit = openLoop()
     await kit.write(inGroup('a'), inGroup('b'))
     const one = await kit.claimOne()
@@ -149,7 +149,7 @@ describe('a custom polling loop with createClaimer', () => {
     expect(await kit.answered(one.acknowledge())).toBe(true)
   })
 
-  it("claims a crashed process's event only after finishing the current event", async () => {
+  it('claims an event from a crashed process only when it has no other event in progress', async () => {
     const kit = openLoop()
     await kit.write(inGroup('suspect'))
     await kit.start()()
@@ -169,7 +169,7 @@ describe('a custom polling loop with createClaimer', () => {
     expect([(await kit.claim(4)).length, (await kit.claim(4)).length]).toEqual([4, 2])
   })
 
-  it('throws on a failed read only if no event was claimed yet', async () => {
+  it('gets the events claimed so far if a read fails midway, and an error only if there are none', async () => {
     const kit = openLoop()
     await kit.write({ data: 'a' }, { data: 'b' })
     let reads = 0
@@ -179,7 +179,7 @@ describe('a custom polling loop with createClaimer', () => {
   })
 
   it.each([
-    ['is refused', refused()],
+    ['fails', refused()],
     ['loses its response', unanswered],
   ])("does not skip a group's first event if the claim request %s", async (_, trouble) => {
     const kit = openLoop()
@@ -189,7 +189,7 @@ describe('a custom polling loop with createClaimer', () => {
     expect(await kit.claimOne()).toMatchObject({ event: { data: 'a' }, attempt: 1 })
   })
 
-  it('stores the failure reason even if IAM denies the check for erased events', async () => {
+  it("stores an event's failure reason even if IAM denies checking whether `forget` erased the event", async () => {
     const kit = openLoop()
     await kit.write(inGroup('a'))
     kit.wire.always(asks('BatchGetItem', '! forgotten'), refused('AccessDeniedException'))
@@ -197,7 +197,7 @@ describe('a custom polling loop with createClaimer', () => {
     expect(withoutManifests(kit.entries.items())).toMatchObject([{ failure: { S: 'no stock' }, attempts: { N: '1' } }])
   })
 
-  it('records no failed attempt if the check for erased events is unavailable', async () => {
+  it('does not record a failure while DynamoDB cannot tell whether `forget` erased the event', async () => {
     const kit = openLoop()
     await kit.write(inGroup('a'))
     kit.wire.always(asks('BatchGetItem', '! forgotten'), refused())
@@ -231,7 +231,7 @@ describe('a custom polling loop with createClaimer', () => {
     expect(await kit.claimOne()).toMatchObject({ event: { data: 'a' }, attempt: 1 })
   })
 
-  it('retries a failed dead-letter write on the next `claim`', async () => {
+  it('retries dead-lettering an event on the next `claim` call if the first write failed', async () => {
     const kit = openLoop({ maxAttempts: 1 })
     await kit.write(inGroup('a'))
     await kit.answered((await kit.claimOne()).fail('no'))
@@ -240,17 +240,20 @@ describe('a custom polling loop with createClaimer', () => {
     expect([await kit.claim(), kit.isDead('a')]).toEqual([[], true])
   })
 
-  it('dead-letters an unparsable row without blocking the group', async () => {
+  it('dead-letters an unparsable event without blocking its group', async () => {
     const kit = openLoop()
     await kit.write(inGroup('a'), inGroup('b'))
     kit.rows.put({ ...kit.row('a'), body: { S: 'not an event: "a"' } })
     expect([(await kit.claimOne()).event.data, kit.isDead('a')]).toEqual(['b', true])
   })
 
-  it.each(['export', 'export/write'])('claims nothing while an operator has paused %s', async (name) => {
-    const kit = openLoop()
-    await kit.write(inGroup('a'))
-    await pause(kit.system, { by: 'ann', name })
-    expect(await kit.claim()).toEqual([])
-  })
+  it.each(['export', 'export/write'])(
+    'claims nothing while an operator has paused its consumer or handler ("%s")',
+    async (name) => {
+      const kit = openLoop()
+      await kit.write(inGroup('a'))
+      await pause(kit.system, { by: 'ann', name })
+      expect(await kit.claim()).toEqual([])
+    },
+  )
 })

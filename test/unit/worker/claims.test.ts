@@ -8,7 +8,7 @@ const claimerOf = (kit: WiredWorkers, more: Partial<ClaimerOptions> = {}) =>
 const step = (sequence: number, group = 'g') => ({ group, sequence, data: sequence })
 const states = ({ rows }: WiredWorkers) => rows.items().map(({ shard }) => shard?.S?.slice(0, 1))
 
-describe('a custom polling loop with createClaimer', () => {
+describe('a custom loop that polls the outbox table with createClaimer', () => {
   it("claims a group's next event only after the previous one is acknowledged", async () => {
     const kit = openWiredWorkers()
     await kit.write(step(1), step(2), step(1, 'h'), { key: 'k', data: 'k' })
@@ -91,7 +91,7 @@ describe('a custom polling loop with createClaimer', () => {
     expect(seen).toContain('suspect')
   })
 
-  it('uses up no attempt if the response to a claim is lost', async () => {
+  it("uses up no attempt if DynamoDB's response to its claim is lost", async () => {
     const kit = openWiredWorkers()
     await kit.write({ key: 'k' })
     const { ledger } = kit

@@ -48,9 +48,9 @@ async function openGroup(sequences: readonly number[], dead: readonly number[]) 
   }
 }
 
-describe('a worker runs redriven events in order despite GSI lag', () => {
+describe("when a lagging GSI shows only a group's last redriven event, a worker still runs the earlier ones first", () => {
   // The worker searches the group backward in pages of 4 and then 16 rows. These counts test the page boundaries.
-  it.each([1, 2, 3, 4, 18, 19, 20])('with %i already handled events in between', async (between) => {
+  it.each([1, 2, 3, 4, 18, 19, 20])('with %i already handled events between them', async (between) => {
     const last = between + 2
     const group = await openGroup(upTo(last), [1, last])
     await group.redrive(1, last)
@@ -58,7 +58,7 @@ describe('a worker runs redriven events in order despite GSI lag', () => {
     expect(await group.work()).toEqual([1, last])
   })
 
-  it.each([3, 5])("if the group's %i events are numbered from 0", async (last) => {
+  it.each([3, 5])("if the group's %i events have sequence numbers that start at 0", async (last) => {
     const group = await openGroup(upTo(last), [1, last])
     await group.redrive(1, last)
     for (const { v: _, prev: __, ...row } of upTo(last).map(group.row)) {
@@ -90,7 +90,7 @@ describe('a worker runs redriven events in order despite GSI lag', () => {
     expect(await group.work()).toEqual([3, 5])
   })
 
-  it('if the outbox rows have no redrive timestamp', async () => {
+  it('if the outbox rows do not record when they were redriven', async () => {
     const group = await openGroup([1, 2, 3], [1, 3])
     await group.redrive(1, 3)
     for (const { history: _, ...row } of [group.row(1), group.row(3)]) group.rows.put(row)

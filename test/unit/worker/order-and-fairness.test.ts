@@ -10,7 +10,7 @@ const event = (key: string) => ({ key, data: key })
 const inGroup = (count: number) => Array.from({ length: count }, (_, n) => ({ group: 'g', data: `g${n + 1}` }))
 const ledgerRequests = ({ wire }: WiredWorkers) => wire.requests.filter(asks('', 'shop/h')).length
 
-describe('a worker switches from a backlogged group to other work', () => {
+describe("a worker that is busy with one group's backlog gives other events a turn", () => {
   it.each([
     ['after 25 events', 0, 25],
     ['after one second', 300, 4],
@@ -30,12 +30,12 @@ describe('a worker switches from a backlogged group to other work', () => {
   })
 })
 
-describe('a worker runs redriven events in order despite GSI lag', () => {
+describe("when a lagging GSI shows only a group's last redriven event, a worker still runs the earlier ones first", () => {
   it.each([
     [1, true],
     [8, true],
     [8, false],
-  ])('with %i already handled events in between (single redrive command: %s)', async (between, isOneCommand) => {
+  ])('with %i already handled events between them (redriven with one command: %s)', async (between, isOneCommand) => {
     const kit = openWiredWorkers()
     const all = inGroup(2 * between + 3)
     const bad = [0, between + 1, 2 * between + 2].map((n) => all[n]?.data)
@@ -63,7 +63,7 @@ describe('a worker runs redriven events in order despite GSI lag', () => {
   })
 })
 
-describe('an event whose worker has crashed', () => {
+describe('an event that was running when its worker crashed', () => {
   async function withSuspect() {
     const kit = openWiredWorkers()
     await kit.write(event('suspect'))
@@ -83,7 +83,7 @@ describe('an event whose worker has crashed', () => {
     return { kit, worker, story }
   }
 
-  it('is retried while no other event is running', async () => {
+  it('is retried alone, with no other event running', async () => {
     const { kit, worker, story } = await withSuspect()
     await kit.drain()
     await worker.stop()
@@ -98,13 +98,13 @@ describe('an event whose worker has crashed', () => {
   })
 })
 
-describe('a postponed event', () => {
+describe('in a worker, an event that has to wait', () => {
   const waiting = async (kit: WiredWorkers, seconds: number) => {
     await kit.write(event('a'))
     return kit.start([kit.handler('h', () => kit.runs.length > 1 || Promise.reject(retryLater({ seconds })))])
   }
 
-  it('costs only one ledger request every five minutes until due', async () => {
+  it('after retryLater costs only one ledger request every five minutes', async () => {
     const kit = openWiredWorkers()
     const worker = await waiting(kit, 900)
     await kit.pass(1000)
@@ -115,7 +115,7 @@ describe('a postponed event', () => {
     await worker.stop()
   })
 
-  it("does not run early if updating its outbox row's due time fails", async () => {
+  it('after retryLater does not run early, even if storing the retry time in its outbox row fails', async () => {
     const kit = openWiredWorkers()
     kit.wire.always(asks('UpdateItem', 'K#shop/a'), refused())
     const worker = await waiting(kit, 60)
@@ -126,7 +126,7 @@ describe('a postponed event', () => {
     await worker.stop()
   })
 
-  it('with several failed handlers is retried after the shortest backoff', async () => {
+  it('after several of its handlers failed is retried after the shortest of their backoffs', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'))
     const failing = (name: string, firstSeconds: number) =>
@@ -137,7 +137,7 @@ describe('a postponed event', () => {
     expect(kit.runs).toEqual(['late a', 'soon a', 'soon a'])
   })
 
-  it('is polled with backoff while its handler is paused', async () => {
+  it('for a paused handler is checked less and less often', async () => {
     const kit = openWiredWorkers()
     await pause(kit.system, { by: 'ann', name: 'shop/h' })
     await kit.write(event('a'))
@@ -147,7 +147,7 @@ describe('a postponed event', () => {
     expect(ledgerRequests(kit)).toBeLessThan(30)
   })
 
-  it('blocks the group until the paused handler is resumed', async () => {
+  it('for a paused handler blocks its group until the handler is resumed', async () => {
     const kit = openWiredWorkers()
     await pause(kit.system, { by: 'ann', name: 'shop/h' })
     await kit.write(...inGroup(2))
@@ -161,8 +161,8 @@ describe('a postponed event', () => {
   })
 })
 
-describe('a worker', () => {
-  it('ignores rows that belong to the relay, another source or another Region', async () => {
+describe('a worker that polls the outbox table', () => {
+  it('ignores events that are meant for the relay, or belong to another source or Region', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('own'), { ...event('foreign'), source: 'crm' }, event('far'), event('relay'))
     kit.rows.put({ ...kit.row('far'), region: { S: 'eu-west-1' } })
@@ -176,7 +176,7 @@ describe('a worker', () => {
     expect(kit.runs).toEqual(['here own', 'there far'])
   })
 
-  it('sets a 7-day TTL on handled and ignored rows', async () => {
+  it('sets a 7-day TTL on the outbox rows of events that it has handled or ignored', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'), { ...event('b'), type: 'order.seen' })
     const worker = kit.start([kit.handler('h')], { ignore: ['order.seen'] })
@@ -186,7 +186,7 @@ describe('a worker', () => {
       expect(Math.round((Number(expires?.N) - kit.clock.now() / 1000) / 86_400)).toBe(7)
   })
 
-  it('does not claim an event again while the handler is running', async () => {
+  it('does not try to claim an event again while its own handler is still running that event', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'))
     const worker = kit.start([kit.handler('h', () => kit.clock.sleep(30_000))])
@@ -210,7 +210,7 @@ describe('a worker', () => {
     expect(kit.waiting()).toBe(0)
   })
 
-  it('dead-letters an unparsable row without blocking the group', async () => {
+  it('dead-letters an unparsable event without blocking its group', async () => {
     const kit = openWiredWorkers()
     await kit.write(...inGroup(2))
     kit.rows.put({ ...kit.row('g1'), body: { S: 'not an event: "g1"' } })
@@ -249,7 +249,7 @@ describe('a worker', () => {
   })
 })
 
-describe("a worker's dead letter", () => {
+describe('an event that a worker has dead-lettered', () => {
   const doomed = (kit: WiredWorkers) => kit.handler('doomed', () => Promise.reject(permanentError('no')))
   const runAll = async (kit: WiredWorkers, ...handlers: Parameters<WiredWorkers['start']>[0]) => {
     const worker = kit.start(handlers)
@@ -257,7 +257,7 @@ describe("a worker's dead letter", () => {
     await worker.stop()
   }
 
-  it('is redriven only to failed and newly added handlers', async () => {
+  it('is redriven to the handler that failed and to newly added handlers, but not to those that succeeded', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'))
     await runAll(kit, kit.handler('good'), doomed(kit))
@@ -268,7 +268,7 @@ describe("a worker's dead letter", () => {
     expect([kit.runs, kit.isDead('a')]).toEqual([['good a', 'doomed a', 'doomed a', 'new a', 'doomed a'], true])
   })
 
-  it('from an older release is not redriven to handlers that already succeeded', async () => {
+  it('under an older release is not redriven to handlers that already succeeded', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'))
     await runAll(kit, kit.handler('good'), doomed(kit))
@@ -279,7 +279,7 @@ describe("a worker's dead letter", () => {
     expect(kit.runs).toEqual(['good a', 'doomed a', 'doomed a'])
   })
 
-  it('caused by a missing handler shows as done after a successful redrive', async () => {
+  it('because it had no handler is shown as done once a handler is added and the event is redriven', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'))
     await kit.clock.advance(11 * MINUTE)
@@ -293,7 +293,7 @@ describe("a worker's dead letter", () => {
     expect(handlers.map(({ status }) => status)).toEqual(['done', 'done'])
   })
 
-  it('is marked as discarded only for the handlers that failed', async () => {
+  it('is marked as discarded only for the handlers that failed when an operator runs `discard`', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'))
     await runAll(kit, doomed(kit), kit.handler('good'))

@@ -3,7 +3,7 @@ import { on } from '../../../src/consumer/index.ts'
 import { openWiredWorkers } from '../../support/wired-workers.ts'
 
 it.each([{}, { group: 'ann' }])(
-  "a stopped worker leaves an event's remaining handlers to the next worker (%j)",
+  "a worker that is stopped during an event's first handler leaves the other handlers to the next worker (%j)",
   async (names) => {
     const kit = openWiredWorkers()
     const started: string[] = []
@@ -29,7 +29,7 @@ it.each([{}, { group: 'ann' }])(
   },
 )
 
-it('a worker that is stopped between two handlers does not start the second', async () => {
+it('a worker that is stopped between two handlers of an event does not start the second', async () => {
   const kit = openWiredWorkers()
   const stop = new AbortController()
   const started: string[] = []

@@ -33,20 +33,23 @@ describe('when `forget` erases an event that a worker has already fetched,', () 
     expect(kit.runs).toHaveLength(1)
   })
 
-  it.each([true, false])('the worker skips the remaining handlers (outbox table readable: %s)', async (canRead) => {
-    const kit = openWiredWorkers()
-    await kit.write(event('a'))
-    const worker = kit.start([kit.handler('slow', () => kit.clock.sleep(2000)), kit.handler('next')])
-    await kit.until(() => kit.runs.length === 1)
-    await forget({ ...kit.system, ledgerTables: [] }, { source: 'shop', key: 'a' }, { by: 'ann', undelivered: true })
-    if (!canRead) kit.wire.once(asks('BatchGetItem', 'K#shop/a'), refused())
-    await kit.drain()
-    await worker.stop()
-    expect(kit.runs).toEqual(['slow a'])
-  })
+  it.each([true, false])(
+    "the worker skips the event's remaining handlers (outbox table readable: %s)",
+    async (canRead) => {
+      const kit = openWiredWorkers()
+      await kit.write(event('a'))
+      const worker = kit.start([kit.handler('slow', () => kit.clock.sleep(2000)), kit.handler('next')])
+      await kit.until(() => kit.runs.length === 1)
+      await forget({ ...kit.system, ledgerTables: [] }, { source: 'shop', key: 'a' }, { by: 'ann', undelivered: true })
+      if (!canRead) kit.wire.once(asks('BatchGetItem', 'K#shop/a'), refused())
+      await kit.drain()
+      await worker.stop()
+      expect(kit.runs).toEqual(['slow a'])
+    },
+  )
 })
 
-it('a redrive skips finished handlers even after their ledger rows have expired', async () => {
+it("a worker does not rerun an event's successful handlers on a redrive, even after their ledger rows have expired", async () => {
   const kit = openWiredWorkers()
   await kit.write(event('a'))
   let isFixed = false
@@ -65,7 +68,7 @@ it('a redrive skips finished handlers even after their ledger rows have expired'
   expect(kit.runs).toEqual(['good a', 'doomed a', 'doomed a'])
 })
 
-it('a retry skips finished handlers even after their ledger rows have expired', async () => {
+it("a worker does not rerun an event's successful handlers on a retry, even after their ledger rows have expired", async () => {
   const kit = openWiredWorkers()
   await kit.write(event('a'))
   const worker = kit.start([
@@ -79,10 +82,13 @@ it('a retry skips finished handlers even after their ledger rows have expired', 
   expect(kit.runs).toEqual(['good a', 'flaky a', 'flaky a'])
 })
 
-describe('between two handlers, a worker notices a change to the outbox row:', () => {
+describe("if an event's outbox row changes while a worker runs the first of its two handlers,", () => {
   it.each([
-    ['it was relayed', ({ shard: _, ...row }: Record<string, unknown>) => row],
-    ['it was deleted', () => undefined],
+    [
+      'the second handler is skipped if the row was marked as relayed',
+      ({ shard: _, ...row }: Record<string, unknown>) => row,
+    ],
+    ['the second handler is skipped if the row was deleted', () => undefined],
   ])('%s', async (_, change) => {
     const kit = openWiredWorkers()
     await kit.write(event('a'))
@@ -96,7 +102,7 @@ describe('between two handlers, a worker notices a change to the outbox row:', (
     expect(kit.runs).toEqual(['slow a'])
   })
 
-  it('a redrive sets ctx.redriven for the second handler', async () => {
+  it('the second handler gets ctx.redriven if the event was redriven', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'))
     const seen: boolean[] = []
@@ -110,7 +116,7 @@ describe('between two handlers, a worker notices a change to the outbox row:', (
   })
 })
 
-it("a worker still runs an event's last handler if rereading the outbox row fails once", async () => {
+it("a worker still runs an event's second handler if rereading the outbox row between the handlers fails once", async () => {
   const kit = openWiredWorkers()
   await kit.write(event('a'))
   const doomed = kit.handler('doomed', () => kit.clock.sleep(2000).then(() => Promise.reject(permanentError('no'))))
@@ -122,7 +128,7 @@ it("a worker still runs an event's last handler if rereading the outbox row fail
   expect(kit.runs).toEqual(['doomed a', 'next a'])
 })
 
-it('an outbox row is marked as dead only after the ledger has recorded the dead letter', async () => {
+it('a worker marks an outbox row as dead only after the ledger has recorded the dead letter', async () => {
   const kit = openWiredWorkers()
   await kit.write(event('a'))
   const end = kit.wire.always(asks('BatchExecuteStatement', '{"S":"dead"}'), refused())
@@ -135,7 +141,7 @@ it('an outbox row is marked as dead only after the ledger has recorded the dead 
   expect([kit.runs, kit.counts.get('deadLettered')]).toEqual([['h a'], 1])
 })
 
-it('a worker stores no error message for an event erased just before dead-lettering', async () => {
+it('a worker stores no error message if `forget` erases the event just before it is dead-lettered', async () => {
   const kit = openWiredWorkers()
   await kit.write(event('a'))
   const erase = () => forget(kit.system, { source: 'shop', key: 'a' }, { by: 'ann', undelivered: true })
@@ -167,8 +173,8 @@ describe("a worker commits each handler's writes once and in order", () => {
   it.each<[string, (restart: () => void) => Trouble]>([
     ['fails', () => refused()],
     ['loses its response', () => unanswered],
-    ['is the last of its process', followedBy],
-  ])('if any single DynamoDB request %s', async (_, trouble) => {
+    ['is followed by a crash', followedBy],
+  ])('even if any one DynamoDB request %s', async (_, trouble) => {
     await atEachRequest(
       open,
       (world) => world.wire,
@@ -201,9 +207,9 @@ describe("a worker commits each handler's writes once and in order", () => {
 })
 
 it.each([
-  ['the index', readsIndex],
-  ['a group', asks('Query', 'G#shop/g')],
-  ['a row', asks('BatchGetItem', 'K#shop/a')],
+  ["the outbox table's GSI", readsIndex],
+  ["a group's partition", asks('Query', 'G#shop/g')],
+  ['an outbox row', asks('BatchGetItem', 'K#shop/a')],
   ['the ledger', asks('BatchGetItem', '"ledger"')],
 ])('a worker recovers after %s was temporarily unreadable', async (_, match) => {
   const kit = openWiredWorkers()

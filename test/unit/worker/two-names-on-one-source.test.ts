@@ -5,11 +5,19 @@ import { openWiredWorkers, type WiredWorkers } from '../../support/wired-workers
 
 const warningsOf = ({ logs }: WiredWorkers) => logs.filter(({ message }) => String(message).includes('another name'))
 
-describe('a second worker', () => {
+describe('a second worker that polls the same outbox table', () => {
   it.each([
-    ['warns once if it has another name', { name: 'billing' }, [{ worker: 'billing', otherWorker: 'mail' }]],
-    ['does not warn if it has the same name', { name: 'mail' }, []],
-    ['does not warn if it has another source', { name: 'billing', source: 'bank' }, []],
+    [
+      "warns once if it competes for the same source's events under a different name",
+      { name: 'billing' },
+      [{ worker: 'billing', otherWorker: 'mail' }],
+    ],
+    ['logs no warning about competing workers if it has the same name as the first', { name: 'mail' }, []],
+    [
+      'logs no warning about competing workers if it handles a different event source',
+      { name: 'billing', source: 'bank' },
+      [],
+    ],
   ])('%s', async (_, options, warnings) => {
     const kit = openWiredWorkers()
     const first = kit.start([kit.handler('send')], { name: 'mail' })
@@ -26,7 +34,7 @@ describe('a second worker', () => {
 })
 
 describe('createClaimer', () => {
-  it('warns once if another claimer reads the same source under a different handler name', async () => {
+  it("warns once if two polling loops with different handler names compete for the same source's events", async () => {
     const kit = openWiredWorkers()
     const claimers = ['csv', 'json'].map((handler) => createClaimer({ ...kit.shared, consumer: 'export', handler }))
     for (const { claim } of [...claimers, ...claimers]) await kit.answered(claim())
@@ -36,7 +44,7 @@ describe('createClaimer', () => {
   it.each([
     ['is denied', () => Promise.reject(new Error('denied'))],
     ['hangs', () => new Promise<never>(() => {})],
-  ])('still claims events if the check for competing worker names %s', async (_, swapWorkerName) => {
+  ])('still claims events if its check for a competing worker on the same source %s', async (_, swapWorkerName) => {
     const kit = openWiredWorkers()
     await kit.write({ key: 'k' })
     const claimer = createClaimer({
@@ -49,7 +57,7 @@ describe('createClaimer', () => {
   })
 })
 
-it('workers of different outbox tables can share a ledger without a name conflict', async () => {
+it('workers with different names are not reported as competing if they share a ledger but poll different outbox tables', async () => {
   const { ledger } = openWiredWorkers()
   await ledger.swapWorkerName?.('blue', 'shop', 'mail')
   expect(await ledger.swapWorkerName?.('green', 'shop', 'billing')).toBeUndefined()

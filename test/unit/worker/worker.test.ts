@@ -20,7 +20,7 @@ const waiting = ({ rows }: WiredWorkers) => rows.items().filter(({ shard }) => s
 const redriveRow = ({ shared: { client: dynamo, tableName: outboxTable, clock } }: WiredWorkers, id = '') =>
   redrive({ dynamo, sqs: new SQSClient(), outboxTable, consumers: [], clock }, { select: { ids: [id] }, by: 'me' })
 
-describe('a worker', () => {
+describe('a worker that polls the outbox table', () => {
   it('handles groups concurrently, keeping the order within each group', async () => {
     const kit = openWiredWorkers()
     for (const group of ['a', 'b', 'c']) await kit.write(...inGroup(group, 4))
@@ -205,7 +205,7 @@ describe('a worker', () => {
     expect(handled).toBe(1)
   })
 
-  it('handles other groups even if one blocked group fills a whole query page', async () => {
+  it('handles other groups even if the events of one blocked group fill a whole page of its GSI query', async () => {
     const kit = openWiredWorkers()
     const shardOf = (group: string) => workerShard(rowKey({ source: 'shop', group, sequence: 1 }))
     const other = Array.from({ length: 100 }, (_, n) => `other${n}`).find((name) => shardOf(name) === shardOf('long'))
@@ -284,7 +284,7 @@ describe('a worker', () => {
     expect(kit.counts.get('handled')).toBe(1)
   })
 
-  it('runs no handler for an erased event or an unknown event type', async () => {
+  it('runs no handler for an event that `forget` erased, or for an unknown event type', async () => {
     const kit = openWiredWorkers()
     await kit.write(...inGroup('g', 2), { key: 'odd', type: 'unknown', data: 'odd' })
     const first = row(kit, 'g 1')
@@ -329,7 +329,7 @@ describe('a worker', () => {
     expect(kit.counts.get('ledgerUnavailable')).toBe(1)
   })
 
-  it('gives each handler of an event the full lease duration', async () => {
+  it('starts a fresh lease for each handler of an event', async () => {
     const kit = openWiredWorkers()
     await kit.write({ key: 'k', data: 'k' })
     const runs: string[] = []
@@ -346,7 +346,7 @@ describe('a worker', () => {
     expect(runs).toEqual(['first', 'second'])
   })
 
-  it('leaves an event of an unknown type for a newly deployed worker', async () => {
+  it('leaves an event of an unknown type pending for a while, so that a newly deployed worker can handle it', async () => {
     const kit = openWiredWorkers()
     await kit.write({ group: 'g', type: 'order.paid', data: 'paid' }, { group: 'g', data: 'placed' })
     const handled: string[] = []

@@ -114,14 +114,17 @@ const findings = (changes: Partial<Books>): string =>
     .map(({ kind, what }) => `${kind}: ${what}`)
     .join('; ')
 
-describe('The chaos audit reports no violation', () => {
+describe('The audit after a chaos test reports no violation', () => {
   const spare = { tx: 'w#1.8', events: 0, shared: { ...shared, mode: 'commit' } } as const
   it.each<[title: string, changes: Partial<Books>]>([
     ['if all went well', {}],
     ['if a producer got OUTCOME_UNKNOWN for its transaction', withLines(outcome('w#1.2', 'OUTCOME_UNKNOWN'))],
     ['if a transaction skipped an event whose key was already stored', { transactions: [...transactions, spare] }],
     ['if a handler repeats an external side effect', withLines(outside(pair, 'main/notify'))],
-    ['if a later event has overtaken a dead outbox row', { ...passed, rows: changed(rows, pair, { redrives: 1 }) }],
+    [
+      'if a later event has overtaken an event that the relay dead-lettered',
+      { ...passed, rows: changed(rows, pair, { redrives: 1 }) },
+    ],
     ['if a later event has overtaken a dead letter', { ...passed, entries: changed(entries, pair, { round: 1 }) }],
     [
       'if a discarded event was never handled',
@@ -129,9 +132,15 @@ describe('The chaos audit reports no violation', () => {
     ],
     ['if no data remains of an event that `forget` erased', { ...forgotten, data: [] }],
     ['if an event that is too long becomes a dead letter', { rows: changed(rows, ping, long) }],
-    ['if an attempt was spent on a failure', { ...spent, ...withLines(failure(ping, 'main/notify')) }],
-    ['if an attempt was spent on a crash', { ...spent, ...withLines(death) }],
-    ['if a parked event has crashed in the batch of another one', { ...spent, ...withLines(head('i1'), deathBehind) }],
+    [
+      'if the ledger counts an attempt for a handler that threw',
+      { ...spent, ...withLines(failure(ping, 'main/notify')) },
+    ],
+    ['if the ledger counts an attempt for a handler that crashed', { ...spent, ...withLines(death) }],
+    [
+      'if an event that waited behind a dead letter loses an attempt to a crash of the invocation that ran it',
+      { ...spent, ...withLines(head('i1'), deathBehind) },
+    ],
     [
       'if `forget` stopped an event before it had used all attempts',
       { ...spent, ...withLines(givingUp('forget'), letter(ping, 'main/notify', 1)) },
@@ -146,7 +155,7 @@ describe('The chaos audit reports no violation', () => {
   })
 })
 
-describe('The chaos audit reports', () => {
+describe('The audit after a chaos test detects a planted violation, and reports it as', () => {
   const twice = {
     rows: [...rows, second],
     entries: [...entries, entryOf(second, 'side/echo')],
@@ -268,12 +277,12 @@ describe('The chaos audit reports', () => {
       'stuck: main/apply has an entry in the ledger, and it is not stored',
       { entries: [...entries, entryOf(stranger, 'main/apply')] },
     ],
-  ])('%s', (finding, changes) => {
+  ])('"%s"', (finding, changes) => {
     expect(findings(changes)).toBe(finding)
   })
 })
 
-it('the chaos audit reports a paginating handler that repeats or skips a page', () => {
+it('the audit after a chaos test reports a fan-out handler that repeats or skips a page', () => {
   const paged = { ...effectOf(follow, 'side/mirror'), id: '0' }
   const about = (books: Partial<Books>) =>
     audit({ ...whole, ...books }).flatMap(({ kind, what }) => (what.includes('page') ? kind : []))
@@ -284,7 +293,7 @@ it('the chaos audit reports a paginating handler that repeats or skips a page', 
   ]).toEqual([['doubled'], ['lost'], []])
 })
 
-it('the chaos audit reports a handler that ran despite its `when` filter', () => {
+it('the audit after a chaos test reports a handler that ran for an event that its `when` filter excludes', () => {
   const effects = [{ ...effectOf(note, 'desk/file'), id: '4' }]
   expect(audit({ ...whole, effects }).filter(({ what }) => what.includes('`when`'))).toMatchObject([{ id: '4' }])
 })

@@ -28,7 +28,7 @@ describe('The fault injected into a request', () => {
     expect(new Set(draw('TransactWriteItems', CALM))).toEqual(new Set([undefined]))
   })
 
-  it('is limited to the faults that are possible for that API operation', () => {
+  it('is always one that the API operation can really have', () => {
     const [transaction, update, get, receive] = ['TransactWriteItems', 'UpdateItem', 'GetItem', 'ReceiveMessage'].map(
       (operation) => new Set(draw(operation, STORMY)),
     )
@@ -52,7 +52,7 @@ describe('Injected process kills', () => {
     return (label: string, rate = 1) => momentOfDeath({ role: 'relay', label }, rate)
   }
 
-  it('are spread evenly across request types and request phases', () => {
+  it('are spread evenly over the API operations, and over the moments before, during and after a request', () => {
     const counts = newCounts()
     const die = strike(counts)
     for (const label of ['Query', 'GetItem', 'PutItem']) die(label, 0)
@@ -60,7 +60,7 @@ describe('Injected process kills', () => {
     expect([...counts.killPoints.values()]).toEqual(Array(9).fill(1))
   })
 
-  it('occur at the configured rate, even if some request types are rare', () => {
+  it('occur at the configured rate, even if some API operations are rarely called', () => {
     const die = strike()
     die('Rare', 0)
     const deaths = Array.from({ length: 3000 }, () => die('Query', 0.01)).filter((moment) => moment !== undefined)

@@ -135,7 +135,7 @@ describe('A request through the fault injection proxy', () => {
     expect(answers.filter((answer) => answer === 'answered')).toHaveLength(await value())
   })
 
-  it("gets AccessDeniedException only if the caller's role is denied", async () => {
+  it('gets AccessDeniedException during a simulated IAM denial, while other roles keep their access', async () => {
     only({ denial: 1 })
     const [relay, writer] = [counter('relay-1'), counter('writer-1')]
     while ((await relay.add()) === 'answered') await clock.advance(5000)
@@ -163,9 +163,9 @@ describe('A request through the fault injection proxy', () => {
 
 describe('A partially failed batch request', () => {
   it.each([
-    ['a batch that fails in part', { partial: 1 }],
-    ['a queue with too much to do', { congestion: 1 }],
-  ])('reports which messages were sent: %s', async (_, rates) => {
+    ['partial failure', { partial: 1 }],
+    ['overloaded queue', { congestion: 1 }],
+  ])('to SQS reports which messages were sent, under the fault "%s"', async (_, rates) => {
     only(rates)
     const { url: QueueUrl } = await aws.createQueue(`parts-${++names}.fifo`)
     const { sqs } = clientsOf('relay-1')
@@ -185,7 +185,7 @@ describe('A partially failed batch request', () => {
     expect(aws.queue(QueueUrl).depth().visible).toBeLessThan(120)
   })
 
-  it('lists the unread keys in UnprocessedKeys', async () => {
+  it('to DynamoDB lists the unread keys in UnprocessedKeys', async () => {
     const { dynamo } = clientsOf('relay-1')
     const Keys = Array.from({ length: 6 }, (_, n) => ({ pk: `part-${n}`, sk: '-' }))
     for (const Item of Keys) await dynamo.send(new PutCommand({ TableName, Item }))
@@ -198,7 +198,7 @@ describe('A partially failed batch request', () => {
   })
 })
 
-describe('A transaction held open by the fault injection proxy', () => {
+describe('A DynamoDB transaction that the fault injection proxy keeps in progress', () => {
   const ROWS = 8
 
   /** Inserts eight rows of one group in a transaction that stays in progress until `end`. */
@@ -227,7 +227,7 @@ describe('A transaction held open by the fault injection proxy', () => {
     return { items, send, end, query, dynamo }
   }
 
-  it('becomes visible to queries gradually', async () => {
+  it('becomes visible to queries a few items at a time', async () => {
     const { query, end } = await begin()
     let seen = await query()
     expect(seen.length).toBeLessThan(ROWS)
@@ -309,7 +309,7 @@ describe('A process under fault injection', () => {
     expect([(await asked).answer, child.exitCode ?? child.signalCode]).toEqual(['answered', null])
   })
 
-  it('appears in the request trace of the row that it tried to update', async () => {
+  it('is named in the debug trace of the DynamoDB item that it tried to update', async () => {
     only({ killed: 1 })
     const { name } = await ask()
     const row = `counter-${names} -`

@@ -9,7 +9,7 @@ const plans = (seed: number) => {
   return Array.from({ length: 1500 }, (_, n) => planTransaction(random, `w#1.${n}`, n))
 }
 
-it('the generated chaos workload covers every transaction kind, event type and handler fault', async () => {
+it('the random workload of the chaos test includes every kind of transaction, event and handler failure', async () => {
   const all = plans(1)
   expect(all).toEqual(plans(1))
   expect(new Set(all.map(({ kind }) => kind)).size).toBe(7)

@@ -24,7 +24,7 @@ it('`dev` retries messages one at a time after a process crash', async () => {
   expect(steps).toEqual(['start a', 'end a', 'start b', 'end b'])
 })
 
-it('after a crash, `dev` skips a queued retry whose invocation has already timed out', async () => {
+it('when `dev` retries messages one at a time after a crash, it skips an invocation that timed out while waiting', async () => {
   const started: unknown[] = []
   const crashing = (note: (id: unknown) => unknown) => ({
     prepare: async () => async (invocation: { requestId: string }) => {

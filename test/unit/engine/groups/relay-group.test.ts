@@ -11,7 +11,7 @@ const range = (from: number, to: number) => Array.from({ length: to - from + 1 }
 const states = (world: RelayWorld, sequences: readonly number[]) =>
   sequences.map((n) => stateOf(world.store.get(key(n))))
 
-describe('the relay, for rows in an ordered group,', () => {
+describe('for events in an ordered group, the relay', () => {
   it('sends in sequence order, even if the stream records are shuffled', proves('records-shuffled'), async () => {
     const world = createRelayWorld()
     const rows = range(1, 60).map((n) => orderedRow('g', n))
@@ -32,7 +32,7 @@ describe('the relay, for rows in an ordered group,', () => {
     for (const group of range(1, 100)) expect(arrivals(world.queue, `shop/g${group}`)).toEqual(range(1, 10))
   })
 
-  it('first sends earlier rows whose stream records are lost or late', async () => {
+  it("first sends the group's earlier events if their stream records are lost or late", async () => {
     const world = createRelayWorld()
     for (const n of range(1, 5)) world.store.put(relayedRow(orderedRow('g', n)))
     const rows = range(6, 9).map((n) => orderedRow('g', n))
@@ -43,7 +43,7 @@ describe('the relay, for rows in an ordered group,', () => {
     expect(world.store.calls.get('readBefore')).toBeUndefined()
   })
 
-  it('leaves a group with too many earlier pending rows to the sweeper', async () => {
+  it('leaves the group to the sweeper if too many of its earlier events are still unsent', async () => {
     const world = createRelayWorld()
     for (const n of range(1, 150)) world.store.put(orderedRow('g', n))
     expect(await world.relayRecords(records([orderedRow('g', 150)]))).toEqual([])
@@ -53,10 +53,10 @@ describe('the relay, for rows in an ordered group,', () => {
   })
 
   it.each([
-    { title: 'after a relayed row', first: 2, step: 1 },
-    { title: 'of a new group', first: 1, step: 1 },
-    { title: 'with numbers that lie apart', first: 20, step: 10 },
-  ])("sends a burst of 400 rows $title without the sweeper's help", async ({ first, step }) => {
+    { title: 'in an existing group', first: 2, step: 1 },
+    { title: 'in a new group', first: 1, step: 1 },
+    { title: 'with gaps in their sequence numbers', first: 20, step: 10 },
+  ])("sends a burst of 400 events $title without the sweeper's help", async ({ first, step }) => {
     const world = createRelayWorld()
     const numbers = range(0, 399).map((n) => first + n * step)
     if (first > 1) world.store.put(relayedRow(orderedRow('g', first - step)))
@@ -69,7 +69,7 @@ describe('the relay, for rows in an ordered group,', () => {
     expect(world.store.rowsRead.get('readGroup') ?? 0).toBeLessThanOrEqual(4 * 150)
   })
 
-  it('reads only two rows per stream batch, even if the group is long', async () => {
+  it('reads only two outbox rows per stream batch, even if the group has 500 earlier events', async () => {
     const world = createRelayWorld()
     for (const n of range(1, 500)) world.store.put(relayedRow(orderedRow('g', n)))
     await world.relay([orderedRow('g', 501)])
@@ -78,7 +78,7 @@ describe('the relay, for rows in an ordered group,', () => {
     expect(arrivals(world.queue, 'shop/g')).toEqual(range(501, 503))
   })
 
-  it('sends the later rows if a batch starts with a duplicate stream record', async () => {
+  it('still sends the new events of a stream batch that starts with a duplicate record', async () => {
     const world = createRelayWorld()
     for (const n of range(1, 2)) world.store.put(relayedRow(orderedRow('g', n)))
     for (const n of range(3, 300)) world.store.put(orderedRow('g', n))
@@ -86,7 +86,7 @@ describe('the relay, for rows in an ordered group,', () => {
     expect(arrivals(world.queue, 'shop/g').slice(0, 48)).toEqual(range(3, 50))
   })
 
-  it('returns soon after sending the stream batch, even if a producer keeps adding rows', async () => {
+  it('returns soon after sending its stream batch, even if a producer keeps adding events to the group', async () => {
     const world: RelayWorld = createRelayWorld({
       routes: (queue) => [{ to: { ...queue, publish: (messages, signal) => fasterThan(queue, messages, signal) } }],
     })
@@ -104,7 +104,7 @@ describe('the relay, for rows in an ordered group,', () => {
     expect(sent.length).toBeLessThan(60 + 25)
   })
 
-  it('sends a backlog of large rows in order, with a bounded number of queries', async () => {
+  it('sends a backlog of large events in order, with a bounded number of queries', async () => {
     const world = createRelayWorld()
     const body = (n: number, length: number) => JSON.stringify({ of: `G#shop/g ${n}`, data: 'x'.repeat(length) })
     world.store.put(relayedRow(orderedRow('g', 1)))
@@ -118,7 +118,7 @@ describe('the relay, for rows in an ordered group,', () => {
     expect(world.store.calls.get('readGroup')).toBeLessThanOrEqual(16)
   })
 
-  it('skips dead and relayed rows, and sends the rows after them', async () => {
+  it('sends a new event even though the previous one is a dead letter', async () => {
     const world = createRelayWorld()
     world.store.put(orderedRow('g', 1))
     world.store.put(deadRow(orderedRow('g', 2)))
@@ -129,7 +129,7 @@ describe('the relay, for rows in an ordered group,', () => {
   })
 
   it(
-    'ignores duplicate stream records of rows that are already relayed',
+    'ignores duplicate stream records of events that it has already sent',
     proves('records-dropped-or-doubled'),
     async () => {
       const world = createRelayWorld()
@@ -140,20 +140,24 @@ describe('the relay, for rows in an ordered group,', () => {
     },
   )
 
-  it('leaves a row that is not readable yet to the sweeper', proves('hint-before-row'), async () => {
-    const world = createRelayWorld()
-    world.store.put(relayedRow(orderedRow('g', 1)))
-    await world.relayRecords(records([orderedRow('g', 2)]))
-    expect(world.queue.requests).toEqual([])
-    world.store.put(orderedRow('g', 2))
-    await world.clock.advance(121_000)
-    await world.sweep()
-    expect(arrivals(world.queue, 'shop/g')).toEqual([2])
-  })
+  it(
+    'leaves an event to the sweeper if its stream record arrives before its outbox row is readable',
+    proves('hint-before-row'),
+    async () => {
+      const world = createRelayWorld()
+      world.store.put(relayedRow(orderedRow('g', 1)))
+      await world.relayRecords(records([orderedRow('g', 2)]))
+      expect(world.queue.requests).toEqual([])
+      world.store.put(orderedRow('g', 2))
+      await world.clock.advance(121_000)
+      await world.sweep()
+      expect(arrivals(world.queue, 'shop/g')).toEqual([2])
+    },
+  )
 })
 
-describe('when a query misses an earlier row of an ordered group,', () => {
-  it('the relay still sends the rows in order', proves('torn-query'), async () => {
+describe("when the relay's query of a group shows a gap in the sequence numbers,", () => {
+  it('the relay waits for the missing event if its transaction is still committing', proves('torn-query'), async () => {
     const world = createRelayWorld()
     world.store.put(relayedRow(orderedRow('g', 1)))
     const rows = [orderedRow('g', 2), orderedRow('g', 3)]
@@ -174,15 +178,19 @@ describe('when a query misses an earlier row of an ordered group,', () => {
     expect(states(world, [1, 2])).toEqual(['pending', 'pending'])
   })
 
-  it('the relay keeps the order even if the gap is in the middle', proves('torn-query'), async () => {
-    const world = createRelayWorld()
-    for (const n of range(1, 6)) world.store.put(orderedRow('g', n))
-    world.store.tear(key(4), 50)
-    await world.relayRecords(records([orderedRow('g', 6)]))
-    expect(arrivals(world.queue, 'shop/g')).toEqual([1, 2, 3, 4, 5, 6])
-  })
+  it(
+    'the relay keeps the order even if the gap is in the middle of the unsent events',
+    proves('torn-query'),
+    async () => {
+      const world = createRelayWorld()
+      for (const n of range(1, 6)) world.store.put(orderedRow('g', n))
+      world.store.tear(key(4), 50)
+      await world.relayRecords(records([orderedRow('g', 6)]))
+      expect(arrivals(world.queue, 'shop/g')).toEqual([1, 2, 3, 4, 5, 6])
+    },
+  )
 
-  it('the relay keeps the order even if two consecutive rows are missing', async () => {
+  it('the relay keeps the order even if two consecutive events are not visible yet', async () => {
     const world = createRelayWorld()
     world.store.put(relayedRow(orderedRow('g', 1)))
     for (const n of range(2, 4)) world.store.put(orderedRow('g', n))
@@ -192,7 +200,7 @@ describe('when a query misses an earlier row of an ordered group,', () => {
     expect(arrivals(world.queue, 'shop/g')).toEqual([2, 3, 4])
   })
 
-  it('the relay leaves the group to the sweeper if the row stays invisible', async () => {
+  it('the relay leaves the group to the sweeper if the transaction of the missing event stays in progress', async () => {
     const world = createRelayWorld()
     world.store.put(relayedRow(orderedRow('g', 1)))
     for (const n of range(2, 3)) world.store.put(orderedRow('g', n))
@@ -210,8 +218,8 @@ describe('when a query misses an earlier row of an ordered group,', () => {
   })
 })
 
-describe('a row in an ordered group that cannot be delivered', () => {
-  it('blocks the later rows of its group, but no other group', proves('group-never-overtaken'), async () => {
+describe('in an ordered group, an event that the relay cannot send', () => {
+  it('blocks the later events of its group, but no other group', proves('group-never-overtaken'), async () => {
     const world = createRelayWorld()
     world.queue.fails = ({ body }) => (body.includes('shop/g 0000000000000003') ? 'InternalError' : undefined)
     const rows = [...range(1, 6).map((n) => orderedRow('g', n)), ...range(1, 6).map((n) => orderedRow('h', n))]
@@ -226,7 +234,7 @@ describe('a row in an ordered group that cannot be delivered', () => {
   })
 
   it(
-    'is dead-lettered before later rows are sent if the queue rejects the content',
+    'because SQS rejects its content is dead-lettered before the next event is sent',
     proves('refused-for-content'),
     async () => {
       const world = createRelayWorld()
@@ -242,7 +250,7 @@ describe('a row in an ordered group that cannot be delivered', () => {
     },
   )
 
-  it('is not dead-lettered until the previous row is marked as relayed', async () => {
+  it('is not dead-lettered until the previous event is marked as relayed', async () => {
     const world = createRelayWorld()
     world.queue.refuses = ({ body }) => (body.includes('0000000000000002') ? 'InvalidMessageContents' : undefined)
     // The read of row 1 consumes the 'ok', so the write that marks the row as relayed fails.
@@ -252,7 +260,7 @@ describe('a row in an ordered group that cannot be delivered', () => {
     expect(arrivals(world.queue, 'shop/g')).toEqual([1])
   })
 
-  it('blocks all later rows if marking it as dead fails', async () => {
+  it('keeps blocking its group if the write that dead-letters it fails', async () => {
     const world = createRelayWorld()
     world.queue.refuses = ({ body }) => (body.includes('0000000000000002') ? 'InvalidMessageContents' : undefined)
     world.store.fail('deadLetter')
@@ -262,7 +270,7 @@ describe('a row in an ordered group that cannot be delivered', () => {
   })
 
   it(
-    'becomes a dead letter if its body is missing, while the other rows are sent',
+    'because its body is missing becomes a dead letter, and the other events are sent',
     proves('undecodable-row'),
     async () => {
       const world = createRelayWorld()
@@ -274,8 +282,8 @@ describe('a row in an ordered group that cannot be delivered', () => {
 
   it.each([
     ['has no route yet', { type: 'order.unknown' }],
-    ['has a newer format', { extra: { v: { N: '2' } } }],
-    ['is another Region’s', { region: 'eu-west-1' }],
+    ['was written by a newer release', { extra: { v: { N: '2' } } }],
+    ['belongs to another Region', { region: 'eu-west-1' }],
   ])('blocks its group if it %s', async (_, options) => {
     const world = createRelayWorld({ routes: (queue) => [{ type: 'order.placed', to: queue }] })
     for (const row of [orderedRow('g', 1), orderedRow('g', 2, options), orderedRow('g', 3)]) world.store.put(row)
@@ -284,7 +292,7 @@ describe('a row in an ordered group that cannot be delivered', () => {
     expect(states(world, [1, 2, 3])).toEqual(['relayed', 'pending', 'pending'])
   })
 
-  it('becomes a dead letter after an hour without a route', async () => {
+  it('because no route matches it becomes a dead letter after an hour', async () => {
     const world = createRelayWorld({ routes: (queue) => [{ type: 'order.placed', to: queue }] })
     await world.relay([orderedRow('g', 1), orderedRow('g', 2, { type: 'order.unknown' }), orderedRow('g', 3)])
     await world.clock.advance(3_600_000 + 110_000)
@@ -297,14 +305,14 @@ describe('a row in an ordered group that cannot be delivered', () => {
     expect(arrivals(world.queue, 'shop/g')).toEqual([1, 3])
   })
 
-  it("is dead-lettered immediately for a missing route if the producer's clock was far ahead", async () => {
+  it("because no route matches it is dead-lettered without the usual hour's wait if its timestamp is far in the future", async () => {
     const world = createRelayWorld({ routes: (queue) => [{ type: 'order.placed', to: queue }] })
     const due = world.clock.now() + 365 * 86_400_000
     await world.relay([orderedRow('g', 1, { type: 'order.unknown', due }), orderedRow('g', 2)])
     expect(states(world, [1, 2])).toEqual(['dead', 'relayed'])
   })
 
-  it('is marked as relayed without being sent if its route has no destination', async () => {
+  it('because its route lists no destination is marked as relayed anyway', async () => {
     const world = createRelayWorld({
       routes: (queue) => [
         { type: 'unwanted', to: [] },
@@ -319,7 +327,7 @@ describe('a row in an ordered group that cannot be delivered', () => {
     expect(new Set(states(nowhere, range(1, 60)))).toEqual(new Set(['relayed']))
   })
 
-  it('is skipped in sequence order if the payload was erased', async () => {
+  it('because `forget` erased it is marked as relayed, but only after the earlier events are sent', async () => {
     const world = createRelayWorld()
     world.queue.fails = ({ body }) => (body.includes('0000000000000001') ? 'InternalError' : undefined)
     const forgotten = orderedRow('g', 2, { extra: { body: undefined, forgotten: { N: '1' } } })
@@ -333,7 +341,7 @@ describe('a row in an ordered group that cannot be delivered', () => {
     expect(arrivals(world.queue, 'shop/g')).toEqual([1, 3])
   })
 
-  it('stays pending if the relay read it more than a minute ago', async () => {
+  it('within a minute of reading its outbox row stays pending, because another process may have sent it', async () => {
     const world = createRelayWorld()
     world.queue.before = (messages) => world.clock.sleep(messages.length > 0 ? 4_000 : 0)
     await world.relay(range(1, 25).map((n) => orderedRow('g', n)))
@@ -344,7 +352,7 @@ describe('a row in an ordered group that cannot be delivered', () => {
   })
 })
 
-describe('the relay, with several destinations,', () => {
+describe('with several destinations (queues or buses), the relay', () => {
   const crossed = () => {
     const made: { two?: FakeQueue } = {}
     const world = createRelayWorld({
@@ -362,7 +370,7 @@ describe('the relay, with several destinations,', () => {
   }
 
   it(
-    'keeps a delivered row pending until all destinations have accepted the previous row',
+    "does not mark a sent event as relayed while the group's previous event still waits for another destination",
     proves('crossed-destinations'),
     async () => {
       const { world, two } = crossed()
@@ -386,7 +394,7 @@ describe('the relay, with several destinations,', () => {
   )
 
   it(
-    "does not resend rows to a healthy destination after another destination's outage",
+    'does not resend events to a healthy destination when another destination recovers from an outage',
     proves('crossed-destinations'),
     async () => {
       const { world, two } = crossed()
@@ -405,7 +413,7 @@ describe('the relay, with several destinations,', () => {
     },
   )
 
-  it('dead-letters a rejected row only after the other destination has received the row', async () => {
+  it('dead-letters an event that one destination rejects only after the other destination has received it', async () => {
     const { world, two } = crossed()
     two.outage = 'AccessDenied'
     world.queue.refuses = ({ body }) => (body.includes('0000000000000002') ? 'InvalidMessageContents' : undefined)
@@ -440,7 +448,7 @@ describe('the relay, with several destinations,', () => {
     expect(world.queue.delivered).toHaveLength(20 * 99)
   })
 
-  it('avoids reading the backlog of a destination that is down', async () => {
+  it('reads few of the outbox rows that are waiting for a destination that is down', async () => {
     const { world, two } = crossed()
     two.outage = 'AccessDenied'
     for (const n of range(1, 1000)) world.store.put(unorderedRow(`k${n}`, { type: 'to.two' }))

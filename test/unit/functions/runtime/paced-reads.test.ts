@@ -50,19 +50,23 @@ async function open(tables: Record<string, object>, until = 600_000) {
 }
 
 it.each<[string, number, Record<string, object>]>([
-  ['a quarter of its capacity', 1000, { outbox: provisioned(40) }],
-  ['a quarter of its maximum', 1000, { outbox: onDemand(40) }],
-  ['more, if a pass would last over a day', 500, { outbox: provisioned(40, { TableSizeBytes: 20 * 8192 * 51_840 }) }],
-  ['all it can, if it has no limit', 0, { outbox: onDemand(-1), ledger: provisioned(4) }],
-  ['all it can, if it may not be described', 0, { ledger: provisioned(4) }],
-])('the verifier adapts its read rate to the table, using %s', async (_, waitMs, tables) => {
+  ['at a quarter of its provisioned read capacity', 1000, { outbox: provisioned(40) }],
+  ['at a quarter of its maximum on-demand throughput', 1000, { outbox: onDemand(40) }],
+  [
+    'at more than a quarter of its capacity if the scan would otherwise take over a day',
+    500,
+    { outbox: provisioned(40, { TableSizeBytes: 20 * 8192 * 51_840 }) },
+  ],
+  ['at full speed if the table has no throughput limit', 0, { outbox: onDemand(-1), ledger: provisioned(4) }],
+  ['at full speed if DescribeTable is denied', 0, { ledger: provisioned(4) }],
+])('the scheduled `verify` run scans the outbox table %s', async (_, waitMs, tables) => {
   const { scan, now } = await open(tables)
   await scan()
   await scan()
   expect(now()).toBe(waitMs)
 })
 
-it("the verifier's rate limiter delays only reads, and never beyond the run's time limit", async () => {
+it('the scheduled `verify` run throttles its own reads but not its writes, and never waits past its deadline', async () => {
   const { dynamo, scan, now } = await open({ outbox: provisioned(1), ledger: provisioned(4) }, 15_000)
   const lookUp = () => dynamo.send(new BatchGetItemCommand({ RequestItems: { ledger: { Keys: [] } } }))
   await scan()
@@ -78,7 +82,10 @@ it("the verifier's rate limiter delays only reads, and never beyond the run's ti
 it.each([
   [1000, 10],
   [100_000_000, 200],
-])('with low ledger capacity, the verifier scans %d outbox rows in pages of %d', async (ItemCount, limit) => {
-  const { scan } = await open({ outbox: onDemand(-1, { ItemCount }), ledger: provisioned(5) })
-  expect(await scan()).toBe(limit)
-})
+])(
+  'if the ledger has little read capacity, `verify` scans an outbox table of %d rows with a page size of %d',
+  async (ItemCount, limit) => {
+    const { scan } = await open({ outbox: onDemand(-1, { ItemCount }), ledger: provisioned(5) })
+    expect(await scan()).toBe(limit)
+  },
+)

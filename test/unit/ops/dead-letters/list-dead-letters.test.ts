@@ -3,7 +3,7 @@ import { groupDeadLetters } from '../../../../src/ops/dead-letters/list-dead-let
 import { failureKind } from '../../../../src/ops/failure-kind.ts'
 import type { DeadItem } from '../../../../src/ops/letters/dead-item.ts'
 
-describe('classifying dead letters by error message', () => {
+describe('grouping dead letters by error message', () => {
   it.each([
     ['Error: order 17 of customer-9 has no stock', 'Error: order 18 of customer-12 has no stock'],
     ['Error: timeout after 3000ms at 10.0.0.7:5432', 'Error: timeout after 2999ms at 10.0.0.8:5432'],

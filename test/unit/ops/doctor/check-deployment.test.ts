@@ -124,7 +124,7 @@ const withQueue = (more: Partial<QueueFacts>) => withShop({ queue: queue('shop.f
 const withDead = (more: Partial<QueueFacts>) => withShop({ deadLetterQueue: queue('shop-dead.fifo', more) })
 const withHandler = (environment: Record<string, string>) => withShop({ handler: fn('shop-handlers', environment) })
 
-describe('checkDeployment', () => {
+describe('the `doctor` command', () => {
   it('reports nothing for a deployment that matches the CDK constructs', () => {
     expect(checkDeployment(sound)).toEqual([])
   })
@@ -138,37 +138,81 @@ describe('checkDeployment', () => {
 
   it.each<[string, Partial<Deployment>, RegExp]>([
     ['a missing table', { outboxTable: undefined, relayMappings: [] }, /outbox table orders does not exist/],
-    ['other keys', withTable({ keys: ['id:S'] }), /keys id:S instead of pk:S, sk:S/],
-    ['TTL on another attribute', withTable({ timeToLive: 'ttl' }), /time to live on `ttl`/],
-    ['no stream', { ...withTable({ streamArn: undefined }), relayMappings: [] }, /has no stream/],
-    ['a stream of keys only', withTable({ streamView: 'KEYS_ONLY' }), /without new images/],
-    ['no index', withTable({ indexes: [] }), /no index `pending`/],
-    ['another index', withTable({ indexes: [{ ...INDEX, keys: ['shard:S'] }] }), /a wrong index `pending`/],
+    ['an outbox table with the wrong key schema', withTable({ keys: ['id:S'] }), /keys id:S instead of pk:S, sk:S/],
+    ['TTL on the wrong attribute', withTable({ timeToLive: 'ttl' }), /time to live on `ttl`/],
+    [
+      'an outbox table without a stream',
+      { ...withTable({ streamArn: undefined }), relayMappings: [] },
+      /has no stream/,
+    ],
+    ['a KEYS_ONLY stream', withTable({ streamView: 'KEYS_ONLY' }), /without new images/],
+    ['an outbox table without its GSI', withTable({ indexes: [] }), /no index `pending`/],
+    [
+      'an outbox GSI with the wrong keys',
+      withTable({ indexes: [{ ...INDEX, keys: ['shard:S'] }] }),
+      /a wrong index `pending`/,
+    ],
     ['strongly consistent replicas', withTable({ stronglyConsistentReplicas: true }), /strong consistency/],
-    ['no mapping of the relay', { relayMappings: [] }, /mapping of the relay does not exist/],
-    ['a mapping of an old stream', withMapping({ sourceArn: `${STREAM}-old` }), /reads an old stream/],
-    ['another starting position', withMapping({ startingPosition: 'LATEST' }), /starts at LATEST/],
+    ['a relay without an event source mapping', { relayMappings: [] }, /mapping of the relay does not exist/],
+    [
+      'an event source mapping that reads an old stream',
+      withMapping({ sourceArn: `${STREAM}-old` }),
+      /reads an old stream/,
+    ],
+    ['the stream starting position LATEST', withMapping({ startingPosition: 'LATEST' }), /starts at LATEST/],
     ['a missing relay', { relay: undefined }, /relay \(relay\) does not exist/],
     ['an old runtime', { relay: { ...fn('relay'), runtime: 'nodejs20.x' } }, /nodejs20.x, which AWS no longer patches/],
-    ['another table name', { sweeper: fn('sweeper', { OUTBOX_TABLE: 'other' }) }, /a different OUTBOX_TABLE/],
+    [
+      'a sweeper that is configured for a different outbox table',
+      { sweeper: fn('sweeper', { OUTBOX_TABLE: 'other' }) },
+      /a different OUTBOX_TABLE/,
+    ],
     ['a stopped sweeper', { sweptAt: NOW - 600_000 }, /last ran 10 minutes ago/],
     ['a sweeper that never ran', { sweptAt: undefined }, /has never run/],
     [
-      'shared processes',
+      'a consumer function that runs several invocations in one process',
       withShop({ handler: { ...fn('h'), sharesProcess: true } }),
       /several invocations in one process/,
     ],
     ['a missing queue', withShop({ queue: undefined, mappings: [] }), /queue shop.fifo does not exist/],
     ['a missing dead-letter queue', withShop({ deadLetterQueue: undefined }), /queue shop-dead.fifo does not exist/],
-    ['a standard dead-letter queue', withDead({ fifo: false }), /is a standard queue, .* shop is a FIFO queue/],
-    ['a short-lived ledger', withHandler({ LEDGER_KEEP_DAYS: '7' }), /for 7 days, but a message can live for 28 days/],
-    ['no mapping of a consumer', withShop({ mappings: [] }), /mapping of consumer shop does not exist/],
+    [
+      'a FIFO queue with a standard dead-letter queue',
+      withDead({ fifo: false }),
+      /is a standard queue, .* shop is a FIFO queue/,
+    ],
+    [
+      'ledger rows that expire sooner than SQS messages',
+      withHandler({ LEDGER_KEEP_DAYS: '7' }),
+      /for 7 days, but a message can live for 28 days/,
+    ],
+    [
+      'a consumer without an event source mapping',
+      withShop({ mappings: [] }),
+      /mapping of consumer shop does not exist/,
+    ],
     ['a missing ledger', withShop({ ledger: undefined }), /ledger table ledger does not exist/],
     ['a ledger without its index', withIndexes(), /has no index `open`: it needs the keys openShard:S, openKey:S/],
-    ['an index that lacks attributes', withIndexes({ ...OPEN, includes: ['status'] }), /has a wrong index `open`/],
-    ['an index that is not ready', withIndexes({ ...OPEN, status: 'CREATING' }), /still building its index/],
-    ['hidden variables', { relay: { ...fn('relay'), environmentError: 'AccessDenied' } }, /could not be checked/],
-    ['a short retention', withQueue({ retentionSeconds: 345_600 }), /4 days, less than its function assumes/],
+    [
+      'a ledger GSI that projects too few attributes',
+      withIndexes({ ...OPEN, includes: ['status'] }),
+      /has a wrong index `open`/,
+    ],
+    [
+      'a ledger GSI that is still being created',
+      withIndexes({ ...OPEN, status: 'CREATING' }),
+      /still building its index/,
+    ],
+    [
+      'environment variables that it may not read',
+      { relay: { ...fn('relay'), environmentError: 'AccessDenied' } },
+      /could not be checked/,
+    ],
+    [
+      'a queue with too short a retention period',
+      withQueue({ retentionSeconds: 345_600 }),
+      /4 days, less than its function assumes/,
+    ],
     ['a missing alarm', { alarms: sound.alarms.toSpliced(3, 1) }, /MessagesVisible of shop-dead.fifo does not exist/],
   ])('reports %s, without an automatic fix', (_, drift, wrong) => {
     expect(findingOf(drift)).toEqual({ text: expect.stringMatching(wrong), fix: undefined })
@@ -181,16 +225,16 @@ describe('checkDeployment', () => {
   const OTHER_REGION = JSON.stringify(relayFilter('us-east-1'))
 
   it.each<[string, Partial<MappingFacts>, RegExp, object]>([
-    ['a disabled one', { state: 'Disabled' }, /is disabled/, { Enabled: true }],
-    ['no partial responses', { reportsFailures: false }, /partial batch failures/, RESPONSES],
-    ['endless retries', { retries: -1 }, /without a limit/, RETRIES],
-    ['no age limit', { maxAgeSeconds: -1 }, /age limit/, AGE],
-    ['no bisection', { bisects: false }, /does not split/, { BisectBatchOnFunctionError: true }],
+    ['been disabled', { state: 'Disabled' }, /is disabled/, { Enabled: true }],
+    ['no ReportBatchItemFailures', { reportsFailures: false }, /partial batch failures/, RESPONSES],
+    ['unlimited retries', { retries: -1 }, /without a limit/, RETRIES],
+    ['no maximum record age', { maxAgeSeconds: -1 }, /age limit/, AGE],
+    ['no BisectBatchOnFunctionError', { bisects: false }, /does not split/, { BisectBatchOnFunctionError: true }],
     ['no filter', { filters: [] }, /no filter/, FILTER],
-    ['another filter', { filters: ['{"eventName":["INSERT","MODIFY"]}'] }, /a wrong filter/, FILTER],
+    ['the wrong filter', { filters: ['{"eventName":["INSERT","MODIFY"]}'] }, /a wrong filter/, FILTER],
     ['a filter that is not JSON', { filters: ['no'] }, /a wrong filter/, FILTER],
     ['a filter for another Region', { filters: [OTHER_REGION] }, /a wrong filter/, FILTER],
-  ])('offers a fix for a misconfigured event source mapping: %s', (_, facts, wrong, change) => {
+  ])("offers a fix for the relay's event source mapping if it has %s", (_, facts, wrong, change) => {
     const fix = { kind: 'mapping', id: 'uuid-1', change }
     expect(findingOf(withMapping(facts))).toEqual({ text: expect.stringMatching(wrong), fix })
   })
@@ -198,7 +242,7 @@ describe('checkDeployment', () => {
   it.each([
     ['--bisect-batch-on-function-error', { bisects: false }],
     ['--enabled', { state: 'Disabled' }],
-  ])('prints the AWS CLI flag %s without a value', (flag, facts) => {
+  ])('suggests an AWS CLI command with the boolean flag %s, and no value after it', (flag, facts) => {
     expect(checkDeployment({ ...sound, ...withMapping(facts) }).map(({ shell }) => shell?.split(' ').at(-1))).toEqual([
       flag,
     ])
@@ -210,12 +254,17 @@ describe('checkDeployment', () => {
   }
 
   it.each<[string, Partial<QueueFacts>, RegExp, object]>([
-    ['low throughput', { throughputLimit: 'perQueue' }, /high throughput/, THROUGHPUT],
+    ['high-throughput FIFO mode turned off', { throughputLimit: 'perQueue' }, /high throughput/, THROUGHPUT],
     ['a short visibility timeout', { visibilitySeconds: 20 }, /timeout of 20 s/, { VisibilityTimeout: '1800' }],
-    ['few receives', { redrive: { ...redrive, maxReceiveCount: 3 } }, /after only 3 receives/, REDRIVE],
-    ['another dead-letter queue', { redrive: { ...redrive, targetArn: 'x' } }, /to another dead-letter queue/, REDRIVE],
+    ['a low maxReceiveCount', { redrive: { ...redrive, maxReceiveCount: 3 } }, /after only 3 receives/, REDRIVE],
+    [
+      'the wrong dead-letter queue',
+      { redrive: { ...redrive, targetArn: 'x' } },
+      /to another dead-letter queue/,
+      REDRIVE,
+    ],
     ['no redrive policy', { redrive: undefined }, /no redrive policy/, REDRIVE],
-  ])('offers a fix for a misconfigured queue: %s', (_, facts, wrong, attributes) => {
+  ])("offers a fix for a consumer's queue that has %s", (_, facts, wrong, attributes) => {
     const fix = { kind: 'queue', url: urlOf('shop.fifo'), attributes }
     expect(findingOf(withQueue(facts))).toEqual({ text: expect.stringMatching(wrong), fix })
   })
@@ -253,7 +302,7 @@ describe('checkDeployment', () => {
   })
 })
 
-describe('when checking consumers and the verifier, doctor', () => {
+describe('the `doctor` command', () => {
   const OUTBOX_CONSUMER = JSON.stringify({ LEDGER_TABLE: 'ledger' })
   const [NET, TRUSTS] = [{ OUTBOX_CONSUMER }, { OUTBOX_CONSUMER, OUTBOX_BATCH_ITEM_FAILURES: 'true' }]
   const mapped = (more: Partial<MappingFacts>) => ({ ...mapping(), ...shop.mappings[0], ...more })
@@ -267,16 +316,22 @@ describe('when checking consumers and the verifier, doctor', () => {
   })
 
   it.each<[string, Partial<Deployment>]>([
-    ['both variables', own(TRUSTS, {})],
-    ['a disabled mapping beside the right one', own(TRUSTS, {}, { state: 'Disabled' })],
-    ['another use of the name OUTBOX_CONSUMER', withHandler({ OUTBOX_CONSUMER: 'shop' })],
-    ['a time limit within the timeout', withShop({ timeLimit: { handler: 'shop/pay', seconds: 29 } })],
-    ['a large table without a verifier', withTable(load(3e8, 5))],
-    ['a large table that the verifier reads in a day', verified(0.9, withTable(load(3e8)))],
-    ['340 events a second for a week', verified(undefined, withTable(load(340 * 604_800)))],
-    ['enough capacity', verified(0.1, withTable(load(1e6, 10)))],
+    ['a user-deployed consumer with both OUTBOX_CONSUMER and OUTBOX_BATCH_ITEM_FAILURES set', own(TRUSTS, {})],
+    ['a disabled event source mapping next to a correct one', own(TRUSTS, {}, { state: 'Disabled' })],
+    ['an unrelated environment variable named OUTBOX_CONSUMER', withHandler({ OUTBOX_CONSUMER: 'shop' })],
     [
-      'a standard queue with its alarm',
+      "a handler's timeoutSeconds below the Lambda timeout",
+      withShop({ timeLimit: { handler: 'shop/pay', seconds: 29 } }),
+    ],
+    ['a large outbox table if no scheduled `verify` is deployed', withTable(load(3e8, 5))],
+    ['a large outbox table that the scheduled `verify` scans within a day', verified(0.9, withTable(load(3e8)))],
+    [
+      'a week of 340 events a second as small enough for the scheduled `verify`',
+      verified(undefined, withTable(load(340 * 604_800))),
+    ],
+    ['an outbox table with enough read capacity for the scheduled `verify`', verified(0.1, withTable(load(1e6, 10)))],
+    [
+      'a standard queue that has an alarm on NumberOfMessagesDeleted',
       { ...standard, alarms: [...sound.alarms, alarm('NumberOfMessagesDeleted', 'shop.fifo')] },
     ],
   ])('accepts %s', (_, drift) => expect(checkDeployment({ ...sound, ...drift })).toEqual([]))
@@ -315,7 +370,7 @@ describe('when checking consumers and the verifier, doctor', () => {
       /ledger has 5 read units/,
       verified(0.5, withShop({ ledger: table('ledger', { indexes: [OPEN], ...load(1e6, 5) }) })),
     ],
-  ])('reports one finding of kind %s that matches %s', (kind, text, drift) => {
+  ])('reports a misconfiguration as one %s whose text matches %s', (kind, text, drift) => {
     const findings = checkDeployment({ ...sound, ...drift })
     const said = findings.map((one) => [
       one.advice ? 'advice' : one.severity,
@@ -329,18 +384,21 @@ describe('when checking consumers and the verifier, doctor', () => {
     [/^change it in your own tool.* next deployment: aws /, own(TRUSTS, { state: 'Disabled' })],
     [/^deploy the function again with your own tool/, own({ ...TRUSTS, LEDGER_TABLE: 'other' }, {})],
     [/^deploy the function again with your own tool/, withShop({ ownFunction: true, handler: undefined })],
-  ])('refers users to their own deployment tool for a function they deployed: %s', (command, drift) => {
-    expect(checkDeployment({ ...sound, ...drift })).toMatchObject([
-      { ownFunction: true, command: expect.stringMatching(command) },
-    ])
-  })
+  ])(
+    'tells users to fix a consumer function in their own IaC tool if they deployed it themselves: %s',
+    (command, drift) => {
+      expect(checkDeployment({ ...sound, ...drift })).toMatchObject([
+        { ownFunction: true, command: expect.stringMatching(command) },
+      ])
+    },
+  )
 
-  it('recommends OUTBOX_BATCH_ITEM_FAILURES only together with ReportBatchItemFailures', () => {
+  it('tells users to set the variable OUTBOX_BATCH_ITEM_FAILURES only together with ReportBatchItemFailures', () => {
     const [finding] = checkDeployment({ ...sound, ...own(NET, {}) })
     expect(finding?.command).toContain('set both ReportBatchItemFailures and OUTBOX_BATCH_ITEM_FAILURES=true')
   })
 
-  it('warns of lost events if a second mapping on the queue lacks ReportBatchItemFailures', () => {
+  it("warns of lost events if a queue's second event source mapping lacks ReportBatchItemFailures", () => {
     const findings = checkDeployment({ ...sound, ...own(NET, {}, { id: 'second', reportsFailures: false }) })
     expect(findings.map(({ effect }) => effect)).toEqual([
       expect.stringMatching(/^Events are lost, unless/),
@@ -349,7 +407,7 @@ describe('when checking consumers and the verifier, doctor', () => {
   })
 })
 
-describe("with the relay's internal queues and a global table, doctor", () => {
+describe('for a global table whose relay has its own internal SQS queues, `doctor`', () => {
   const filtersOf = (wakeUps: boolean, globalTable: boolean) =>
     streamFilters({ regions: ['eu-west-1', 'us-east-1'], wakeUps, globalTable }).map((one) => JSON.stringify(one))
   const variables = { OUTBOX_HAND_OVER_QUEUE_URL: urlOf('over.fifo'), OUTBOX_WAKE_UP_QUEUE_URL: urlOf('wake') }
@@ -370,7 +428,7 @@ describe("with the relay's internal queues and a global table, doctor", () => {
 
   it('reports nothing for a correct deployment', () => expect(checkDeployment(whole)).toEqual([]))
 
-  it.each([1, 10])("accepts batch size %i for the relay's FIFO queue if maximum concurrency is set", (batchSize) => {
+  it.each([1, 10])('accepts batch size %i for the internal FIFO queue if maximum concurrency is set', (batchSize) => {
     const relayMappings = [{ ...over, batchSize, maxConcurrency: 2 }, wake, stream]
     expect(checkDeployment({ ...whole, relayMappings })).toEqual([])
   })
@@ -388,14 +446,14 @@ describe("with the relay's internal queues and a global table, doctor", () => {
     ['no filter for rows that another Region replaces', filtered(filtersOf(true, false)), ALL],
     ['a stream without old images', withTable({ hasReplicas: true })],
     ['alarm on ReplacedRows', { alarms: whole.alarms.slice(0, -1) }],
-  ])('reports the misconfiguration "%s"', (text, drift, change) => {
+  ])('reports the misconfiguration whose message contains "%s"', (text, drift, change) => {
     const findings = checkDeployment({ ...whole, ...drift })
     expect(findings.map(({ resource, wrong }) => `${resource} ${wrong}`)).toEqual([expect.stringContaining(text)])
     expect(findings[0]?.fix).toEqual(change && expect.objectContaining({ change }))
   })
 })
 
-it('doctor reports disabled metrics once, instead of each missing alarm', () => {
+it('`doctor` reports disabled metrics once, instead of reporting each missing alarm', () => {
   const sweeper = fn('sweeper', { ...sound.sweeper?.environment, POWERTOOLS_METRICS_DISABLED: 'true' })
   const problems = (drift: Partial<Deployment>) => checkDeployment({ ...sound, alarms: [], ...drift })
   expect(problems({ sweeper })).toMatchObject([{ advice: true, wrong: 'has its metrics turned off' }])

@@ -33,25 +33,25 @@ const again = (code: string) => ({ kind: 'again', code })
 const conflict = (text: string) => ({ kind: 'conflict', reason: expect.stringContaining(text) })
 const conditionFailed = (index: number) => ({ kind: 'condition-failed', index })
 
-describe('a canceled transaction', () => {
+describe("after a TransactionCanceledException, a producer's transaction", () => {
   it.each<[string, Partial<Cancellation>, object]>([
     [
-      "counts as committed if its own event row is stored, even if a write's condition failed",
+      "counts as committed if an earlier attempt stored its event, even though a write's condition failed on the retry",
       { writes: [FAILED], rows: [own] },
       { kind: 'committed' },
     ],
     [
-      'counts as committed if its own event row is stored, even if a condition in `guards` failed',
+      'counts as committed if an earlier attempt stored its event, even though a ledger condition failed on the retry',
       { guards: [FAILED], rows: [own] },
       { kind: 'committed' },
     ],
     [
-      'reports a failed condition in `guards` rather than a duplicate event',
+      'reports a failed ledger condition (`guards`) rather than a duplicate event',
       { guards: ['None', FAILED], rows: [equal] },
       { kind: 'guard-failed', index: 1 },
     ],
     [
-      'is a conflict if the stored event has different content',
+      'is a conflict if a stored event has the same key but different content',
       { rows: [equal, other], onExisting: 'commit' },
       conflict('another type'),
     ],
@@ -91,29 +91,41 @@ describe('a canceled transaction', () => {
       { writes: ['None', FAILED], rows: [equal], onExisting: 'commit' },
       conditionFailed(1),
     ],
-    ['is retried without an entry of `cancels` that came too late', { rows: [absent, tooLate] }, { kind: 'change' }],
     [
-      'reports a failed condition, even if an entry of `cancels` came too late',
+      'is retried without the cancellation of a timer that has already fired',
+      { rows: [absent, tooLate] },
+      { kind: 'change' },
+    ],
+    [
+      'reports a failed condition, even if it also tried to cancel a timer too late',
       { writes: [FAILED], rows: [tooLate] },
       conditionFailed(0),
     ],
     [
-      'is a duplicate if its event is already stored, even if an entry of `cancels` came too late',
+      'is a duplicate if its event is already stored, even if it also tried to cancel a timer too late',
       { rows: [equal, tooLate] },
       { kind: 'duplicate' },
     ],
     [
-      'counts as committed if an earlier attempt has already applied its `cancels`',
+      'counts as committed if an earlier attempt has already canceled its timers',
       { writes: [FAILED], rows: [done] },
       { kind: 'committed' },
     ],
-    ['is rebuilt if one of its events was canceled in advance', { rows: [canceled, absent] }, { kind: 'change' }],
     [
-      'is a conflict if one event was canceled in advance and another is already stored',
+      'is rebuilt and retried if one of its scheduled events was canceled before being written',
+      { rows: [canceled, absent] },
+      { kind: 'change' },
+    ],
+    [
+      'is a conflict if one event is already stored and another was canceled before being written',
       { rows: [canceled, equal] },
       conflict('stored already'),
     ],
-    ['is rebuilt if an automatic sequence number is taken', { rows: [taken, unseen] }, { kind: 'change' }],
+    [
+      'is retried with a new sequence number if the automatically assigned one is taken',
+      { rows: [taken, unseen] },
+      { kind: 'change' },
+    ],
     ['is a conflict if an explicit sequence number is taken', { rows: [chosen] }, conflict('sequence')],
     [
       "reports a write's failed condition if its event is not stored yet",
@@ -133,7 +145,7 @@ describe('a canceled transaction', () => {
     ],
     ['is retried unchanged after throttling', { writes: ['ThrottlingError'] }, again('ThrottlingError')],
     [
-      'is retried unchanged if the conflicting row no longer exists',
+      'is retried unchanged if the outbox row that it collided with no longer exists',
       { rows: [row(FAILED, 'absent')] },
       again('TransactionCanceledException'),
     ],
@@ -142,13 +154,22 @@ describe('a canceled transaction', () => {
   })
 
   it.each<[string, Partial<Cancellation>]>([
-    ['a condition failed, and an event may be stored by this call', { writes: [FAILED], rows: [unseen] }],
-    ['a guard failed and no event is reported', { guards: [FAILED], rows: [unseen], onExisting: 'commit' }],
-    ['a duplicate and an event that is not reported', { rows: [equal, unseen] }],
-    ['a number that the caller gave and a key that is not reported', { rows: [chosen, unseen] }],
-    ['a duplicate and a cancel that is not reported', { rows: [equal, row('None', undefined, 'cancel')] }],
-    ['an engine that returns no old item', { rows: [row(FAILED)] }],
-  ])('requires reading the outbox rows to determine the outcome: %s', (_, given) => {
+    ["a write's condition failed, since an earlier attempt may have committed", { writes: [FAILED], rows: [unseen] }],
+    [
+      'a ledger condition failed and DynamoDB reports nothing about the event',
+      { guards: [FAILED], rows: [unseen], onExisting: 'commit' },
+    ],
+    ['one event is a duplicate and DynamoDB reports nothing about the other', { rows: [equal, unseen] }],
+    [
+      "an explicit sequence number is taken and DynamoDB reports nothing about the event's key",
+      { rows: [chosen, unseen] },
+    ],
+    [
+      'an event is a duplicate and DynamoDB reports nothing about a timer cancellation',
+      { rows: [equal, row('None', undefined, 'cancel')] },
+    ],
+    ['the error omits the existing item', { rows: [row(FAILED)] }],
+  ])('needs a read of the outbox table to determine its outcome if %s', (_, given) => {
     expect(decideCancellation(cancellation(given))).toEqual({ kind: 'look' })
   })
 })

@@ -70,7 +70,7 @@ describe('createEventBridgePublisher', () => {
   })
 })
 
-describe('with detail: "data", the publisher', () => {
+describe('with the option detail: "data", the EventBridge publisher', () => {
   const event = {
     specversion: '1.0',
     id: 'e-1',
@@ -117,7 +117,7 @@ describe('with detail: "data", the publisher', () => {
   )
 })
 
-describe('an outbox row written by another program', () => {
+describe('when sent to EventBridge, an outbox row that another program wrote', () => {
   const foreign = (body: string, more: Partial<OutgoingMessage> = {}): OutgoingMessage => ({
     deduplicationId: 'd',
     groupId: 'g',
@@ -253,7 +253,7 @@ describe('PutEvents error handling', () => {
       { code: 'InvalidArgument', message: "Parameter Source is not valid. Reason: 'secret' is too long." },
       'InvalidArgument: Parameter Source',
     ],
-  ])("includes the invalid field's name in the reason, but not its value: %j", async (fault, reason) => {
+  ])("names the invalid field in the failure reason, but not the field's value: %j", async (fault, reason) => {
     const failRequest = (action: string) => (action === 'PutEvents' ? fault : undefined)
     const { publisher } = given(fault.code === 'InvalidArgument' ? { refuseEntry: () => fault } : { failRequest })
     expect(await publisher.publish([message(1)])).toEqual([{ status: 'refused', reason }])
@@ -272,7 +272,7 @@ describe('PutEvents error handling', () => {
   })
 })
 
-describe('the check that the event bus exists', () => {
+describe("the relay's check that the event bus exists", () => {
   it(
     'prevents sending to a missing bus, because EventBridge would silently drop the events',
     proves('outage-of-permission'),

@@ -13,9 +13,9 @@ const dayAgo = 1_700_000_000_000 - 24 * 60 * MINUTE
 const range = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, n) => from + n)
 const pending = (world: RelayWorld) => world.store.all().filter((row) => stateOf(row) === 'pending')
 
-describe('a sweep of very many rows', () => {
+describe('with a very large outbox table, the sweeper', () => {
   it(
-    'reads only the ten pending rows, even if many others were relayed',
+    'reads only the ten unsent events, and none of those already sent',
     proves('sweep-reads-pending-only'),
     async () => {
       const world = createRelayWorld()
@@ -47,7 +47,7 @@ describe('a sweep of very many rows', () => {
     expect(world.store.rowsRead.get('readGroup')).toBeLessThanOrEqual(LONG + sweeps * 100)
   })
 
-  it("does not let one group's long backlog starve other rows", async () => {
+  it("does not let one group's long backlog starve other events", async () => {
     const world = createRelayWorld()
     for (const n of range(1, 2000)) world.store.put(orderedRow('long', n, { created: dayAgo }))
     for (const n of range(1, 3000)) world.store.put(unorderedRow(`k${n}`, { created: dayAgo + 1 }))

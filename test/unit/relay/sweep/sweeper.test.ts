@@ -23,7 +23,7 @@ const pending = (world: RelayWorld) => events(world).filter((row) => stateOf(row
 const dayAgo = 1_700_000_000_000 - 24 * HOUR
 
 describe('the sweeper', () => {
-  it('sends a pending row only after a two-minute grace period', proves('grace-period'), async () => {
+  it('leaves a new event to the relay for two minutes before sending it', proves('grace-period'), async () => {
     const world = createRelayWorld()
     world.store.put(unorderedRow('a'))
     world.store.put(orderedRow('g', 1))
@@ -36,7 +36,7 @@ describe('the sweeper', () => {
   })
 
   it(
-    'resends a row that the relay sent but failed to mark as relayed',
+    'resends an event that the relay sent but failed to mark as relayed',
     proves('relay-dies-before-marking'),
     async () => {
       const world = createRelayWorld()
@@ -52,7 +52,7 @@ describe('the sweeper', () => {
     },
   )
 
-  it("sends a row immediately if the producer's clock was hours ahead", async () => {
+  it("does not wait hours to send an event whose producer's clock was hours ahead", async () => {
     const world = createRelayWorld()
     const far = world.clock.now() + 9 * HOUR
     const one = unorderedRow('far', { due: far, shard: 'p#07' })
@@ -64,7 +64,7 @@ describe('the sweeper', () => {
     expect(world.queue.accepted).toHaveLength(1)
   })
 
-  it('keeps an unrouted row pending until a deployment adds a route', async () => {
+  it('keeps an event that matches no route pending until a deployment adds a route', async () => {
     const world = createRelayWorld({ routes: (queue) => [{ source: 'other', to: queue }] })
     world.store.put(unorderedRow('a', { created: world.clock.now() - 10 * MINUTE }))
     await world.sweep()
@@ -77,10 +77,10 @@ describe('the sweeper', () => {
   })
 })
 
-describe('events with `deliverAt`', () => {
+describe('scheduled events (`deliverAt`)', () => {
   const waiting = (key: string, due: number, extra = {}) => unorderedRow(key, { due, shard: 't#3', ...extra })
 
-  it('are sent on time if the delivery time falls within a sweep', async () => {
+  it('are sent on time by the sweeper if they become due while it is running', async () => {
     const world = createRelayWorld()
     const now = world.clock.now()
     const rows = [waiting('missed', now - HOUR), waiting('soon', now + 40_000), waiting('later', now + 2 * MINUTE)]
@@ -94,7 +94,7 @@ describe('events with `deliverAt`', () => {
     expect(rows.map((row) => stateOf(world.store.get(keyOfRow(row))))).toEqual(['relayed', 'relayed', 'pending'])
   })
 
-  it('become pending when they are due, even if the destination is down', async () => {
+  it('change from scheduled to pending when they are due, even if the destination queue is down', async () => {
     const world = createRelayWorld()
     world.queue.outage = 'ServiceUnavailable'
     for (const n of range(1, 20)) world.store.put(waiting(`k${n}`, world.clock.now() + n))
@@ -118,7 +118,7 @@ describe('for an ordered group, the sweeper', () => {
     expect(arrivals(world.queue, 'shop/g')).toEqual([5, 6, 7, 9])
   })
 
-  it('sends an old redriven row without reading the whole group', async () => {
+  it('sends an old, redriven event without reading the whole group', async () => {
     const world = createRelayWorld()
     for (const n of range(1, 3000)) world.store.put(relayedRow(orderedRow('g', n)))
     world.store.put(orderedRow('g', 40, { created: dayAgo, redrives: 1 }))
@@ -130,8 +130,8 @@ describe('for an ordered group, the sweeper', () => {
   })
 })
 
-describe('the sweeper, with a backlog or an outage,', () => {
-  it('sends 5,000 pending rows in one run, without duplicates', async () => {
+describe('the sweeper', () => {
+  it('sends a backlog of 5,000 events in one run, without duplicates', async () => {
     const world = createRelayWorld()
     for (const n of range(1, 5000)) world.store.put(unorderedRow(`k${n}`, { created: dayAgo, shard: `p#0${n % 3}` }))
     expect(await world.sweep()).toMatchObject({ relayed: 5000, timeIsUp: false, pending: 1500 })
@@ -172,7 +172,7 @@ describe('the sweeper, with a backlog or an outage,', () => {
     },
   )
 
-  it('delivers the rows that a killed run left behind', proves('sweeper-killed'), async () => {
+  it('delivers the events that a killed sweeper invocation left unsent', proves('sweeper-killed'), async () => {
     const world = createRelayWorld()
     for (const n of range(1, 300)) world.store.put(unorderedRow(`k${n}`, { created: dayAgo }))
     for (const n of range(1, 40)) world.store.put(orderedRow('g', n, { created: dayAgo }))
@@ -195,7 +195,7 @@ describe('the sweeper, with a backlog or an outage,', () => {
     expect(arrivals(world.queue, 'shop/g')).toEqual(range(1, 40))
   })
 
-  it('stops before the Lambda timeout, leaving the remaining rows to the next run', async () => {
+  it('stops before the Lambda timeout, leaving the remaining events to its next run', async () => {
     const world = createRelayWorld()
     for (const n of range(1, 2000)) world.store.put(unorderedRow(`k${n}`, { created: dayAgo }))
     world.queue.before = () => world.clock.sleep(2000)
@@ -207,7 +207,7 @@ describe('the sweeper, with a backlog or an outage,', () => {
     expect(pending(world)).toBe(0)
   })
 
-  it('does not let failing rows in one shard starve other shards', async () => {
+  it('does not let failing events in one GSI shard starve the other shards', async () => {
     const world = createRelayWorld()
     const poison = range(1, 30).map((n) => unorderedRow(`bad${n}`, { created: dayAgo, shard: 'p#00', type: 'bad' }))
     for (const row of [
@@ -248,7 +248,7 @@ describe('the sweeper, with a backlog or an outage,', () => {
 })
 
 describe("the sweeper's report", () => {
-  it('includes the number of pending rows and the age of the oldest', proves('oldest-pending-age'), async () => {
+  it('includes the number of unsent events and the age of the oldest', proves('oldest-pending-age'), async () => {
     const world = createRelayWorld()
     world.queue.outage = 'ServiceUnavailable'
     const now = world.clock.now()
@@ -261,7 +261,7 @@ describe("the sweeper's report", () => {
     expect(world.counts.get('oldestPendingMs')).toBeLessThan(5 * MINUTE + 1000)
   })
 
-  it('includes the dead row count in the first run, and then every 15 minutes', async () => {
+  it('includes the number of dead letters in the outbox table on the first run, and then every 15 minutes', async () => {
     const world = createRelayWorld()
     for (const n of range(1, 3)) world.store.put(deadRow(unorderedRow(`k${n}`)))
     expect(await world.sweep()).toMatchObject({ deadTotal: 3 })

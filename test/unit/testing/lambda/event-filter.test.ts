@@ -6,7 +6,7 @@ const record = streamRecord({
   newImage: { pk: { S: 'K#shop/order' }, sk: { S: '-' }, shard: { S: 'p#07' }, region: { S: 'eu-central-1' } },
 })
 
-describe('event filter', () => {
+describe('the emulated Lambda event filter', () => {
   it.each<FilterPattern>([
     {},
     { eventName: ['INSERT'] },
@@ -18,7 +18,7 @@ describe('event filter', () => {
     { awsRegion: [{ 'anything-but': ['eu-west-1', 'eu-west-2'] }] },
     { awsRegion: [{ 'anything-but': { prefix: 'eu-' } }] },
     { eventName: [{ 'equals-ignore-case': 'insert' }] },
-  ])('%j matches a new pending row', (pattern) => {
+  ])('%j matches the stream record of a new outbox event', (pattern) => {
     expect(matchesFilter(record, [pattern])).toBe(true)
   })
 
@@ -29,7 +29,7 @@ describe('event filter', () => {
     { dynamodb: { OldImage: { shard: { S: [{ prefix: 'p#' }] } } } },
     { dynamodb: { NewImage: { shard: { S: [{ exists: false }] } } } },
     { awsRegion: [{ 'anything-but': { suffix: '-1' } }] },
-  ])('%j does not match a new pending row', (pattern) => {
+  ])('%j does not match the stream record of a new outbox event', (pattern) => {
     expect(matchesFilter(record, [pattern])).toBe(false)
   })
 

@@ -36,7 +36,7 @@ describe('a partial batch response', () => {
   })
 })
 
-describe('a stream batch with two retries allowed', () => {
+describe('in the Lambda emulator, a stream batch with a limit of two retries', () => {
   const failure = { status: 'failure' } as const
   const partial = (from: bigint) => ({ status: 'partial', from }) as const
   const again = (from: number, retries: number) => [{ records: batch.slice(from), retries }]

@@ -86,7 +86,12 @@ describe('an emulated DynamoDB Streams event source mapping', () => {
   type Example = [title: string, Settings, LambdaHandler<StreamEvent>, batches: string, discarded?: string]
   it.each<Example>([
     ['delivers records in order, in batches of `batchSize`', { batchSize: 3 }, done, 'abc d'],
-    ['skips what its filter does not match', { filter: { dynamodb: { Keys: { pk: { S: ['b', 'd'] } } } } }, done, 'bd'],
+    [
+      'skips records that do not match its filter',
+      { filter: { dynamodb: { Keys: { pk: { S: ['b', 'd'] } } } } },
+      done,
+      'bd',
+    ],
     [
       'resumes at the lowest sequence number among the batch item failures',
       partial,
@@ -101,10 +106,16 @@ describe('an emulated DynamoDB Streams event source mapping', () => {
       'ab ab ab cd',
       'ab',
     ],
-    ['halves a batch to find the bad record', { bisect: true, maxRetries: 1 }, failsFor('c'), 'abcd ab cd c c d', 'c'],
-    ['repeats a batch that timed out', { timeoutMs: 1000 }, firstly(() => new Promise(() => {})), 'abcd abcd'],
     [
-      'continues at the right record if records are dropped, repeated and shuffled',
+      'bisects a failing batch to find the bad record',
+      { bisect: true, maxRetries: 1 },
+      failsFor('c'),
+      'abcd ab cd c c d',
+      'c',
+    ],
+    ['retries a batch that timed out', { timeoutMs: 1000 }, firstly(() => new Promise(() => {})), 'abcd abcd'],
+    [
+      'retries from the failed record even if injected faults drop, repeat and shuffle records',
       { ...partial, faults },
       firstly(({ Records }) => failing(Records.find((record) => keyOf(record) === 'c'))),
       'adca dc',
@@ -175,7 +186,7 @@ describe('an emulated DynamoDB Streams event source mapping', () => {
     expect(most).toBeGreaterThan(1)
   })
 
-  it('reports a stream read error until reading succeeds again', async () => {
+  it('reports a failed stream read as unfinished work until a read succeeds again', async () => {
     let broken = true
     const read = async (): Promise<RawStreamRecord[]> => {
       if (broken) throw new Error('stream is away')

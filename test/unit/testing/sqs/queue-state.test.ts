@@ -15,7 +15,7 @@ function start(name = 'queue.fifo') {
   return { clock, queue, bodies: () => queue.receive(10).map(({ body }) => body) }
 }
 
-it('an in-flight message blocks only the later messages of its FIFO group', async () => {
+it('in the fake SQS queue, an in-flight message blocks only the later messages of its FIFO group', async () => {
   const { clock, queue, bodies } = start()
   const [a1, a2] = queue.receive(3)
   queue.accept({ MessageBody: 'a3', MessageGroupId: 'a' })
@@ -29,21 +29,21 @@ it('an in-flight message blocks only the later messages of its FIFO group', asyn
   expect(bodies()).toEqual(['a1', 'a2', 'a3'])
 })
 
-it('a fake FIFO queue delivers new message groups before redelivering others', async () => {
+it('a fake FIFO queue delivers message groups that were never received before it redelivers other groups', async () => {
   const { clock, queue, bodies } = start()
   queue.receive(1)
   await clock.advance(30_000)
   expect(bodies()).toEqual(['b1', 'a1', 'a2'])
 })
 
-it('a purge clears the deduplication ids', () => {
+it('purging the fake SQS queue clears its deduplication ids', () => {
   const { queue, bodies } = start()
   queue.purge()
   queue.accept({ MessageBody: 'again', MessageGroupId: 'a', MessageDeduplicationId: 'a1' })
   expect(bodies()).toEqual(['again'])
 })
 
-it('a standard queue accepts ChangeMessageVisibility after the visibility timeout', async () => {
+it('a fake standard queue accepts ChangeMessageVisibility after the visibility timeout has expired', async () => {
   const { clock, queue, bodies } = start('queue')
   const [a1] = queue.receive(1)
   await clock.advance(30_000)
@@ -51,7 +51,7 @@ it('a standard queue accepts ChangeMessageVisibility after the visibility timeou
   expect(bodies()).toEqual(['b1', 'a2'])
 })
 
-it('a FIFO receipt handle expires permanently with the visibility timeout', async () => {
+it('a fake FIFO queue rejects a receipt handle once its visibility timeout has expired', async () => {
   const { clock, queue } = start()
   const firstReceivedAt = clock.now()
   const handle = queue.receive(1)[0]?.handle ?? ''
@@ -63,7 +63,7 @@ it('a FIFO receipt handle expires permanently with the visibility timeout', asyn
   isExpired()
 })
 
-it('the visibility timeout cannot extend beyond twelve hours after the receive', async () => {
+it('the fake SQS queue rejects a visibility timeout that ends over twelve hours after the receive', async () => {
   const { clock, queue } = start()
   const handle = queue.receive(1)[0]?.handle ?? ''
   await clock.advance(1)
@@ -71,7 +71,7 @@ it('the visibility timeout cannot extend beyond twelve hours after the receive',
   expect(queue.changeVisibility(handle, 12 * 3_600_000 - 1)).toBe('ok')
 })
 
-it('a delayed message does not block the messages before it', () => {
+it('in the fake SQS queue, a delayed message does not block the messages before it', () => {
   const { queue, bodies } = start()
   queue.accept({ MessageBody: 'a3', MessageGroupId: 'a', DelaySeconds: 5 })
   expect(bodies()).toEqual(['a1', 'a2', 'b1'])
@@ -80,7 +80,7 @@ it('a delayed message does not block the messages before it', () => {
   expect(queue.depth()).toEqual({ visible: 0, invisible: 0, delayed: 0 })
 })
 
-it('a standard queue does not enforce FIFO rules for groups and receipt handles', async () => {
+it('a fake standard queue does not enforce FIFO rules for groups and receipt handles', async () => {
   const { clock, queue, bodies } = start('queue')
   const [a1] = queue.receive(1)
   expect(bodies()).toEqual(['b1', 'a2'])
@@ -102,13 +102,13 @@ it('the fake queue deletes even in-flight messages after MessageRetentionPeriod'
   expect(bodies()).toEqual(['a3'])
 })
 
-it('messages do not expire unless MessageRetentionPeriod is set explicitly', async () => {
+it('messages in the fake SQS queue do not expire unless MessageRetentionPeriod is set explicitly', async () => {
   const { clock, bodies } = start()
   await clock.advance(40 * 86_400_000)
   expect(bodies()).toEqual(['a1', 'a2', 'b1'])
 })
 
-it("counting a queue's messages does not hide a newly visible message from pollers", async () => {
+it('pollers of the fake SQS queue still notice a newly visible message after its messages were counted', async () => {
   const { clock, queue } = start()
   queue.receive(3)
   const since = clock.now()
@@ -119,9 +119,9 @@ it("counting a queue's messages does not hide a newly visible message from polle
 
 it.each([
   ['visible', 0, 1000],
-  ['hidden', 5000, 1000],
+  ['invisible', 5000, 1000],
   ['in one group', 0, 1],
-])('receiving one message does not scan a backlog that is %s', (_, visibleAt, groups) => {
+])('the fake SQS queue returns one message without scanning a backlog that is %s', (_, visibleAt, groups) => {
   const state = createQueueState({ fifo: true })
   const seen = new Set<object>()
   const watched: ProxyHandler<StoredMessage> = {
