@@ -40,7 +40,7 @@ async function open(section: string, handlers: readonly Handler[], names: Record
   return { ...drill, release, expectCalm, next: await drill.read(`guides/changes.md#${section}`, names) }
 }
 
-it('`redrive` delivers events that were written before their type had a route or handler', async () => {
+it('`redrive` delivers events that became dead letters because their handler was not deployed yet', async () => {
   const { runs, handler } = createHandlers()
   const before = [handler('pay')]
   const after = { handlers: [...before, handler('track', 'parcel.lost')] }
@@ -96,7 +96,7 @@ it('renaming a handler loses neither retrying events nor dead letters', async ()
   await drill.expectCalm()
 })
 
-it('`ignore` keeps the events of a removed handler from becoming dead letters', async () => {
+it("listing a removed handler's event type in `ignore` keeps events of that type from becoming dead letters", async () => {
   const { runs, handler, failing } = createHandlers()
   const drill = await open('remove-a-handler', [handler('pay'), failing('confirm', 'mail')])
   for (const key of ['dead', 'retrying']) await drill.write({ type: 'mail', key })
@@ -138,7 +138,7 @@ it('an event rejected by a stricter schema can be redriven once the schema is fi
   await drill.expectCalm()
 })
 
-it('redrive and `replay --missing` recover the events that new handlers missed during a rollback', async () => {
+it('after a rollback is undone, `redrive` and `replay --missing` deliver the events that the rolled-back handlers missed', async () => {
   const { runs, handler } = createHandlers()
   const older = [handler('pay')]
   const newer = [...older, handler('send-confirmation'), handler('track', 'parcel.lost')]

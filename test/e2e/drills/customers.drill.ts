@@ -18,7 +18,7 @@ it('`forget` accepts a prefix of the event id', async () => {
   expect(await drill.search(ADDRESS)).toEqual([])
 })
 
-it('`forget --undelivered` erases an event that is still being retried', async () => {
+it('`forget --undelivered` erases an event that is still being retried, and stops the retries', async () => {
   const provider = createProvider()
   const drill = await openDrill({ shop: { handlers: [provider.handler('pay', {})] } })
   await drill.write({ key: 'order/17', data: ADDRESS })

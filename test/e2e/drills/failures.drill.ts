@@ -65,7 +65,7 @@ it('`redrive` can select a dead letter that is behind ten others in a FIFO DLQ',
   expect(drill.deadLetters.depth()).toMatchObject({ visible: 0, invisible: 0 })
 })
 
-it('dead letters can still be redriven 60 days after the DLQ was purged', async () => {
+it('dead letters can still be redriven from the ledger 60 days after the DLQ was purged', async () => {
   const provider = createProvider()
   const large = randomBytes(786_432).toString('base64')
   const decode = (body: string) => ({
@@ -113,7 +113,7 @@ it('`show` prints the error details of handlers that throw a TypeError, a connec
   expect(JSON.stringify(drill.logs)).not.toContain('zip')
 })
 
-it('the CLI finds third-party events by the ids shown in the logs', async () => {
+it('an event that came from another system can be looked up in the CLI by the id shown in the logs', async () => {
   const provider = createProvider()
   const decode = (body: string) =>
     body.startsWith('csv')
@@ -151,7 +151,7 @@ it('the CLI finds third-party events by the ids shown in the logs', async () => 
   expect(await drill.search('secret')).toEqual([])
 })
 
-it('the CLI asks for --key when an argument matches two different events', async () => {
+it("the CLI asks for --key when an argument could be one event's key or another event's group and sequence number", async () => {
   const drill = await openDrill({ shop: { handlers: [createProvider().handler('pay')] } })
   const source = 'https://example.org/shop'
   const ids = [

@@ -54,7 +54,7 @@ it('`verify` finds and resends a redriven dead letter that was lost in a queue p
   await drill.expectOk()
 })
 
-it('`verify` does not resend events that a renamed handler handled under the old name', async () => {
+it('`verify` does not resend events that were handled before their handler was renamed', async () => {
   const { handler, runs } = createRecorder()
   const drill = await open([handler('confirm')], runs)
   for (const key of '12345') await drill.send(key)
@@ -69,7 +69,7 @@ it('`verify` does not resend events that a renamed handler handled under the old
   await drill.expectOk()
 })
 
-it('`verify` resends the events that were lost when a rollback removed a paused handler', async () => {
+it('`verify` resends the events that a paused handler missed because a rollback temporarily removed the handler', async () => {
   const { handler, runs } = createRecorder()
   const drill = await open([handler('pay'), handler('mail')], runs)
   await drill.send('before')
@@ -92,7 +92,7 @@ it('`verify` resends the events that were lost when a rollback removed a paused 
   await drill.expectOk()
 })
 
-it('`verify` resends an event whose retry was lost because a rollback removed its handler', async () => {
+it('`verify` resends an event that was never retried because a rollback temporarily removed its handler', async () => {
   const { handler, runs, retrying } = createRecorder()
   const drill = await open([handler('pay'), handler('mail')], runs)
   retrying.add('mail 1')
@@ -125,7 +125,7 @@ it('`verify` resends the events that expired from SQS while the consumer was dow
   await drill.expectOk()
 })
 
-it('`verify --accept` stops reporting an unfinished event whose handler was deliberately removed', async () => {
+it('`verify --accept` acknowledges an event as lost after its handler was removed on purpose', async () => {
   const { handler, runs, retrying } = createRecorder()
   const drill = await open([handler('pay'), handler('mail')], runs)
   retrying.add('mail 1')

@@ -88,7 +88,7 @@ it('the CLI shows which dead letter is blocking a group', async () => {
   await drill.type('status')
 })
 
-it('`status` explains the visibility timeout delay that follows a broken deployment', async () => {
+it('after a deployment that crashed at startup, `status` explains that messages are waiting out their visibility timeout', async () => {
   const provider = Object.assign(createProvider(), { isDown: false })
   const drill = await openDrill({ shop: { handlers: [provider.handler('pay')] } })
   await drill.write({ key: '1', group: 'g' })

@@ -9,7 +9,7 @@ import { createProvider } from './provider.ts'
 const TOTAL = Number(process.env['DRILL_LETTERS'] ?? 1000)
 const IN_GROUP = 500
 
-it(`two handlers have ${TOTAL} dead letters, ${IN_GROUP} of them in one group`, async () => {
+it(`the CLI lists and redrives dead letters within 256 MB of memory (${TOTAL} dead letters, ${IN_GROUP} of them in one group)`, async () => {
   const provider = createProvider()
   const drill = await openDrill({ shop: { handlers: [provider.handler('pay'), provider.handler('mail')] } })
   const sequences = upTo(IN_GROUP / 2)

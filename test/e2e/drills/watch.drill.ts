@@ -39,7 +39,7 @@ it('the MessagesStuck alarm fires while a consumer cannot access the ledger tabl
   await drill.type('status')
 })
 
-it('`status` keeps reporting a lost event until an operator runs `verify --accept`', async () => {
+it('`status` keeps reporting a lost event until an operator acknowledges the loss with `verify --accept`', async () => {
   const drill = await openDrill({ shop: { handlers: [createRecorder().handler('pay')] } })
   await drill.write({ key: 'handled' })
   await drill.run()

@@ -62,7 +62,7 @@ it('`status` reports an interrupted replay, and prints the command that resumes 
   expect((await drill.json('status')).notes).toEqual([])
 })
 
-it('`forget` does not warn about leftover data because of messages in an unrelated queue', async () => {
+it('`forget` does not warn that data may remain in a queue that the erased event was never sent to', async () => {
   const track = on('parcel.lost', 'track', () => Promise.reject(retryLater({ seconds: 3600 })))
   const drill = await open({ parcels: { handlers: [track] } })
   await drill.write({ key: '1', data: { name: 'Carla Diaz' } })
@@ -73,7 +73,7 @@ it('`forget` does not warn about leftover data because of messages in an unrelat
   expect(await drill.search('Carla Diaz')).toEqual([])
 })
 
-it('`replay --missing` advises a second redrive when a redriven message was lost', async () => {
+it('`replay --missing` tells the operator to run `redrive` again when a redriven dead letter was lost in a queue purge', async () => {
   const drill = await open()
   drill.broken.add('1')
   await drill.order(['1'])
@@ -87,7 +87,7 @@ it('`replay --missing` advises a second redrive when a redriven message was lost
   expect(drill.runs).toEqual(['pay 1'])
 })
 
-it('`replay --missing` warns of duplicate work when the handler appears to have been renamed', async () => {
+it('`replay --missing` warns that a renamed handler would repeat the work done under its old name', async () => {
   const drill = await open()
   await drill.order(['1', '2', '3', '4', '5'])
   await drill.run(DAY)
@@ -105,7 +105,7 @@ it('`replay --missing` warns of duplicate work when the handler appears to have 
   expect(drill.runs.slice(5)).toEqual(['charge 6', 'charge 7'])
 })
 
-it('`replay --missing` warns that events already expired from the outbox were not checked', async () => {
+it('`replay --missing` warns that it cannot check events whose outbox rows have expired', async () => {
   const drill = await open()
   await drill.order(['before'])
   for (let day = 0; day < 16; day++) {

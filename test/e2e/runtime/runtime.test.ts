@@ -34,9 +34,9 @@ async function lineWith({ logs }: RuntimeFunction, text: string): Promise<string
   return waitFor(() => logs.find((line) => line.includes(text)))
 }
 
-describe.concurrent.for(VARIANTS)('Node $node, $format, $logFormat logs', (variant) => {
+describe.concurrent.for(VARIANTS)('in the Lambda runtime (Node $node, $format, $logFormat logs)', (variant) => {
   it.for(['hangsInHandler', 'hangsBehindMiddy5', 'hangsInAround', 'hangsInSchema'])(
-    '%s: only the event that hangs becomes a dead letter, not the whole batch',
+    'only the event that hangs becomes a dead letter, not its whole batch (%s)',
     async (name, test) => {
       const { aws, queue, names, deploy, consume, write } = await openDeployment(variant, test)
       await write(1, 2, 3, 4, 5, 6, 7, 8, 9, 10)
@@ -57,14 +57,14 @@ describe.concurrent.for(VARIANTS)('Node $node, $format, $logFormat logs', (varia
   )
 
   it.for(['hangsInProcessOnce', 'hangsInSend', 'hangsInCollect'])(
-    '%s: a call that never settles ends in a Lambda timeout',
+    'awaiting a promise that never resolves ends in a Lambda timeout (%s)',
     async (name, test) => {
       const { deploy } = await openDeployment(variant, test)
       await expect(deploy(`faulty.${name}`, { timeoutSeconds: 3 }).invoke({})).rejects.toThrow('{"status":"timeout"}')
     },
   )
 
-  it('the relay abandons a publisher that hangs, and the event stays pending', async (test) => {
+  it('the relay stops waiting for a send that hangs, and leaves the event pending in the outbox', async (test) => {
     const { aws, deploy, write } = await openDeployment(variant, test)
     await write(1)
     const relay = deploy('faulty.hangsInPublisher', { timeoutSeconds: 20 })
@@ -75,7 +75,7 @@ describe.concurrent.for(VARIANTS)('Node $node, $format, $logFormat logs', (varia
     expect(await leftoversOf(relay)).toEqual(NOTHING)
   })
 
-  it('the bundled Lambda functions deliver events without leaving timers or requests pending', async (test) => {
+  it('the bundled functions deliver events without leaving Node.js timers or requests pending', async (test) => {
     const { aws, queue, names, deploy, consume } = await openDeployment(variant, test)
     const { outboxTable } = aws
     const Parameters = [
@@ -115,7 +115,7 @@ describe.concurrent.for(VARIANTS)('Node $node, $format, $logFormat logs', (varia
     ])
   })
 
-  it("this suite's leak check detects timers and requests that outlive an invocation", async (test) => {
+  it("this suite's leak check detects Node.js timers and requests that outlive an invocation", async (test) => {
     const leaking = (await openDeployment(variant, test)).deploy('faulty.leavesWork')
     await leaking.invoke({})
     expect(await leftoversOf(leaking)).toEqual(['timers=1 requests=1'])

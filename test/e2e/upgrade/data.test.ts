@@ -45,7 +45,7 @@ describe.each([...UPGRADES, ...ROLLBACKS])('data written by version %s and read 
     expect(sqs.queue.depth()).toMatchObject({ visible: 0, invisible: 0 })
   })
 
-  it('reusing an event key is still detected as a duplicate or a conflict', async () => {
+  it('writing an event with an already used idempotency key is still detected as a duplicate', async () => {
     const { old, now } = await start()
     const events = [order('a'), order('b', { key: 'b', data: { name: 'b', list: [1, { z: 1, a: 2 }] } })]
     const first = await old.write(...events)
@@ -78,7 +78,7 @@ describe.each([...UPGRADES, ...ROLLBACKS])('data written by version %s and read 
     expect(await now.deadLetters()).toEqual([])
   })
 
-  it.runIf(to === 'main')('discarding all dead letters skips a dead letter that was already redriven', async () => {
+  it.runIf(to === 'main')('`discard --all` leaves alone a dead letter that was just redriven', async () => {
     const { old, now, troubles, system, finished } = await start()
     troubles.set('good', 'dead').set('bad', 'dead')
     const [good] = (await old.write(order('good'), order('bad'))).events
@@ -103,7 +103,7 @@ describe.each([...UPGRADES, ...ROLLBACKS])('data written by version %s and read 
     expect([finished('ship'), finished('mail')]).toEqual([['a'], ['a']])
   })
 
-  it('processOnce takes over from a crashed process only after the lease expires', async () => {
+  it("`processOnce` retries the work of a crashed process only after that process's lease expires", async () => {
     const { old, now, clock } = await start()
     const options = { consumer: 'shop', handler: 'own', eventId: 'e-1', clock, logger: old.app.logger }
     await old.api.processOnce(old.ledger, options, () => Promise.reject(new Error('no answer')))
@@ -116,7 +116,7 @@ describe.each([...UPGRADES, ...ROLLBACKS])('data written by version %s and read 
     expect(await run()).toEqual({ status: 'duplicate' })
   })
 
-  it('workers handle the pending and redriven events that the other version wrote', async () => {
+  it('polling workers handle the events and redriven dead letters that the first version left behind', async () => {
     const { old, now, troubles, finished, sqs } = await start()
     troubles.set('dead', 'dead')
     await old.forWorkers.transact({ events: [order('dead'), inGroup('g1')] })
@@ -162,7 +162,7 @@ describe.each([...UPGRADES, ...ROLLBACKS])('data written by version %s and read 
     expect(finished('ship').sort()).toEqual(['done', 'g', 'new', 'old'])
   })
 
-  it('replay works across the version change', async () => {
+  it('a replay sent by the first version is handled once by the second', async () => {
     const { old, now, system, finished } = await start()
     await old.write(order('a'))
     await old.deliver()
@@ -182,7 +182,7 @@ describe.each([...UPGRADES, ...ROLLBACKS])('data written by version %s and read 
     ])
   })
 
-  it('reusing the key of an expired event creates a new event', async () => {
+  it('an event that reuses the idempotency key of an expired event is handled as a new event', async () => {
     const { old, now, system, finished } = await start()
     await old.write(order('first', { key: 'a' }))
     await old.deliver()
@@ -215,8 +215,8 @@ describe.each([...UPGRADES, ...ROLLBACKS])('data written by version %s and read 
   )
 })
 
-describe('events written by release cf28da9', () => {
-  it('are still deduplicated by group and sequence number', async () => {
+describe('events written by the old release cf28da9', () => {
+  it('are still detected as duplicates when the current version writes the same group and sequence number', async () => {
     const { deploy } = await createWorld('cf28da9')
     const [old, now] = [await deploy('cf28da9'), await deploy('main')]
     const version = (sequence: number, name = 'a') => order(name, { group: 'ann', sequence })
@@ -226,7 +226,7 @@ describe('events written by release cf28da9', () => {
     await expect(now.write(version(1), version(2))).rejects.toMatchObject({ code: 'EVENT_CONFLICT' })
   })
 
-  it('are replayed to only the selected handler by a worker of the current version', async () => {
+  it('can be replayed to a single handler of a current-version polling worker', async () => {
     const { deploy, system, clock, finished } = await createWorld('cf28da9')
     const [old, now] = [await deploy('cf28da9'), await deploy('main')]
     await old.forWorkers.transact({ events: [order('a')] })
@@ -237,7 +237,7 @@ describe('events written by release cf28da9', () => {
     expect([finished('ship'), finished('mail')]).toEqual([['a'], ['a', 'a']])
   })
 
-  it('are not handled twice after a two-step upgrade through release a141603', async () => {
+  it('are not handled twice after an upgrade to release a141603 and then to the current version', async () => {
     const { deploy, troubles, finished, runs } = await createWorld('cf28da9')
     const [first, second, now] = [await deploy('cf28da9'), await deploy('a141603'), await deploy('main')]
     troubles.set('failed', 'retry').set('dead', 'dead').set('twice', 'dead')

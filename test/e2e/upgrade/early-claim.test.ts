@@ -4,7 +4,7 @@ import { load, since } from '../../support/released.ts'
 import { HOUR } from '../../support/wired-shop.ts'
 
 it.for(since('a141603'))(
-  'a consumer of release %s finishes the events of a killed current-version consumer',
+  'when a current-version consumer is killed mid-batch, a consumer of release %s finishes the events',
   async (release) => {
     const api = await load(release, 'src/index.ts', 'src/consumer/index.ts')
     await killAtEachRequest((shop) => {

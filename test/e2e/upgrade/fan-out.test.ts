@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import type { Untyped } from '../../support/released.ts'
 import { createWorld, order } from './world.ts'
 
-it('a consumer of release fdd27bdf skips the events that discardRelated discarded', async () => {
+it('a consumer of release fdd27bdf skips the follow-up events that the current `discard --related` discarded', async () => {
   const world = await createWorld('main')
   const [old, now] = [await world.deploy('fdd27bdf'), await world.deploy('main')]
   const { clock } = world.system

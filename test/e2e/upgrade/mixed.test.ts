@@ -38,16 +38,19 @@ it.each(BESIDE)('delivery and redrive work while some components still run relea
   expect((await now.api.listRetries(system)).items).toEqual([])
 })
 
-it.each(BESIDE)('current workers keep a group in order alongside workers of release %s', async (release) => {
-  const { old, now, finished } = await start({}, release)
-  const names = Array.from({ length: 12 }, (_, n) => `g${n}`)
-  for (const [n, name] of names.entries()) await (n % 2 ? old : now).forWorkers.transact({ events: [inGroup(name)] })
-  await Promise.all([old.work(), now.work()])
-  expect([finished('ship'), finished('mail')]).toEqual([names, names])
-})
+it.each(BESIDE)(
+  'polling workers of the current version and of release %s together keep a group in order',
+  async (release) => {
+    const { old, now, finished } = await start({}, release)
+    const names = Array.from({ length: 12 }, (_, n) => `g${n}`)
+    for (const [n, name] of names.entries()) await (n % 2 ? old : now).forWorkers.transact({ events: [inGroup(name)] })
+    await Promise.all([old.work(), now.work()])
+    expect([finished('ship'), finished('mail')]).toEqual([names, names])
+  },
+)
 
 describe('a dead letter stored by the current version', () => {
-  it('can still be redriven after failing again in release a141603', async () => {
+  it('can still be redriven after it fails a second time in a consumer of the old release a141603', async () => {
     const { old, now, troubles, sqs, finished } = await start()
     troubles.set('a', 'dead')
     await now.write(order('a'))
@@ -61,7 +64,7 @@ describe('a dead letter stored by the current version', () => {
     expect([finished('ship'), finished('mail'), await now.deadLetters()]).toEqual([['a'], ['a'], []])
   })
 
-  it('stays discarded when release a141603 receives the message again', async () => {
+  it('does not run after a discard, even if a consumer of the old release a141603 receives its DLQ message', async () => {
     const { old, now, troubles, sqs, system, finished } = await start()
     troubles.set('a', 'dead')
     await now.write(order('a'))
@@ -76,7 +79,7 @@ describe('a dead letter stored by the current version', () => {
     expect(finished('mail')).toEqual([])
   })
 
-  it('is erased only by the current `forget`, not by `forget` of release a141603', async () => {
+  it('survives `forget` of the old release a141603, but is erased by the current `forget`', async () => {
     const { old, now, troubles, system } = await start()
     troubles.set('a', 'dead')
     await now.write(order('a'))
@@ -90,7 +93,7 @@ describe('a dead letter stored by the current version', () => {
   })
 })
 
-describe('after a rollback to a141603', () => {
+describe('after a rollback to the old release a141603', () => {
   it('events postponed by `pause` or retryLater are handled once', async () => {
     const { old, now, troubles, system, finished } = await start()
     troubles.set('waits', now.api.retryLater({ seconds: 600 }))
@@ -106,7 +109,7 @@ describe('after a rollback to a141603', () => {
   })
 
   it.each(['old', 'now'] as const)(
-    'a redrive delivers the events that a dead letter was blocking (consumer version: %s)',
+    'a redrive delivers the events that were waiting behind a dead letter (the consumer runs the %s version)',
     async (which) => {
       const world = await start({ onDeadLetter: 'hold' })
       const { old, now, troubles, finished } = world
@@ -125,7 +128,7 @@ describe('after a rollback to a141603', () => {
     },
   )
 
-  it('events with an unsupported key, group or source stay pending until the next upgrade', async () => {
+  it('an event with a key such as "Müller & Söhne", which that release does not support, stays in the outbox until the next upgrade', async () => {
     const { old, now, finished } = await start()
     await now.write(
       order('key', { key: 'Müller & Söhne' }),
@@ -140,7 +143,7 @@ describe('after a rollback to a141603', () => {
     expect(finished('mail').sort()).toEqual(['group', 'key', 'plain', 'source'])
   })
 
-  it('rescheduling or canceling a timer before the rollback still takes effect', async () => {
+  it('a timer that was rescheduled or canceled before the rollback stays rescheduled or canceled', async () => {
     const { old, now, clock, finished } = await start()
     const timer = (name: string, timer: string) => order(name, { timer, deliverAt: new Date(clock.now() + 3 * MINUTE) })
     await now.write(timer('replaced', 'unpaid/1'), timer('cleared', 'unpaid/2'))

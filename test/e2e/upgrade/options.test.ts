@@ -17,7 +17,7 @@ beforeEach(() => void vi.spyOn(console, 'warn').mockReturnValue())
 afterEach(() => void vi.restoreAllMocks())
 
 it.each(['cf28da9', 'main'] as const)(
-  'constructs ignore an unknown property in their props, in version %s',
+  'the CDK constructs of version %s ignore an unknown property in their props',
   async (version) => {
     const { TransactionalOutbox } = await load(version, 'cdk/index.ts')
     const stack = new Stack(createApp(), 'Stack')
@@ -29,8 +29,8 @@ it.each(['cf28da9', 'main'] as const)(
   },
 )
 
-describe.each(['a141603', 'main'] as const)('options with an unknown property, in version %s', (version) => {
-  it('are accepted by createPublisher, listDeadLetters and the test kit, but rejected by redrive', async () => {
+describe.each(['a141603', 'main'] as const)('in version %s, an unknown property in an options object', (version) => {
+  it('is ignored by harmless functions such as listDeadLetters, but rejected by redrive', async () => {
     const { deploy, system } = await createWorld(version)
     const { api } = await deploy(version)
     const { waitFor, sqsRecord } = await load(version, 'src/testing/index.ts')

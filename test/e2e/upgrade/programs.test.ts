@@ -45,7 +45,7 @@ describe.each(['cf28da9', 'main'] as const)('code written for release cf28da9, r
     expect(await one.claim()).toEqual([])
   })
 
-  it('releases, fails and redrives a pulled event', async () => {
+  it('can lease an event with `outbox.pull`, and then release, retry or dead-letter that event', async () => {
     const { api, table, system, pulled, pull, clock, redrive } = await start()
     const [{ id }] = (await pulled.transact({ events: [order('a')] })).events
     const puller = pull({ maxClaims: 2 })
@@ -66,7 +66,7 @@ describe.each(['cf28da9', 'main'] as const)('code written for release cf28da9, r
     expect(await next()).toMatchObject({ claims: 1, note })
   })
 
-  it('lists the rows that are pending for pull workers, and handles them with runPullWorker', async () => {
+  it("can list the events written with `delivery: 'pull'`, and handle them with runPullWorker", async () => {
     const { api, system, engine, pulled, pull, work, finished } = await start()
     await pulled.transact({ events: [inGroup('g1'), inGroup('g2')] })
     const named = { ...system, pullSources: ['shop'] }
@@ -95,7 +95,7 @@ describe.each(['cf28da9', 'main'] as const)('code written for release cf28da9, r
     expect(finished('mail')).toEqual(['g1', 'g2'])
   })
 
-  it('moves messages out of a dead-letter queue', async () => {
+  it('can redrive DLQ messages with redriveMessage and redriveMessages', async () => {
     const { api, sqs, queues, troubles, write, deliver, finished, deadLetters } = await start()
     for (const name of ['a', 'g1', 'g2']) troubles.set(name, 'dead')
     const [{ id }] = (await write(order('a'), inGroup('g1'), inGroup('g2'))).events
@@ -179,7 +179,7 @@ describe.each(['cf28da9', 'main'] as const)('code written for release cf28da9, r
 })
 
 it.each(since('a141603'))(
-  'a consumer works with a ledger object that has only the methods of release %s',
+  'the current consumer works with a ledger object created by release %s, which lacks the newer methods',
   async (release) => {
     const { deploy, troubles, finished } = await createWorld(release)
     const [old, now] = [await deploy(release), await deploy('main')]

@@ -68,7 +68,7 @@ it.each(since('1dce0ea'))('every resource keeps its logical id in an upgrade fro
 })
 
 it.each(since('4fcef0a'))(
-  'the verifier and its alarms keep their logical ids in an upgrade from release %s',
+  'the scheduled `verify` Lambda and its alarms keep their logical ids in an upgrade from release %s',
   async (release) => {
     const idsOf = async (version: Release | 'main'): Promise<string[]> => {
       const stack = new Stack(createApp(), 'Stack')
@@ -101,9 +101,12 @@ it.each([
   },
 )
 
-it.each(WATCHED_ALARMS)('%s still synthesizes, as it did in release 4fcef0a', async (_, synthesize) => {
-  for (const version of ['4fcef0a', 'main'] as const) {
-    const { TransactionalOutbox } = await load(version, 'cdk/index.ts')
-    expect(() => synthesize(TransactionalOutbox), version).not.toThrow()
-  }
-})
+it.each(WATCHED_ALARMS)(
+  'a CDK app with %s synthesizes without an error, as it did in release 4fcef0a',
+  async (_, synthesize) => {
+    for (const version of ['4fcef0a', 'main'] as const) {
+      const { TransactionalOutbox } = await load(version, 'cdk/index.ts')
+      expect(() => synthesize(TransactionalOutbox), version).not.toThrow()
+    }
+  },
+)

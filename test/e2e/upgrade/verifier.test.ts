@@ -28,7 +28,7 @@ async function open() {
 }
 
 it.for(bothWaysSince('4fcef0a'))(
-  "the verifiers of versions %s and %s complete one scan by resuming from each other's checkpoints",
+  "the scheduled `verify` Lambdas of versions %s and %s can resume a table scan from each other's checkpoints",
   async (versions) => {
     const { invoke } = await open()
     let [report, turns] = [await invoke(versions[0], MINUTE), 1]
@@ -37,7 +37,7 @@ it.for(bothWaysSince('4fcef0a'))(
   },
 )
 
-it('the verifier of release 4fcef0a still counts over 1,000 losses recorded by the current version', async () => {
+it('the scheduled `verify` Lambda of release 4fcef0a reads all 1,043 lost events that the current version recorded', async () => {
   const { invoke, system, clock } = await open()
   await invoke('main')
   const checked = checkSystem('test', system)

@@ -20,7 +20,7 @@ async function open() {
   return { ...world, old, now, check }
 }
 
-it('verify reports events sent by release 1dce0ea as unknown, because their destinations were not recorded', async () => {
+it('`verify` cannot check events sent by release 1dce0ea, which did not record where it sent them', async () => {
   const { old, check } = await open()
   await old.write(order('a'), order('b', { group: 'g' }))
   await old.deliver()
@@ -50,7 +50,7 @@ it('verify can resend a lost event to a consumer of release 1dce0ea', async () =
   expect(await check()).toMatchObject({ ok: true, checked: 3 })
 })
 
-it('verify names the ledger table in the report after an AccessDeniedException', async () => {
+it('`verify` names the ledger table that it could not check because access was denied', async () => {
   const { now, check, system, ledgerTable } = await open()
   await now.write(order('a'))
   await now.deliver()
@@ -65,7 +65,7 @@ it('verify names the ledger table in the report after an AccessDeniedException',
   })
 })
 
-it('the IAM roles of release 1dce0ea allow verify to find, resend and accept lost events', async () => {
+it('the IAM policies of release 1dce0ea are enough for `verify` to find, resend and acknowledge lost events', async () => {
   const { now, check, system, sqs, ledgerTable, finished } = await open()
   const stack = new Stack(createApp(), 'Stack')
   const outbox = new (await load('1dce0ea', 'cdk/index.ts')).TransactionalOutbox(stack, 'Outbox')
@@ -147,13 +147,13 @@ describe.each(bothWaysSince('4fcef0a'))('data written by version %s and verified
     for (const version of [first, next]) expect(await check(version)).toMatchObject({ ok: true, checked: 2 })
   })
 
-  it('a loss acknowledged with `accept` in one version is not reported by the other', async () => {
+  it('a lost event that an operator acknowledged with `verify --accept` is not reported again', async () => {
     const { first, next, check } = await start()
     expect(await check(first, { accept: { by: 'bob', reason: 'a test order' } })).toMatchObject({ accepted: 1 })
     expect(await check(next)).toMatchObject({ ok: true, unaccounted: 0 })
   })
 
-  it('the verifier keeps reporting a lost event across the version change, until a repair', async () => {
+  it('the scheduled `verify` Lambda keeps reporting a lost event until the event is resent and handled', async () => {
     const { next, system, clock, queues, check } = await start()
     const invoke = async (version: Release | 'main') => {
       const { runVerifier } = await load(version, 'src/ops/verify/verifier.ts')

@@ -76,17 +76,21 @@ describe('commands that only read', () => {
     for (const document of documents) expect(JSON.parse(document)).toHaveProperty('pending')
   })
 
-  it('dead-letters groups dead letters that have the same failure', proves('operate-dead-letters'), async () => {
-    const { code, out } = await run('dead-letters')
-    expect(code).toBe(EXIT.incomplete)
-    expect(out).toMatch(/2 +│ shop\/send-confirmation-mail/)
-    expect(out).toContain('4 dead letters with 3 kinds of failure.')
-    const { groups, total } = await json('dead-letters', '--handler', 'shop/reserve-stock')
-    expect([groups, total]).toEqual([[expect.objectContaining({ count: 1 })], 1])
-    const each = await run('dead-letters', '--each', '--failure', 'mailbox')
-    expect(each.out.match(/shop\/send-/g)).toHaveLength(2)
-    expect(await json('dead-letters', '--handler', 'nobody/here')).toMatchObject({ total: 0 })
-  })
+  it(
+    '`dead-letters` combines dead letters with the same error into one line',
+    proves('operate-dead-letters'),
+    async () => {
+      const { code, out } = await run('dead-letters')
+      expect(code).toBe(EXIT.incomplete)
+      expect(out).toMatch(/2 +│ shop\/send-confirmation-mail/)
+      expect(out).toContain('4 dead letters with 3 kinds of failure.')
+      const { groups, total } = await json('dead-letters', '--handler', 'shop/reserve-stock')
+      expect([groups, total]).toEqual([[expect.objectContaining({ count: 1 })], 1])
+      const each = await run('dead-letters', '--each', '--failure', 'mailbox')
+      expect(each.out.match(/shop\/send-/g)).toHaveLength(2)
+      expect(await json('dead-letters', '--handler', 'nobody/here')).toMatchObject({ total: 0 })
+    },
+  )
 
   it('`show` finds an event by id prefix, or by source and key', async () => {
     const { code, out } = await run('show', idOf(1).slice(0, 8))
@@ -112,7 +116,7 @@ describe('commands that only read', () => {
     expect(await json('list', '--state', 'dead')).toMatchObject({ rows: [{ key: 'k4' }], more: false })
   })
 
-  it('can be pointed at a consumer with --consumer or with environment variables', async () => {
+  it("find a consumer's ledger and queues through --consumer or through environment variables", async () => {
     const { name, ledgerTable, queueUrl, deadLetterQueueUrl } = world.system.consumers[0] ?? expect.fail()
     const [queue, deadLetterQueue] = [queueUrl, deadLetterQueueUrl].map((url) => url.split('/').at(-1))
     const consumer = ['--consumer', `${name}=${ledgerTable},${queue},${deadLetterQueue}`]
@@ -141,17 +145,17 @@ it.each<[string, readonly string[], RegExp]>([
   ['an unknown id', ['show', 'abcdef01'], /no .*id that starts with abcdef01/i],
   ['an id that is too short', ['show', idOf(1).slice(0, 5)], /event not found/i],
   ['an event that does not exist', ['show', 'test', 'nothing', '--json'], /event not found/i],
-  ['no selection', ['redrive'], /select dead letters/i],
-  ['no reason', ['discard', '--all'], /--reason/],
-  ['an unknown state', ['list', '--state', 'lost'], /--state must be one of/],
+  ['`redrive` without a filter or id', ['redrive'], /select dead letters/i],
+  ['`discard` without --reason', ['discard', '--all'], /--reason/],
+  ['an unknown --state', ['list', '--state', 'lost'], /--state must be one of/],
   ['an unknown option', ['status', '--frob'], /unknown option/],
   ['an unknown command', ['frobnicate'], /unknown command/],
   ['a missing argument', ['show'], /missing required argument/],
-  ['a wrong interval', ['status', '--watch', 'often'], /--watch/],
-  ['no handler', ['replay', '--source', 'old'], /--handler/],
-  ['a handler without its consumer', [...REPLAY, '--handler', 'count', '--yes'], /consumer\/handler/],
-  ['a wrong time', [...REPLAY, '--from', 'yesterday'], /--from must be a date/],
-  ['a wrong rate', [...REPLAY, '--per-second', '0'], /--per-second must be/],
+  ['an invalid --watch interval', ['status', '--watch', 'often'], /--watch/],
+  ['`replay` without --handler', ['replay', '--source', 'old'], /--handler/],
+  ['a handler name without its consumer prefix', [...REPLAY, '--handler', 'count', '--yes'], /consumer\/handler/],
+  ['an invalid --from date', [...REPLAY, '--from', 'yesterday'], /--from must be a date/],
+  ['an invalid --per-second rate', [...REPLAY, '--per-second', '0'], /--per-second must be/],
 ])('rejects %s with a one-line error message', async (_, argv, message) => {
   const { code, out, err } = await run(...argv)
   expect([code, out]).toEqual([EXIT.refused, ''])
@@ -206,7 +210,7 @@ describe('commands that change something', () => {
     expect(await run(...REPLAY, '--yes')).toMatchObject(again)
   })
 
-  it('`replay --group` reports how many erased events were skipped', async () => {
+  it('`replay --group` reports how many events it skipped because `forget` had erased them', async () => {
     const group = 'Zoë Müller'
     await world.putRow(relayedRow(orderedRow(group, 1, { source: 'old' })))
     await world.putRow(

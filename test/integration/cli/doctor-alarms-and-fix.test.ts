@@ -38,11 +38,14 @@ describe('the alarm checks of `doctor`', () => {
   ]
 
   it.each([
-    ['the default policy', {}],
-    ['a policy for CloudWatch', { topic: { Policy: policy('Allow', { Service: 'cloudwatch.amazonaws.com' }) } }],
-    ['a function as action', { alarm: { AlarmActions: ['arn:aws:lambda:eu-west-1:1:function:page'] } }],
+    ['an SNS topic with the default policy', {}],
+    [
+      'an SNS topic whose policy allows CloudWatch',
+      { topic: { Policy: policy('Allow', { Service: 'cloudwatch.amazonaws.com' }) } },
+    ],
+    ['a Lambda action', { alarm: { AlarmActions: ['arn:aws:lambda:eu-west-1:1:function:page'] } }],
     ['a composite alarm', { alarm: silent, CompositeAlarms: composite('ALARM("Dead") OR ALARM(x)') }],
-  ])('accept an alarm whose notifications use %s', async (_, given) => {
+  ])('report no problem for an alarm that notifies through %s', async (_, given) => {
     expect(await findings(given)).toEqual([])
   })
 
@@ -60,10 +63,10 @@ describe('the alarm checks of `doctor`', () => {
 
   it.each([
     ['has no subscription', true, { SubscriptionsConfirmed: '0' }],
-    ['refuses CloudWatch', false, { Policy: policy('Deny', '*') }],
-    ['has a key that CloudWatch cannot use', false, { KmsMasterKeyId: 'alias/aws/sns' }],
-    ['is gone', false, awsError('NotFoundException')],
-  ])('report an SNS topic that %s (advisory only: %s)', async (_, isAdvice, topic) => {
+    ['does not let CloudWatch publish', false, { Policy: policy('Deny', '*') }],
+    ['has a KMS key that CloudWatch cannot use', false, { KmsMasterKeyId: 'alias/aws/sns' }],
+    ['was deleted', false, awsError('NotFoundException')],
+  ])('report an SNS topic that %s (as advice rather than as an error: %s)', async (_, isAdvice, topic) => {
     expect((await findings({ topic })).map((text) => text.endsWith('(advice)'))).toEqual([isAdvice])
   })
 })

@@ -141,7 +141,7 @@ async function deploy(amount: number, others: Record<string, object> = {}) {
 
 const doctor = (...flags: readonly string[]) => runCommand(['doctor', ...flags])
 
-it('advisory findings make `doctor` fail only with --strict', async () => {
+it('`doctor` treats advice, such as an alarm without an action, as a failure only with --strict', async () => {
   await deploy(1)
   const { code, out } = await doctor()
   expect([code, out.replaceAll(/\s+/g, ' ')]).toEqual([
@@ -156,25 +156,28 @@ it('advisory findings make `doctor` fail only with --strict', async () => {
 it.each([
   [1, EXIT.ok],
   [8, EXIT.incomplete],
-])('on Managed Instances with a concurrency of %i, --strict exits with %i', async (concurrency, exit) => {
-  const { lambda } = await deploy(1)
-  const instances = { PerExecutionEnvironmentMaxConcurrency: concurrency }
-  lambda.settings = { CapacityProviderConfig: { LambdaManagedInstancesCapacityProviderConfig: instances } }
-  const Dimensions = [{ Value: queueName(world.queue.deadLetterUrl ?? '') }]
-  const dead = {
-    AlarmName: 'Dead',
-    MetricName: 'ApproximateNumberOfMessagesVisible',
-    Dimensions,
-    AlarmActions: ['page'],
-  }
-  vi.spyOn(CloudWatchClient.prototype, 'send').mockImplementation(async () => ({
-    MetricAlarms: [dead, ...queueAlarms()],
-  }))
-  const { code, out } = await doctor('--strict')
-  expect([code, out]).toEqual([exit, expect.stringContaining('Managed Instances (note)')])
-})
+])(
+  'for a consumer on Lambda Managed Instances with a concurrency of %i, `doctor --strict` exits with %i',
+  async (concurrency, exit) => {
+    const { lambda } = await deploy(1)
+    const instances = { PerExecutionEnvironmentMaxConcurrency: concurrency }
+    lambda.settings = { CapacityProviderConfig: { LambdaManagedInstancesCapacityProviderConfig: instances } }
+    const Dimensions = [{ Value: queueName(world.queue.deadLetterUrl ?? '') }]
+    const dead = {
+      AlarmName: 'Dead',
+      MetricName: 'ApproximateNumberOfMessagesVisible',
+      Dimensions,
+      AlarmActions: ['page'],
+    }
+    vi.spyOn(CloudWatchClient.prototype, 'send').mockImplementation(async () => ({
+      MetricAlarms: [dead, ...queueAlarms()],
+    }))
+    const { code, out } = await doctor('--strict')
+    expect([code, out]).toEqual([exit, expect.stringContaining('Managed Instances (note)')])
+  },
+)
 
-it('prints each fix as a one-line command that keeps the --region flag', async () => {
+it('`doctor` prints each fix as a one-line command that keeps the --region flag', async () => {
   await deploy(1)
   await setQueue({ VisibilityTimeout: '20' })
   const region = `--region ${await world.system.dynamo.config.region()}`
@@ -213,7 +216,7 @@ it.each(['--profile', 'AWS_PROFILE'])('`doctor` adds the profile from %s to ever
   expect(fixes).toMatchObject([{ command: kept }])
 })
 
-it("`doctor` finds a separately deployed consumer function through the queue's event source mapping", async () => {
+it("`doctor` finds a consumer function that was deployed with another tool, by following the queue's event source mapping", async () => {
   const shop = world.system.consumers[0] ?? expect.fail()
   const timeLimit = { handler: 'own/ship', seconds: 3 }
   const { lambda } = await deploy(0, {
@@ -244,7 +247,7 @@ it("`doctor` finds a separately deployed consumer function through the queue's e
   expect([failed.code === EXIT.ok, failed.out.includes('you may not read it')]).toEqual([false, false])
 })
 
-it('--fix warns that redeploying will undo a fix to an externally managed event source mapping', async () => {
+it('`doctor --fix` warns that the next deployment will undo its change to an event source mapping that another tool manages', async () => {
   const shop = world.system.consumers[0] ?? expect.fail()
   await deploy(0, { 'Shop/Own': { kind: 'consumer', ...shop, name: 'own', ...OWN_FUNCTION } })
   const { code, out } = await doctor('--fix', '--yes')
@@ -254,7 +257,7 @@ it('--fix warns that redeploying will undo a fix to an externally managed event 
   ])
 })
 
-it('`doctor` combines all alarms without actions into one finding', async () => {
+it('`doctor` reports all alarms without actions in a single warning', async () => {
   await deploy(1)
   const Dimensions = [{ Value: queueName(world.queue.deadLetterUrl ?? '') }]
   const MetricAlarms = ['First', 'Second'].map((name) => ({ AlarmName: name, MetricName: name, Dimensions }))
@@ -292,7 +295,7 @@ it('`doctor` exits with 1 while a resource is misconfigured', async () => {
   expect((await doctor()).code).toBe(EXIT.incomplete)
 })
 
-it('--fix skips a consumer that may belong to another outbox', async () => {
+it('`doctor --fix` does not change a consumer that may belong to another outbox in the same account', async () => {
   const outbox = { kind: 'outbox', outboxTable: world.aws.outboxTable, relay: 'relay', sweeper: 'sweeper' }
   const { lambda } = await deploy(1, { 'Blue/Outbox': outbox, 'Green/Outbox': outbox })
   lambda.disabled.add('function-0')
@@ -302,7 +305,7 @@ it('--fix skips a consumer that may belong to another outbox', async () => {
   expect(lambda.disabled.size).toBe(0)
 })
 
-it("`doctor` prints a note when a handler's event type has no route", async () => {
+it("`doctor` warns when a handler's event type is not routed to the handler's queue", async () => {
   const { dynamo: client, sqs, outboxTable, ledgerTable, clock } = world.aws
   const { url: queueUrl } = world.queue
   const outbox = { kind: 'outbox', outboxTable, relay: 'relay', sweeper: 'sweeper', queues: [queueUrl] }
@@ -341,7 +344,7 @@ it('`doctor` prints a note when components run different package versions', asyn
   expect(mixed.notes).toContainEqual(expect.stringContaining(`were seen: ${PACKAGE_VERSION}, 9.0.0.`))
 })
 
-it('--strict passes even if a consumer runs a different package version', async () => {
+it('`doctor --strict` passes even if a consumer runs a different package version', async () => {
   const { consumers } = await deploy(1)
   const { queueUrl, deadLetterQueueUrl } = consumers[0] ?? expect.fail()
   const Dimensions = [{ Value: queueName(deadLetterQueueUrl) }]
@@ -360,7 +363,7 @@ it('--strict passes even if a consumer runs a different package version', async 
   })
 })
 
-it("checks 25 consumers without exceeding the Lambda API's rate limit", async () => {
+it("`doctor` checks 25 consumers without exceeding the Lambda API's rate limit", async () => {
   const { lambda } = await deploy(25)
   lambda.disabled.add('function-24')
   const { code, out } = await doctor('--json')
@@ -374,7 +377,7 @@ it("two concurrent readDeployment calls together stay under the Lambda API's rat
   expect([lambda.refused, lambda.accepted.length]).toEqual([0, 20])
 })
 
-it("readDeployment reports the duration of the verifier's last scan only if the scan is recent", async () => {
+it('readDeployment returns how long the last scheduled `verify` run took, unless that run ended days ago', async () => {
   await deploy(0)
   const system = checkSystem('test', world.system)
   const read = () =>

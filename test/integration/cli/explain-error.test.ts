@@ -69,7 +69,7 @@ it.each<readonly string[]>([
   ['doctor', '--fix', '--yes'],
   ['console', 'shop', 'order/1'],
   ['install', '--yes'],
-])("%s prints the missing IAM permission without the caller's user name", async (...argv) => {
+])('`%s` names the missing IAM permission, but not the IAM user, when access is denied', async (...argv) => {
   refuse('AccessDeniedException', DENIED)
   const text = await said(...argv)
   expect(text).toMatch(/Missing permission: ssm:GetParametersByPath on arn:aws:ssm\S+outbox\. Ask for it/)
@@ -94,16 +94,16 @@ it.each<[string, RegExp, string?]>([
 
 it.each<[string, Environment, RegExp]>([
   ['no Region', { AWS_REGION: undefined, AWS_DEFAULT_REGION: undefined }, /Use --region, or set AWS_REGION/],
-  ['a wrong Region', { AWS_REGION: 'not a region' }, /Invalid Region/],
+  ['an invalid Region', { AWS_REGION: 'not a region' }, /Invalid Region/],
   ['no credentials', { AWS_ACCESS_KEY_ID: undefined, AWS_SECRET_ACCESS_KEY: undefined }, /No AWS credentials/],
-  ['a wrong endpoint', { AWS_ENDPOINT_URL: 'here' }, /AWS_ENDPOINT_URL/],
+  ['an invalid endpoint URL', { AWS_ENDPOINT_URL: 'here' }, /AWS_ENDPOINT_URL/],
 ])('prints a helpful error when the environment has %s', async (_, env, says) => {
   refuse('InternalFailure')
   setEnvironment({ ...env, AWS_PROFILE: undefined })
   expect(await said('status')).toMatch(says)
 })
 
-it('explains an endpoint that refuses the connection', async () => {
+it('prints what to check when the AWS endpoint refuses the connection', async () => {
   vi.stubEnv('AWS_ENDPOINT_URL', `http://127.0.0.1:${await freePort()}`)
   expect(await said('status')).toMatch(/AWS does not answer\. Check the network, the Region and AWS_ENDPOINT_URL/)
 })
@@ -111,7 +111,7 @@ it('explains an endpoint that refuses the connection', async () => {
 it.each<[string, unknown, RegExp]>([
   ['an unknown host', Object.assign(networkError(), { code: 'ENOTFOUND' }), /Region/],
   ['an untrusted certificate', { code: 'DEPTH_ZERO_SELF_SIGNED_CERT' }, /NODE_EXTRA_CA_CERTS/],
-  ['missing credentials of a profile', awsError('CredentialsProviderError'), /no AWS credentials/i],
+  ['a profile without credentials', awsError('CredentialsProviderError'), /no AWS credentials/i],
   ['a thrown null', null, /^Error\./],
 ])('returns a readable error message for %s', (_, error, text) => {
   expect(explainError(error)).toMatch(text)

@@ -14,7 +14,7 @@ beforeAll(async () => {
 })
 afterAll(() => engine.stop())
 
-it('`forget --related` points out a dead letter among many follow-up events', async () => {
+it('`forget --related` warns when one of the follow-up events to be erased is a dead letter', async () => {
   const effect = (type: string, key: string) => ({ source: 'shop', type, key, data: {} })
   const mails = Array.from({ length: 30 }, (_, n) => effect('mail', `mail-${n}`))
   const later = { ...effect('mail', 'reminder'), deliverAt: Date.now() + DAY }
@@ -68,7 +68,7 @@ async function openQueuedMails() {
   return { id, finish, type: async (line: string) => (await type(line)).replace(/\s+/g, ' ') }
 }
 
-it('`forget` stops a queued event from being handled only with --undelivered', async () => {
+it('an erased event that is already in the queue is still handled, unless `forget` is run with --undelivered', async () => {
   const { id, type, finish } = await openQueuedMails()
   const warning = '! 1 event is sent, but not started. shop/send will still run'
   expect(JSON.parse(await type('forget mail a --json')).events).toMatchObject([
@@ -90,7 +90,7 @@ it('`forget` stops a queued event from being handled only with --undelivered', a
   expect(await type('show mail a')).not.toContain('not finished by')
 })
 
-it('a dry run of forget --undelivered counts the queued events that would never be handled', async () => {
+it('a dry run of `forget --undelivered` says how many queued events the erasure would keep from being handled', async () => {
   const { type, finish } = await openQueuedMails()
   const plan = await type('forget shop spring --related --undelivered')
   expect(plan).toContain('shop/send: 3 not started')
@@ -99,7 +99,7 @@ it('a dry run of forget --undelivered counts the queued events that would never 
   expect(await finish()).toEqual([])
 })
 
-it('`forget` does not suggest erasing a parent event that also caused other events', async () => {
+it('when erasing one event of a fan-out, `forget` does not suggest also erasing the event that started the fan-out', async () => {
   const { id, type } = await openQueuedMails()
   const plan = await type('forget mail a')
   expect(plan).toContain(`They are about others too, and are kept: ${id}`)
@@ -108,19 +108,22 @@ it('`forget` does not suggest erasing a parent event that also caused other even
 })
 
 it.each([
-  ['its only effect', undefined, undefined],
-  ['the only effect on its pages so far', 1, true],
-])('`forget` reports whether a parent event may have other children, when erasing %s', async (_, next, shared) => {
-  const fanOut = on('order.placed', 'fan-out', (_, ctx) =>
-    ctx.cursor ? undefined : ctx.commit([], { events: [{ source: 'mail', type: 'mail', key: 'a', data: {} }], next }),
-  )
-  const shop = openWiredShop({ handlers: [fanOut, on('mail', 'send', () => {})] })
-  await shop.order([1])
-  const { related = [] } = await forget(shop.system, { source: 'mail', key: 'a' }, { ...WHY, dryRun: true })
-  expect(related.map((one) => one.shared)).toEqual([shared])
-})
+  ['has finished with only this follow-up event', undefined, undefined],
+  ['started a fan-out in pages', 1, true],
+])(
+  "`forget` says whether the erased event's parent may have other follow-up events (the parent %s)",
+  async (_, next, shared) => {
+    const fanOut = on('order.placed', 'fan-out', (_, ctx) =>
+      ctx.cursor ? undefined : ctx.commit([], { events: [{ source: 'mail', type: 'mail', key: 'a', data: {} }], next }),
+    )
+    const shop = openWiredShop({ handlers: [fanOut, on('mail', 'send', () => {})] })
+    await shop.order([1])
+    const { related = [] } = await forget(shop.system, { source: 'mail', key: 'a' }, { ...WHY, dryRun: true })
+    expect(related.map((one) => one.shared)).toEqual([shared])
+  },
+)
 
-it('forget reports an event as still queued even if its handlers are unknown', async () => {
+it('`forget` reports that an event is still in the queue even if the consumer has never run', async () => {
   const shop = openWiredShop()
   const id = await shop.write({ key: 'a' })
   await shop.relayPending()

@@ -3,19 +3,24 @@ import { volume } from '../../model/runs.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
 import { freePort } from '../../support/free-port.ts'
 
-describe('install', () => {
+describe('`install`', () => {
   it.each<[string, readonly string[], Record<string, string>, RegExp]>([
     ['AWS', [], {}, /create the tables in AWS\. .*--yes/],
     ['another machine', ['--endpoint', 'http://10.0.0.7:8000'], {}, /another machine\. .*--yes/],
-    ['another machine of the environment', [], { AWS_ENDPOINT_URL: 'http://127.0.0.1.example.org' }, /another machine/],
-    ['no URL', ['--endpoint', 'here'], {}, /must be a URL/],
-  ])('fails without --yes when the endpoint is %s', async (_, more, env, message) => {
+    [
+      'another machine set in AWS_ENDPOINT_URL',
+      [],
+      { AWS_ENDPOINT_URL: 'http://127.0.0.1.example.org' },
+      /another machine/,
+    ],
+    ['an endpoint that is not a URL', ['--endpoint', 'here'], {}, /must be a URL/],
+  ])('refuses to create tables when run without --yes against %s', async (_, more, env, message) => {
     const refused = { code: EXIT.refused, out: '', err: expect.stringMatching(message) }
     expect(await runCommand(['install', ...more], env)).toEqual(refused)
   })
 })
 
-describe('demo', () => {
+describe('`demo`', () => {
   it('handles each event once and in order despite injected faults', async () => {
     const orders = volume(60, 30)
     const [events, unpaid] = [3 * orders, orders / 10]

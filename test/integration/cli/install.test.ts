@@ -37,7 +37,7 @@ it.each([
   await expect(client.send(new DescribeTableCommand({ TableName: 'outbox' }))).rejects.toThrow(/not found/)
 })
 
-it("fails if the ledger table's GSI does not project all required attributes", async () => {
+it("`install` fails if the ledger table's GSI does not project all required attributes", async () => {
   const TableName = tableName('ledger')
   const definition = { ...withoutIndex, ...(index && { index: { ...index, include: ['status'] } }) }
   await client.send(new CreateTableCommand(createTableInput(TableName, definition)))

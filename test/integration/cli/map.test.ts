@@ -131,7 +131,7 @@ const file = (name: string, code: string): string => {
 
 const entry = JSON.stringify(join(import.meta.dirname, '../../../src/consumer/index.ts'))
 
-it('map works offline on source files that export either consumer options or a Lambda handler', async () => {
+it('`map` lists event types and handlers from source files alone, without calling AWS', async () => {
   const files = [
     file('pay.mjs', "export const pay = { name: 'pay', ignore: ['b'], handlers: [{ name: 'charge', types: ['a'] }] }"),
     file(
@@ -161,7 +161,7 @@ it('map works offline on source files that export either consumer options or a L
     expect(await runCommand(['map', ...wrong])).toMatchObject({ code: 2, out: '' })
 })
 
-it('map shows which handler emits each declared event type, using only source files', async () => {
+it('`map` shows which handler writes an event type, based on the `emits` option in the source files', async () => {
   const { code, out } = await runCommand([
     'map',
     ...['payment', 'mail'].map((name) => `examples/three-services/${name}.ts`),
@@ -171,7 +171,7 @@ it('map shows which handler emits each declared event type, using only source fi
   expect(out.match(/.* is written by .*/g)).toEqual(['order.paid is written by payment/charge.'])
 })
 
-it('map does not call the handler of a file that creates no consumer', async () => {
+it('`map` does not invoke the exported Lambda handler of a source file that is not a consumer', async () => {
   const trace = join(folder, 'called')
   const job = file(
     'job.cjs',
@@ -182,7 +182,7 @@ it('map does not call the handler of a file that creates no consumer', async () 
   expect(err).toContain('does not export the options of createConsumer')
 })
 
-it('`map` hides AWS credentials from the source files being loaded', async () => {
+it("`map` hides AWS credentials from the user's source files when it imports them", async () => {
   const code = (type: string) => `exports.pay = { name: 'pay', handlers: [{ name: 'charge', types: [${type}] }] }`
   const withKey = file('key.cjs', code("process.env.AWS_ACCESS_KEY_ID ?? 'none'"))
   expect(process.env['AWS_ACCESS_KEY_ID']).toBeDefined()
@@ -191,14 +191,14 @@ it('`map` hides AWS credentials from the source files being loaded', async () =>
   expect(twice).toMatchObject({ code: 2, err: expect.stringContaining('Two consumers have the name pay') })
 })
 
-it('`map` does not guess which types a consumer with `decodeFirst` handles', () => {
+it('`map` shows "unknown" for a consumer whose custom decoder may change event types (`decodeFirst`)', () => {
   const outline = { name: 'old', handlers: [{ name: 'run', types: ['a'] }], ignore: [], decodeFirst: true } as const
   const map = whoGets(deriveMap([outlined(outline)]), { types: ['a', 'b'] })
   expect(map.types.map(({ handled }) => handled)).toEqual(['unknown', 'unknown'])
   expect(print(map)).not.toContain('!')
 })
 
-it('escapes special characters in event types for Mermaid and terminal output', () => {
+it('`map` escapes special characters in event types, in both Mermaid and terminal output', () => {
   const types = ['end', 'a"]) --> x', 'two\nlines', '<b>`*größe*`#1;', 'direction TB', '\u001b[2J']
   const map = whoGets(deriveMap([outlined({ name: 'end', handlers: [{ name: 'run', types }], ignore: [] })]))
   const lines = toMermaid(map).split('\n')

@@ -51,7 +51,7 @@ async function openAccount({ stages = ['Blue', 'Green'] } = {}) {
   return { ...world, id, dead, region: await engine.client.config.region() }
 }
 
-describe('two stages in one account', () => {
+describe('with two stages in one account, each with its own outbox,', () => {
   it('`discard` skips consumers that may belong to the other stage', async () => {
     const { dead, region } = await openAccount()
     const discard = `discard --all --reason test ${BLUE}`
@@ -81,7 +81,7 @@ describe('two stages in one account', () => {
     expect(await dead()).toEqual(['green/run'])
   })
 
-  it("`forget` exits with 1 until --with-consumer names this stage's consumers", async () => {
+  it('`forget` reports an incomplete erasure until --with-consumer says which consumers belong to the selected stage', async () => {
     const world = await openAccount()
     const forget = `forget ${world.id} --undelivered --yes ${BLUE}`
     expect((await type(forget)).code).toBe(EXIT.incomplete)
@@ -90,7 +90,7 @@ describe('two stages in one account', () => {
     expect(await world.dead()).toEqual(['green/run'])
   })
 
-  it('`verify --repair` exits with 1 after skipping a consumer whose stage is unknown', async () => {
+  it('`verify --repair` exits with 1 after skipping a consumer that may belong to the other stage', async () => {
     await openAccount()
     const { code, out } = await type(`verify --repair ${BLUE} ${WITH_BLUE} --json`)
     expect([code, JSON.parse(out)]).toMatchObject([
@@ -100,7 +100,7 @@ describe('two stages in one account', () => {
     expect((await type(`verify ${BLUE}`)).code).toBe(EXIT.ok)
   })
 
-  it("verify keeps the user's flags in the repair command that it suggests", async () => {
+  it('`verify` keeps --system in the repair command that it suggests', async () => {
     const { write, relayPending, queue } = await openAccount()
     await write({ key: 'lost' })
     await relayPending()
@@ -109,7 +109,7 @@ describe('two stages in one account', () => {
     expect(out.replace(/\s+/g, ' ')).toContain(`verify --after-seconds 0 --repair ${BLUE}`)
   })
 
-  it('commands refuse to change a consumer whose stage is unknown', async () => {
+  it('commands refuse to change a consumer that may belong to the other stage', async () => {
     const world = await openAccount()
     const green = world.system.consumers[2] ?? expect.fail()
     await pause(world.system, { name: 'green', by: 'ann' })
@@ -132,7 +132,7 @@ describe('two stages in one account', () => {
     expect((await type(`pause green --yes ${BLUE} ${WITH_GREEN}`)).out).toContain(`green --yes ${BLUE} ${WITH_GREEN}`)
   })
 
-  it("--with-consumer accepts the full name of a consumer's stack", async () => {
+  it('--with-consumer selects a consumer by the name of its CloudFormation stack', async () => {
     const { dead } = await openAccount()
     const wrong = await type(`discard --all --reason test --yes ${BLUE} --with-consumer Blue`)
     expect(wrong).toMatchObject({ code: EXIT.refused, err: expect.stringContaining('one of: Blue-Audit/Consumer, Gr') })
@@ -140,21 +140,21 @@ describe('two stages in one account', () => {
     expect(await dead()).toEqual(['green/run'])
   })
 
-  it('commands that only read show all consumers', async () => {
+  it('commands that only read show the consumers of both stages', async () => {
     await openAccount()
     expect((await type(`dead-letters ${BLUE}`)).out).toContain('3 dead letters')
     expect(JSON.parse((await type(`status --json ${BLUE}`)).out).consumers).toHaveLength(3)
   })
 })
 
-it('with one outbox, a command changes every consumer of the account', async () => {
+it('in an account with only one outbox, `discard --all` covers every consumer in the account', async () => {
   const { dead } = await openAccount({ stages: ['Blue'] })
   const { code, out } = await type('discard --all --reason test --yes')
   expect([code, await dead()]).toEqual([EXIT.ok, []])
   expect(out).toContain('  blue/run: 1 dead\n  green/run: 1 dead\n  shop/run: 1 dead\n3 dead letters discarded')
 })
 
-describe('environment variables that select a system', () => {
+describe('environment variables that select an outbox, such as OUTBOX_TABLE,', () => {
   it('are overridden by --system', async () => {
     const world = await openAccount()
     const { ledgerTable, queueUrl, deadLetterQueueUrl } = world.system.consumers[2] ?? expect.fail()

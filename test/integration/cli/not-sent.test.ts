@@ -35,7 +35,7 @@ async function open() {
   }
 }
 
-it('`list`, `show` and the console report a pending event that matches no route', async () => {
+it('`list`, `show` and the console point out an unsent event that is not routed to any queue', async () => {
   const { write, storeRoutes, type, notSent, system } = await open()
   const id = await write({ type: 'order.lost', key: 'lost', group: 'g' })
   const second = await write({ type: 'order.lost', key: 'lost too' })
@@ -61,7 +61,7 @@ it('lacksRoute flags an outbox row whose source matches no route', () => {
   expect(lacking).toEqual([{ source: 'other', type: 't' }])
 })
 
-it('an event erased by `forget` is not reported as missing a route', async () => {
+it('an unsent event that `forget` has erased is not reported as having no route to a queue', async () => {
   const { write, storeRoutes, type, notSent, system } = await open()
   await write({ type: 'order.lost', key: 'lost' })
   await write({ type: 'order.lost', key: 'forgotten' })
@@ -81,7 +81,7 @@ it('an event erased by `forget` is not reported as missing a route', async () =>
 })
 
 it.for(['routes', 'consumer'])(
-  '`show` explains that an unsent event has an ignored type (according to the %s)',
+  '`show` explains that an event was never sent because its type is on an `ignore` list (list read from the %s)',
   async (witness) => {
     const { write, relayPending, storeRoutes, run, type, notSent, system } = await open()
     await write({ type: 'order.seen', key: 'seen' })
@@ -95,7 +95,7 @@ it.for(['routes', 'consumer'])(
   },
 )
 
-it('`show` does not report a queued or replayed event as ignored', async () => {
+it('`show` does not label a sent event as ignored just because its type used to be on an `ignore` list', async () => {
   const { write, relayPending, storeRoutes, deploy, deployRoutes, run, type, notSent } = await open()
   await write({ type: 'order.seen', key: 'replayed' })
   await relayPending()
@@ -110,7 +110,7 @@ it('`show` does not report a queued or replayed event as ignored', async () => {
   expect(await Promise.all(['replayed', 'queued'].map(notSent))).toEqual([undefined, undefined])
 })
 
-it('`show` does not report an event handled by a worker as ignored', async () => {
+it('`show` does not label an event as ignored if it went to no queue because a polling worker handled it', async () => {
   const { write, storeRoutes, run, notSent, system, clock } = await open()
   await write({ key: 'for the queue' })
   await storeRoutes()

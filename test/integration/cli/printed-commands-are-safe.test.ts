@@ -80,18 +80,18 @@ type Naming = { flags?: readonly string[]; env?: Record<string, string> }
 type Mine = Awaited<ReturnType<typeof openAccount>>['mine']
 
 const NAMINGS: readonly [string, boolean, (mine: Mine) => Naming][] = [
-  ['flags', false, ({ where }) => ({ flags: where })],
+  ['resource flags', false, ({ where }) => ({ flags: where })],
   [
-    'variables of one command',
+    'environment variables set for one command',
     false,
     ({ where }) => ({ env: { OUTBOX_TABLE: where[1] ?? '', DYNAMODB_OUTBOX_CONSUMERS: where[3] ?? '' } }),
   ],
-  ['its name in a variable', true, () => ({ env: { DYNAMODB_OUTBOX_SYSTEM: 'Mine' } })],
-  ['the alarm of its consumer', true, () => ({ flags: ['--system', `${SYSTEMS_PATH}Mine/Consumer`] })],
+  ['DYNAMODB_OUTBOX_SYSTEM', true, () => ({ env: { DYNAMODB_OUTBOX_SYSTEM: 'Mine' } })],
+  ['the --system value from a consumer alarm', true, () => ({ flags: ['--system', `${SYSTEMS_PATH}Mine/Consumer`] })],
 ]
 
 it.each(sweep(NAMINGS, 2))(
-  'suggested commands affect only the outbox that was selected by %s',
+  'the commands that the CLI suggests affect only the outbox that the user selected with %s',
   async (_, isListed, name) => {
     const { mine, stateOfOther } = await openAccount(isListed)
     const before = await stateOfOther()

@@ -109,14 +109,14 @@ describe('HTTPS_PROXY', () => {
 
   it.each([
     ['an http: endpoint', 'http', {}],
-    ['a host of NO_PROXY', 'https', { NO_PROXY: 'example.org, 127.0.0.1' }],
+    ['a host listed in NO_PROXY', 'https', { NO_PROXY: 'example.org, 127.0.0.1' }],
   ] as const)('is not used for %s', async (_, protocol, env) => {
     const [aws, proxy] = [await startAws(protocol), await startProxy()]
     await aws.status([], { HTTPS_PROXY: proxy.address, HTTP_PROXY: proxy.address, ...env })
     expect([proxy.tunnels.size, aws.signers.size]).toEqual([0, 1])
   })
 
-  it('is not used by the clients of a deployed function', async () => {
+  it('is not used by the AWS SDK clients of a deployed Lambda function', async () => {
     const [aws, proxy] = [await startAws('https'), await startProxy()]
     vi.stubEnv('HTTPS_PROXY', proxy.address)
     const agent = clientSettings().requestHandler.httpsAgent

@@ -21,7 +21,7 @@ function nextArguments(out: string): string[] {
 }
 
 it.each(['customer-9', "São Paulo/o'Neil \u202e 顧客", '--all'])(
-  'prints a working next-page command for the group %s',
+  '`show --group` prints a working next-page command for a group named %s',
   async (group) => {
     const shop = await openShop()
     shop.retrying.add('pay order/2')
@@ -47,7 +47,7 @@ it.each(['customer-9', "São Paulo/o'Neil \u202e 顧客", '--all'])(
   },
 )
 
-it('`show --group` explains that the events of an unknown group may have expired', async () => {
+it('when `show --group` finds no events, it explains that their outbox rows may have expired', async () => {
   const { code, out } = await (await openShop()).show('shop', '--group', 'a\u001b[2Jb')
   expect(code).toBe(0)
   expect(out).toMatch(/^Found no events of group \$'a\\x1B\[2Jb' of shop\..*rows have expired/s)
@@ -64,7 +64,7 @@ it('rejects invalid --after and --limit flags before printing any output', async
     expect(await shop.show(...line.split(' '))).toEqual({ code: 2, out: '', err: expect.stringContaining(text) })
 })
 
-it('`show` prints "Not checked" when a consumer\'s handlers are not known yet', async () => {
+it('`show` prints "Not checked" for a consumer that has never run, because its handlers are not known yet', async () => {
   const shop = await openShop()
   await shop.write({ key: 'order/1', group: 'g' })
   await shop.relayPending()

@@ -6,8 +6,8 @@ import { expect, it, onTestFinished, vi } from 'vitest'
 import { EXIT, type Ran, runCommand } from '../../support/command-line.ts'
 
 it.each<[string, (response: ServerResponse) => unknown]>([
-  ['does not answer', () => {}],
-  ['stops in the middle of an answer', (response) => response.writeHead(200).write('{')],
+  ['does not respond', () => {}],
+  ['stalls in the middle of a response', (response) => response.writeHead(200).write('{')],
 ])('the CLI fails after three 30-second attempts if AWS %s', async (_, answer) => {
   let tries = 0
   const server = createServer((request, response) => {

@@ -45,7 +45,7 @@ async function openShop(fail?: () => Error) {
 const refused = () => permanentError('refused')
 const REPLAY = 'replay --source shop --handler shop/one'
 
-describe('a filter flag that accepts multiple values', () => {
+describe('a repeatable filter flag, such as --type or --group,', () => {
   it('makes `replay` match any of the values', async () => {
     const { type, json, run, ran, write } = await openShop()
     expect(await type(`${REPLAY} --type a --type b --yes`)).toMatchObject({ code: EXIT.ok })
@@ -61,7 +61,7 @@ describe('a filter flag that accepts multiple values', () => {
     expect((await type(`${REPLAY} --type a --type x --scan`)).said).toContain('Nothing matches --type x.')
   })
 
-  it('treats a single value like a plain string passed to `replay()`', async () => {
+  it("given once matches the library's string option, so the CLI recognizes a replay that `replay()` already ran", async () => {
     const { system, clock, json } = await openShop()
     await replay({ ...system, clock }, { source: 'shop', type: 'a', group: 'a', handlers: ['shop/one'], by: 'ann' })
     expect(await json(`${REPLAY} --type a --group a --yes`)).toHaveProperty('ended')
@@ -80,7 +80,7 @@ describe('a filter flag that accepts multiple values', () => {
     expect((await json('dead-letters --handler shop --handler shop/one --limit 50')).items).toHaveLength(12)
   })
 
-  it('makes list match any of the values', async () => {
+  it('makes `list` match any of the values', async () => {
     const { json, type, write, system } = await openShop(() => new Error('later'))
     await write({ type: 'a' })
     await write({ type: 'a', deliverAt: Date.now() + 3_600_000 })
@@ -93,7 +93,7 @@ describe('a filter flag that accepts multiple values', () => {
     expect((await listRetries(system, { handler: ['shop', 'shop/one'] })).items).toHaveLength(12)
   })
 
-  it('is limited to one value in `discard` and `forget`', async () => {
+  it('is rejected when repeated in `discard` and `forget`', async () => {
     const { type, dead, system } = await openShop(refused)
     for (const line of [
       'discard --handler shop/one --handler shop/two',
@@ -113,7 +113,7 @@ describe('a filter flag that accepts multiple values', () => {
     expect((await type('discard --group a --group a --reason test')).out).toContain('3 dead letters would be')
   })
 
-  it('cannot be an empty array in the library API', async () => {
+  it('cannot be given as an empty array in the library API', async () => {
     const { system } = await openShop()
     const invalid = { code: 'INVALID_SETTING' }
     await expect(redrive(system, { select: { handler: [] }, by: 'ann' })).rejects.toMatchObject(invalid)
@@ -145,7 +145,7 @@ describe('a comma in an argument', () => {
     }
   })
 
-  it('triggers a hint on how to pass several values if nothing matches', async () => {
+  it('makes the CLI explain how to pass several values, if the argument matches nothing', async () => {
     const { type, ids } = await openShop(refused)
     for (const [line, hint] of [
       [`${REPLAY} --type a,b --yes`, 'repeat the flag: --type a --type b.'],
@@ -220,7 +220,7 @@ describe('a pasted event id', () => {
     expect(await dead()).toBe(6)
   })
 
-  it("keeps uppercase letters and spaces that are part of a third-party event's id", async () => {
+  it("is matched exactly if it is another system's id that contains uppercase letters or spaces", async () => {
     const { json, send, run, ids } = await openShop(refused)
     const upper = (ids[0] ?? '').toUpperCase()
     for (const id of [upper, '17', '17 '])

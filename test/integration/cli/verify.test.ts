@@ -98,7 +98,7 @@ it("`verify --repair` resends events that were purged from a paused consumer's q
   expect(runs.toSorted()).toEqual(['pay first', 'pay purged', 'pay queued'])
 })
 
-it('--accept stops reporting a lost event only when run with --reason and --yes', async () => {
+it('`verify --accept` acknowledges a lost event only when run with --reason and --yes', async () => {
   const { type, id } = await open()
   expect(await type('--accept', '--reason', 'test data')).toMatchObject({ code: 1 })
   expect(await type()).toMatchObject({ code: 1 })
@@ -109,7 +109,7 @@ it('--accept stops reporting a lost event only when run with --reason and --yes'
   expect(await type()).toMatchObject({ code: 0, words: expect.stringContaining('Accepted: 1.') })
 })
 
-it('rejects invalid flags before reading the table', async () => {
+it('`verify` rejects invalid flags before scanning the outbox table', async () => {
   const { type } = await open()
   for (const [flags, message] of [
     ['--yes', '--yes needs --repair or --accept'],

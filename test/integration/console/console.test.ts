@@ -64,10 +64,10 @@ async function ask(path: string, { to = consoles.dev, body, headers = {} }: Sent
 }
 
 it.each([
-  ['a foreign Host', { host: 'evil.example' }, 403],
-  ['localhost, which is another name', { host: 'localhost' }, 403],
-  ['a foreign Origin', { origin: 'http://evil.example' }, 403],
-  ['no Origin', { origin: undefined }, 403],
+  ['the Host header of another site', { host: 'evil.example' }, 403],
+  ['the Host header localhost instead of 127.0.0.1', { host: 'localhost' }, 403],
+  ['the Origin header of another site', { origin: 'http://evil.example' }, 403],
+  ['no Origin header', { origin: undefined }, 403],
   ['no token', { authorization: undefined }, 401],
   ['a wrong token', { authorization: 'Bearer x' }, 401],
 ])('rejects a POST request with %s', async (_, headers, status) => {
@@ -99,7 +99,7 @@ it('the console is read-only for a deployed system', async () => {
     expect(await ask(`/api/${action}`, { to, body: { select: { all: true } } })).toMatchObject({ status: 404 })
 })
 
-it("the console's API returns an event's payload only with `data=yes`", async () => {
+it("the console's API returns an event's payload only if the query string has `data=yes`", async () => {
   expect(await ask('/api/send', { body: EVENT })).toMatchObject({ status: 200 })
   const { events } = (await ask('/api/events?find=placed')).body
   expect(events).toMatchObject([

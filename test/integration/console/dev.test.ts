@@ -32,23 +32,35 @@ const FAIL_LATER = `() => void setTimeout(() => { throw new Error('late') }, 300
 const FAIL_AFTER_COMMIT = `async (_, { commit }) => { await commit([]); throw new Error('late') }`
 
 const MISTAKES = [
-  ['a producer, and does not call it', PRODUCER, 'This file creates no consumer, so its handler is not called. Name'],
-  ['a wrong import', consumer(FAIL).replace('consumer/index', 'index'), 'Import createConsumer, on and permanentError'],
-  ['a misspelled type', consumer(FAIL).replace('placed', 'palced'), 'No handler takes the type order.placed'],
-  ['a missing table', consumer(SAVE), '(table shipments)\nA table is missing. Start this command with --table'],
-  ['a missing await', consumer(FAIL_LATER), 'Is an await missing in your handler?'],
-  ['a crash', consumer('() => process.exit(3)'), 'ms): retrying after a minute, its process crashed'],
-  ['a last attempt', consumer(FAIL), 'ms): dead, gave up after 2 attempts: Error: full'],
   [
-    'the class of an error',
+    'the file is a producer, not a consumer',
+    PRODUCER,
+    'This file creates no consumer, so its handler is not called. Name',
+  ],
+  [
+    'the file imports from the wrong entry point',
+    consumer(FAIL).replace('consumer/index', 'index'),
+    'Import createConsumer, on and permanentError',
+  ],
+  ['an event type is misspelled', consumer(FAIL).replace('placed', 'palced'), 'No handler takes the type order.placed'],
+  ['a table is missing', consumer(SAVE), '(table shipments)\nA table is missing. Start this command with --table'],
+  ['a handler lacks an await', consumer(FAIL_LATER), 'Is an await missing in your handler?'],
+  [
+    'a handler crashes the process',
+    consumer('() => process.exit(3)'),
+    'ms): retrying after a minute, its process crashed',
+  ],
+  ['the last attempt fails', consumer(FAIL), 'ms): dead, gave up after 2 attempts: Error: full'],
+  [
+    'a handler throws a custom error class',
     consumer(FAIL_AS_CLASS),
     'gave up after 2 attempts: Error: no tea\n  thrown as OutOfStock\n',
   ],
-  ['a success without an earlier error', consumer(FAIL_ONCE), 'ms): done\n'],
-  ['an error after a commit', consumer(FAIL_AFTER_COMMIT), 'done, but it threw after ctx.commit'],
+  ['a retry succeeds', consumer(FAIL_ONCE), 'ms): done\n'],
+  ['a handler throws after ctx.commit', consumer(FAIL_AFTER_COMMIT), 'done, but it threw after ctx.commit'],
 ] as const
 
-it.each(sweep(MISTAKES, 3))('dev reports %s', async (_, code, message) => {
+it.each(sweep(MISTAKES, 3))('`dev` prints a clear message when %s', async (_, code, message) => {
   writeFileSync(entry, code)
   const printed: string[] = []
   const print = (text: string): void => void printed.push(text)
@@ -66,7 +78,7 @@ it.each(sweep(MISTAKES, 3))('dev reports %s', async (_, code, message) => {
   expect(printed.join('').includes('own line')).toBe(code.includes('own line'))
 })
 
-it('cancels a pending reload when the file watcher is stopped', async () => {
+it('`dev` cancels a pending code reload when its file watcher is stopped', async () => {
   const clock = createManualClock()
   const { stop } = watchSources(folder, clock, () => {})
   await waitFor(() => clock.sleepers() > 0 || writeFileSync(entry, ''))

@@ -19,8 +19,8 @@ const PER_MINUTE = { runs: 1, perSeconds: 60 }
 
 test.each([
   ['a plain handler', 0, {}],
-  ['a job that has written pages for minutes', 5, { rateLimit: PER_MINUTE }],
-])('the console dates a problem from the first failure of %s', async (_, pages, options) => {
+  ['a handler that first committed pages for minutes', 5, { rateLimit: PER_MINUTE }],
+])('the console shows the time of the first failure as the start of a problem, for %s', async (_, pages, options) => {
   const failedAt: number[] = []
   const job = on(
     'order.placed',
@@ -46,7 +46,7 @@ test.each([
   expect([...seen]).toEqual(expect.arrayContaining(['c/job: 1 retrying', 'c/job: 1 dead']))
 })
 
-test('the console shows a paginated job as running, not retrying, between pages', async () => {
+test('the console shows a handler that works in pages as running, not retrying, between two pages', async () => {
   const world = openFanOut()
   const id = await world.shop.write({ key: 'a' })
   const looks: unknown[] = []
@@ -67,7 +67,7 @@ test('the console shows a paginated job as running, not retrying, between pages'
   ])
 })
 
-test('listRetries omits an event that succeeds while the list is being read', async () => {
+test('listRetries omits an event that is handled while the retries are being read', async () => {
   const { shop, start } = openFanOut({ pages: 1, perPage: 3, send: { rateLimit: PER_MINUTE } })
   await start()
   await shop.run(1000)
@@ -88,7 +88,7 @@ test('the console does not count waiting for a rate limit as a retry', async () 
   expect(retriesIn(await healthOf(shop))).toBe(3)
 })
 
-test("the console counts an event's follow-up events in a separate request", async () => {
+test("the console loads a fan-out's event counts in a separate request from the event's details", async () => {
   const world = openFanOut()
   const id = await world.start()
   const system = systemOf(world.shop)
@@ -106,7 +106,7 @@ test("the console counts an event's follow-up events in a separate request", asy
   })
 })
 
-test('isPaging is true only for a paginated job whose current page has not failed', () => {
+test('isPaging is true only for a handler that has committed pages and has not failed on the current page', () => {
   const paging = { planned: true, pages: 2, attempts: 0 } as unknown as Retry
   const { pages: _, ...waiting } = paging
   expect([paging, waiting, { ...paging, attempts: 1 }].map(isPaging)).toEqual([true, false, false])

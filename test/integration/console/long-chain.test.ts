@@ -50,7 +50,7 @@ it('the console collapses hundreds of similar follow-up events into counts', asy
   expect(details?.summary).toMatchObject({ unread: 0, isCut: false })
 })
 
-it('the console finds failures in an event chain that is too long to load fully', async () => {
+it('the console finds the dead letters of a fan-out that is too large to load fully', async () => {
   const details = await readEventDetails(system, { id, fold: 'yes' }, undefined)
   expect(counts(details)).toEqual([
     '1 mail.requested dead',
@@ -62,42 +62,42 @@ it('the console finds failures in an event chain that is too long to load fully'
   expect(details?.summary?.kinds[0]?.failures).toMatchObject([{ text: 'Error: No such mailbox' }])
 })
 
-it("the console warns that failures may be hidden when the ledger's GSI cannot be queried", async () => {
+it("the console warns that a large fan-out may hide failures when querying the ledger's GSI is denied", async () => {
   const dynamo = deny(system.dynamo, (input) => input.includes('"IndexName":"open"'))
   const details = await readEventDetails({ ...system, dynamo }, { id, fold: 'yes' }, undefined)
   expect(counts(details)).toEqual(['299 mail.requested handled', '21 mail.requested not read'])
   expect(details?.summary?.mayHideFailures).toBe(true)
 })
 
-it('shows the ancestors of a deeply nested follow-up event in its timeline', async () => {
+it("the console shows the parent and grandparent of a follow-up event in that event's timeline", async () => {
   const [bounced] = (await findEvents(system, 'mail.bounced', dev)).events
   const details = await readEventDetails(system, { id: bounced?.id, fold: 'yes' }, dev)
   expect(told(details)).toEqual(['0 campaign.started', '1 mail.requested', '2 mail.bounced', '1 campaign.ended'])
   expect(details?.timeline[1]).toMatchObject({ writtenBy: 'mail/fan-out' })
 })
 
-it('readEventDetails returns the first 50 events of a long chain by default', async () => {
+it('readEventDetails returns only the first 50 events of a large fan-out by default', async () => {
   const details = await readEventDetails(system, { id }, undefined)
   expect([details?.timeline.length, details?.chain?.more, details?.summary]).toEqual([50, true, undefined])
 })
 
-it('the event list shows at most 200 events, but its counts include all events', async () => {
+it("the console's event list shows at most 200 events, but its totals count all events", async () => {
   const { events, kinds = [] } = await findEvents(system, '', dev)
   expect([events.length, kinds.reduce((sum, { count }) => sum + count, 0)]).toEqual([200, 323])
 })
 
-it("the `dev` system map includes events from a paginated handler's earlier pages", async () => {
+it("in `dev`, the service map shows where a fan-out's events went, including the events of its earlier pages", async () => {
   const map = await readDevMap(system, [{ name: 'mail', file: 'mail.ts' }])
   expect(map.sources).toEqual([{ name: 'campaigns', types: ['campaign.started'] }])
   expect(map.links).toContainEqual({ kind: 'handler', from: 'mail/fan-out', to: 'mail/send' })
 })
 
-it("a deployed system's map includes events from a paginated handler's earlier pages", async () => {
+it("for a deployed system, the service map shows where a fan-out's events went, including the events of its earlier pages", async () => {
   const { links } = await readMap(system, undefined)
   expect(links).toContainEqual({ kind: 'handler', from: 'mail/fan-out', to: 'mail/send' })
 })
 
-it("the console prefills the send form with the app's latest event", async () => {
+it("the console prefills its form for sending a test event with the app's latest event", async () => {
   expect(await readLastEvent(system, '')).toEqual({
     type: 'campaign.started',
     source: 'campaigns',

@@ -31,7 +31,7 @@ async function openShop() {
 const arrows = ({ links }: Awaited<ReturnType<typeof readMap>>): readonly string[] =>
   links.map(({ from, to }) => `${from} > ${to}`).sort()
 
-it('the map shows how events flow between sources and handlers', async () => {
+it("the console's service map shows how events flow between sources and handlers", async () => {
   const world = await openShop()
   const { dynamo: client, sqs, outboxTable: tableName, consumers } = world.system
   const [payment, shipping, mail] = consumers.map(({ queueUrl }) => createSqsPublisher({ client: sqs, queueUrl }))
@@ -98,7 +98,7 @@ it('the map shows how events flow between sources and handlers', async () => {
   ])
 })
 
-it("the map falls back to the routes in the relay's environment variables", async () => {
+it("the service map reads the routes from the relay's environment variables if the outbox table has no copy of them", async () => {
   const world = await openShop()
   const { system } = world
   const routes = [{ type: 'order.placed', to: [{ kind: 'sqs', name: 'Payment', queueUrl: world.queue.url }] }]
@@ -120,7 +120,7 @@ it("the map falls back to the routes in the relay's environment variables", asyn
   expect(denied.unchecked).toContainEqual(expect.stringMatching(/^the routes: /))
 })
 
-it('the map reads event types from SSM for a handler that has never run', async () => {
+it("the service map gets the event types of a handler that has never run from the consumer's SSM parameter", async () => {
   const { system } = await openShop()
   const outline = (types: string[]) => ({ name: 'mail', handlers: [{ name: 'notify', types }], ignore: [] })
   const content = { ...system.consumers[2], kind: 'consumer', handler: 'f', handlers: ['mail/notify'] }
@@ -135,7 +135,7 @@ it('the map reads event types from SSM for a handler that has never run', async 
   expect(declaredTypes(outline(Array.from({ length: 300 }, (_, n) => `order.step${n}`)))).toBeUndefined()
 })
 
-it('the map infers handlers from ledger rows when no handler list is stored', async () => {
+it("the service map infers a consumer's handlers from its ledger rows if the consumer has not recorded its handlers", async () => {
   const world = await openShop()
   const dynamo = {
     ...world.system.dynamo,
@@ -150,7 +150,7 @@ it('the map infers handlers from ledger rows when no handler list is stored', as
   })
 })
 
-it('the map in dev shows the paths that events actually took between sources and handlers', async () => {
+it('in `dev`, the service map shows the paths that events actually took between sources and handlers', async () => {
   const { system } = await openShop()
   const map = await readDevMap(
     system,

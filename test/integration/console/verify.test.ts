@@ -37,7 +37,7 @@ function withSlowScan(world: Awaited<ReturnType<typeof openWatched>>) {
   return { system: { ...world.system, dynamo }, requests, release }
 }
 
-it('the console of a deployed system can find lost events, but cannot repair or accept them', async () => {
+it('the console of a deployed system can find lost events, but cannot resend or acknowledge them', async () => {
   const world = await openWatched()
   const id = await world.lose({ key: 'lost' })
   const { system, requests, release } = withSlowScan(world)
@@ -64,7 +64,7 @@ it('the console of a deployed system can find lost events, but cannot repair or 
   expect(await check(0)).toMatchObject({ result: { unaccounted: 1 } })
 })
 
-it('does not report success for a verify run that was stopped or has failed', async () => {
+it('the console does not report success for a `verify` run that was stopped or has failed', async () => {
   const world = await openWatched()
   const { system, requests, release } = withSlowScan(world)
   const { ask, ended } = pageOf({ system })
@@ -111,7 +111,7 @@ it("the dev console's repair action resends a lost event, except in a dry run", 
   expect(await check(0)).toMatchObject({ result: { ok: true } })
 })
 
-it('the overview shows the lost events of the last verify run until a later run finds none', async () => {
+it("the console's overview keeps showing the lost events that `verify` found until a later `verify` run finds none", async () => {
   const world = await openWatched()
   for (const key of ['1', '2', '3']) await world.lose({ key })
   const { ask, check } = pageOf({ system: world.system, ...DEV })
@@ -126,7 +126,7 @@ it('the overview shows the lost events of the last verify run until a later run 
   expect((await ask('status')).body).toMatchObject({ concerns: [], causes: [] })
 })
 
-it('the dev console requires a reason to accept an event as lost', async () => {
+it('the dev console requires a reason when a user acknowledges an event as lost', async () => {
   const world = await openWatched()
   await world.lose({ key: 'lost' })
   const { ask, check } = pageOf({ system: world.system, ...DEV })
@@ -140,7 +140,7 @@ it('the dev console requires a reason to accept an event as lost', async () => {
   expect([/console/, /by hand/, /mallory/].map((text) => text.test(stored))).toEqual([true, true, false])
 })
 
-it('the status lists a lost event found by the scheduled verifier as the first problem', async () => {
+it("the console's first listed problem is a lost event that the scheduled `verify` Lambda has found", async () => {
   const world = await openWatched()
   const id = await world.lose({ key: 'lost' })
   world.skip(LATER)

@@ -21,8 +21,8 @@ await shop.run()
 
 it.each([
   ['a dead letter by its type', 'ORDER.PAID', 'order.paid'],
-  ['a dead letter of another program', 'parcel', 'parcel.lost'],
-  ['a handled event by names with spaces', 'Web Shop order 17', 'order.placed'],
+  ['a dead letter that came from another system', 'parcel', 'parcel.lost'],
+  ['a handled event by a source and key that contain spaces', 'Web Shop order 17', 'order.placed'],
   ['a handled event by its id', id, 'order.placed'],
 ])("the console's search finds %s", async (_, text, type) => {
   const { events } = await findEvents(system, text, undefined)
@@ -42,6 +42,6 @@ it("an event's timeline shows the error and stack trace of a dead-lettered follo
   ])
 })
 
-it('timers are listed with their names', async () => {
+it('the console lists timers with their names', async () => {
   expect(await listTimers(system)).toMatchObject({ events: [{ timer: 'unpaid/17' }], more: false })
 })

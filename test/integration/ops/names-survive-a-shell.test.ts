@@ -25,7 +25,7 @@ it('shellWord quotes names so that they contain no control characters and round-
 })
 
 it.each(['shop', '-shop', "-it's -- $(here)", '-a\n\\ -- b'])(
-  'an appended --region is still parsed as a flag when the command has the argument %j',
+  'a --region flag added to a suggested command is still parsed as a flag when the command has the argument %j',
   (name) => {
     const line = inSystem(commandLine('show', [name], { group: `a -- ${name}`, key: name }), ' --region r')
     const words = execFileSync('bash', ['-c', `printf '%s\\0' ${line}`], { encoding: 'utf8' }).split('\0')

@@ -13,7 +13,7 @@ const of = (handler: string) => ({ ...ANN, select: { handler } })
 const HOLD = { handler: { onDeadLetter: 'hold' } } as const
 const foreign = (source: string, id: string) => JSON.stringify({ specversion: '1.0', source, id, type: 'order.placed' })
 
-describe('the out-of-order warning of redrive', () => {
+describe('the warning of `redrive` that a dead letter will run out of order', () => {
   const warnings = async (shop: WiredShop, more = {}) => {
     const found: unknown[] = []
     await redrive(shop.system, { ...of('c/pay'), ...more, dryRun: true, onOutcome: (one) => found.push(one.overtaken) })
@@ -21,9 +21,9 @@ describe('the out-of-order warning of redrive', () => {
   }
 
   it.each([
-    ['counts', {}, 'yes'],
-    ['in a held group ignores', HOLD, undefined],
-  ])('%s later events of the group that have not been handled yet', async (_, options, warning) => {
+    ['is shown', {}, 'yes'],
+    ['is not shown for a blocked group', HOLD, undefined],
+  ])('%s when a later event of the group is still on its way', async (_, options, warning) => {
     const shop = openWiredShop(options)
     await shop.order([1], 'g')
     await shop.write({ type: 'other', group: 'g' })
@@ -32,7 +32,7 @@ describe('the out-of-order warning of redrive', () => {
     expect(await warnings(shop)).toEqual([warning])
   })
 
-  it('is given if the handler has handled a later event under its new name', async () => {
+  it('is shown if the handler was renamed and has already handled a later event of the group', async () => {
     const shop = openWiredShop(HOLD)
     await shop.order([1], 'g')
     shop.fix()
@@ -41,7 +41,7 @@ describe('the out-of-order warning of redrive', () => {
     expect(await warnings(shop, { as: 'c/charge' })).toEqual(['yes'])
   })
 
-  it('is "unknown" for a FIFO message that did not come from the outbox', async () => {
+  it('says "unknown" for a FIFO message from another system, whose later events cannot be looked up in the outbox', async () => {
     const shop = openWiredShop()
     await shop.order([1])
     shop.send(foreign('/billing', '17'), 'g')
@@ -50,7 +50,7 @@ describe('the out-of-order warning of redrive', () => {
   })
 })
 
-it('replay rejects a group while a dead letter blocks that group', async () => {
+it('`replay` refuses to replay a group that is blocked by a dead letter', async () => {
   const shop = openWiredShop(HOLD)
   shop.failOnly('pay 2')
   await shop.order([1, 2], 'g')
@@ -66,7 +66,7 @@ it('replay rejects a group while a dead letter blocks that group', async () => {
   expect(shop.done).toEqual(['pay 1', 'pay 2', 'pay 1', 'pay 2'])
 })
 
-it('a replay keeps its order when a dead letter temporarily blocks the group', async () => {
+it('replayed events stay in order if a dead letter blocks their group until it is redriven', async () => {
   const shop = openWiredShop(HOLD)
   shop.failOnly('pay 2')
   await shop.order([1], 'g')
@@ -92,7 +92,7 @@ it("discarding one handler's dead letter does not drop the event for another han
   expect(shop.done).toEqual(['mail 1', 'pay 1', 'pay 2'])
 })
 
-describe('an outbox row that a worker has dead-lettered', () => {
+describe('an event that a polling worker has dead-lettered in the outbox table', () => {
   const openWithDeadRow = async (...names: string[]) => {
     const shop = openWiredShop()
     const table = { client: shop.direct.dynamo, tableName: shop.system.outboxTable, clock: shop.clock }
@@ -115,7 +115,7 @@ describe('an outbox row that a worker has dead-lettered', () => {
     return shop
   }
 
-  it('cannot be discarded for just one of two failed handlers', async () => {
+  it('cannot be discarded for just one handler if two handlers failed', async () => {
     const { system } = await openWithDeadRow('pay', 'mail')
     for (const [handler, length] of Object.entries({ w: 1, 'w/pay': 1, 'w/mail': 1, 'w/ship': 0, c: 0 }))
       for (const page of [{}, { limit: 5 }])
@@ -133,33 +133,36 @@ describe('an outbox row that a worker has dead-lettered', () => {
   it.each([
     ['before', refused('Error')],
     ['after', unanswered],
-  ])('is fully discarded by rerunning a discard that failed %s any single request', async (_, trouble) => {
-    await atEachRequest(
-      () => openWithDeadRow('pay', 'mail'),
-      ({ operator }) => operator,
-      async ({ system, operator }) => {
-        await discard(system, ALL)
-        expect(operator.requests.map(({ action }) => action)).toContain('TransactWriteItems')
-      },
-      async (shop, match, where) => {
-        expect(statesIn(shop)).toEqual(['dead', 'dead'])
-        shop.operator.once(match, trouble)
-        await discard(shop.system, ALL).catch(() => {})
-        await discard(shop.direct, ALL)
-        expect(statesIn(shop), where).toEqual(['discarded', 'discarded'])
-        expect((await listDeadLetters(shop.direct)).items).toEqual([])
-      },
-    )
-  })
+  ])(
+    'is fully discarded by rerunning `discard` after a failure (%s an AWS request took effect)',
+    async (_, trouble) => {
+      await atEachRequest(
+        () => openWithDeadRow('pay', 'mail'),
+        ({ operator }) => operator,
+        async ({ system, operator }) => {
+          await discard(system, ALL)
+          expect(operator.requests.map(({ action }) => action)).toContain('TransactWriteItems')
+        },
+        async (shop, match, where) => {
+          expect(statesIn(shop)).toEqual(['dead', 'dead'])
+          shop.operator.once(match, trouble)
+          await discard(shop.system, ALL).catch(() => {})
+          await discard(shop.direct, ALL)
+          expect(statesIn(shop), where).toEqual(['discarded', 'discarded'])
+          expect((await listDeadLetters(shop.direct)).items).toEqual([])
+        },
+      )
+    },
+  )
 
   it.each<[string, number, (shop: WiredShop) => unknown]>([
     [
-      'another program has written the row',
+      'another program wrote its outbox row',
       2,
       ({ outboxRows }) => outboxRows.items().map(({ id: _, v: __, ...row }) => outboxRows.put(row)),
     ],
     [
-      'it has more handlers than a transaction takes',
+      'it has more handlers than fit into one transaction',
       101,
       ({ rows }) => {
         const dead = rows.items().find(({ status }) => status?.S === 'dead')
@@ -167,7 +170,7 @@ describe('an outbox row that a worker has dead-lettered', () => {
       },
     ],
     [
-      'a ledger row changes meanwhile',
+      'one of its ledger rows changes concurrently',
       2,
       ({ rows, operator }) => {
         const change = async () =>
@@ -175,19 +178,22 @@ describe('an outbox row that a worker has dead-lettered', () => {
         operator.once(asks('TransactWriteItems'), precededBy(change))
       },
     ],
-  ])('is marked as discarded for every handler, even if %s', async (_, handlers, prepare) => {
-    const shop = await openWithDeadRow('pay', 'mail')
-    prepare(shop)
-    shop.operator.always(({ action, text }) => /Update|Write/.test(action) && text.includes('K#shop/1'), unanswered)
-    await discard(shop.system, ALL).catch(() => {})
-    await discard(shop.system, ALL)
-    expect(shop.rows.items().flatMap(({ closed, status }) => closed?.S ?? status?.S ?? [])).toEqual(
-      Array(handlers).fill('discarded'),
-    )
-    expect((await listDeadLetters(shop.system)).items).toEqual([])
-  })
+  ])(
+    'is marked as discarded for every handler when an operator runs `discard`, even if %s',
+    async (_, handlers, prepare) => {
+      const shop = await openWithDeadRow('pay', 'mail')
+      prepare(shop)
+      shop.operator.always(({ action, text }) => /Update|Write/.test(action) && text.includes('K#shop/1'), unanswered)
+      await discard(shop.system, ALL).catch(() => {})
+      await discard(shop.system, ALL)
+      expect(shop.rows.items().flatMap(({ closed, status }) => closed?.S ?? status?.S ?? [])).toEqual(
+        Array(handlers).fill('discarded'),
+      )
+      expect((await listDeadLetters(shop.system)).items).toEqual([])
+    },
+  )
 
-  it('is not discarded in the ledger if a concurrent redrive wins the race', async () => {
+  it('is not marked as discarded if another operator redrives it just before the discard writes', async () => {
     const shop = await openWithDeadRow('pay')
     const { operator, system } = shop
     operator.once(
@@ -198,7 +204,7 @@ describe('an outbox row that a worker has dead-lettered', () => {
     expect(statesIn(shop)).toEqual(['dead'])
   })
 
-  it("makes redrive and forget warn if the worker's ledger table is not configured", async () => {
+  it("makes `redrive` and `forget` warn of an incomplete result if the worker's ledger table is not configured", async () => {
     const system = { ...(await openWithDeadRow('pay', 'mail')).system, consumers: [] }
     expect(String((await redrive(system, of('w/pay'))).unchecked)).toContain('which handlers gave up')
     expect(String((await forget(system, { source: 'shop', key: '1' }, ANN)).unchecked)).toContain(
@@ -207,8 +213,8 @@ describe('an outbox row that a worker has dead-lettered', () => {
   })
 })
 
-describe('forget', () => {
-  it('with `undelivered`, prevents a queued event from being handled', async () => {
+describe('`forget`', () => {
+  it('with `undelivered` prevents a queued event from being handled', async () => {
     const shop = openWiredShop()
     shop.fix()
     await shop.write({ key: '1', data: 'secret' })
@@ -220,7 +226,7 @@ describe('forget', () => {
     expect(shop.search('secret')).toEqual([])
   })
 
-  it('costs the consumer one extra read for a batch of messages that arrives late', async () => {
+  it('costs the consumer only one extra ledger read to check a delayed batch for erased events', async () => {
     const shop = openWiredShop()
     shop.fix()
     for (const id of ['1', '2', '3']) shop.send(foreign('/a', id))
@@ -229,7 +235,7 @@ describe('forget', () => {
     expect(shop.consumer.requests.filter(asks('BatchGetItem'))).toHaveLength(2)
   })
 
-  it('does not stop an event from another source that has the same id', async () => {
+  it("does not keep another source's event with the same id from being handled", async () => {
     const shop = openWiredShop({ handler: { maxAttempts: 2 } })
     const id = shop.clock.id()
     for (const source of ['/a', '/b']) {
@@ -251,7 +257,7 @@ describe('forget', () => {
     expect(shop.search('secret')).toEqual([])
   }
 
-  it('reports a message as still queued if a just-resumed handler has yet to receive it', async () => {
+  it('reports that data remains in the queue if a paused handler was just resumed and has not received the event yet', async () => {
     const shop = openWiredShop({ names: ['pay', 'mail'] })
     shop.fix()
     await pause(shop.system, { ...ANN, name: 'c/mail' })
@@ -260,7 +266,7 @@ describe('forget', () => {
     await staysInQueueUntilHandled(shop, id)
   })
 
-  it('reports a message as still queued after a redrive to a renamed handler', async () => {
+  it('reports that data remains in the queue if the event was just redriven to a renamed handler', async () => {
     const shop = openWiredShop()
     const [id] = await shop.order([1])
     shop.skip(20 * DAY)
@@ -272,7 +278,7 @@ describe('forget', () => {
     expect(shop.search('secret')).toEqual([])
   })
 
-  it('warns if a redrive has given the message a new id', async () => {
+  it('warns that a redriven message without an event id may still exist under a new SQS message id', async () => {
     const shop = openWiredShop({ decode: (body) => JSON.parse(body) })
     const idOfDead = async () => {
       await shop.run()

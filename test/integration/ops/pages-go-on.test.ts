@@ -31,7 +31,7 @@ async function outcomesOf(shop: WiredShop, options: Parameters<typeof redrive>[1
   return outcomes
 }
 
-describe('a paginated handler', () => {
+describe('a handler that works in pages', () => {
   test('resumes from its cursor after a redrive 40 days later', async () => {
     const { shop, written } = await openDeadCampaign()
     shop.skip(40 * DAY)
@@ -42,17 +42,20 @@ describe('a paginated handler', () => {
     expect(written).toEqual(ALL)
   })
 
-  test.each(['dead', 'discarded'])('resumes from its cursor when a %s event is replayed', async (state) => {
-    const { shop, written, id } = await openDeadCampaign()
-    if (state === 'discarded') await discard(shop.system, { ...WHY, select: { ids: [id] } })
-    shop.skip(MINUTE)
-    const options = { ...REPLAY, withDiscarded: true }
-    const dry = await replay(shop.system, { ...options, dryRun: true })
-    expect([dry.replayed, dry.resumed, dry.repeated]).toEqual([1, 1, undefined])
-    await replay(shop.system, options)
-    await shop.run(MINUTE)
-    expect(written).toEqual(ALL)
-  })
+  test.each(['dead', 'discarded'])(
+    'resumes from its cursor when an operator replays an unfinished event (state: %s)',
+    async (state) => {
+      const { shop, written, id } = await openDeadCampaign()
+      if (state === 'discarded') await discard(shop.system, { ...WHY, select: { ids: [id] } })
+      shop.skip(MINUTE)
+      const options = { ...REPLAY, withDiscarded: true }
+      const dry = await replay(shop.system, { ...options, dryRun: true })
+      expect([dry.replayed, dry.resumed, dry.repeated]).toEqual([1, 1, undefined])
+      await replay(shop.system, options)
+      await shop.run(MINUTE)
+      expect(written).toEqual(ALL)
+    },
+  )
 
   test('restarts from the first page when a handled event is replayed', async () => {
     const { shop, written } = openCampaign()
@@ -64,7 +67,7 @@ describe('a paginated handler', () => {
     expect(written).toEqual([...ALL, ...ALL])
   })
 
-  test('resumes from its cursor after `verify --repair` resends a purged message', async () => {
+  test('resumes from its cursor when `verify --repair` resends an event that was lost in a queue purge', async () => {
     const campaign = openCampaign({ handler: { maxAttempts: 5 } })
     const { shop, written } = campaign
     campaign.failAt = 3
@@ -78,7 +81,7 @@ describe('a paginated handler', () => {
   })
 })
 
-describe('redrive to a renamed paginated handler', () => {
+describe('redriving a half-finished fan-out to a renamed handler', () => {
   const openRenamed = async (options = {}) => {
     const campaign = await openDeadCampaign(options)
     campaign.shop.deploy({ names: ['send'] })
@@ -86,10 +89,10 @@ describe('redrive to a renamed paginated handler', () => {
   }
 
   test.each([
-    ['a stored letter', {}],
-    ['a held group', { handler: { onDeadLetter: 'hold' } }],
-    ['only a copy', { withoutLetters: true }],
-  ])('copies the cursor to the new name before sending the message (%s)', async (_, options) => {
+    ['dead letter in the ledger', {}],
+    ['dead letter that blocks its group', { handler: { onDeadLetter: 'hold' } }],
+    ['dead letter only in the DLQ', { withoutLetters: true }],
+  ])('resumes from the page cursor that was saved under the old handler name (%s)', async (_, options) => {
     const { shop, written, id } = await openRenamed(options)
     shop.operator.once(asks('SendMessage'), followedBy(shop.run))
     expect(await redrive(shop.system, AS)).toMatchObject({ done: 1 })
@@ -103,9 +106,9 @@ describe('redrive to a renamed paginated handler', () => {
   })
 
   test.each([
-    ['refused', refused()],
-    ['unanswered', unanswered],
-  ])('writes each page once when rerun after any single request is %s', async (_, trouble) => {
+    ['fails', refused()],
+    ['loses its response', unanswered],
+  ])('writes each page only once if the redrive is repeated after one of its AWS requests %s', async (_, trouble) => {
     await atEachRequest(
       openRenamed,
       ({ shop }) => shop.operator,
@@ -123,7 +126,7 @@ describe('redrive to a renamed paginated handler', () => {
     )
   })
 
-  test('does not rewind a cursor that has already advanced under the new name', async () => {
+  test("does not rewind the renamed handler's page cursor if the redrive is repeated", async () => {
     const campaign = await openRenamed()
     const { shop, written } = campaign
     shop.operator.once(asks('SendMessage'), unanswered)
@@ -136,7 +139,7 @@ describe('redrive to a renamed paginated handler', () => {
     expect(written).toEqual(RENAMED)
   })
 
-  test('copies the latest cursor when a failed redrive is repeated', async () => {
+  test('uses the latest page cursor if the old handler wrote more pages after a first redrive failed', async () => {
     const campaign = await openDeadCampaign()
     const { shop, written } = campaign
     shop.operator.once(asks('SendMessage'), entriesRefused)
@@ -152,7 +155,7 @@ describe('redrive to a renamed paginated handler', () => {
     expect(written).toEqual([...pagesOf('fan', 1, 2, 3, 4), 'send 5'])
   })
 
-  test('does not store the cursor if the event is concurrently erased with forget', async () => {
+  test('does not copy the page cursor if `forget` erases the event at the same time', async () => {
     const { shop, id } = await openRenamed()
     const forgets = () => forget(shop.direct, { id }, ANN)
     shop.operator.once(asks('TransactWriteItems', 'recipient-2@'), precededBy(forgets))
@@ -160,7 +163,7 @@ describe('redrive to a renamed paginated handler', () => {
     expect(shop.inTables('recipient-')).toEqual([])
   })
 
-  test('skips an event that is still being processed under the old handler name', async () => {
+  test('skips the event if it is still running under the old handler name', async () => {
     const campaign = await openDeadCampaign()
     const { shop, written } = campaign
     await redrive(shop.system, { ...ANN, select: AS.select })
@@ -174,31 +177,34 @@ describe('redrive to a renamed paginated handler', () => {
   })
 })
 
-describe('a message whose event id is its SQS message id', () => {
+describe('a half-finished fan-out whose event has no id except its SQS message id', () => {
   test.each([
-    ['a stored letter', false],
-    ['only a copy', true],
-  ])('is not redriven once a paginated handler has saved a cursor (%s)', async (_, withoutLetters) => {
-    const decode = (_: unknown, { messageId }: { messageId: string }) => ({
-      id: messageId,
-      source: 'old',
-      type: 'order.placed',
-      data: {},
-    })
-    const campaign = openCampaign({ decode: decode as never, withoutLetters, perPage: 0 })
-    const { shop, written } = campaign
-    campaign.failAt = 3
-    shop.send('a plain message')
-    await shop.run()
-    campaign.failAt = undefined
-    for (const dryRun of [true, false])
-      expect(await outcomesOf(shop, { ...ANN, select: { all: true }, dryRun })).toMatchObject([
-        { outcome: 'kept', note: expect.stringMatching(/no id of its own.*`show` and --data.*discard/) },
-      ])
-    await shop.run(HOUR)
-    expect(written).toEqual(pagesOf('fan', 1, 2))
-    expect(await shop.listed()).toHaveLength(1)
-  })
+    ['dead letter in the ledger', false],
+    ['dead letter only in the DLQ', true],
+  ])(
+    'is not redriven, because the new message id would restart it from the first page (%s)',
+    async (_, withoutLetters) => {
+      const decode = (_: unknown, { messageId }: { messageId: string }) => ({
+        id: messageId,
+        source: 'old',
+        type: 'order.placed',
+        data: {},
+      })
+      const campaign = openCampaign({ decode: decode as never, withoutLetters, perPage: 0 })
+      const { shop, written } = campaign
+      campaign.failAt = 3
+      shop.send('a plain message')
+      await shop.run()
+      campaign.failAt = undefined
+      for (const dryRun of [true, false])
+        expect(await outcomesOf(shop, { ...ANN, select: { all: true }, dryRun })).toMatchObject([
+          { outcome: 'kept', note: expect.stringMatching(/no id of its own.*`show` and --data.*discard/) },
+        ])
+      await shop.run(HOUR)
+      expect(written).toEqual(pagesOf('fan', 1, 2))
+      expect(await shop.listed()).toHaveLength(1)
+    },
+  )
 })
 
 describe.each([
@@ -208,7 +214,7 @@ describe.each([
     (shop: WiredShop, id: string) => discard(shop.system, { ...WHY, select: { ids: [id] }, retrying: true }),
   ],
   ['forget', 'forgotten', (shop: WiredShop, id: string) => forget(shop.system, { id }, { ...ANN, undelivered: true })],
-])('%s racing with a paginated handler', (name, closed, close) => {
+])('`%s` of an event whose handler is working through pages', (name, closed, close) => {
   /**
    * Runs the command while the handler is working, and lets the handler commit one more page before each of the
    * command's writes to the ledger row.
@@ -242,7 +248,7 @@ describe.each([
     return { ...campaign, row }
   }
 
-  test('stops a handler that keeps committing pages during the command', async () => {
+  test('stops the handler even though the handler keeps committing pages during the command', async () => {
     const { shop, written, row } = await race({ pages: 50 })
     expect(written).toEqual(pagesOf('fan', 1, 2, 3))
     expect(row).toMatchObject({ closed, pages: 3 })
@@ -256,7 +262,7 @@ describe.each([
     expect([row?.status, row?.closed]).toEqual(['done', undefined])
   })
 
-  test('removes the dead letter if the handler fails during the command', async () => {
+  test('leaves no dead letter if the handler fails during the command', async () => {
     const { shop, row } = await race({ pages: 50 }, 3)
     expect(row).toMatchObject({ closed })
     expect(row?.letter).toBeUndefined()
@@ -264,9 +270,9 @@ describe.each([
   })
 })
 
-describe('the cursor of a paginated handler', () => {
+describe('the cursor that a handler saves between pages', () => {
   test.each([1, 5])(
-    "appears in no log or result unless the event's data is requested (maxAttempts: %i)",
+    "never appears in logs, and commands print it only when asked for the event's data (maxAttempts: %i)",
     async (maxAttempts) => {
       const { shop, id } = await openDeadCampaign({ handler: { maxAttempts } })
       const system = checkSystem('test', shop.system)
@@ -302,7 +308,7 @@ describe('the cursor of a paginated handler', () => {
   })
 })
 
-describe('follow-up events written by a paginated handler', () => {
+describe('follow-up events that a handler has written in several pages', () => {
   const readsPages = asks('Query', '"pages ')
 
   test('are all erased by forget --related', async () => {
@@ -313,7 +319,7 @@ describe('follow-up events written by a paginated handler', () => {
     expect(shop.search('address-')).toEqual([])
   })
 
-  test('are reported as remaining by forget if they are in another outbox table', async () => {
+  test('are reported as not erased by `forget --related` if they are in another outbox table', async () => {
     const { shop } = openCampaign()
     const [id] = await shop.order(['a'])
     shop.fake.createTable(createTableInput('other-outbox', OUTBOX_TABLE))
@@ -322,7 +328,7 @@ describe('follow-up events written by a paginated handler', () => {
     expect(remains.filter(({ text }) => text.includes('not in this outbox'))).toHaveLength(10)
   })
 
-  test('make forget warn about a scheduled event that the ledger no longer lists', async () => {
+  test('are named in a warning by `forget --related` if they are still scheduled but the ledger has no record of them', async () => {
     const { shop, id } = await openDeadCampaign({ perPage: 0 })
     const headers = { causationid: id, causationdepth: '1' }
     const timer = await shop.write({ key: 'late', headers, deliverAt: new Date(shop.clock.now() + 90 * DAY) } as never)
@@ -341,7 +347,7 @@ describe('follow-up events written by a paginated handler', () => {
     expect(late?.chain?.events).toMatchObject([{ id }, { key: 'a/55/1', writtenBy: 'c/fan' }, { key: 'a/1/0' }, {}])
   })
 
-  test('are read from the ledger only when a command needs them', async () => {
+  test('are not all read from the ledger when a command needs only the first few', async () => {
     const { shop } = openCampaign({ pages: 60 })
     const [id] = await shop.order(['a'])
     await showGroup(shop.system, { source: 'shop', group: 'g' })

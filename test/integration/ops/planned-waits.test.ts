@@ -32,8 +32,8 @@ async function openBacklog(events: number, options: Parameters<typeof openWiredS
   return { shop, ids: await shop.order(upTo(events), group) }
 }
 
-describe('a backlog under a rate limit', () => {
-  test('appears in `status` as a note with an estimated end time', async () => {
+describe("a backlog of events that are waiting for a handler's rate limit", () => {
+  test('appears in `status` with an estimated end time, and not as a problem', async () => {
     const { shop } = await openBacklog(30)
     await shop.run(10 * MINUTE)
     const system = watched(shop, 10 * MINUTE)
@@ -56,7 +56,7 @@ describe('a backlog under a rate limit', () => {
     expect((await readStatus(system)).notes).toEqual([])
   })
 
-  test('has an estimated end time that counts every queued event of a group', async () => {
+  test('gets an estimated end time in `status` that includes the events queued behind the first one of a group', async () => {
     const { shop } = await openBacklog(30, {}, 'g')
     const { notes, concerns } = await readStatus(watched(shop))
     expect(concerns).toEqual([])
@@ -65,7 +65,7 @@ describe('a backlog under a rate limit', () => {
     )
   })
 
-  test('is reported as a problem once an event misses its scheduled time', async () => {
+  test('is reported as a problem by `status` once an event has not run at the time reserved for it', async () => {
     const { shop } = await openBacklog(10)
     shop.queue.purge()
     shop.skip(4 * MINUTE)
@@ -78,7 +78,7 @@ describe('a backlog under a rate limit', () => {
     expect(notes.join()).not.toContain('last turn')
   })
 
-  test("is reported as a problem if it could outlast the queue's retention period", async () => {
+  test("is reported as a problem by `status` if it could outlast the queue's retention period", async () => {
     const rateLimit = { runs: 1, perSeconds: 86_400 }
     const long = await openBacklog(20, { handler: { rateLimit } })
     expect((await readStatus(watched(long.shop))).concerns).toMatchObject([
@@ -88,7 +88,7 @@ describe('a backlog under a rate limit', () => {
     expect((await readStatus(watched(shop, 13 * DAY))).concerns).toMatchObject([{ kind: 'queue', consumer: 'c' }])
   })
 
-  test('does not stop `status` from flagging an event that has failed three times', async () => {
+  test('does not keep `status` from reporting an event in the backlog that has failed three times', async () => {
     const { shop } = await openBacklog(5, {
       handler: { rateLimit: LIMIT, maxAttempts: 10, backoff: { firstSeconds: 20 } },
     })
@@ -102,7 +102,7 @@ describe('a backlog under a rate limit', () => {
     }
   })
 
-  test('is not reported for a retryLater call whose reason imitates the rate-limit message', async () => {
+  test('is not confused with a `retryLater` delay whose reason text looks like the rate-limit message', async () => {
     const shop = openWiredShop()
     shop.handle = () => {
       throw retryLater({ seconds: 600, reason: 'waits for its turn under the rate limit provider: 1 runs in 60 s' })
@@ -113,7 +113,7 @@ describe('a backlog under a rate limit', () => {
     expect([planned, concerns.map(({ kind }) => kind)]).toEqual([undefined, ['retrying']])
   })
 
-  test('is counted by `status` only up to 1,000 events per GSI shard', async () => {
+  test('is shown by `status` as "at least 1,000" when it is too large to count cheaply', async () => {
     const { shop } = await openBacklog(2)
     const row = shop.rows.items().find((item) => item['turn'] !== undefined && item['openShard'] !== undefined)
     // Put all rows into one GSI shard. Filling the other seven would only repeat the same queries.
@@ -134,7 +134,7 @@ describe('a backlog under a rate limit', () => {
     expect(shop.operator.requests.filter(asks('BatchGetItem', '"c/pay"'))).toHaveLength(1)
   })
 
-  test("appears with each event's scheduled time in the CLI and the console", async () => {
+  test('appears in the CLI and the console with the time at which each event will run', async () => {
     const { shop, ids } = await openBacklog(3, {}, 'g')
     const [, id, behind] = ids
     const turn = { ...LIMIT, at: expect.closeTo(shop.clock.now() + 63_000, -4) }
@@ -161,7 +161,7 @@ describe('a backlog under a rate limit', () => {
     expect(handled && textOf(describeEvent(handled))).not.toContain('turn')
   })
 
-  test('includes an event that is waiting for its retry after a crash', async () => {
+  test('includes an event whose handler crashed and whose retry must wait for the rate limit', async () => {
     const shop = openWiredShop({ handler: { rateLimit: { runs: 1, perSeconds: 86_400 }, maxAttempts: 5 } })
     shop.handle = () => shop.crash()
     const [id] = await shop.order([1])
@@ -174,20 +174,23 @@ describe('a backlog under a rate limit', () => {
     expect(await readStatus(watched(shop))).toMatchObject({ concerns: [], planned: [{ count: 1 }] })
   })
 
-  test.each([undefined, 'g'])('is not reported as a problem for a worker (group: %s)', async (group) => {
-    const kit = openWiredWorkers()
-    await kit.write(...upTo(20).map((data) => ({ data, group })))
-    const worker = kit.start([kit.handler('pay', undefined, { rateLimit: LIMIT })])
-    await kit.pass(6 * MINUTE)
-    const { concerns, planned } = await kit.answered(readStatus(kit.system))
-    expect(concerns.filter(({ kind }) => kind !== 'no-sweeper')).toEqual([])
-    expect(planned).toMatchObject([{ name: 'shop/pay', limit: LIMIT }])
-    await worker.stop()
-  })
+  test.each([undefined, 'g'])(
+    'is not reported as a problem if the handler runs in a polling worker (group: %s)',
+    async (group) => {
+      const kit = openWiredWorkers()
+      await kit.write(...upTo(20).map((data) => ({ data, group })))
+      const worker = kit.start([kit.handler('pay', undefined, { rateLimit: LIMIT })])
+      await kit.pass(6 * MINUTE)
+      const { concerns, planned } = await kit.answered(readStatus(kit.system))
+      expect(concerns.filter(({ kind }) => kind !== 'no-sweeper')).toEqual([])
+      expect(planned).toMatchObject([{ name: 'shop/pay', limit: LIMIT }])
+      await worker.stop()
+    },
+  )
 })
 
-describe('the status of an event in a paginated handler', () => {
-  test('shows the page count instead of "retrying", both during and between pages', async () => {
+describe('for a handler that works in pages, `status`', () => {
+  test('shows the number of pages written, and does not count the event as retrying', async () => {
     const campaign = openCampaign({ pages: 4, perPage: 0 })
     const { shop } = campaign
     const id = await shop.write({ key: 'a', group: 'g' })
@@ -213,7 +216,7 @@ describe('the status of an event in a paginated handler', () => {
     expect(view && textOf(describeEvent(view))).toMatch(/handled since.*\n.*\n +pages +4 written\n$/)
   })
 
-  test('reports a problem if the handler has stopped making progress', async () => {
+  test('reports a problem if the handler has stopped writing pages before it finished', async () => {
     const campaign = openCampaign({ perPage: 0 })
     const { shop } = campaign
     campaign.before = (page) => page === 2 && shop.consumer.once(asks('BatchExecute'), shop.crash)
@@ -224,7 +227,7 @@ describe('the status of an event in a paginated handler', () => {
     ])
   })
 
-  test('is "retrying" after a page fails', async () => {
+  test('counts the event as retrying once a page fails', async () => {
     const campaign = openCampaign({ pages: 9, perPage: 0, handler: { maxAttempts: 9 } })
     const { shop } = campaign
     campaign.before = (page) => (page < 8 ? shop.skip(20_000) : fail({ event: { data: 1 } } as never))

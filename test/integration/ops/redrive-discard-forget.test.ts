@@ -52,7 +52,7 @@ describe('redrive', () => {
     expect(await world.row(event4)).not.toHaveProperty('redrives')
   })
 
-  it('makes dead rows pending again, in the order of their group', async () => {
+  it('requeues events that the relay could not send, in the order of their group', async () => {
     await world.putRow(deadAs(orderedRow('g', 2, { redrives: 1, accepted: ['one'] }), 'no'))
     await world.putRow(deadAs(orderedRow('g', 1), 'no'))
     await world.putRow(deadAs(orderedRow('g', 3), 'refused'))
@@ -67,7 +67,7 @@ describe('redrive', () => {
     expect(await world.row(inGroup(3))).toMatchObject({ shard: expect.stringMatching(/^d#/) })
   })
 
-  it('selects dead outbox rows and DLQ messages by id', async () => {
+  it('selects by id both DLQ messages and events that the relay could not send', async () => {
     await dieOfThreeCauses()
     const options = { select: { ids: [idOf(3), eventId(event4)] }, by: 'ann' }
     const before = world.depths()
@@ -84,7 +84,7 @@ describe('redrive', () => {
     expect(world.arrived()).toHaveLength(1)
   })
 
-  it('moves each outbox row once when two operators redrive concurrently', async () => {
+  it('resets each failed outbox row only once when two operators redrive at the same time', async () => {
     const keys = Array.from({ length: 20 }, (_, n) => `k${n}`)
     for (const key of keys) await world.putRow(deadAs(unorderedRow(key), 'no'))
     const both = await Promise.all(['ann', 'bob'].map((by) => redrive(world.system, { select: { all: true }, by })))
@@ -92,7 +92,7 @@ describe('redrive', () => {
     for (const key of keys) expect(await world.row({ source: 'shop', key })).toMatchObject({ redrives: 1 })
   })
 
-  it('keeps only the last five operator actions in a ledger row', async () => {
+  it('keeps only the last five operator actions in the audit history of a ledger row', async () => {
     await world.die({ n: 1 }, 'shop/mail', 'no')
     const { dynamo: client, ledgerTable: tableName, clock } = world.aws
     const act = (at: number) => ({ at, action: 'redrive', by: 'ann' }) as const
@@ -119,20 +119,24 @@ describe('redrive', () => {
 })
 
 describe('discard', () => {
-  it('sets a TTL on a dead outbox row without sending the event', proves('operate-dead-letters'), async () => {
-    await dieOfThreeCauses()
-    const sqs = addFaults(world.system.sqs)
-    const options = { select: { handler: 'relay' }, by: 'ann', reason: 'test order' }
-    expect(await discard(world.system, options)).toEqual({ ...NOTHING, counts: { relay: { dead: 1 } }, done: 1 })
-    expect(sqs.calls, 'messages were not selected').toEqual([])
-    const row = await world.row(event4)
-    const history = [{ action: 'discard', by: 'ann', reason: 'test order' }]
-    expect(row).toMatchObject({ failure: 'InvalidMessageContents', expires: expect.any(Number), history })
-    expect(row).not.toHaveProperty('shard')
-    expect(row).not.toHaveProperty('due')
-  })
+  it(
+    'sets a TTL on the outbox row of an event that the relay could not send, and never sends the event',
+    proves('operate-dead-letters'),
+    async () => {
+      await dieOfThreeCauses()
+      const sqs = addFaults(world.system.sqs)
+      const options = { select: { handler: 'relay' }, by: 'ann', reason: 'test order' }
+      expect(await discard(world.system, options)).toEqual({ ...NOTHING, counts: { relay: { dead: 1 } }, done: 1 })
+      expect(sqs.calls, 'messages were not selected').toEqual([])
+      const row = await world.row(event4)
+      const history = [{ action: 'discard', by: 'ann', reason: 'test order' }]
+      expect(row).toMatchObject({ failure: 'InvalidMessageContents', expires: expect.any(Number), history })
+      expect(row).not.toHaveProperty('shard')
+      expect(row).not.toHaveProperty('due')
+    },
+  )
 
-  it('deletes the DLQ message and records the required reason in the ledger', async () => {
+  it("deletes the DLQ message and records the operator's reason in the ledger", async () => {
     await dieOfThreeCauses()
     const options = { select: { handler: 'shop/stock' }, by: 'ann' }
     await expect(discard(world.system, options)).rejects.toMatchObject({ code: 'INVALID_SETTING' })
@@ -151,7 +155,7 @@ describe('forget', () => {
       world.aws.queue(world.system.consumers[0]?.deadLetterQueueUrl ?? '').receive(10, 0),
     ])
 
-  it('removes the data of one event from its row, the ledger and the dead-letter queue', async () => {
+  it("removes one event's data from the outbox, the ledger and the DLQ", async () => {
     await world.putRow(relayedRow(unorderedRow('k4', { source: 'test', body: bodyOf({ n: 4, data: 'secret' }) })))
     await world.die({ n: 4, data: 'secret' }, 'shop/mail', 'secret address')
     await world.die({ n: 5 }, 'shop/mail', 'mailbox full')
@@ -167,7 +171,7 @@ describe('forget', () => {
     expect(await forget(world.system, event4, act)).toMatchObject({ row: 'forgotten', messages: 0 })
   })
 
-  it('needs `undelivered` for a pending outbox row, but not for a dead row', async () => {
+  it('needs `undelivered` for an event that is about to be sent, but not for one that the relay has given up on', async () => {
     await world.putRow(deadAs(orderedRow('g', 1), 'secret'))
     await world.putRow(orderedRow('g', 2))
     const forgetEvent = (key: string, more = {}) =>
@@ -229,7 +233,7 @@ describe('forget', () => {
     expect(world.depths().deadLetters.visible).toBe(0)
   })
 
-  it('reports an event that does not exist', async () => {
+  it('returns "not-found" for an event that does not exist', async () => {
     expect(await forget(world.system, event4, { by: 'ann' })).toEqual({ row: 'not-found', entries: 0, messages: 0 })
   })
 })

@@ -16,7 +16,7 @@ const HARMLESS = ['dryRun', 'data', 'listEvents', 'scanLedgers']
 const OFF = ['false', '0', 'no', ' OFF\r', '--dry-run=false', '--retrying=0', '--no-retrying']
 
 it.each([...OFF, {}, 'null', 'undefined', '--dry-run'])(
-  'destructive boolean options reject the value %j',
+  'boolean options that make a command destructive, such as `undelivered`, reject the non-boolean value %j',
   async (value) => {
     const { system, rows } = await openRetrying()
     const before = JSON.stringify(rows.items())
@@ -49,13 +49,13 @@ it.each([
   [1, 1],
   [0, 0],
   [null, 0],
-])('still accepts %j as a boolean option, for backward compatibility', async (retrying, done) => {
+])('a boolean option still accepts the non-boolean value %j, for backward compatibility', async (retrying, done) => {
   const { system } = await openRetrying()
   expect(await discard(system, { ...ALL, retrying: retrying as never })).toMatchObject({ done })
 })
 
 it.each(['--dry-run', '-n', { name: 'ann' }, ['--dry-run'], 2])(
-  'treats %j as true for harmless boolean options such as dryRun',
+  'harmless boolean options, such as `dryRun`, treat the value %j as true',
   async (given) => {
     const { system, rows } = await openRetrying()
     const [value, before] = [given as never, JSON.stringify(rows.items())]

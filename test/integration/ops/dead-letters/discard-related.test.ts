@@ -42,7 +42,7 @@ async function openHeld() {
   return Object.assign(world, { id })
 }
 
-describe('discardRelated', () => {
+describe('discardRelated, which stops a fan-out,', () => {
   it('discards the unfinished follow-up events of only the given parent event', async () => {
     const world = openFanOut({ mail: (n) => ({ group: `g${n % 2}`, source: 'https://mail.example/a' }) })
     const { shop } = world
@@ -67,7 +67,7 @@ describe('discardRelated', () => {
     })
   })
 
-  it('remembers a discarded scheduled event until 30 days after its due time', async () => {
+  it('keeps a discarded scheduled event marked as discarded in the ledger until 30 days after it is due', async () => {
     const world = openFanOut({ pages: 1, mail: () => ({ deliverAt: new Date(world.shop.clock.now() + 200 * DAY) }) })
     const id = await world.start()
     expect(await world.totals(id)).toMatchObject({ unfinished: 5, outbox: { scheduled: 5 } })
@@ -95,7 +95,7 @@ describe('discardRelated', () => {
     expect([world.started, (await world.totals(id))?.effects]).toEqual([[], 15])
   })
 
-  it('prevents a running handler from committing', async () => {
+  it('prevents a fan-out handler that is still running from committing its next page', async () => {
     const world = openFanOut()
     const results: unknown[] = []
     const id = await world.shop.write({ key: 'a' })
@@ -105,7 +105,7 @@ describe('discardRelated', () => {
     expect([world.started, (await world.totals(id))?.effects]).toEqual([[], 10])
   })
 
-  it('does not discard an unrelated event whose correlation headers refer to the parent event', async () => {
+  it('does not discard an unrelated event that merely names the parent event in its correlation headers', async () => {
     const world = openFanOut({ pages: 1 })
     const id = await world.start()
     await world.shop.write({ type: 'mail.due', key: 'reset', headers: { correlationid: id, causationid: id } })
@@ -114,7 +114,7 @@ describe('discardRelated', () => {
     expect(world.started).toEqual(['reset'])
   })
 
-  it('can be interrupted and rerun without letting the selected parked events run', async () => {
+  it('does not let discarded events escape from behind a dead letter if it is interrupted and rerun', async () => {
     await atEachRequest(
       openHeld,
       ({ shop }) => shop.operator,
@@ -133,7 +133,7 @@ describe('discardRelated', () => {
   })
 
   it.each(['dead', 'redriven'])(
-    'keeps a group blocked by its %s event if discarding a later event fails',
+    "leaves a group blocked behind its first event (state: %s) if discarding the group's later events fails",
     async (state) => {
       const world = openFanOut({ pages: 1, perPage: 30, send: { onDeadLetter: 'hold' }, mail: () => ({ group: 'g' }) })
       const { shop } = world
@@ -151,7 +151,7 @@ describe('discardRelated', () => {
     },
   )
 
-  it('discards events only for the given handler, so that other handlers still receive them', async () => {
+  it('discards events only for the selected handler, so that other handlers still receive them', async () => {
     const world = openFanOut({ audit: true })
     const result = await world.stop(await world.start(), { handler: 'c/send' })
     expect(result).toMatchObject({ stopped: true, rows: 20, spared: { 'c/audit': { 'not started': 20 } } })
@@ -159,7 +159,7 @@ describe('discardRelated', () => {
     expect([world.started.length, world.audited.length]).toEqual([0, 20])
   })
 
-  it('returns stopped: false if an unselected handler is still writing follow-up events', async () => {
+  it('reports that it could not stop the fan-out if the handler that writes the events was not selected', async () => {
     const world = openFanOut()
     world.beforePage = (page) => page === 1 && later()
     const id = await world.start()
@@ -168,7 +168,7 @@ describe('discardRelated', () => {
     expect(await world.stop(id, { handler: 'c/send' })).toMatchObject(failure('c/fan is spared'))
   })
 
-  it("returns stopped: false if an event's recipients are not all known", async () => {
+  it('reports that the fan-out may continue if an event went to an unknown destination, such as an event bus', async () => {
     const world = openFanOut()
     const first = await world.shop.write({ key: 'first' })
     await world.shop.relayPending()
@@ -187,7 +187,7 @@ describe('discardRelated', () => {
     })
   })
 
-  it('does not make `verify` report the discarded events as lost', async () => {
+  it('does not cause `verify` to report the discarded events as lost', async () => {
     const world = openFanOut({ pages: 1 })
     const id = await world.start()
     await world.shop.relayPending()
@@ -200,7 +200,7 @@ describe('discardRelated', () => {
     expect(await verify(world.shop.system, { onEstimate: () => true })).toMatchObject({ ok: true })
   })
 
-  it("lets `forget` report that a crashed handler's message is still in the queue", async () => {
+  it("leaves a crashed handler's message in the queue, and `forget` still reports that message", async () => {
     const world = openFanOut({ pages: 1, perPage: 1 })
     const { shop } = world
     const id = await world.start()
@@ -214,7 +214,7 @@ describe('discardRelated', () => {
     )
   })
 
-  it('discards a follow-up event that was erased with forget but is still queued', async () => {
+  it('also discards a follow-up event whose message is still queued after `forget` erased its stored data', async () => {
     const world = openFanOut({ pages: 1 })
     const id = await world.start()
     await world.shop.relayPending()
@@ -224,7 +224,7 @@ describe('discardRelated', () => {
     expect(world.started).toEqual([])
   })
 
-  it('also discards a grandchild event that is committed while the command is running', async () => {
+  it('also discards a second-level follow-up event that is committed while the command is running', async () => {
     const sent: unknown[] = []
     const writes = (from: string, type: string, isPaged: boolean) =>
       on(from, type, (_, ctx) =>
@@ -244,7 +244,7 @@ describe('discardRelated', () => {
     expect(sent).toEqual([])
   })
 
-  it('also covers a handler that was deployed after the events were queued', async () => {
+  it('also discards the events for a handler that was deployed after they were queued', async () => {
     const world = openFanOut({ pages: 1 })
     const { shop } = world
     world.onSend = later
@@ -271,7 +271,7 @@ describe('discardRelated', () => {
     expect(world.started).toEqual([])
   })
 
-  it("returns stopped: false if a follow-up event's destinations are unknown", async () => {
+  it('reports that the fan-out may continue if it cannot find out where a follow-up event was sent', async () => {
     const world = openFanOut({ pages: 1, mail: () => ({ type: 'for.others' }) })
     const id = await world.start()
     const { outboxTable: _, ...withoutOutbox } = world.shop.system
@@ -298,7 +298,7 @@ describe('discardRelated', () => {
     expect(started).toEqual([1])
   })
 
-  it("returns stopped: false if an older relay did not record the events' destinations", async () => {
+  it('reports that the fan-out may continue if an older version of the relay did not record where it sent the events', async () => {
     const { shop, start, stop } = openFanOut({ pages: 1 })
     const id = await start()
     await shop.relayPending()
@@ -306,14 +306,14 @@ describe('discardRelated', () => {
     expect(await stop(id)).toMatchObject({ stopped: false, rows: 5 })
   })
 
-  it('returns stopped: false if no worker is known for the event', async () => {
+  it('reports that the fan-out may continue if the event is meant for a polling worker that has never run', async () => {
     const world = openWiredWorkers()
     await world.write({ key: 'a' })
     const result = await world.answered(discardRelated(world.system, { source: 'shop', key: 'a' }, WHY))
     expect(result).toMatchObject({ stopped: false, rows: 0 })
   })
 
-  it("returns stopped: false if IAM denies reading any consumer's list of handlers", async () => {
+  it('reports that the fan-out may continue if IAM denies reading which handlers a consumer has', async () => {
     const shop = openWiredShop({
       consumers: ['c', 'other'],
       each: { other: { ignore: ['order.placed'], handlers: [on('user.added', 'greet', () => {})] } },
@@ -326,7 +326,7 @@ describe('discardRelated', () => {
     expect(result).toMatchObject({ stopped: false, rows: 1 })
   })
 
-  it('keeps a newly added handler from running redelivered follow-up events', async () => {
+  it("keeps a newly deployed handler from running the fan-out's events when SQS redelivers them", async () => {
     const { shop, start, handlers: before } = openFanOut({ pages: 1, mail: () => ({ group: 'g' }) })
     const id = await start()
     await shop.run()
@@ -339,7 +339,7 @@ describe('discardRelated', () => {
     expect([result.stopped, result.rows, texted]).toEqual([true, 5, []])
   })
 
-  it('returns stopped: false if it still finds unfinished events after five passes', async () => {
+  it('gives up and reports failure if events are still unfinished after it has tried five times to discard them', async () => {
     const world = openFanOut({ pages: 1 })
     const { rows, operator } = world.shop
     const id = await world.start()
@@ -349,7 +349,7 @@ describe('discardRelated', () => {
     expect(await world.stop(id)).toMatchObject({ stopped: false, problems: [expect.stringContaining('5 passes')] })
   })
 
-  it('returns stopped: false when its signal aborts', async () => {
+  it('reports that the fan-out may continue when the caller aborts it with an AbortSignal', async () => {
     const world = openFanOut({ pages: 3, perPage: 50 })
     const id = await world.start()
     const stop = new AbortController()
@@ -360,7 +360,7 @@ describe('discardRelated', () => {
     expect([...new Set(seen)]).toEqual([100, 150])
   })
 
-  it('throws if the event does not exist', async () => {
+  it('throws if the parent event does not exist', async () => {
     const { shop } = openFanOut()
     for (const ref of [{ id: shop.clock.id() }, { source: 'shop', key: 'typo' }])
       await expect(discardRelated(shop.system, ref, WHY)).rejects.toThrow('Event not found')
@@ -422,7 +422,7 @@ describe('selecting dead letters by their parent event', () => {
     expect(await world.shop.listed()).toEqual(['b/17 dead', 'b/7 dead'])
   })
 
-  it('includes events that the relay has dead-lettered', async () => {
+  it('includes follow-up events that the relay could not send', async () => {
     const world = openFanOut({ pages: 1, perPage: 1 })
     const { shop } = world
     const id = await world.start()
@@ -434,14 +434,14 @@ describe('selecting dead letters by their parent event', () => {
     expect(await shop.listed()).toEqual([])
   })
 
-  it('reports an incomplete result if no ledger has the parent event', async () => {
+  it('warns that the result may be incomplete if the parent event is not found in any ledger', async () => {
     const { shop } = openFanOut()
     const { unchecked } = await listDeadLetters(shop.system, { select: { cause: shop.clock.id() } })
     expect(unchecked).toEqual([expect.stringContaining('no ledger knows this id')])
   })
 })
 
-it('`discard` with `retrying` reports how many queued messages were not discarded', async () => {
+it('`discard --retrying` reports how many messages it could not discard because no handler has received them yet', async () => {
   const world = openFanOut({ mail: (n) => ({ group: `g${n % 2}` }) })
   world.onSend = later
   await world.start()
@@ -450,7 +450,7 @@ it('`discard` with `retrying` reports how many queued messages were not discarde
   expect(summary).toMatchObject({ done: 2, onlyQueued: [{ consumer: 'c', messages: 18 }] })
 })
 
-it('`walkAllEffects` reports an incomplete result when the follow-up events exceed its limit', async () => {
+it("`walkAllEffects` reports an incomplete result when an event has more follow-up events than the caller's maximum", async () => {
   const world = openFanOut()
   const id = await world.start()
   const system = checkSystem('test', world.shop.system)
@@ -460,7 +460,7 @@ it('`walkAllEffects` reports an incomplete result when the follow-up events exce
   expect(walked.map(({ ids, isWhole }) => `${ids.size} ${isWhole}`)).toEqual(['19 false', '20 true'])
 })
 
-it('`show` omits the fan-out totals if IAM denies the read', async () => {
+it("`show` warns and omits a fan-out's event counts if IAM denies reading the ledger", async () => {
   const world = openFanOut({ pages: 1 })
   const id = await world.start()
   world.shop.operator.always(asks('BatchGet', 'c/send'), refused('AccessDeniedException'))
@@ -471,7 +471,7 @@ it('`show` omits the fan-out totals if IAM denies the read', async () => {
   ])
 })
 
-describe('verify after discardRelated', () => {
+describe('`verify`, after a fan-out was discarded,', () => {
   const ALL = { onEstimate: () => true }
 
   it('does not resend the discarded events to a handler that is deployed later', async () => {
@@ -488,7 +488,7 @@ describe('verify after discardRelated', () => {
     expect([sent, events, (await totals(id))?.unfinished]).toEqual([['reset'], [], 0])
   })
 
-  it('still reports lost events for a handler that the discard did not select', async () => {
+  it('still reports the events that were lost for another handler, which the discard did not include', async () => {
     const { shop, start, stop } = openFanOut({ audit: true, pages: 1 })
     await stop(await start(), { handler: 'c/send' })
     await shop.relayPending()

@@ -32,9 +32,9 @@ const purge = ({ queue }: WiredShop): void => {
 const dropRow = (shop: WiredShop, id: string): Promise<unknown> =>
   shop.direct.dynamo.send(new DeleteItemCommand({ TableName: 'ledger-c', Key: { pk: { S: id }, sk: { S: 'c/pay' } } }))
 
-describe('discard', () => {
+describe('`discard`', () => {
   it.for([{}, { withoutLetters: true }])(
-    'with `all` skips redriven events that have not run yet (options: %j)',
+    'with --all leaves alone dead letters that were redriven but have not run yet (setup: %j)',
     async (options) => {
       const shop = openWiredShop(options)
       const ids = await shop.order(upTo(10))
@@ -56,7 +56,7 @@ describe('discard', () => {
     },
   )
 
-  it('with `all` skips a redriven event that is still retrying', async () => {
+  it('with --all leaves alone a redriven dead letter that is still retrying', async () => {
     const shop = openWiredShop({ handler: { maxAttempts: 2 } })
     await shop.order([1])
     await shop.run(MINUTE)
@@ -67,19 +67,22 @@ describe('discard', () => {
     expect(await discard(shop.system, ALL)).toMatchObject({ done: 1, left: 0 })
   })
 
-  it.for(['with retrying', 'by its id'])('stops a redriven event that is explicitly selected (%s)', async (how) => {
-    const shop = openWiredShop()
-    const [id] = await shop.order([1])
-    shop.fix()
-    await redrive(shop.system, ALL)
-    const options = how === 'by its id' ? named(id) : { ...ALL, retrying: true }
-    expect(await discard(shop.system, options)).toMatchObject({ done: 1, counts: { 'c/pay': { redriven: 1 } } })
-    await shop.run()
-    expect(shop.done).toEqual([])
-  })
+  it.for(['with retrying', 'by its id'])(
+    'keeps a redriven dead letter from running if the operator selects it explicitly (%s)',
+    async (how) => {
+      const shop = openWiredShop()
+      const [id] = await shop.order([1])
+      shop.fix()
+      await redrive(shop.system, ALL)
+      const options = how === 'by its id' ? named(id) : { ...ALL, retrying: true }
+      expect(await discard(shop.system, options)).toMatchObject({ done: 1, counts: { 'c/pay': { redriven: 1 } } })
+      await shop.run()
+      expect(shop.done).toEqual([])
+    },
+  )
 
   it.for(['a letter', 'only a copy', 'a letter without a row'])(
-    'with `all` skips a dead letter that is redriven concurrently (stored as: %s)',
+    'with --all leaves alone a dead letter that another operator redrives at the same time (stored as: %s)',
     async (kind) => {
       const shop = openWiredShop({ withoutLetters: kind === 'only a copy' })
       const [id] = await shop.order([1])
@@ -98,7 +101,7 @@ describe('discard', () => {
     },
   )
 
-  it('by error message skips an event whose error has changed in the meantime', async () => {
+  it('with an error-message filter skips an event that meanwhile failed again with a different error', async () => {
     const shop = openWiredShop()
     const [id] = await shop.order([1])
     const other = async () => {
@@ -111,7 +114,7 @@ describe('discard', () => {
     expect(await shop.listed()).toEqual(['1 dead'])
   })
 
-  it('with `parked` also discards the parked events of a removed handler', async () => {
+  it("with --parked also discards the events that are waiting behind a removed handler's dead letter", async () => {
     const shop = openWiredShop(HOLD)
     await shop.order(upTo(50), 'g')
     shop.deploy({ names: ['mail'] })
@@ -134,7 +137,7 @@ describe('discard', () => {
   })
 })
 
-describe('redrive', () => {
+describe('`redrive`', () => {
   it('marks a dead letter as redriven before sending the SQS message', async () => {
     const shop = openWiredShop(HOLD)
     const [id] = await shop.order([1, 2], 'g')
@@ -152,7 +155,7 @@ describe('redrive', () => {
     expect(shop.done).toEqual(['pay 1', 'pay 2', 'pay 3'])
   })
 
-  it('sends nothing if the ledger write fails', async () => {
+  it('sends nothing to SQS if marking the dead letter as redriven in the ledger fails', async () => {
     const shop = openWiredShop()
     await shop.order([1])
     shop.operator.once(asks('TransactWrite'), refused('AccessDeniedException'))
@@ -173,7 +176,7 @@ describe('redrive', () => {
     ])
   })
 
-  it('can resend an already redriven event after a queue purge', async () => {
+  it('can resend a dead letter whose first redrive was lost in a queue purge', async () => {
     const shop = openWiredShop()
     await shop.order([1])
     shop.fix()
@@ -211,7 +214,7 @@ describe('redrive', () => {
   })
 })
 
-describe('discarding an event that has two handlers', () => {
+describe('`discard` of an event that two handlers receive', () => {
   const open = async () => {
     const shop = openWiredShop({ ...HOLD, names: ['pay', 'mail'] })
     shop.handle = (run) => ['pay 2', 'mail 1'].includes(`${run.handler} ${run.event.key}`) && fail(run)
@@ -219,7 +222,7 @@ describe('discarding an event that has two handlers', () => {
     return { shop, id }
   }
 
-  it("removes one handler's dead letter but keeps the event parked for the other handler", async () => {
+  it('drops it for the handler that dead-lettered it, but not for the handler that has yet to run it', async () => {
     const { shop, id } = await open()
     expect(await discard(shop.system, named(id))).toMatchObject({ done: 1, counts: { 'c/pay': { dead: 1 } } })
     for (const select of [{ ids: [id] }, { ids: [id], handler: 'c' }])
@@ -231,7 +234,7 @@ describe('discarding an event that has two handlers', () => {
   })
 
   it.for([{ handler: 'c/mail' }, { parked: true }])(
-    'discards the parked event when given %j',
+    'also drops it for the handler that has yet to run it, when given %j',
     async ({ handler, parked }) => {
       const { shop, id } = await open()
       await discard(shop.system, named(id))
@@ -240,7 +243,7 @@ describe('discarding an event that has two handlers', () => {
     },
   )
 
-  it('removes a parked event by id alone if neither handler has dead-lettered it', async () => {
+  it("drops it by id alone if it is only waiting behind another event's dead letter", async () => {
     const shop = openWiredShop({ ...HOLD, names: ['pay', 'mail'] })
     const [, id] = await shop.order([1, 2], 'g')
     await discard(shop.system, { ...WHY, select: { ids: [id], handler: 'c/pay' } })
@@ -251,7 +254,7 @@ describe('discarding an event that has two handlers', () => {
 describe('discarding a dead letter', () => {
   const REPLAY = { ...ANN, source: 'shop', handlers: ['c/pay'], onEstimate: () => true }
 
-  it('cancels a replay of the event that is already in the queue', async () => {
+  it('also cancels a replay of the same event that is already in the queue', async () => {
     const shop = openWiredShop()
     const [id] = await shop.order([1])
     shop.fix()
@@ -262,7 +265,7 @@ describe('discarding a dead letter', () => {
     expect(shop.done).toEqual([])
   })
 
-  it('left by a failed replay does not cancel a newer replay', async () => {
+  it('that came from a failed replay does not cancel a newer replay of the same event', async () => {
     const shop = openWiredShop()
     shop.fix()
     const [id] = await shop.order([1])
@@ -279,7 +282,7 @@ describe('discarding a dead letter', () => {
     expect(shop.done).toEqual(['pay 1', 'pay 1'])
   })
 
-  it('with a legacy hashed id does not block a later event with the same id', async () => {
+  it('that has an old-style id, derived from its key, does not block a later event with the same key', async () => {
     const shop = openWiredShop()
     const row = await rowOf(shop, (await shop.order([1]))[0])
     const hashed = row && { ...row, id: hashedId('shop', '1'), round: 500 }
@@ -288,7 +291,7 @@ describe('discarding a dead letter', () => {
   })
 
   it.for(['c', 'TheConstruct'])(
-    'created by the SQS redrive policy excludes the event from `replay --missing` (consumer: %s)',
+    'that SQS moved to the DLQ keeps `replay --missing` from resending the event (consumer name: %s)',
     async (name) => {
       const shop = openWiredShop()
       shop.fix()
@@ -320,13 +323,13 @@ describe('a group that is blocked by a dead letter', () => {
   }
   type World = Awaited<ReturnType<typeof open>>
   const COMMANDS: Record<string, (world: World) => Promise<unknown>> = {
-    'discard of an id': ({ shop, id }) => discard(messagesOf(shop), named(id)),
-    'discard of a failure': ({ shop }) => discard(messagesOf(shop), { ...WHY, select: { failure: 'refused' } }),
-    'discard of a group': ({ shop }) => discard(messagesOf(shop), { ...WHY, select: { handler: 'c', group: 'g' } }),
+    'discard by event id': ({ shop, id }) => discard(messagesOf(shop), named(id)),
+    'discard by error message': ({ shop }) => discard(messagesOf(shop), { ...WHY, select: { failure: 'refused' } }),
+    'discard by group': ({ shop }) => discard(messagesOf(shop), { ...WHY, select: { handler: 'c', group: 'g' } }),
     forget: ({ shop, id }) => forget(shop.system, { id }, ANN),
   }
 
-  it.for(Object.entries(COMMANDS))('resumes when an interrupted %s is run again', async ([, act]) => {
+  it.for(Object.entries(COMMANDS))('is unblocked when an interrupted %s is run again', async ([, act]) => {
     for (const trouble of [refused(), unanswered])
       await atEachRequest(
         open,
@@ -343,7 +346,7 @@ describe('a group that is blocked by a dead letter', () => {
       )
   })
 
-  it('is not resumed by unrelated commands after an interrupted discard', async () => {
+  it('is not unblocked by commands for other events after a discard of its dead letter was interrupted', async () => {
     const { shop, id } = await open()
     shop.operator.once(asks('SendMessage'), entriesRefused)
     await expect(discard(shop.system, named(id))).rejects.toThrow('its next event was not sent to queue c.fifo')
@@ -370,7 +373,7 @@ describe('redrive to a renamed handler', () => {
   const move = (select: object) => ({ ...ANN, select: { handler: 'c/pay', ...select }, as: 'c/charge' })
   const IN_ORDER = ['charge 1', 'charge 2', 'charge 3']
 
-  it('also moves the events parked behind the dead letter', async () => {
+  it('also moves the events that are waiting behind the dead letter to the new handler name', async () => {
     const { shop, id } = await open()
     const counts = { 'c/pay': { dead: 1, parked: 2 } }
     expect(await redrive(shop.system, { ...move({ ids: [id] }), dryRun: true })).toMatchObject({ planned: 3, counts })
@@ -384,7 +387,7 @@ describe('redrive to a renamed handler', () => {
     expect([shop.done, await shop.listed()]).toEqual([IN_ORDER, ['4 dead']])
   })
 
-  it('blocks the group again if its first event also fails under the new name', async () => {
+  it('leaves the group blocked if the dead letter fails again under the new handler name', async () => {
     const { shop, id } = await open()
     shop.handle = fail
     await redrive(shop.system, move({ ids: [id] }))
@@ -408,7 +411,7 @@ describe('redrive to a renamed handler', () => {
   })
 
   it.for(['id', 'failure'])(
-    'can be rerun after any failed request without duplicating or reordering events (selected by %s)',
+    'can be rerun after a failed AWS request without duplicating or reordering events (selected by %s)',
     async (by) => {
       const act = ({ shop, id }: World) =>
         redrive(messagesOf(shop), move(by === 'id' ? { ids: [id] } : { failure: 'secret-1' }))
@@ -430,7 +433,7 @@ describe('redrive to a renamed handler', () => {
   )
 })
 
-describe('a redrive into a group where another event keeps throwing `retryLater`', () => {
+describe('redriving a dead letter into a group whose next event keeps throwing `retryLater`', () => {
   const open = async () => {
     const shop = openWiredShop({ names: ['place', 'ship'] })
     let isFixed = false
@@ -446,7 +449,7 @@ describe('a redrive into a group where another event keeps throwing `retryLater`
   }
 
   it.for([true, false])(
-    'warns that the redriven event will wait behind the blocking event (dry run: %s)',
+    'warns that the redriven event will be stuck in the queue behind that next event (dry run: %s)',
     async (dryRun) => {
       const { shop, placed, shipped } = await open()
       for (const select of [{ ids: [placed] }, { all: true } as const]) {
@@ -459,7 +462,7 @@ describe('a redrive into a group where another event keeps throwing `retryLater`
     },
   )
 
-  it('completes once the blocking event is discarded and replayed', async () => {
+  it('delivers both events in order once an operator discards and replays the event that throws', async () => {
     const { shop, placed, shipped } = await open()
     await redrive(shop.system, named(placed))
     await shop.run(HOUR)

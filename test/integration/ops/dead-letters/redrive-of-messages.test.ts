@@ -90,7 +90,7 @@ describe('redrive', () => {
     },
   )
 
-  it('moves the dead letters of all handlers if you name no handler', async () => {
+  it("moves an event's dead letters for all handlers if no handler is selected", async () => {
     const { queue, die } = open()
     await die({ n: 1 }, rerunOf('shop/mail'))
     await die({ n: 1 }, rerunOf('shop/reserve'))
@@ -118,16 +118,20 @@ describe('redrive', () => {
       await expect(redriveAs(handler, as)).rejects.toMatchObject({ code: 'INVALID_SETTING' })
   })
 
-  it('moves any number of messages, each group in order', proves('group-never-overtaken'), async () => {
-    const { queue, sqs, die, visible } = open()
-    for (const n of upTo(25)) await die({ group: 'long', n })
-    for (const n of upTo(12)) await die({ n: 100 + n })
-    expect(await redriveAll(queue)).toMatchObject({ done: 37, kept: 0, left: 0 })
-    expect(visible()).toEqual({ queue: 37, dead: 0 })
-    const sends = sqs.requests.filter(({ action }) => action === 'SendMessageBatch')
-    expect(sends.length, 'several messages in one request').toBeLessThan(37)
-    expect(ofGroup('long', drain(sqs.queue))).toEqual(upTo(25))
-  })
+  it(
+    'moves more than one batch of messages, and keeps each group in order',
+    proves('group-never-overtaken'),
+    async () => {
+      const { queue, sqs, die, visible } = open()
+      for (const n of upTo(25)) await die({ group: 'long', n })
+      for (const n of upTo(12)) await die({ n: 100 + n })
+      expect(await redriveAll(queue)).toMatchObject({ done: 37, kept: 0, left: 0 })
+      expect(visible()).toEqual({ queue: 37, dead: 0 })
+      const sends = sqs.requests.filter(({ action }) => action === 'SendMessageBatch')
+      expect(sends.length, 'several messages in one request').toBeLessThan(37)
+      expect(ofGroup('long', drain(sqs.queue))).toEqual(upTo(25))
+    },
+  )
 
   it('splits batches to stay below the SQS request size limit', proves('request-limits'), async () => {
     const { queue, sqs, putDeadLetter } = open()
@@ -138,7 +142,7 @@ describe('redrive', () => {
   })
 
   it(
-    'uses the message id as deduplication id for messages that SQS has dead-lettered',
+    "uses the SQS message id as the deduplication id of a message that the queue's redrive policy moved to the DLQ",
     proves('ids-on-every-path'),
     async () => {
       const policy = JSON.stringify({ deadLetterTargetArn: queueArn('queue-dead.fifo'), maxReceiveCount: 1 })
@@ -175,7 +179,7 @@ describe('redrive', () => {
     expect(new Set(numbers(drain(sqs.queue))).size).toBe(30)
   })
 
-  it('moves an event only once per run, even if it immediately returns to the DLQ', async () => {
+  it('does not loop on an event that fails again and returns to the DLQ while the command is running', async () => {
     const { queue, die, clock, faults, visible } = open()
     await die({ n: 1 })
     let round = 2000
@@ -189,7 +193,7 @@ describe('redrive', () => {
     expect(await redriveAll(queue)).toMatchObject({ done: 1 })
   })
 
-  it('does not move the new dead letters that a redriven message causes', async () => {
+  it('does not also move the new dead letters that appear when a redriven event fails again', async () => {
     const { queue, clock, faults, die, putDeadLetter, visible } = open()
     await putDeadLetter({ body: bodyOf({ n: 1 }), group: 'x', deduplicationId: 'moved' })
     const failAgain = async () => {
@@ -201,7 +205,7 @@ describe('redrive', () => {
     expect(visible().dead).toBe(2)
   })
 
-  it('counts each DLQ message once, even if the run outlasts the visibility timeout', async () => {
+  it('counts each DLQ message once, even if the command outlasts the visibility timeout', async () => {
     const { queue, die, clock, faults, visible } = open()
     for (const n of upTo(35)) await die({ n })
     const tooSlow = { meanwhile: async () => clock.advance(121_000) }
@@ -211,9 +215,9 @@ describe('redrive', () => {
   })
 })
 
-describe('a redrive that fails', () => {
+describe('a redrive that partly fails', () => {
   it(
-    'leaves only the rejected message and the rest of its group in the DLQ',
+    'leaves in the DLQ only the message that SQS rejected and the later messages of its group',
     proves('entry-refused-in-200', 'group-never-overtaken'),
     async () => {
       const { queue, die, sqs, refused, visible } = open()
@@ -228,7 +232,7 @@ describe('a redrive that fails', () => {
     },
   )
 
-  it("leaves the rest of a rejected message's group in the DLQ, even across batches", async () => {
+  it("leaves a group's later messages in the DLQ if SQS rejected the group's first message in an earlier batch", async () => {
     const { queue, die, sqs, refused } = open()
     // The first ReceiveMessage call returns nine unrelated messages, and only the first message of group `g`.
     for (const n of upTo(9)) await die({ n: 10 + n })

@@ -37,7 +37,7 @@ async function writeDeadOrder(): Promise<string> {
   return id
 }
 
-describe('redrive of a dead outbox row', () => {
+describe('redriving an event that the relay could not send', () => {
   it(
     'resends the event only to the destinations that have not accepted it',
     proves('redrive-within-dedup', 'refused-for-content', 'no-ttl-on-pending', 'ids-on-every-path'),
@@ -68,7 +68,7 @@ describe('redrive of a dead outbox row', () => {
     },
   )
 
-  it("increments the row's redrive count each time", async () => {
+  it('increments the redrive count in the outbox row each time', async () => {
     const id = await writeDeadOrder()
     for (const redrives of [1, 2]) {
       expect(await redriveRow(id)).toBe(1)
@@ -77,7 +77,7 @@ describe('redrive of a dead outbox row', () => {
     }
   })
 
-  it('changes nothing if the event is unknown, pending or relayed', async () => {
+  it('changes nothing if the id belongs to no event, or to an event that has not failed', async () => {
     const expectUnchanged = async (id = '') => {
       const before = await world.row(order)
       expect(await redriveRow(id)).toBe(0)
@@ -104,7 +104,7 @@ describe('redrive of a dead outbox row', () => {
     expect(await world.row(order)).toMatchObject({ redrives: 1 })
   })
 
-  it("finds another program's row by its SQS deduplication id", async () => {
+  it("works for an outbox row that another program wrote, using the row's SQS deduplication id as the event id", async () => {
     const { table, queues, sweep } = world
     const { client, tableName: TableName } = table
     const region = { S: await client.config.region() }

@@ -16,13 +16,13 @@ import {
 const ALL = { ...ANN, select: { all: true } } as const
 const RENAME = { ...ANN, select: { handler: 'c/pay' }, as: 'c/charge' }
 
-describe('a redrive under faults', () => {
+describe('a redrive,', () => {
   describe.each([
-    ['its entry', entriesRefused],
-    ['the request', refused()],
-  ])('when SQS rejects %s', (_, trouble) => {
+    ['the messages of a batch', entriesRefused],
+    ['the whole request', refused()],
+  ])('when SQS rejects %s,', (_, trouble) => {
     it.each([false, true])(
-      'keeps dead letters for a renamed handler until a later redrive succeeds (DLQ only: %s)',
+      'keeps the dead letters that it was moving to a renamed handler (stored only in the DLQ: %s)',
       async (withoutLetters) => {
         const shop = openWiredShop({ withoutLetters })
         await shop.order([1, 2], 'g')
@@ -39,7 +39,7 @@ describe('a redrive under faults', () => {
       },
     )
 
-    it('keeps the dead letter of a message that has no event id', async () => {
+    it('keeps the dead letter even if its message is not a valid event and has no id', async () => {
       const shop = openWiredShop()
       shop.send('not an event')
       await shop.run()
@@ -51,7 +51,7 @@ describe('a redrive under faults', () => {
   })
 })
 
-describe('a dead letter whose status row is missing from the ledger', () => {
+describe('a dead letter whose state is unknown, because its ledger row is missing,', () => {
   async function withoutRow() {
     const shop = openWiredShop()
     const [id] = await shop.order([1], 'g')
@@ -82,14 +82,14 @@ describe('a dead letter whose status row is missing from the ledger', () => {
     expect(shop.done).toEqual([])
   })
 
-  it('runs once if its id is redriven twice', async () => {
+  it('runs only once if an operator redrives it twice by id', async () => {
     const { shop, id } = await withoutRow()
     for (const _ of [1, 2]) await redrive(shop.system, { ...ANN, select: { ids: [id] } })
     await shop.run(HOUR)
     expect([shop.done, await shop.listed()]).toEqual([['pay 1'], []])
   })
 
-  it('does not run after a discard, even if its DLQ copy is moved back to the queue', async () => {
+  it('does not run after a discard, even if its DLQ message is moved back to the queue', async () => {
     const { shop, id } = await withoutRow()
     shop.operator.once(asks('DeleteMessage'), entriesRefused)
     await discard(shop.system, { ...WHY, select: { ids: [id] } })
@@ -113,12 +113,12 @@ const copies = ({ deadLetters }: WiredShop): number => deadLetters.depth().visib
 describe.each([
   ['fails', refused()],
   ['loses its response', unanswered],
-])('if any single AWS request %s', (_, trouble) => {
+])('if any one AWS request of a command %s,', (_, trouble) => {
   it.each([
-    ['letters', {}, ALL],
-    ['copies without letters', { withoutLetters: true }, ALL],
-    ['letters of a renamed handler', {}, RENAME],
-  ])('a second redrive of %s sends the remaining events', (_, options, select) => {
+    ['dead letters', {}, ALL],
+    ['dead letters that are stored only in the DLQ', { withoutLetters: true }, ALL],
+    ['dead letters to a renamed handler', {}, RENAME],
+  ])('running `redrive` again sends the remaining %s', (_, options, select) => {
     const name = select === RENAME ? 'charge' : 'pay'
     return atEachRequest(
       async () => {
@@ -142,30 +142,32 @@ describe.each([
     )
   })
 
-  it.each([false, true])('a second discard removes the remaining dead letters (DLQ only: %s)', (withoutLetters) =>
-    atEachRequest(
-      () => twoDead({ withoutLetters }),
-      (shop) => shop.operator,
-      (shop) => discard(shop.system, { ...ALL, ...WHY }),
-      async (shop, match, where) => {
-        shop.operator.once(match, trouble)
-        const first = await discard(shop.system, { ...ALL, ...WHY }).catch(() => undefined)
-        shop.skip(10 * MINUTE)
-        const left = await shop.listed()
-        expect(left.length, where).toBeLessThanOrEqual(Math.min(copies(shop), 2 - (first?.done ?? 0)))
-        await discard(shop.system, { ...ALL, ...WHY })
-        expect([await shop.listed(), copies(shop)], where).toEqual([[], 0])
-        expect(
-          shop.rows.items().filter(({ closed }) => closed?.S === 'discarded'),
-          where,
-        ).toHaveLength(2)
-      },
-      readsIndex,
-    ),
+  it.each([false, true])(
+    'running `discard` again removes the remaining dead letters (stored only in the DLQ: %s)',
+    (withoutLetters) =>
+      atEachRequest(
+        () => twoDead({ withoutLetters }),
+        (shop) => shop.operator,
+        (shop) => discard(shop.system, { ...ALL, ...WHY }),
+        async (shop, match, where) => {
+          shop.operator.once(match, trouble)
+          const first = await discard(shop.system, { ...ALL, ...WHY }).catch(() => undefined)
+          shop.skip(10 * MINUTE)
+          const left = await shop.listed()
+          expect(left.length, where).toBeLessThanOrEqual(Math.min(copies(shop), 2 - (first?.done ?? 0)))
+          await discard(shop.system, { ...ALL, ...WHY })
+          expect([await shop.listed(), copies(shop)], where).toEqual([[], 0])
+          expect(
+            shop.rows.items().filter(({ closed }) => closed?.S === 'discarded'),
+            where,
+          ).toHaveLength(2)
+        },
+        readsIndex,
+      ),
   )
 })
 
-describe('while a redrive runs', () => {
+describe('while a redrive is in progress,', () => {
   const during = (other: (shop: Awaited<ReturnType<typeof twoDead>>) => Promise<unknown>, runs: readonly string[][]) =>
     atEachRequest(
       twoDead,
@@ -184,26 +186,29 @@ describe('while a redrive runs', () => {
       readsIndex,
     )
 
-  it('an event that is discarded before its handler starts does not run', () =>
+  it('discarding one of its dead letters keeps that event from running', () =>
     during((shop) => discard(shop.direct, { ...WHY, select: { ids: [shop.ids[0]] } }), [['pay 2']]))
 
-  it('an event that is erased with forget does not run', () =>
+  it('erasing one of its dead letters with `forget` keeps that event from running', () =>
     during((shop) => forget(shop.direct, { id: shop.ids[0] }, { ...ANN, undelivered: true }), [['pay 2']]))
 
-  it('a concurrent second redrive does not make any event run twice', () =>
+  it('starting a second redrive does not make any event run twice', () =>
     during((shop) => redrive(shop.direct, ALL).then(() => shop.run()), [['pay 1', 'pay 2']]))
 })
 
 describe('a redrive', () => {
-  it.each([false, true])("stops sending a group's events after SQS rejects one (DLQ purged: %s)", async (gone) => {
-    const shop = await twoDead()
-    if (gone) shop.deadLetters.purge()
-    shop.operator.once(asks('SendMessage', 'secret-1'), entriesRefused)
-    expect(await redrive(shop.system, { ...ALL, perSecond: 1 })).toMatchObject({ done: 0, kept: 2 })
-    expect([shop.queue.depth().visible, copies(shop)]).toEqual([0, gone ? 0 : 2])
-  })
+  it.each([false, true])(
+    "does not send a group's later events after SQS rejects the first (DLQ purged: %s)",
+    async (gone) => {
+      const shop = await twoDead()
+      if (gone) shop.deadLetters.purge()
+      shop.operator.once(asks('SendMessage', 'secret-1'), entriesRefused)
+      expect(await redrive(shop.system, { ...ALL, perSecond: 1 })).toMatchObject({ done: 0, kept: 2 })
+      expect([shop.queue.depth().visible, copies(shop)]).toEqual([0, gone ? 0 : 2])
+    },
+  )
 
-  it('keeps a group in order even if the first event is missing from the DLQ', async () => {
+  it('keeps a group in order when the first dead letter is stored only in the ledger, and the second also in the DLQ', async () => {
     const shop = await twoDead()
     shop.deadLetters.delete(shop.deadLetters.receive(1)[0]?.handle ?? '')
     await redrive(shop.system, ALL)
@@ -220,7 +225,7 @@ describe('a redrive', () => {
     expect(shop.runs).toEqual(['pay 1'])
   })
 
-  it('deletes the DLQ messages left by an earlier redrive without rerunning their events', async () => {
+  it('deletes the DLQ messages that an earlier redrive failed to delete, without running their events again', async () => {
     const shop = await twoDead()
     const end = shop.operator.always(asks('DeleteMessage'), entriesRefused)
     expect(await redrive(shop.system, ALL)).toMatchObject({ done: 2, leftover: 2 })
@@ -232,7 +237,7 @@ describe('a redrive', () => {
     expect([shop.runs, copies(shop)]).toEqual([['pay 1', 'pay 2'], 0])
   })
 
-  it('skips an event that was dead-lettered again in the meantime', async () => {
+  it('skips a dead letter that another operator has meanwhile redriven and that has failed again', async () => {
     const shop = openWiredShop()
     await shop.order([1])
     shop.operator.once(
@@ -244,7 +249,7 @@ describe('a redrive', () => {
     expect([shop.runs.length, await shop.listed(), copies(shop)]).toEqual([2, ['1 dead'], 1])
   })
 
-  it('reports the true outcome for a 1 MiB message when a conditional write fails', () =>
+  it('reports correctly whether it sent a 1 MiB dead letter when a DynamoDB transaction is canceled', () =>
     atEachRequest(
       async () => {
         const shop = openWiredShop({ decode: (data) => ({ id: '7', source: 'crm', type: 'order.placed', data }) })
@@ -271,7 +276,7 @@ describe('a redrive', () => {
     expect((await redrive(shop.system, { ...ALL, dryRun: true })).hidden).toBeGreaterThan(0)
   })
 
-  it('does not reset the attempts of an event that is already retrying', async () => {
+  it('does not reset the attempt count of an event that an earlier redrive sent and that is still retrying', async () => {
     const shop = openWiredShop({ handler: { maxAttempts: 2, backoff: { firstSeconds: 600 } } })
     await shop.order([1])
     await shop.run(HOUR)
@@ -282,7 +287,7 @@ describe('a redrive', () => {
     expect([shop.runs.length, await shop.listed()]).toEqual([4, ['1 dead']])
   })
 
-  it('runs the event when its handler was renamed and then renamed back', async () => {
+  it('delivers a dead letter whose handler was renamed and then renamed back', async () => {
     const shop = openWiredShop()
     await shop.order([1])
     shop.deploy({ names: ['charge'] })
@@ -295,7 +300,7 @@ describe('a redrive', () => {
     expect([shop.done, await shop.listed()]).toEqual([['pay 1'], []])
   })
 
-  it("skips dead letters whose consumer's queue is not configured in the system", async () => {
+  it("skips a dead letter if it knows the consumer's ledger table but not the consumer's queue", async () => {
     const shop = await twoDead({ consumers: ['c', 'd'] })
     const system = { ...shop.system, consumers: shop.system.consumers.slice(0, 1), ledgerTables: ['ledger-d'] }
     expect(await discard(system, { ...ALL, ...WHY })).toMatchObject({ done: 2, kept: 2 })
@@ -304,11 +309,11 @@ describe('a redrive', () => {
   })
 })
 
-describe('a dead letter whose message is only in the DLQ', () => {
+describe('a dead letter that is stored in the DLQ but not in the ledger', () => {
   const NOTHING = { ...ANN, select: { handler: 'c/other' } }
   const letters = ({ rows }: WiredShop): number => rows.items().filter(({ data }) => data !== undefined).length
 
-  it('is saved to the ledger by a redrive, but not by a dry run or a listing', async () => {
+  it('is copied to the ledger when a redrive reads the DLQ, but not by a dry run or by listDeadLetters', async () => {
     const shop = await twoDead({ withoutLetters: true })
     await redrive(shop.system, { ...NOTHING, dryRun: true })
     await listDeadLetters(shop.system)
@@ -317,7 +322,7 @@ describe('a dead letter whose message is only in the DLQ', () => {
     expect(letters(shop)).toBe(2)
   })
 
-  it('is not saved to the ledger if the event is erased or discarded concurrently', async () => {
+  it('is not copied to the ledger by a redrive if the event is erased or discarded at the same time', async () => {
     for (const end of [
       (shop: WiredShop, id: string) => forget(shop.direct, { id }, ANN),
       (shop: WiredShop, id: string) => shop.rows.put({ ...shop.rows.get(id, 'c/pay'), status: { S: 'done' } }),
@@ -332,7 +337,7 @@ describe('a dead letter whose message is only in the DLQ', () => {
     }
   })
 
-  it("is not saved to the ledger if the event's row is missing or marked running", async () => {
+  it('is not copied to the ledger by a redrive unless the ledger still shows the event as dead', async () => {
     const shop = await twoDead({ withoutLetters: true })
     shop.rows.delete(shop.ids[0], 'c/pay')
     shop.rows.put({ ...shop.rows.get(shop.ids[1], 'c/pay'), status: { S: 'running' } })
@@ -351,8 +356,8 @@ describe('a dead letter whose message is only in the DLQ', () => {
   })
 })
 
-describe('a discard', () => {
-  it('prevents a running handler from committing', async () => {
+describe('discarding a dead letter', () => {
+  it('prevents the handler from committing if the event was redriven and is already running', async () => {
     const shop = await twoDead()
     const [id] = shop.ids
     shop.handle = async ({ event, ctx }) => {
@@ -365,7 +370,7 @@ describe('a discard', () => {
     expect([shop.runs, shop.inTables('after 1')]).toEqual([['pay 1'], []])
   })
 
-  it('skips an event that was handled in the meantime', async () => {
+  it('changes nothing if the event was redriven and handled in the meantime', async () => {
     const shop = await twoDead()
     const select = { ids: [shop.ids[0]] }
     await redrive(shop.system, { ...ANN, select })
@@ -374,7 +379,7 @@ describe('a discard', () => {
     expect(shop.rows.get(shop.ids[0], 'c/pay')?.['closed']?.S).toBeUndefined()
   })
 
-  it('expires the stored message immediately, and the ledger row after 30 days', async () => {
+  it('removes its payload from the ledger immediately, and lets its ledger row expire after 30 days', async () => {
     const shop = await twoDead()
     shop.skip(40 * DAY)
     await discard(shop.system, { ...ALL, ...WHY })

@@ -24,7 +24,7 @@ const NONE = { items: [], groups: [], hidden: 0 }
 const paid = (keys: readonly number[]) => keys.map((key) => `pay ${key}`)
 
 describe('redrive', () => {
-  it('can resend a dead letter that failed again in a consumer on an older release', async () => {
+  it('can resend a dead letter a second time after it failed again in a consumer that runs an older release', async () => {
     const shop = openWiredShop()
     await shop.order([1])
     shop.deploy({ withoutLetters: true })
@@ -56,7 +56,7 @@ describe('redrive', () => {
     expect(shop.done).toEqual(['pay 1'])
   })
 
-  it('keeps the dead letter if SQS does not confirm the send to a renamed handler', async () => {
+  it('keeps a dead letter that it was moving to a renamed handler if the response from SQS is lost', async () => {
     const shop = openWiredShop()
     const [id] = await shop.order([1])
     shop.deploy({ names: ['charge'] })
@@ -75,7 +75,7 @@ describe('redrive', () => {
     })
   })
 
-  it('sends a dead letter that has no ledger row only when selected by id', async () => {
+  it('skips a dead letter whose ledger row is missing, unless the operator selects it by id', async () => {
     const shop = openWiredShop()
     const [id] = await shop.order([1])
     shop.rows.delete(id, 'c/pay')
@@ -89,38 +89,41 @@ describe('redrive', () => {
   })
 
   it.each([
-    ['its content', true],
-    ['its message id', false],
-  ])('treats a 1 MiB dead letter and its DLQ copy as one event (id from %s)', async (_, fifo) => {
-    const shop = openWiredShop({
-      fifo,
-      decode: (body, { messageId }) => ({
-        id: fifo ? body.slice(0, 9) : messageId,
-        source: 's3',
-        type: 'order.placed',
-        key: 'big',
-        data: 1,
-      }),
-    })
-    shop.send(randomBytes(786_432).toString('base64'))
-    await shop.run()
-    expect((await listDeadLetters(shop.system)).items).toMatchObject([{ handler: 'c/pay' }])
-    shop.fix()
-    expect(await redrive(shop.system, ALL)).toEqual({
-      done: 1,
-      kept: 0,
-      planned: 0,
-      left: 0,
-      hidden: 0,
-      counts: { 'c/pay': { dead: 1 } },
-    })
-    await redrive(shop.system, ALL)
-    await shop.run()
-    expect(shop.done).toEqual(['pay big'])
-    expect(await listDeadLetters(shop.system)).toEqual(NONE)
-  })
+    ['the body', true],
+    ['the SQS message id', false],
+  ])(
+    'sends a 1 MiB dead letter only once, although it is stored in both the ledger and the DLQ (event id taken from %s)',
+    async (_, fifo) => {
+      const shop = openWiredShop({
+        fifo,
+        decode: (body, { messageId }) => ({
+          id: fifo ? body.slice(0, 9) : messageId,
+          source: 's3',
+          type: 'order.placed',
+          key: 'big',
+          data: 1,
+        }),
+      })
+      shop.send(randomBytes(786_432).toString('base64'))
+      await shop.run()
+      expect((await listDeadLetters(shop.system)).items).toMatchObject([{ handler: 'c/pay' }])
+      shop.fix()
+      expect(await redrive(shop.system, ALL)).toEqual({
+        done: 1,
+        kept: 0,
+        planned: 0,
+        left: 0,
+        hidden: 0,
+        counts: { 'c/pay': { dead: 1 } },
+      })
+      await redrive(shop.system, ALL)
+      await shop.run()
+      expect(shop.done).toEqual(['pay big'])
+      expect(await listDeadLetters(shop.system)).toEqual(NONE)
+    },
+  )
 
-  it('skips only the group that contains a corrupt dead letter', async () => {
+  it('skips the group of a dead letter whose stored data is corrupt, and sends the other groups', async () => {
     const shop = openWiredShop()
     const [id] = await shop.order([1, 2], 'g')
     await shop.order([3])
@@ -142,7 +145,7 @@ describe('redrive', () => {
     expect(shop.deadLetters.depth().visible).toBe(3)
   })
 
-  it('warns about ordering only if a later event of the group may have been handled', async () => {
+  it('warns that a dead letter will run out of order only if a later event of its group may already have been handled', async () => {
     const shop = openWiredShop()
     shop.failOnly('pay 1', 'pay 3')
     await shop.order([1, 2, 3], 'g')
@@ -159,7 +162,7 @@ describe('redrive', () => {
 })
 
 describe('discard', () => {
-  it('stops a redriven event that is between two attempts', async () => {
+  it('stops the retries of a redriven event that has failed again', async () => {
     const shop = openWiredShop({ handler: { maxAttempts: 2 } })
     const [id] = await shop.order([1])
     await shop.run(MINUTE)
@@ -173,7 +176,7 @@ describe('discard', () => {
     expect(await showEvent(shop.system, { id })).toMatchObject({ handlers: [{ closed: 'discarded' }], deadLetters: [] })
   })
 
-  it('unblocks a group by dropping its retrying event, but only with the `retrying` option', async () => {
+  it('drops an event that is still being retried only if the `retrying` option is set', async () => {
     const shop = openWiredShop({ handler: { maxAttempts: 8 } })
     const [id] = await shop.order([1, 2], 'g')
     expect(await discard(shop.system, only(id))).toMatchObject({ done: 0, missing: [id] })
@@ -183,7 +186,7 @@ describe('discard', () => {
     expect(shop.done).toEqual(['pay 2'])
   })
 
-  it('prevents a leftover DLQ copy from running after a redrive in the AWS console', async () => {
+  it('keeps an event from running even if its undeleted DLQ message is later redriven in the AWS console', async () => {
     const shop = openWiredShop()
     const ids = await shop.order(upTo(11), 'g')
     expect(await discard(shop.system, only(ids[10] ?? ''))).toMatchObject({ done: 1, leftover: 1 })
@@ -195,8 +198,8 @@ describe('discard', () => {
   })
 })
 
-describe('dead letters whose message is only in the DLQ', () => {
-  it('are copied to the ledger when discard reads the DLQ', async () => {
+describe('dead letters that are stored in the DLQ but not in the ledger', () => {
+  it('are copied to the ledger when `discard` reads the DLQ, so that they survive a DLQ purge', async () => {
     const shop = openWiredShop({ withoutLetters: true })
     const [first, second] = await shop.order([1, 2])
     await discard(shop.system, only(first))
@@ -209,7 +212,7 @@ describe('dead letters whose message is only in the DLQ', () => {
     expect(shop.done).toEqual(['pay 2'])
   })
 
-  it('are redriven in group order together with the dead letters stored in the ledger', async () => {
+  it("are redriven in the right order with their group's other dead letters, which are in the ledger", async () => {
     const shop = openWiredShop()
     await shop.order([1], 'g')
     shop.deadLetters.purge()
@@ -232,7 +235,7 @@ describe('dead letters whose message is only in the DLQ', () => {
     expect(shop.done).toEqual(paid(upTo(14)))
   })
 
-  it('are counted as `hidden` while another client has them in flight', async () => {
+  it('are reported as unreadable (`hidden`) while another SQS client has them in flight', async () => {
     const shop = openWiredShop({ withoutLetters: true, fifo: false })
     await shop.order([1])
     shop.deadLetters.receive(1)
@@ -249,7 +252,7 @@ describe('a group that is blocked by a dead letter', () => {
   }
 
   it.each(['discard', 'forget'])(
-    'resumes after %s of the dead letter, despite an earlier redrive of the next event',
+    'is unblocked by `%s` of the dead letter, even if an operator first tried to redrive an event that waits behind it',
     async (command) => {
       const { shop, ids } = await openHeld()
       await redrive(shop.system, only(ids[1]))
@@ -262,7 +265,7 @@ describe('a group that is blocked by a dead letter', () => {
     },
   )
 
-  it('resumes after a failed discard through the redrive that status suggests', async () => {
+  it('is unblocked by the command that `status` suggests after a discard has failed halfway', async () => {
     const { shop, ids } = await openHeld()
     shop.operator.once(asks('SendMessageBatch'), refused('TimeoutError'))
     await expect(discard(shop.system, ALL)).rejects.toThrow()
@@ -274,7 +277,7 @@ describe('a group that is blocked by a dead letter', () => {
     expect(shop.done).toEqual(paid([2, 3]))
   })
 
-  it('resumes without the parked event that was discarded by id', async () => {
+  it('skips a waiting event that an operator has discarded, and runs the others after a redrive', async () => {
     const { shop, ids } = await openHeld()
     await expect(forget(shop.system, { id: ids[1] }, { by: 'ann' })).rejects.toMatchObject({ code: 'INVALID_USE' })
     await discard(shop.system, only(ids[1]))
@@ -284,7 +287,7 @@ describe('a group that is blocked by a dead letter', () => {
   })
 })
 
-it('paginated listing returns each dead letter once, whether it is in the outbox, the ledger or the DLQ', async () => {
+it('paging through listDeadLetters returns each dead letter once, whether it is stored in the outbox, the ledger or the DLQ', async () => {
   const shop = openWiredShop()
   await shop.order(upTo(5))
   shop.deploy({ withoutLetters: true })
@@ -303,8 +306,8 @@ it('paginated listing returns each dead letter once, whether it is in the outbox
 })
 
 it.each([
-  ['has no index', 'ValidationException'],
-  ['may only be queried and updated', 'AccessDeniedException'],
+  ['lacks its GSI', 'ValidationException'],
+  ['is limited by IAM to Query, UpdateItem and transactions', 'AccessDeniedException'],
 ])('the dead-letter commands still work if the ledger table %s', async (_, refusal) => {
   const shop = openWiredShop()
   const [first, second, third] = await shop.order([1, 2, 3, 4])

@@ -30,7 +30,7 @@ async function withChain(shop = openWiredShop()) {
 describe.each([
   ['fails', refused()],
   ['loses its response', unanswered],
-])('`forget`, rerun after any single AWS request %s,', (_, trouble) => {
+])('when one AWS request %s, running `forget` again', (_, trouble) => {
   const interrupt = (open: () => Promise<WiredShop>, ref: Parameters<typeof forget>[1], options = ANN) =>
     atEachRequest(
       open,
@@ -65,17 +65,17 @@ describe.each([
     }, K))
 })
 
-describe('forget of an unfinished event', () => {
+describe('`forget` of an event that is not handled yet', () => {
   const STATES: Record<string, () => Promise<WiredShop>> = {
     pending: async (shop = openWiredShop()) => shop.write({ key: 'k' }).then(() => shop),
-    'waiting for its time': async (shop = openWiredShop()) =>
+    'scheduled for later': async (shop = openWiredShop()) =>
       shop.write({ key: 'k', deliverAt: new Date(shop.clock.now() + HOUR) }).then(() => shop),
     retried: async (shop = openWiredShop({ handler: { maxAttempts: 8 } })) => shop.order(['k']).then(() => shop),
-    'told to wait': async (shop = openWiredShop()) => {
+    'postponed by retryLater': async (shop = openWiredShop()) => {
       shop.handle = () => Promise.reject(retryLater({ reason: 'secret-k', all: true, seconds: 600 }))
       return shop.order(['k']).then(() => shop)
     },
-    'left by a crash': async (shop = openWiredShop()) => {
+    'waiting for a retry after a crash': async (shop = openWiredShop()) => {
       shop.handle = shop.crash
       return shop.order(['k']).then(() => shop)
     },
@@ -95,7 +95,7 @@ describe('forget of an unfinished event', () => {
   })
 
   it.each(Object.entries(STATES))(
-    'with `undelivered`, erases all data and prevents further runs if the event is %s',
+    'with `undelivered` erases the data and keeps the handler from running if the event is %s',
     async (_, open) => {
       const shop = await open()
       await forget(shop.system, K, UNDELIVERED)
@@ -112,7 +112,7 @@ describe('forget of an unfinished event', () => {
     },
   )
 
-  it('throws if the event is redriven concurrently', async () => {
+  it('throws if an operator redrives the event while `forget` is running', async () => {
     const shop = openWiredShop()
     shop.fix()
     shop.outboxRows.put(deadAs(unorderedRow('k', { body: cloudEvent('shop', '7', 'secret') }), 'refused') as never)
@@ -125,7 +125,7 @@ describe('forget of an unfinished event', () => {
     expect(shop.done).toHaveLength(1)
   })
 
-  it('reports remaining data if the handler starts concurrently', async () => {
+  it('reports that data remains in the ledger if the handler starts the event while `forget` is running', async () => {
     const shop = openWiredShop({ handler: { maxAttempts: 8 } })
     await shop.write({ key: 'k' })
     await shop.relayPending()
@@ -140,7 +140,7 @@ describe('forget of an unfinished event', () => {
     expect(shop.done).toEqual(['pay k'])
   })
 
-  it('with `undelivered`, prevents the running handler from committing', async () => {
+  it('with `undelivered` prevents a handler that is already running from committing', async () => {
     const shop = openWiredShop()
     shop.handle = async ({ event: { data }, ctx }) => {
       await forget(shop.system, K, UNDELIVERED)
@@ -152,24 +152,27 @@ describe('forget of an unfinished event', () => {
   })
 })
 
-describe('a message that is still in the queue', () => {
+describe('an event that `forget` erases while a message for it is still in SQS', () => {
   it.each([
     [[ANN], ['c', 'd']],
     [[UNDELIVERED], []],
     [[ANN, UNDELIVERED], []],
     [[UNDELIVERED, ANN], []],
-  ])('after `forget` calls with the options %j, is handled by the consumers %j', async (calls, consumers) => {
-    const shop = openWiredShop({ consumers: ['c', 'd'] })
-    shop.fix()
-    await shop.write({ key: 'k' })
-    await shop.relayPending()
-    for (const options of calls) await forget(shop.system, K, options)
-    shop.skip(6000)
-    await shop.run(HOUR)
-    expect([shop.runs.length, shop.search('secret')]).toEqual([consumers.length, []])
-  })
+  ])(
+    'is still handled unless a `forget` call sets `undelivered` (calls: %j, handled by: %j)',
+    async (calls, consumers) => {
+      const shop = openWiredShop({ consumers: ['c', 'd'] })
+      shop.fix()
+      await shop.write({ key: 'k' })
+      await shop.relayPending()
+      for (const options of calls) await forget(shop.system, K, options)
+      shop.skip(6000)
+      await shop.run(HOUR)
+      expect([shop.runs.length, shop.search('secret')]).toEqual([consumers.length, []])
+    },
+  )
 
-  it('stays marked as erased in the ledger for 30 days after `forget`', async () => {
+  it('stays marked as erased in the ledger for 30 days', async () => {
     const shop = openWiredShop()
     const [id] = await shop.order(['k'])
     await forget(shop.system, K, ANN)
@@ -179,7 +182,7 @@ describe('a message that is still in the queue', () => {
 })
 
 describe('forget', () => {
-  it("erases a dead outbox row's body, hash, error message and operator reasons", async () => {
+  it('erases the payload, payload hash, error message and operator comments of an event that the relay could not send', async () => {
     const shop = openWiredShop()
     const extra = { hash: { S: 'secret hash' } }
     const row = unorderedRow('k', { body: cloudEvent('shop', '7', 'secret'), extra })
@@ -215,7 +218,7 @@ describe('forget', () => {
   })
 
   it.each([true, false])(
-    'erases every chunk of a large stored message, and deletes its DLQ copy (FIFO: %s)',
+    'erases a 1 MiB dead letter from the DLQ and from all the ledger items that it is split across (FIFO: %s)',
     async (fifo) => {
       const shop = openWiredShop({ fifo, decode: (data) => ({ id: '7', source: 'crm', type: 'order.placed', data }) })
       // At 1 MiB, the DLQ message has no room for the message attribute that identifies its event.
@@ -232,9 +235,9 @@ describe('forget', () => {
   )
 
   it.each([
-    ['a finished row with an error text', { handler: { maxAttempts: 8 } }],
-    ['a copy without a letter', { withoutLetters: true }],
-  ])('finds and erases an event by its group when all that remains is %s', async (_, options) => {
+    ['an error message in the ledger', { handler: { maxAttempts: 8 } }],
+    ['its DLQ message', { withoutLetters: true }],
+  ])("erases a group's event after its outbox row has expired, when all that remains is %s", async (_, options) => {
     const shop = openWiredShop(options)
     await shop.order([1], 'g')
     shop.fix()
@@ -245,7 +248,7 @@ describe('forget', () => {
     expect(shop.search('secret')).toEqual([])
   })
 
-  it('erases an event that an id collision left under two ids in the ledger', async () => {
+  it("erases an event from every handler's ledger row, even if another source's event has the same id", async () => {
     const shop = openWiredShop({ names: ['pay'] })
     const id = await shop.write({ key: 'k', group: 'g' })
     shop.send(cloudEvent('crm', id, 'of-crm'))
@@ -256,7 +259,7 @@ describe('forget', () => {
     expect([shop.inTables('of-crm'), shop.search('secret')]).toEqual([['ledger-c'], []])
   })
 
-  it("keeps another source's event that has the same id", async () => {
+  it("does not erase another source's event that has the same id", async () => {
     const shop = openWiredShop()
     const id = await shop.write({ key: 'k' })
     shop.send(cloudEvent('crm', id, 'of-crm'))
@@ -267,8 +270,8 @@ describe('forget', () => {
   })
 })
 
-describe('the scope of forget', () => {
-  it('keeps the dead letters of other groups, and of the same group name in another source', async () => {
+describe('`forget` erases no more than it should:', () => {
+  it('it keeps the dead letters of other groups, including a group of the same name from another source', async () => {
     const shop = openWiredShop()
     await shop.write({ source: 'crm', key: 'crm', group: 'g' })
     await shop.order(['other'], 'g2')
@@ -291,7 +294,7 @@ describe('the scope of forget', () => {
     expect([stored(shop), shop.deadLetters.depth().visible]).toEqual([before, 2])
   })
 
-  it('keeps the data of a new event that reuses the key while `forget` is running', async () => {
+  it('it keeps the data of a new event that reuses the idempotency key while the command is running', async () => {
     const shop = openWiredShop()
     await shop.order(['k'])
     const takeKey = () => {
@@ -303,7 +306,7 @@ describe('the scope of forget', () => {
     expect(shop.inTables('of-new')).toEqual(['outbox'])
   })
 
-  it("keeps the hash of a new event that reuses the erased event's key", async () => {
+  it("it keeps the payload hash of a newer event that has reused the erased event's idempotency key", async () => {
     const shop = openWiredShop()
     const [id] = await shop.order(['k'], 'g')
     expireOutbox(shop)
@@ -315,18 +318,21 @@ describe('the scope of forget', () => {
   it.each([
     ['head', ['pay 2', 'pay 3'], []],
     ['2', [], ['3 parked', 'head dead']],
-  ])('erasing event `%s` of a blocked group results in the handler runs %j', async (key, done, listed) => {
-    const shop = openWiredShop({ handler: { onDeadLetter: 'hold' } })
-    await shop.order(['head', 2, 3], 'g')
-    shop.fix()
-    await forget(shop.system, { source: 'shop', key }, UNDELIVERED)
-    await shop.run(HOUR)
-    expect([shop.done, await shop.listed()]).toEqual([done, listed])
-  })
+  ])(
+    'a blocked group continues only if the erased event was the blocking dead letter (erased: %s, handled: %j)',
+    async (key, done, listed) => {
+      const shop = openWiredShop({ handler: { onDeadLetter: 'hold' } })
+      await shop.order(['head', 2, 3], 'g')
+      shop.fix()
+      await forget(shop.system, { source: 'shop', key }, UNDELIVERED)
+      await shop.run(HOUR)
+      expect([shop.done, await shop.listed()]).toEqual([done, listed])
+    },
+  )
 })
 
-describe('forget of an event that has follow-up events', () => {
-  it('only lists the follow-up events unless `related` is set', async () => {
+describe('`forget` of an event that has follow-up events', () => {
+  it('lists the follow-up events without erasing them, unless `related` is set', async () => {
     const shop = await withChain()
     const KK = { source: 'shop', key: 'kk' }
     expect((await forget(shop.system, KK, ANN)).related).toMatchObject([
@@ -339,7 +345,7 @@ describe('forget of an event that has follow-up events', () => {
     expect(shop.search('secret')).toEqual([])
   })
 
-  it('with `related`, throws and changes nothing if a follow-up event is undelivered', async () => {
+  it('with `related` throws and changes nothing if a follow-up event has not been delivered yet', async () => {
     const shop = openWiredShop()
     shop.handle = ({ ctx }) => ctx.commit([], { events: [{ source: 'shop', type: 'order.placed', data: {} }] })
     await shop.write({ key: 'k' })
@@ -350,7 +356,7 @@ describe('forget of an event that has follow-up events', () => {
     expect(stored(shop)).toBe(before)
   })
 
-  it('reports remaining data if a follow-up event is written concurrently', async () => {
+  it('reports that data remains if a handler writes another follow-up event while `forget` is running', async () => {
     const shop = openWiredShop()
     shop.handle = ({ event, ctx }) =>
       ctx.commit([], { events: [{ source: 'shop', type: 'order.placed', data: event.data }] })
@@ -360,14 +366,14 @@ describe('forget of an event that has follow-up events', () => {
     expect((await forget(shop.system, K, RELATED)).remains).toMatchObject([{ where: 'outbox', name: 'outbox' }])
   })
 
-  it('with `related`, erases the follow-up events of a whole group', async () => {
+  it('with `related` erases the follow-up events of a whole group', async () => {
     const shop = await withChain()
     await shop.order(['ab', 'cd'], 'g')
     expect((await forget(shop.system, G, RELATED)).events).toHaveLength(4)
     expect(shop.inTables('secret-cd')).toEqual([])
   })
 
-  it('with `related`, erases the follow-up events of every handler and consumer', async () => {
+  it('with `related` erases the follow-up events of every handler and consumer', async () => {
     const shop = openWiredShop({ consumers: ['c', 'd'], names: ['mail', 'pay'] })
     shop.handle = (run) =>
       run.event.key === 'k'

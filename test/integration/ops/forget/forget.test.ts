@@ -14,7 +14,7 @@ const K = { source: 'shop', key: 'k' }
 const cloudEvent = (source: string, id: string, more = {}) =>
   JSON.stringify({ specversion: '1.0', id, source, type: 'order.placed', data: `of-${source}`, ...more })
 
-it('an erased event that was still queued leaves no data when its handler fails', async () => {
+it('an event that `forget` erased while it was queued is not stored as a dead letter when its handler then fails', async () => {
   const shop = openWiredShop()
   await shop.write({ key: 'k', data: 'secret' })
   await shop.relayPending()
@@ -27,7 +27,7 @@ it('an erased event that was still queued leaves no data when its handler fails'
   expect(shop.search('secret')).toEqual([])
 })
 
-it('forget reports remaining data until the consumer has received the queued message', async () => {
+it("`forget` reports that data remains in the queue until the consumer has received the erased event's message", async () => {
   const shop = openWiredShop()
   shop.fix()
   await shop.write({ key: 'k' })
@@ -37,7 +37,7 @@ it('forget reports remaining data until the consumer has received the queued mes
   expect(await forget(shop.system, K, UNDELIVERED)).not.toHaveProperty('remains')
 })
 
-it('forget warns that the relay may already have read a pending event', async () => {
+it('`forget` warns that the relay may still send an unsent event that it read just before the erasure', async () => {
   const shop = openWiredShop()
   await shop.write({ key: 'k', data: 'secret' })
   let report: ForgetReport | undefined
@@ -53,7 +53,7 @@ it('forget warns that the relay may already have read a pending event', async ()
   expect(await forget(shop.system, K, UNDELIVERED)).not.toHaveProperty('remains')
 })
 
-it('forget keeps reporting remaining data while an erased pending event could still be in transit', async () => {
+it("for three minutes after erasing an unsent event, `forget` keeps warning that the relay may still hold the event's data", async () => {
   const shop = openWiredShop()
   await shop.write({ key: 'k' })
   const placesAfter = async (ms: number) => {
@@ -67,7 +67,7 @@ it('forget keeps reporting remaining data while an erased pending event could st
   expect(await placesAfter(0)).toEqual(['queue'])
 })
 
-it('forget tells apart two consumers that share a ledger table', async () => {
+it('`forget` does not report data in the queue of a consumer that has handled the event, even if two consumers share a ledger table', async () => {
   const shop = openWiredShop()
   shop.fix()
   await shop.order(['k'])
@@ -93,7 +93,7 @@ it('forget tells apart two consumers that share a ledger table', async () => {
 })
 
 it.each([false, true])(
-  'forget keeps reporting a DLQ message until the message can be deleted (DLQ only: %s)',
+  '`forget` reports that data remains in a FIFO DLQ while the message is stuck behind ten others (stored only in the DLQ: %s)',
   async (withoutLetters) => {
     const shop = openWiredShop({ withoutLetters })
     const ids = await shop.order(upTo(11), 'g')
@@ -108,7 +108,7 @@ it.each([false, true])(
   },
 )
 
-it('forget reports a message as still queued while one of its handlers is paused', async () => {
+it("`forget` reports that data remains in the queue while one of the event's handlers is paused", async () => {
   const shop = openWiredShop({ names: ['mail', 'pay'] })
   shop.fix()
   await pause(shop.system, { ...ANN, name: 'c/pay' })
@@ -116,7 +116,7 @@ it('forget reports a message as still queued while one of its handlers is paused
   expect((await forget(shop.system, { id }, { ...ANN, undelivered: true })).remains).toMatchObject([{ where: 'queue' }])
 })
 
-it('erases the error message of a failed attempt, even if a later attempt succeeded', async () => {
+it('`forget` erases the error message of a failed attempt, even if a later attempt succeeded', async () => {
   const shop = openWiredShop({ handler: { maxAttempts: 8 } })
   const [id] = await shop.order([1])
   shop.fix()
@@ -125,7 +125,7 @@ it('erases the error message of a failed attempt, even if a later attempt succee
   expect(shop.search('secret')).toEqual([])
 })
 
-it('does not erase a different event that has the same key or id', async () => {
+it('`forget` does not erase a different event that has the same key or id', async () => {
   const shop = openWiredShop()
   const [id] = await shop.order(['k'])
   shop.send(cloudEvent('shop', 'other', { subject: 'k' }))
@@ -159,7 +159,7 @@ it('forget finds a dead letter by key or group after its outbox row has expired'
   expect((await listDeadLetters(shop.system)).items).toMatchObject([{ key: '4' }])
 })
 
-it('forget by id reports that data may remain if the table scan is not confirmed', async () => {
+it('`forget` by event id warns that data may remain in the outbox unless the operator approves a table scan', async () => {
   const shop = openWiredShop()
   const id = await shop.write({ key: 'k' })
   await shop.relayPending()
@@ -185,7 +185,7 @@ it('forget refuses to erase a group that has an unfinished event', async () => {
   expect(shop.search('secret')).toEqual(['outbox', 'ledger-c', 'c-dead.fifo'])
 })
 
-it('forget finds a custom-format outbox row by the id that `decode` returned', async () => {
+it("`forget` finds an outbox row in another program's format by the event id that the consumer's `decode` function gave it", async () => {
   const shop = openWiredShop({
     decode: (data) => ({ id: data.slice(0, 1), source: 'csv', type: 'order.placed', data }),
   })
@@ -202,7 +202,7 @@ it('forget finds a custom-format outbox row by the id that `decode` returned', a
   expect([shop.search('secret'), shop.search('other')]).toEqual([[], ['outbox', 'ledger-c']])
 })
 
-it('forget with `related` reports a follow-up event that is not in this outbox table', async () => {
+it('`forget --related` reports that data may remain if it cannot find a follow-up event in the outbox table', async () => {
   const next = on('order.placed', 'next', ({ key = '' }, ctx) =>
     ctx.commit([], {
       events: key.length < 3 ? [{ source: 'shop', type: 'order.placed', key: `${key}k`, data: {} }] : [],

@@ -17,11 +17,11 @@ const queued = (options?: Parameters<typeof openWiredShop>[0]) => async () => {
 }
 
 describe.each([
-  ['dies', {}],
-  ['dies and holds its group', { handler: { onDeadLetter: 'hold' } }],
-  ['dies in two consumers', { consumers: ['c', 'd'] }],
-] as const)('forget racing with an event that %s', (_, options) => {
-  it('erases or reports all data, whenever the handler fails during the command', () =>
+  ['become a dead letter', {}],
+  ['become a dead letter and block its group', { handler: { onDeadLetter: 'hold' } }],
+  ['become a dead letter in two consumers', { consumers: ['c', 'd'] }],
+] as const)('`forget` of a queued event that is about to %s', (_, options) => {
+  it('erases the data or reports what remains, even if the handler fails in the middle of the command', () =>
     atEachRequest(
       queued(options),
       (shop) => shop.operator,
@@ -36,7 +36,7 @@ describe.each([
       readsIndex,
     ))
 
-  it('leaves no data when rerun after any single AWS request fails', () =>
+  it('leaves no data if it is run again after one of its AWS requests failed', () =>
     atEachRequest(
       queued(options),
       (shop) => shop.operator,
@@ -50,7 +50,7 @@ describe.each([
       readsIndex,
     ))
 
-  it('leaves no data in the tables when run at any point during the delivery', () =>
+  it("leaves no data in the tables, even if it runs in the middle of the consumer's invocation", () =>
     atEachRequest(
       queued(options),
       (shop) => shop.consumer,
@@ -68,7 +68,7 @@ describe.each([
     ))
 })
 
-describe('the consumer of an event that was erased with forget', () => {
+describe('a consumer that receives an event that `forget` has erased', () => {
   const wait = ({ event }: Run) => Promise.reject(retryLater({ reason: `for ${event.data}`, all: true }))
   const watch = (shop: WiredShop): unknown[] => {
     const written: unknown[] = []
@@ -79,25 +79,28 @@ describe('the consumer of an event that was erased with forget', () => {
   it.each([
     ['fails', fail, 8],
     ['fails for the last time', fail, 1],
-    ['asks to wait', wait, 8],
-  ])('stores no error message when the handler %s, even if the erasure check fails', async (_, act, maxAttempts) => {
-    const shop = await queued({ handler: { maxAttempts } })()
-    await forget(shop.system, K, ANN)
-    const written = watch(shop)
-    const end = shop.consumer.always(
-      (request) => shop.runs.length > 0 && asks('BatchGetItem', '! forgotten')(request),
-      refused(),
-    )
-    shop.handle = act
-    await shop.deliver()
-    end()
-    await shop.run(HOUR)
-    expect(shop.runs.length).toBeGreaterThan(1)
-    expect(written).toEqual([])
-    expect(shop.deadLetters.depth().visible).toBe(0)
-  })
+    ['throws retryLater', wait, 8],
+  ])(
+    'stores no error message when the handler %s and the consumer cannot check whether the event was erased',
+    async (_, act, maxAttempts) => {
+      const shop = await queued({ handler: { maxAttempts } })()
+      await forget(shop.system, K, ANN)
+      const written = watch(shop)
+      const end = shop.consumer.always(
+        (request) => shop.runs.length > 0 && asks('BatchGetItem', '! forgotten')(request),
+        refused(),
+      )
+      shop.handle = act
+      await shop.deliver()
+      end()
+      await shop.run(HOUR)
+      expect(shop.runs.length).toBeGreaterThan(1)
+      expect(written).toEqual([])
+      expect(shop.deadLetters.depth().visible).toBe(0)
+    },
+  )
 
-  it("stores no error message if `forget` runs right after the consumer's erasure check", async () => {
+  it('stores no error message even if `forget` ran just after the consumer checked for an erasure', async () => {
     const shop = await queued({ handler: { maxAttempts: 8 } })()
     const written = watch(shop)
     shop.consumer.once(
@@ -111,7 +114,7 @@ describe('the consumer of an event that was erased with forget', () => {
   it.each([
     ['fails', refused()],
     ['loses its response', unanswered],
-  ])('writes no event data to the ledger or the DLQ if any single request %s', (_, trouble) =>
+  ])('writes no event data to the ledger or the DLQ, even if one of its AWS requests %s', (_, trouble) =>
     atEachRequest(
       async () => {
         const shop = await queued({ handler: { maxAttempts: 2 } })()
@@ -131,7 +134,7 @@ describe('the consumer of an event that was erased with forget', () => {
   )
 
   it.each([true, false])(
-    'does not fall back to the DLQ when ledger writes are denied (erasure check works: %s)',
+    'does not send the failed event to the DLQ when ledger writes are denied (ledger reads work: %s)',
     async (canRead) => {
       const shop = await queued()()
       await forget(shop.system, K, ANN)

@@ -51,7 +51,7 @@ const reminding = () =>
     ],
   }))
 
-describe('a timer that a handler has scheduled 90 days ahead', () => {
+describe('a timer that a handler has scheduled as a follow-up event, 90 days ahead,', () => {
   const forgetsReminder = async (shop: WiredShop) => {
     await pass(shop, 40 * DAY)
     await expect(forget(shop.system, GROUP, RELATED)).rejects.toMatchObject({ code: 'INVALID_USE' })
@@ -63,13 +63,13 @@ describe('a timer that a handler has scheduled 90 days ahead', () => {
     expect([shop.runs.includes('pay reminder'), shop.search('secret')]).toEqual([false, []])
   }
 
-  it("is erased on day 40 by `forget --related` of the parent event's group", async () => {
+  it("is still found and erased 40 days later by `forget --related` of the parent event's group", async () => {
     const shop = reminding()
     await shop.order([1], 'zoë')
     await forgetsReminder(shop)
   })
 
-  it('is erased by `forget --related` after the parent event was redriven', async () => {
+  it('is erased by `forget --related` even if the parent event was a redriven dead letter', async () => {
     const shop = reminding()
     const { handle } = shop
     shop.handle = fail
@@ -81,7 +81,7 @@ describe('a timer that a handler has scheduled 90 days ahead', () => {
     await forgetsReminder(shop)
   })
 
-  it("puts no expiry on the parent's ledger row while the parent's dead letter still exists", async () => {
+  it("does not cause the parent event's ledger row to expire while that row still holds a dead letter", async () => {
     const shop = reminding()
     const { handle } = shop
     shop.handle = fail
@@ -92,7 +92,7 @@ describe('a timer that a handler has scheduled 90 days ahead', () => {
     expect(shop.rows.get(id, 'c/pay')).toMatchObject({ status: { S: 'done' }, expires: { N: String(FOREVER) } })
   })
 
-  it('is erased by `forget --related` after the parent event was replayed', async () => {
+  it('is erased by `forget --related` even if the parent event was replayed', async () => {
     const shop = reminding()
     await shop.order([1], 'zoë')
     shop.skip(HOUR)
@@ -102,14 +102,14 @@ describe('a timer that a handler has scheduled 90 days ahead', () => {
     await forgetsReminder(shop)
   })
 
-  it('is erased by `forget --related` after an earlier `forget` erased only the parent event', async () => {
+  it('is erased by `forget --related` even if an earlier `forget` erased only the parent event', async () => {
     const shop = reminding()
     await shop.order([1], 'zoë')
     await forget(shop.system, GROUP, ANN)
     await forgetsReminder(shop)
   })
 
-  it("extends the TTL of the parent event's ledger row to 120 days", async () => {
+  it("keeps the parent event's ledger row for 120 days, so that `forget --related` can still find the timer", async () => {
     const shop = reminding()
     const [id] = await shop.order([1], 'zoë')
     const expires = Math.floor((shop.clock.now() + 120 * DAY) / 1000)
@@ -118,12 +118,12 @@ describe('a timer that a handler has scheduled 90 days ahead', () => {
   })
 })
 
-describe("forget with `related`, after the ledger's links to follow-up events have expired,", () => {
+describe('when expired ledger rows keep `forget --related` from tracing follow-up events, it', () => {
   const uncheckedOn = async (shop: WiredShop, ref: Parameters<typeof forget>[1] = GROUP) =>
     (await forget(shop.system, ref, ALL)).unchecked?.join()
   const idOf = (shop: WiredShop, key: string) => shop.outboxRows.get(`K#shop/${key}`, '-')?.['id']?.S ?? 'no row'
 
-  it('warns about a timer whose parent event was handled by an older release', async () => {
+  it("warns about a timer that the erased event's handler may have scheduled", async () => {
     const shop = reminding()
     const [id] = await shop.order([1], 'zoë')
     await pass(shop, 40 * DAY)
@@ -134,14 +134,14 @@ describe("forget with `related`, after the ledger's links to follow-up events ha
     expect(await uncheckedOn(shop)).toBeUndefined()
   })
 
-  it('warns about a timer that is a grandchild of the erased event', async () => {
+  it('warns about a timer that may be a second-level follow-up event of the erased event', async () => {
     const shop = shopWith((now) => ({ 1: [{ key: '2' }], 2: [{ key: 'reminder', deliverAt: now + 90 * DAY }] }))
     await shop.order([1], 'zoë')
     await pass(shop, 40 * DAY)
     expect(await uncheckedOn(shop)).toContain(idOf(shop, 'reminder'))
   })
 
-  it('warns about a follow-up event that is a dead letter', async () => {
+  it('warns about a dead letter that may be a follow-up event of the erased event', async () => {
     const shop = shopWith(() => ({ 1: [{ key: 'dies' }] }))
     await shop.order([1], 'zoë')
     const id = idOf(shop, 'dies')
@@ -149,7 +149,7 @@ describe("forget with `related`, after the ledger's links to follow-up events ha
     expect(await uncheckedOn(shop)).toContain(id)
   })
 
-  it('warns about a follow-up event that is dead in the outbox', async () => {
+  it('warns about a possible follow-up event that the relay could not send', async () => {
     const shop = shopWith(() => ({ 1: [{ key: 'refused' }] }))
     await shop.order([1], 'zoë')
     const { expires: _, ...row } = shop.outboxRows.get('K#shop/refused', '-') ?? {}
@@ -158,7 +158,7 @@ describe("forget with `related`, after the ledger's links to follow-up events ha
     expect(await uncheckedOn(shop)).toContain(idOf(shop, 'refused'))
   })
 
-  it('does not warn about a follow-up event that is older than the erased event', async () => {
+  it('does not warn about a dead letter that is too old to be a follow-up event of the erased event', async () => {
     const shop = shopWith(() => ({ 1: [{ key: 'dies' }] }))
     await shop.order([1], 'zoë')
     await pass(shop, 40 * DAY)
@@ -169,7 +169,7 @@ describe("forget with `related`, after the ledger's links to follow-up events ha
     expect(await uncheckedOn(shop, { id })).toBeUndefined()
   })
 
-  it('does not warn about an event whose `causationid` header was set by the application', async () => {
+  it('ignores an unrelated event whose `causationid` header was set by the application', async () => {
     const shop = reminding()
     await shop.write({ key: 'own', deliverAt: shop.clock.now() + 90 * DAY, headers: { causationid: 'request-7' } })
     await shop.order([2], 'zoë')
@@ -178,7 +178,7 @@ describe("forget with `related`, after the ledger's links to follow-up events ha
     expect(await uncheckedOn(shop)).toBeUndefined()
   })
 
-  it('does not warn about events that descend from another group or another service', async () => {
+  it('does not warn about follow-up events that belong to another group or another service', async () => {
     const shop = reminding()
     await shop.order([1], 'other')
     await pass(shop, 40 * DAY)
@@ -224,7 +224,7 @@ describe('a named timer that was rescheduled 20 times', () => {
     expect(shop.inTables('secret')).toEqual([])
   })
 
-  it('needs `forget --scan` to erase the payloads that an older release kept', async () => {
+  it('needs `forget --scan` if an older release left the payloads of the 20 replaced events in the outbox', async () => {
     const { shop, ref } = await moved({ older: true })
     const other = await shop.write({ timer: 'other', data: 'kept', deliverAt: shop.clock.now() + DAY })
     shop.outboxRows.put({ ...shop.outboxRows.get(`K#shop/${other}`, '-'), canceled: { S: 'a call' } })
@@ -234,7 +234,7 @@ describe('a named timer that was rescheduled 20 times', () => {
     expect([shop.inTables('secret'), shop.inTables('kept')]).toEqual([[], [shop.direct.outboxTable]])
   })
 
-  it('makes forget warn for 30 days about payloads that an older release kept', async () => {
+  it("makes `forget` warn for 30 days that an older release may have left the replaced events' payloads in the outbox", async () => {
     const { shop, move } = await moved({ older: true })
     await move()
     const ref = { source: 'shop', key: await move() }
@@ -245,7 +245,7 @@ describe('a named timer that was rescheduled 20 times', () => {
   })
 })
 
-it('a canceled event is still deduplicated although its payload is deleted', async () => {
+it('writing a canceled scheduled event again is detected as a duplicate, although its payload was deleted', async () => {
   const shop = openWiredShop()
   const later = (key: string, data = 'secret') => order({ key, data, deliverAt: shop.clock.now() + DAY })
   await shop.outbox.transact({ events: [later('written first')] })
@@ -260,7 +260,7 @@ it('a canceled event is still deduplicated although its payload is deleted', asy
   }
 })
 
-describe('a self-rescheduling timer whose event has become a dead letter', () => {
+describe('a recurring timer whose latest event has become a dead letter', () => {
   const timer = { source: 'shop', timer: 'check' }
   async function died() {
     const shop = openWiredShop()
@@ -281,25 +281,25 @@ describe('a self-rescheduling timer whose event has become a dead letter', () =>
     return { shop, redriveAfter }
   }
 
-  it('continues to fire after a redrive on day 31', async () => {
+  it('keeps recurring if the dead letter is redriven 31 days later', async () => {
     const { redriveAfter } = await died()
     expect(await redriveAfter(31 * DAY)).toEqual(['waiting', 'waiting'])
   })
 
-  it('stays canceled when the dead letter is redriven on day 300', async () => {
+  it('does not restart if it is canceled and the dead letter is redriven 300 days later', async () => {
     const { shop, redriveAfter } = await died()
     await shop.outbox.transact({ cancels: [timer] })
     expect(await redriveAfter(300 * DAY)).toEqual(['superseded'])
   })
 
-  it("can still be canceled after the timer's row has expired", async () => {
+  it('can still be canceled after 31 days, so that a later redrive does not restart it', async () => {
     const { shop, redriveAfter } = await died()
     await pass(shop, 31 * DAY)
     expect(await shop.outbox.transact({ cancels: [timer] })).toMatchObject({ cancels: [{ status: 'unknown' }] })
     expect(await redriveAfter(269 * DAY)).toEqual(['superseded'])
   })
 
-  it('is not restarted by a redrive after being rescheduled and canceled', async () => {
+  it('does not restart on a redrive if the app has meanwhile rescheduled and then canceled it', async () => {
     const { shop, redriveAfter } = await died()
     await shop.write({ ...timer, deliverAt: shop.clock.now() + HOUR })
     await shop.outbox.transact({ cancels: [timer] })

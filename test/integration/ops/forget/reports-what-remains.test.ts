@@ -21,7 +21,7 @@ async function withLetter(options?: Parameters<typeof openWiredShop>[0]) {
   return shop
 }
 
-describe('`forget` warns that its check is incomplete', () => {
+describe("`forget` warns that it could not look everywhere for the event's data", () => {
   it('if no ledger table is configured', async () => {
     const { system } = await withLetter()
     expect((await forget({ ...system, consumers: [] }, K, ANN)).unchecked).toEqual([expect.stringContaining('ledger')])
@@ -32,13 +32,13 @@ describe('`forget` warns that its check is incomplete', () => {
     expect((await forget(system, K, ANN)).unchecked).toContainEqual(expect.stringContaining('outbox table'))
   })
 
-  it("if scanning a ledger for a group's old events is denied", async () => {
+  it("if IAM denies the ledger scan that finds a group's older events", async () => {
     const shop = await withLetter({ consumers: ['c', 'd'] })
     shop.operator.always(asks('Scan', 'ledger-c'), refused('AccessDeniedException'))
     expect((await forget(shop.system, G, ANN)).unchecked).toEqual([expect.stringContaining('--scan')])
   })
 
-  it('if a ledger exceeds one Scan page and `scanLedgers` is not set', async () => {
+  it("if finding a group's older events needs a full ledger scan, which the caller has not allowed with `scanLedgers`", async () => {
     const shop = await withLetter()
     shop.operator.always(asks('Scan', 'ledger-c'), (_, { input }) => shop.fake.execute('Scan', { ...input, Limit: 1 }))
     expect((await forget(shop.system, G, ANN)).unchecked).toEqual([expect.stringContaining('--scan')])
@@ -59,14 +59,14 @@ describe('`forget` warns that its check is incomplete', () => {
     expect(shop.inTables('secret')).toEqual(['outbox', 'ledger-c'])
   })
 
-  it("if a row's event id can only be derived by the consumer's custom `decode` function", async () => {
+  it("if an outbox row is in a custom format that only the consumer's `decode` function can read", async () => {
     const shop = openWiredShop({ decode: (data) => ({ id: '1', source: 'csv', type: 'order.placed', data }) })
     shop.outboxRows.put(unorderedRow('k', { body: '1;secret' }) as never)
     await shop.run()
     expect((await forget(shop.system, K, ANN)).unchecked).toEqual([expect.stringContaining('`decode`')])
   })
 
-  it("if the workers' ledger table is not configured", async () => {
+  it("if a polling worker handled the event and that worker's ledger table is not configured", async () => {
     const kit = openWiredWorkers()
     await kit.write({ key: 'k', data: 'k' })
     const worker = kit.start([kit.handler('h', () => Promise.reject(permanentError('secret')))])
@@ -82,7 +82,7 @@ describe('`forget` warns that its check is incomplete', () => {
 })
 
 describe('`forget` throws', () => {
-  it('if a worker has yet to handle the event', async () => {
+  it('if a polling worker has not handled the event yet', async () => {
     const kit = openWiredWorkers()
     await kit.write({ key: 'k', data: 'k' })
     await expect(forget(kit.system, K, ANN)).rejects.toMatchObject({ code: 'INVALID_USE' })
@@ -116,7 +116,7 @@ describe('`forget` reports that data remains in the DLQ', () => {
     expect(await forget(shop.system, K, ANN)).toEqual({ row: 'forgotten', entries: 1, messages: 1 })
   })
 
-  it('while another client has the message in flight', async () => {
+  it('while another SQS client has the message in flight', async () => {
     const shop = await withLetter()
     shop.deadLetters.receive(1, MINUTE)
     expect(await places(shop)).toEqual(['dead-letter queue'])
@@ -138,13 +138,13 @@ describe("`forget` reports that data remains in the consumer's queue", () => {
   it('while the message is waiting for a retry', async () =>
     isDropped(await withLetter({ handler: { maxAttempts: 8 } }), MINUTE))
 
-  it('until a redriven message has been consumed', async () => {
+  it('until the consumer has received the message of a redriven dead letter', async () => {
     const shop = await withLetter()
     await redrive(shop.system, { ...ANN, select: { all: true } })
     await isDropped(shop, MINUTE)
   })
 
-  it('until the message is redelivered after a crash', async () => {
+  it('until SQS has redelivered the message whose handler crashed', async () => {
     const shop = openWiredShop()
     shop.handle = shop.crash
     await shop.order(['k'])
@@ -160,14 +160,14 @@ describe("`forget` reports that data remains in the consumer's queue", () => {
     await isDropped(shop, 2 * HOUR)
   })
 
-  it('while the message is still queued a day after its retry was due', async () => {
+  it("if the message's retry is a day overdue", async () => {
     const shop = await withLetter({ handler: { maxAttempts: 8 } })
     expect(await places(shop)).toEqual(['queue'])
     shop.skip(DAY)
     await isDropped(shop, MINUTE)
   })
 
-  it('for up to 14 days if GetQueueAttributes is denied', async () => {
+  it('for up to 14 days if IAM denies checking whether the queue is empty', async () => {
     const shop = openWiredShop()
     await shop.write({ key: 'k' })
     await shop.relayPending()
@@ -184,7 +184,7 @@ describe("`forget` reports that data remains in the consumer's queue", () => {
     expect((await forget(shop.system, K, ANN)).remains).toMatchObject([{ where: 'queue', name: 'c.fifo' }])
   })
 
-  it('if the relay gave up on the event after one destination had accepted it', async () => {
+  it('if the relay sent the event to that queue before it failed on another destination', async () => {
     const shop = openWiredShop()
     shop.outboxRows.put(deadAs(unorderedRow('k', { accepted: ['c'] }), 'refused') as never)
     shop.send('the message')
@@ -192,8 +192,8 @@ describe("`forget` reports that data remains in the consumer's queue", () => {
   })
 })
 
-describe('`forget` does not report remaining data in a non-empty queue', () => {
-  it('if the event was already handled or dead-lettered', async () => {
+describe('`forget` does not report that data remains in a queue that holds other messages', () => {
+  it('if the erased event was already handled or dead-lettered', async () => {
     for (const isHandled of [true, false]) {
       const shop = openWiredShop()
       await pause(shop.system, { ...ANN, name: 'c/other' })
@@ -206,7 +206,7 @@ describe('`forget` does not report remaining data in a non-empty queue', () => {
     }
   })
 
-  it("if the event was never sent, or is older than the queue's retention period", async () => {
+  it("if the erased event was never sent, or is older than the queue's retention period", async () => {
     const shop = openWiredShop({ retentionSeconds: 3600 })
     await shop.write({ key: 'k' })
     await shop.relayPending()

@@ -13,7 +13,7 @@ import { ANN, DAY, fail, HOUR, MINUTE, openWiredShop } from '../../../support/wi
 const K = { source: 'shop', key: 'k' }
 
 describe.each([false, true])(
-  'two events with the same key, of which the first is a dead letter (DLQ only: %s)',
+  'when a new event reuses the idempotency key of an old dead letter (stored only in the DLQ: %s),',
   (withoutLetters) => {
     async function usedTwice() {
       const shop = openWiredShop({ withoutLetters })
@@ -27,7 +27,7 @@ describe.each([false, true])(
       return { shop, first, second }
     }
 
-    it('`forget` by the key lists both events, and erases them', async () => {
+    it('`forget` by key lists and erases both events', async () => {
       const { shop, first, second } = await usedTwice()
       const events = [
         { id: first, deadLetter: true, handlers: [{ name: 'c/pay', state: 'dead' }] },
@@ -53,7 +53,7 @@ it.each([
   [true, 'group'],
   [false, 'short form'],
 ])(
-  '`forget` erases both events that share a sequence number (DLQ only: %s, selected by %s)',
+  '`forget` erases both an old dead letter and a newer event that reuses its sequence number (stored only in the DLQ: %s, selected by %s)',
   async (withoutLetters, form) => {
     const shop = openWiredShop({ withoutLetters })
     const [first] = await shop.order(['old'], 'g')
@@ -91,46 +91,52 @@ it('a dry run of forget shows which follow-up events are dead letters', async ()
   expect((await marks())?.[1]?.[1]).toBe(true)
 })
 
-describe('forget, when the approximate message count of SQS is 0,', () => {
+describe('when the possibly stale SQS message count is 0, `forget`', () => {
   const places = async (shop: ReturnType<typeof openWiredShop>) =>
     (await forget(shop.system, K, ANN)).remains?.map(({ where }) => where)
 
-  it.each([0, HOUR])('reports a just-sent event as possibly queued (sent %i ms after it was written)', async (late) => {
-    const shop = openWiredShop()
-    shop.queue.setCountLag(MINUTE)
-    await shop.write({ key: 'k' })
-    shop.skip(late)
-    await shop.relayPending()
-    shop.skip(59_000)
-    expect([await places(shop), await places(shop)]).toEqual([['queue'], ['queue']])
-    await shop.run()
-    expect(await places(shop)).toBeUndefined()
-  })
+  it.each([0, HOUR])(
+    'still warns that a just-sent event may be in the queue (sent %i ms after it was written)',
+    async (late) => {
+      const shop = openWiredShop()
+      shop.queue.setCountLag(MINUTE)
+      await shop.write({ key: 'k' })
+      shop.skip(late)
+      await shop.relayPending()
+      shop.skip(59_000)
+      expect([await places(shop), await places(shop)]).toEqual([['queue'], ['queue']])
+      await shop.run()
+      expect(await places(shop)).toBeUndefined()
+    },
+  )
 
   it.each([
-    ['by its age', 0],
-    ['by the heartbeat', HOUR],
-  ])('recognizes a just-sent event %s when the outbox retention is set to 30 days', async (_, late) => {
-    const shop = openWiredShop()
-    const { clock, direct, queue } = shop
-    queue.setCountLag(MINUTE)
-    await shop.write({ key: 'k' })
-    shop.skip(late)
-    const routes = [{ to: createSqsPublisher({ client: direct.sqs, queueUrl: queue.url }) }]
-    const options = {
-      client: direct.dynamo,
-      tableName: direct.outboxTable,
-      routes,
-      clock,
-      keepRelayedSeconds: 30 * 86_400,
-    }
-    const context = { getRemainingTimeInMillis: () => 20_000 }
-    const Records = shop.outboxRows.items().map((image) => streamRecord({ newImage: image as never, region: REGION }))
-    await (late === 0 ? createRelay(options)({ Records }, context) : createSweeper(options)(undefined, context))
-    expect(await places(shop)).toEqual(['queue'])
-  })
+    ['relay', 0],
+    ['sweeper', HOUR],
+  ])(
+    'still warns about an event that the %s has just sent, even with a custom outbox retention of 30 days',
+    async (_, late) => {
+      const shop = openWiredShop()
+      const { clock, direct, queue } = shop
+      queue.setCountLag(MINUTE)
+      await shop.write({ key: 'k' })
+      shop.skip(late)
+      const routes = [{ to: createSqsPublisher({ client: direct.sqs, queueUrl: queue.url }) }]
+      const options = {
+        client: direct.dynamo,
+        tableName: direct.outboxTable,
+        routes,
+        clock,
+        keepRelayedSeconds: 30 * 86_400,
+      }
+      const context = { getRemainingTimeInMillis: () => 20_000 }
+      const Records = shop.outboxRows.items().map((image) => streamRecord({ newImage: image as never, region: REGION }))
+      await (late === 0 ? createRelay(options)({ Records }, context) : createSweeper(options)(undefined, context))
+      expect(await places(shop)).toEqual(['queue'])
+    },
+  )
 
-  it('reports that an earlier event with the same key may remain in the DLQ', async () => {
+  it('still warns that an older dead letter with the same key may be in the DLQ', async () => {
     const shop = openWiredShop({ withoutLetters: true })
     shop.deadLetters.setCountLag(MINUTE)
     const [id] = await shop.order(['k'])
@@ -141,7 +147,7 @@ describe('forget, when the approximate message count of SQS is 0,', () => {
     expect((await forget(shop.system, K, ANN)).remains).toMatchObject([{ where: 'dead-letter queue', id }])
   })
 
-  it('reports a just-redriven dead letter as possibly queued', async () => {
+  it('still warns that a just-redriven dead letter may be in the queue', async () => {
     const shop = openWiredShop()
     await shop.order(['k'])
     shop.skip(HOUR)
@@ -150,7 +156,7 @@ describe('forget, when the approximate message count of SQS is 0,', () => {
     expect(await places(shop)).toEqual(['queue'])
   })
 
-  it('trusts the count for an event that was sent two minutes ago', async () => {
+  it('reports no remaining data for an event that was sent two minutes ago', async () => {
     const shop = openWiredShop()
     await shop.write({ key: 'k' })
     await shop.relayPending()
@@ -162,16 +168,19 @@ describe('forget, when the approximate message count of SQS is 0,', () => {
   it.each([
     [MINUTE, ['queue']],
     [3 * MINUTE, undefined],
-  ])('reports a dead outbox row as queued only if recently sent (%i ms ago: %j)', async (ago, expected) => {
-    const shop = openWiredShop()
-    shop.queue.setCountLag(MINUTE)
-    const row = deadAs(unorderedRow('k', { accepted: ['c'] }), 'refused')
-    shop.outboxRows.put({ ...row, due: { N: String(shop.clock.now() - ago + GRACE_MS) } } as never)
-    if (expected) shop.send('the message')
-    for (const call of ['first', 'second']) expect(await places(shop), call).toEqual(expected)
-  })
+  ])(
+    'warns about a partly delivered event only if it was sent recently (sent %i ms ago, data remains in: %j)',
+    async (ago, expected) => {
+      const shop = openWiredShop()
+      shop.queue.setCountLag(MINUTE)
+      const row = deadAs(unorderedRow('k', { accepted: ['c'] }), 'refused')
+      shop.outboxRows.put({ ...row, due: { N: String(shop.clock.now() - ago + GRACE_MS) } } as never)
+      if (expected) shop.send('the message')
+      for (const call of ['first', 'second']) expect(await places(shop), call).toEqual(expected)
+    },
+  )
 
-  it('still reports a just-sent event as queued on a second call', async () => {
+  it('repeats its warning about a just-sent event when it is run a second time', async () => {
     const shop = openWiredShop()
     shop.queue.setCountLag(MINUTE)
     await shop.write({ key: 'k' })
@@ -179,7 +188,7 @@ describe('forget, when the approximate message count of SQS is 0,', () => {
     for (const call of ['first', 'second']) expect(await places(shop), call).toEqual(['queue'])
   })
 
-  it('does not report a timer that never fired as queued', async () => {
+  it('does not warn about a scheduled event that was never sent', async () => {
     const shop = openWiredShop()
     await shop.write({ key: 'k', deliverAt: shop.clock.now() + DAY })
     await forget(shop.system, K, { ...ANN, undelivered: true })

@@ -8,7 +8,7 @@ const UNDELIVERED = { ...ANN, undelivered: true }
 const TOMBSTONE = '! forgotten'
 
 describe('a handler does not start an event that was erased with `forget --undelivered`', () => {
-  it('if its message is redelivered immediately', async () => {
+  it('even if SQS redelivers the message right after the erasure', async () => {
     const shop = openWiredShop()
     shop.fix()
     await shop.write({ key: 'k' })
@@ -19,7 +19,7 @@ describe('a handler does not start an event that was erased with `forget --undel
     expect([shop.runs, shop.search('secret')]).toEqual([[], []])
   })
 
-  it('if it was replayed to a new handler just before the erasure', async () => {
+  it('even if a replay queued the event just before the erasure', async () => {
     const shop = openWiredShop()
     shop.fix()
     await shop.order(['k'], 'g')
@@ -49,7 +49,7 @@ it('a redrive to a renamed handler does not restore an event that `forget` erase
   expect([shop.rows.get(id, TOMBSTONE)?.['forgotten'], await shop.listed()]).toEqual([expect.anything(), []])
 })
 
-describe('after an older release has erased an event with `forget`,', () => {
+describe('after `forget` of an older release has erased an event,', () => {
   /**
    * Erases an event and removes its tombstone. Then puts its message into the DLQ, as the queue's redrive policy would.
    */
@@ -70,7 +70,7 @@ describe('after an older release has erased an event with `forget`,', () => {
     expect(shop.queue.receive(1)).toEqual([])
   })
 
-  it('a later event that reuses the id is not treated as erased', async () => {
+  it('a later event with the same id is still listed as a dead letter, not treated as erased', async () => {
     const [shop, id] = await openWithMovedMessage()
     // Imitate a newer event with the same legacy hashed id. Its round number in the ledger starts at its creation time.
     shop.rows.put({ ...shop.rows.get(id, 'c/pay'), round: { N: String(shop.clock.now() + 1) } })

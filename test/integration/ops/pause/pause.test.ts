@@ -18,7 +18,7 @@ it('pausing a consumer stops all its handlers until the given time', async () =>
   expect([shop.done, (await readStatus(system)).pauses]).toEqual([['mail 1', 'pay 1'], []])
 })
 
-it('a handler that has paused itself is shown as waiting, and can be resumed', async () => {
+it('a handler that paused itself with `retryLater({ all: true })` appears in `status`, and an operator can resume it', async () => {
   const wait = () => Promise.reject(retryLater({ seconds: 3600, all: true, reason: 'maintenance' }))
   const shop = openWiredShop({ handlers: [on('order.placed', 'pay', wait)] })
   await shop.order([1])
@@ -32,7 +32,7 @@ it('a handler that has paused itself is shown as waiting, and can be resumed', a
   expect((await readStatus(shop.system)).pauses).toEqual([])
 })
 
-it('status reports a retry as late if its SQS message was purged', async () => {
+it('`status` reports a retry as overdue if its SQS message was lost in a queue purge', async () => {
   const shop = openWiredShop({ handler: { maxAttempts: 8 } })
   await shop.order([1])
   shop.queue.purge()

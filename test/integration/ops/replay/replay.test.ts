@@ -49,7 +49,7 @@ const sequencesOf = (group: string) =>
   arrived().flatMap(({ body }) => (JSON.parse(body).group === group ? [JSON.parse(body).n] : []))
 
 describe('a replay', () => {
-  it("resends relayed events to one consumer's queue, addressed to the given handlers", async () => {
+  it("resends past events to one consumer's queue, addressed to the selected handlers", async () => {
     const row = keyed('a', { redrives: 1, created: systemClock.now() })
     await put(row)
     const before = await world.row({ source, key: 'a' })
@@ -65,7 +65,7 @@ describe('a replay', () => {
     expect(await world.row({ source, key: 'a' })).toEqual(before)
   })
 
-  it('selects relayed events by source, type and time', async () => {
+  it('selects already sent events by source, type and time', async () => {
     const created = systemClock.now() - 1000
     await put(keyed('a'), keyed('b', { type: 'other' }), keyed('c', { source: 'else' }), keyed('new', { created }))
     await put(unorderedRow('pending', { source }), deadAs(unorderedRow('dead', { source }), 'refused'))
@@ -108,7 +108,7 @@ describe('a replay', () => {
     }
   })
 
-  it('is not repeated once finished, unless `again` is set', async () => {
+  it('that has finished sends nothing when it is started again, unless `again` is set', async () => {
     await put(keyed('a'))
     const { round = 0 } = await start()
     const { ended, ...second } = await start()
@@ -121,7 +121,7 @@ describe('a replay', () => {
     expect(arrived()).toHaveLength(3)
   })
 
-  it('resumes in group order after a custom `handle` function throws', async () => {
+  it('into a custom `handle` function resumes in group order after that function throws', async () => {
     const event = (n: number) => ({ body: bodyFor({ source, group: 'g', sequence: n }, { data: n }) })
     await put(...numbers(4).map((n) => step('g', n, event(n))))
     const seen: unknown[] = []
@@ -154,7 +154,7 @@ describe('a replay', () => {
     expect(sequencesOf('g')).toEqual(numbers(10))
   })
 
-  it('does not start without valid options and a confirmed table scan', async () => {
+  it('does not start if an option is invalid or the caller declines the table scan', async () => {
     const estimates: unknown[] = []
     const declined = await start({ onEstimate: (estimate) => !estimates.push(estimate) })
     expect(declined).toEqual({ replayed: 0, left: 0, whole: false })
@@ -172,7 +172,7 @@ describe('a replay', () => {
   })
 })
 
-it('a replay with `missing` runs only the handlers that missed an event in a queue purge', async () => {
+it('after a queue purge, `replay --missing` runs each event only for the handlers that missed it', async () => {
   const { aws, write, row, queue } = await startPipeline({ speed: 20, sources: ['shop'] })
   const { url: queueUrl, deadLetterUrl: deadLetterQueueUrl } = queue('shop')
   const event = (n: number) => ({ source: 'shop', type: 'step', key: `k${n}`, data: {} })

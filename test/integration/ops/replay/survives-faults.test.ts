@@ -23,11 +23,11 @@ async function relayed(handled: number) {
 describe.each([
   ['fails', refused()],
   ['loses its response', unanswered],
-])('a replay that is rerun after any single request %s', (_, trouble) => {
+])('when one AWS request %s, running `replay` again', (_, trouble) => {
   it.each([
     [{}, 3, ['pay 1', 'pay 2', 'pay 3']],
     [{ missing: true }, 1, ['pay 2', 'pay 3']],
-  ])('runs each event once and in order, with the options %j', (more, handled, runs) =>
+  ])('delivers each event once and in order (options: %j)', (more, handled, runs) =>
     atEachRequest(
       () => relayed(handled),
       (shop) => shop.operator,
@@ -47,7 +47,7 @@ describe.each([
   )
 })
 
-it('a replay stops at an event that SQS keeps rejecting, and resumes from that event', async () => {
+it('a replay stops at an event that SQS keeps rejecting, and resumes from that event when run again', async () => {
   const shop = await relayed(3)
   const end = shop.operator.always(asks('SendMessage', 'secret-2'), entriesRefused)
   await expect(replay(shop.system, REPLAY)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
@@ -59,7 +59,7 @@ it('a replay stops at an event that SQS keeps rejecting, and resumes from that e
   expect(shop.runs).toEqual(['pay 1', 'pay 2', 'pay 3'])
 })
 
-it('a replay throws if it cannot check whether an event was erased in the meantime', async () => {
+it('a replay throws if it cannot recheck that `forget` has not erased an event in the meantime', async () => {
   const shop = await relayed(3)
   let isForgotten = false
   shop.operator.once(asks('SendMessage', 'secret-1'), async (send) => {
@@ -77,7 +77,7 @@ it('a replay throws if it cannot check whether an event was erased in the meanti
   expect(shop.runs).not.toContain('pay 2')
 })
 
-it('replaying a redriven event throws if the outbox retention period cannot be read', async () => {
+it("a replay throws if it cannot read the outbox's retention period, which tells it whether a redriven event has expired", async () => {
   const shop = openWiredShop()
   shop.fix()
   await shop.order([1], 'g')

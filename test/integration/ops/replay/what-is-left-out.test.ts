@@ -91,7 +91,7 @@ async function withDiscardedSecond() {
   return shop
 }
 
-it('a dry run of replay assumes that an event was handled if the ledger cannot tell', async () => {
+it('a dry run of `replay` counts an event as already handled if its ledger row is unreadable or may have expired', async () => {
   const { start, relayPending, queue, refusing, skip } = await openShop('1')
   await relayPending()
   queue.purge()
@@ -101,8 +101,8 @@ it('a dry run of replay assumes that an event was handled if the ledger cannot t
   expect(await start({ dryRun: true })).toMatchObject({ repeated: 1 })
 })
 
-describe('replay of a discarded event', () => {
-  it('skips the handler whose dead letter was discarded', async () => {
+describe('a replay that includes an event whose dead letter was discarded', () => {
+  it('does not send the event to the handler for which it was discarded', async () => {
     const { start, run } = await withDiscardedSecond()
     const counts = {
       replayed: 2,
@@ -133,7 +133,7 @@ describe('replay of a discarded event', () => {
     await expect(start({ withDiscarded: true, missing: true })).rejects.toMatchObject({ code: 'INVALID_SETTING' })
   })
 
-  it('sends the event if the discarded dead letter came from an earlier replay', async () => {
+  it('sends the event if it was handled originally and failed only in an earlier replay', async () => {
     const { start, run, failing, giveUp } = await openShop('1', '2')
     await run()
     failing.add('2')
@@ -144,7 +144,7 @@ describe('replay of a discarded event', () => {
     expect((await run()).view).toEqual(['1', '2'])
   })
 
-  it('does not run the event if the replay message was queued before the discard', async () => {
+  it("does not run the event even if the replay's message was queued before the discard", async () => {
     const { start, run, failing, giveUp } = await openShop('1', '2', '3')
     failing.add('2')
     await run()
@@ -153,7 +153,7 @@ describe('replay of a discarded event', () => {
     expect((await run()).view).toEqual(['1', '3'])
   })
 
-  it('skips an event that was discarded from the DLQ before any handler ran', async () => {
+  it('skips the event even if SQS had moved it to the DLQ before any handler ran', async () => {
     const { start, run, write, relayPending, queue, deadLetters, giveUp } = await openShop('1')
     await run()
     await write({ key: '2', group: 'g' })
@@ -167,7 +167,7 @@ describe('replay of a discarded event', () => {
     expect((await run()).view).toEqual(['1'])
   })
 
-  it('with `withDiscarded`, sends a discarded outbox row only within the retention period', async () => {
+  it('can resend an event that the relay had given up on, with `withDiscarded`, until its outbox row expires', async () => {
     const { start, run, changeRow, giveUp, skip } = await openShop('1')
     await run()
     await changeRow('1', 'SET #shard = :dead REMOVE expires', { ':dead': { S: 'd#0' } })
@@ -179,7 +179,7 @@ describe('replay of a discarded event', () => {
     expect(await start({ withDiscarded: true })).toMatchObject({ replayed: 0, leftBecause: { expired: 1 } })
   })
 
-  it('throws without sending anything if reading the ledger fails', async () => {
+  it('throws without sending anything if the ledger lookup for discarded events fails', async () => {
     const { start, run, refusing } = await withDiscardedSecond()
     await expect(start({}, refusing('InternalServerError'))).rejects.toThrow()
     expect((await run()).view).toEqual([])
@@ -187,7 +187,7 @@ describe('replay of a discarded event', () => {
     expect((await run()).view).toEqual(['1', '3'])
   })
 
-  it('sends the event with a warning if reading the ledger is denied', async () => {
+  it('sends the event with a warning if IAM denies the ledger lookup for discarded events', async () => {
     const { start, refusing } = await withDiscardedSecond()
     const summary = await start({}, refusing('AccessDeniedException'))
     expect(summary).toMatchObject({ replayed: 3, unchecked: [expect.stringMatching(/discarded.*BatchGetItem/)] })
@@ -204,57 +204,63 @@ describe('replay of a discarded event', () => {
   })
 })
 
-describe.each([{}, { group: 'g' }])('replay of a group with expired rows (selection: %j)', (selection) => {
-  const EXPIRED = { replayed: 0, left: 1, leftBecause: { expired: 1 }, whole: true }
+describe.each([{}, { group: 'g' }])(
+  'replaying a group whose oldest outbox rows are past their TTL (filter: %j)',
+  (selection) => {
+    const EXPIRED = { replayed: 0, left: 1, leftBecause: { expired: 1 }, whole: true }
 
-  it('skips an expired row when TTL has already deleted a later row of the group', async () => {
-    const { start, run, skip, deleteRow } = await openShop('1', '2')
-    await run()
-    skip(8 * DAY)
-    await deleteRow('2')
-    expect(await start({ ...selection, dryRun: true })).toEqual(EXPIRED)
-    expect(await start(selection)).toMatchObject(EXPIRED)
-    expect((await run()).view).toEqual([])
-  })
+    it('skips an expired event that DynamoDB has not deleted yet, because later events of the group may be gone', async () => {
+      const { start, run, skip, deleteRow } = await openShop('1', '2')
+      await run()
+      skip(8 * DAY)
+      await deleteRow('2')
+      expect(await start({ ...selection, dryRun: true })).toEqual(EXPIRED)
+      expect(await start(selection)).toMatchObject(EXPIRED)
+      expect((await run()).view).toEqual([])
+    })
 
-  it('starts at the first row that has not expired', async () => {
-    const { start, run, skip, write } = await openShop('1', '2')
-    await run()
-    skip(8 * DAY)
-    await write({ key: '3', group: 'g' })
-    await run()
-    expect(await start(selection)).toMatchObject({ replayed: 1, leftBecause: { expired: 2 } })
-    expect((await run()).view).toEqual(['3'])
-  })
+    it('starts at the first event that has not expired', async () => {
+      const { start, run, skip, write } = await openShop('1', '2')
+      await run()
+      skip(8 * DAY)
+      await write({ key: '3', group: 'g' })
+      await run()
+      expect(await start(selection)).toMatchObject({ replayed: 1, leftBecause: { expired: 2 } })
+      expect((await run()).view).toEqual(['3'])
+    })
 
-  it.each([
-    ['redriven', 'SET redrives = :one, expires = :late', { ':one': { N: '1' }, ':late': { N: '4000000000' } }],
-    ['dead', 'SET #shard = :dead, accepted = :one REMOVE expires', { ':dead': { S: 'd#0' }, ':one': { SS: ['q'] } }],
-  ])('skips a %s row that has outlived the later rows of its group', async (_, change, values) => {
-    const { start, run, skip, deleteRow, changeRow } = await openShop('1', '2')
-    await run()
-    await changeRow('1', change, values)
-    skip(6 * DAY)
-    expect(await start({ ...selection, dryRun: true })).toMatchObject({ replayed: 2 })
-    skip(2 * DAY)
-    await deleteRow('2')
-    expect(await start(selection)).toMatchObject(EXPIRED)
-  })
+    it.each([
+      ['redriven', 'SET redrives = :one, expires = :late', { ':one': { N: '1' }, ':late': { N: '4000000000' } }],
+      ['dead', 'SET #shard = :dead, accepted = :one REMOVE expires', { ':dead': { S: 'd#0' }, ':one': { SS: ['q'] } }],
+    ])(
+      "skips a %s event whose outbox row was kept longer than the rows of the group's later events",
+      async (_, change, values) => {
+        const { start, run, skip, deleteRow, changeRow } = await openShop('1', '2')
+        await run()
+        await changeRow('1', change, values)
+        skip(6 * DAY)
+        expect(await start({ ...selection, dryRun: true })).toMatchObject({ replayed: 2 })
+        skip(2 * DAY)
+        await deleteRow('2')
+        expect(await start(selection)).toMatchObject(EXPIRED)
+      },
+    )
 
-  it('finishes an interrupted group even if its remaining rows have since expired', async () => {
-    const { start, run, skip } = await openShop('1', '2', '3')
-    await run()
-    const stop = new AbortController()
-    const first = await start({ ...selection, signal: stop.signal, onSent: () => stop.abort() })
-    expect(first).toMatchObject({ replayed: 1, whole: false })
-    expect((await run()).view).toEqual(['1'])
-    skip(8 * DAY)
-    expect(await start(selection)).toMatchObject({ replayed: 2, left: 0, whole: true })
-    expect((await run()).view).toEqual(['2', '3'])
-  })
-})
+    it('still sends the rest of the group if the rows expired while the replay was interrupted', async () => {
+      const { start, run, skip } = await openShop('1', '2', '3')
+      await run()
+      const stop = new AbortController()
+      const first = await start({ ...selection, signal: stop.signal, onSent: () => stop.abort() })
+      expect(first).toMatchObject({ replayed: 1, whole: false })
+      expect((await run()).view).toEqual(['1'])
+      skip(8 * DAY)
+      expect(await start(selection)).toMatchObject({ replayed: 2, left: 0, whole: true })
+      expect((await run()).view).toEqual(['2', '3'])
+    })
+  },
+)
 
-it("keeps skipping a group's expired rows when the replay is interrupted and resumed", async () => {
+it('a resumed replay still skips the events of a group that had expired before the replay began', async () => {
   const { start, run, skip, deleteRow } = await openShop('1', '2', '3')
   await run()
   await deleteRow('3')
@@ -265,7 +271,7 @@ it("keeps skipping a group's expired rows when the replay is interrupted and res
   expect(await start({ group: 'g' })).toMatchObject({ replayed: 0, left: 1, whole: true })
 })
 
-it("replay skips a redriven event that is older than the sweeper's configured retention period", async () => {
+it("a replay treats a redriven event as expired once it is older than the outbox's configured retention period", async () => {
   const { start, run, skip, changeRow, system } = await openShop('1')
   await run()
   await changeRow('1', 'SET redrives = :one, expires = :late', { ':one': { N: '1' }, ':late': { N: '4000000000' } })
@@ -277,7 +283,7 @@ it("replay skips a redriven event that is older than the sweeper's configured re
   expect(await start({ dryRun: true })).toMatchObject({ replayed: 0, leftBecause: { expired: 1 } })
 })
 
-it('replay sends ungrouped events regardless of their age', async () => {
+it('a replay sends events without a group even if their outbox rows are past their TTL', async () => {
   const { start, run, skip, write, ids, changeRow, clock } = await openShop()
   ids['timer'] = await write({ key: 'timer' })
   await write({ key: 'expired' })
@@ -290,7 +296,7 @@ it('replay sends ungrouped events regardless of their age', async () => {
   expect((await run()).view.sort()).toEqual(['expired', 'timer'])
 })
 
-it('replay with `missing` sends an unhandled event even if its TTL has passed', async () => {
+it('`replay --missing` sends a lost event even if its outbox row is past its TTL', async () => {
   const { start, run, skip, write, relayPending, queue } = await openShop('1')
   await run()
   await write({ key: '2', group: 'lost' })

@@ -122,7 +122,7 @@ it('showGroup lists an erased event without its data', async () => {
   expect(JSON.stringify(view)).not.toContain('zoe')
 })
 
-it('showGroup ignores the handler results of an earlier event with the same id', async () => {
+it("showGroup does not show an earlier event's handler results for a newer event that has the same id", async () => {
   const shop = await openShop()
   await shop.deliver({})
   const [names, id, life] = [{ ...GROUP, sequence: 1 }, hashedId('shop', 'customer-9 1'), shop.clock.now()]
@@ -160,7 +160,7 @@ it('showGroup returns partial results with a warning if access to one ledger is 
   }
 })
 
-it('lists a handler once if two consumers share its queue and ledger', async () => {
+it('showGroup lists a handler once if two consumers, such as a canary, share a queue and ledger', async () => {
   const shop = await openShop()
   await shop.deliver({})
   await shop.order(1)
@@ -170,7 +170,7 @@ it('lists a handler once if two consumers share its queue and ledger', async () 
   ])
 })
 
-it('returns no events for an unknown group, and rejects invalid input', async () => {
+it('showGroup returns no events for an unknown group, and rejects invalid input', async () => {
   const shop = await openShop()
   expect(await shop.show()).toEqual({ ...GROUP, events: [] })
   const refusal = { code: 'INVALID_SETTING' }

@@ -30,8 +30,8 @@ async function statusOf(shop: WiredShop) {
 const limited = (rateLimit: NonNullable<Options['handler']>['rateLimit'] & object, options: Options = {}) =>
   openWiredShop({ handler: { rateLimit, maxAttempts: 10 }, ...options })
 
-describe('handler failures in a rate-limited backlog', () => {
-  test('are reported as a problem from the fifth failure', async () => {
+describe('when a rate-limited handler fails while it works through a backlog, `status`', () => {
+  test('reports a problem once five calls have failed', async () => {
     const shop = limited(PER_MINUTE)
     const [id] = await shop.order(upTo(30))
     await shop.run(2.5 * MINUTE)
@@ -57,7 +57,7 @@ describe('handler failures in a rate-limited backlog', () => {
     expect(view && textOf(describeEvent(view))).toMatch(/c\/pay\n +failed +Error: refused.*\n +status +waiting/)
   })
 
-  test('are reported as a problem only when most recent calls fail', async () => {
+  test('reports a problem only if most of the recent calls have failed', async () => {
     const shop = limited(PER_MINUTE)
     shop.handle = (run) => Number(run.event.key) % 5 === 0 && fail(run)
     await shop.order(upTo(60))
@@ -82,7 +82,7 @@ describe('handler failures in a rate-limited backlog', () => {
     })
   })
 
-  test('are counted across all keys of a per-key rate limit', async () => {
+  test('adds up the failures of all keys of a per-key rate limit', async () => {
     const shop = limited({ ...PER_MINUTE, key: ({ key }) => Number(key) % 10 })
     shop.handle = (run) => Number(run.event.key) % 7 === 0 && fail(run)
     await shop.order(upTo(100))
@@ -93,14 +93,14 @@ describe('handler failures in a rate-limited backlog', () => {
     expect((await statusOf(shop)).concerns).toMatchObject([{ kind: 'retrying' }])
   })
 
-  test('are counted together for handlers that share a rate limit', async () => {
+  test('adds up the failures of handlers that share one rate limit', async () => {
     const shop = limited({ ...PER_MINUTE, name: 'provider' }, { names: ['a', 'b', 'c'] })
     await shop.order(upTo(10))
     await shop.run(8 * MINUTE)
     expect((await statusOf(shop)).concerns.map(({ kind }) => kind)).toContain('retrying')
   })
 
-  test('still show their error message in status after the third attempt', async () => {
+  test("still shows the error message after an event's third attempt", async () => {
     const shop = limited(PER_MINUTE)
     await shop.order(upTo(3))
     await shop.run(11 * MINUTE)
@@ -109,7 +109,7 @@ describe('handler failures in a rate-limited backlog', () => {
     ])
   })
 
-  test('include process crashes', async () => {
+  test('counts process crashes as failures', async () => {
     const shop = limited({ runs: 1, perSeconds: 600 })
     shop.fix()
     await shop.order(upTo(30))
@@ -118,7 +118,7 @@ describe('handler failures in a rate-limited backlog', () => {
     expect((await statusOf(shop)).concerns.map(({ text }) => text).join()).toMatch(/most calls.*its process ended/)
   })
 
-  test('are reported as a problem once the handler throws `retryLater` twice for one event', async () => {
+  test('counts `retryLater` as a failure once the handler has thrown it twice for the same event', async () => {
     const shop = limited(PER_MINUTE)
     shop.handle = () => Promise.reject(retryLater())
     await shop.order(upTo(20))
@@ -129,10 +129,10 @@ describe('handler failures in a rate-limited backlog', () => {
   })
 })
 
-describe('the status warning that a rate-limited backlog will exceed SQS retention', () => {
+describe('the `status` warning that rate-limited events will expire from SQS before they can run', () => {
   const TOO_LATE = [{ kind: 'queue', text: expect.stringMatching(/at least 2 events become dead letters/) }]
 
-  test("is not given if the handler's `when` filter might skip the queued events", async () => {
+  test("is not shown if the handler's `when` filter might skip the queued events", async () => {
     const when = ({ key }: { key?: string | undefined }): boolean => Number(key) < 3
     const handler = { rateLimit: { runs: 1, perSeconds: 3600 }, when }
     const shop = openWiredShop({ handler, retentionSeconds: 14 * 3600 })
@@ -145,7 +145,7 @@ describe('the status warning that a rate-limited backlog will exceed SQS retenti
     ['without groups', undefined, true],
     ['in a standard queue', undefined, false],
     ['in a group', 'g', true],
-  ])('is given for events %s', async (_, group, fifo) => {
+  ])('is shown for events %s', async (_, group, fifo) => {
     // Use a retention of 14 hours instead of 14 days, which would need 24 times as many simulated deliveries.
     const shop = limited({ runs: 1, perSeconds: 3600 }, { fifo, retentionSeconds: 14 * 3600 })
     shop.fix()
@@ -157,14 +157,17 @@ describe('the status warning that a rate-limited backlog will exceed SQS retenti
     expect(await shop.listed()).toEqual(['14 dead', '15 dead'])
   })
 
-  test.each([undefined, 'g'])('is given for more than 13 events at one run per day (group: %s)', async (group) => {
-    const shop = limited(PER_DAY)
-    shop.fix()
-    await shop.order(upTo(13), group)
-    expect((await statusOf(shop)).concerns).toEqual([])
-    await shop.order([14, 15], group)
-    expect((await statusOf(shop)).concerns).toMatchObject(TOO_LATE)
-  })
+  test.each([undefined, 'g'])(
+    'is shown once more than 13 events wait under a limit of one run per day (group: %s)',
+    async (group) => {
+      const shop = limited(PER_DAY)
+      shop.fix()
+      await shop.order(upTo(13), group)
+      expect((await statusOf(shop)).concerns).toEqual([])
+      await shop.order([14, 15], group)
+      expect((await statusOf(shop)).concerns).toMatchObject(TOO_LATE)
+    },
+  )
 
   test("measures a message's age from when it was sent, not from when it was first received", async () => {
     const shop = limited(PER_DAY)
@@ -198,7 +201,7 @@ describe('the status warning that a rate-limited backlog will exceed SQS retenti
     expect((await statusOf(shop)).concerns).toMatchObject(TOO_LATE)
   })
 
-  test('is downgraded to a note if the queued events may have different rate-limit keys', async () => {
+  test('is only informational if the events may fall under different rate-limit keys, and so may run sooner', async () => {
     const shop = limited({ ...PER_DAY, key: ({ key }) => Math.floor(Number(key) / 2) })
     shop.fix()
     await shop.order(upTo(30), 'g')
@@ -206,7 +209,7 @@ describe('the status warning that a rate-limited backlog will exceed SQS retenti
   })
 })
 
-describe('the rate limit table in the status output', () => {
+describe('the table of rate limits that `status` prints', () => {
   test('shows the size and estimated end time of a four-hour backlog', async () => {
     const shop = limited({ runs: 1, perSeconds: 600 })
     shop.fix()
@@ -226,7 +229,7 @@ describe('the rate limit table in the status output', () => {
     expect((await statusOf(shop)).limits).toEqual([{ name: 'c/pay', limit: expect.anything(), backlog: 0 }])
   })
 
-  test('counts unsent outbox events toward the backlog if the handler subscribes to their type', async () => {
+  test("counts the handler's unsent outbox events as part of the backlog", async () => {
     const shop = limited(PER_MINUTE)
     shop.fix()
     await shop.order(upTo(5))
@@ -236,7 +239,7 @@ describe('the rate limit table in the status output', () => {
     expect(text).toMatch(/at most 10 +│ in at most 10 min [23]\d s/)
   })
 
-  test('counts queued events that the consumer has not received yet', async () => {
+  test('counts queued events that the consumer has not received yet as part of the backlog', async () => {
     const shop = limited(PER_MINUTE)
     shop.fix()
     await shop.order([0])
@@ -250,7 +253,7 @@ describe('the rate limit table in the status output', () => {
   })
 })
 
-test('status reports pending events that match no route', async () => {
+test('`status` reports unsent events that are not routed to any queue', async () => {
   const shop = openWiredShop()
   const { dynamo, outboxTable } = shop.direct
   const routes = [{ source: ['shop'], type: ['order.placed'], to: [] }]
@@ -268,7 +271,7 @@ test('status reports pending events that match no route', async () => {
   expect(overdue?.text).toContain('order.placed of a/b')
 })
 
-test('after a queue purge, the verify command that status suggests recovers every event', async () => {
+test('after a queue purge, the `verify` command that `status` suggests recovers every event', async () => {
   const shop = limited(PER_MINUTE)
   shop.fix()
   await shop.order(upTo(5))
@@ -287,7 +290,7 @@ test.each([
   ['q.fifo', 0, 60_000, 0],
   ['q', 200_000, 1000, 0],
 ])(
-  'queue %s with %i visible and %i in-flight messages gets %i notes about the 120,000-message FIFO limit',
+  '`status` warns when a FIFO backlog may reach the 120,000 messages that SQS looks through (queue %s, %i visible, %i in flight, warnings: %i)',
   (queueUrl, visible, inFlight, notes) => {
     expect([...aboutLongQueues({ consumers: [{ name: 'c', queue: { queueUrl, visible, inFlight } }] })]).toHaveLength(
       notes,

@@ -42,7 +42,7 @@ test.each([
   [5, 'g'],
   [40, undefined],
 ])(
-  'status reports %i events starved by a faster handler that shares their rate limit (group: %s)',
+  '`status` reports a handler that is starved by a faster handler on the same rate limit (%i events, group: %s)',
   async (events, group) => {
     const { shop, sent, keepBusy, status } = await openShop(events, { group })
     await keepBusy(9)
@@ -59,7 +59,7 @@ test.each([
   },
 )
 
-test('status only notes conflicting rates for one limit while the slower handler makes progress', async () => {
+test('`status` mentions that two handlers set different rates for one shared limit, but reports no problem while both make progress', async () => {
   const { keepBusy, status } = await openShop(40)
   for (const _ of upTo(12)) {
     await keepBusy(3, 3 * MINUTE)
@@ -67,7 +67,7 @@ test('status only notes conflicting rates for one limit while the slower handler
   }
 })
 
-test('status does not compare rate limits of the same name in different ledger tables', async () => {
+test('`status` does not warn about different rates for two same-named rate limits that are in separate ledger tables', async () => {
   const { keepBusy, status } = await openShop(3, { isShared: false })
   await keepBusy(1)
   expect((await status()).notes).not.toMatch(DIFFERENCE)

@@ -17,8 +17,8 @@ const down = () => Promise.reject(retryLater({ reason: 'HTTP 503' }))
 const concernsOf = async ({ system }: { system: OutboxSystem }): Promise<string[]> =>
   (await readNotedStatus(system)).concerns.flatMap(({ kind, text }) => (kind === 'no-sweeper' ? [] : text))
 
-describe('rate-limited handler calls that are postponed, for example by `retryLater`,', () => {
-  test('are reported as a problem once the same event is postponed twice', async () => {
+describe('when a rate-limited handler postpones events, for example with `retryLater`,', () => {
+  test('`status` reports a problem once the same event is postponed twice', async () => {
     const shop = limited(1, 5)
     shop.handle = down
     await shop.order(upTo(36))
@@ -35,7 +35,7 @@ describe('rate-limited handler calls that are postponed, for example by `retryLa
     })
   })
 
-  test('are reported as a problem when many processes share the backlog', async () => {
+  test('`status` reports a problem even if the calls are spread over many Lambda instances', async () => {
     const runs = volume(5, 1)
     const verdicts: string[][] = []
     await simulateLimited({ limit: { runs, perSeconds: 1 } }, async ({ send, clock, operated, providerDownFor }) => {
@@ -53,7 +53,7 @@ describe('rate-limited handler calls that are postponed, for example by `retryLa
   })
 
   test.each([undefined, 20])(
-    'are not reported as a problem if each event is postponed only once (seconds: %s)',
+    '`status` reports no problem if each event is postponed only once (delay in seconds: %s)',
     async (seconds) => {
       const shop = limited(1, 60)
       shop.handle = () => shop.runs.length <= 14 && Promise.reject(retryLater({ seconds }))
@@ -69,7 +69,7 @@ describe('rate-limited handler calls that are postponed, for example by `retryLa
   test.each([
     [2, 3],
     [40, 2],
-  ])('are reported as a problem when a %i s delay is requested %i times for one event', async (seconds, calls) => {
+  ])('`status` reports a problem once an event gets a %i s delay %i times in a row', async (seconds, calls) => {
     const shop = limited(1, 60)
     shop.handle = () => Promise.reject(retryLater({ seconds }))
     await shop.order(upTo(11))
@@ -79,14 +79,14 @@ describe('rate-limited handler calls that are postponed, for example by `retryLa
     expect(await concernsOf(shop)).toContainEqual(expect.stringMatching(/^most calls/))
   })
 
-  test('store no reason if `forget` erases the event during the call', async () => {
+  test('the reason for the delay is not stored if `forget` erases the event while the handler runs', async () => {
     const shop = limited(1, 60)
     shop.handle = ({ event: { id } }) => forget(shop.system, { id }, { ...WHY, undelivered: true }).then(down)
     await shop.order([1])
     expect([shop.runs.length, shop.inTables('HTTP 503')]).toEqual([1, []])
   })
 
-  test('appear in `status`, `list` and `show` with the AccessDenied error from `ctx.commit`', async () => {
+  test('`status`, `list` and `show` print the cause if it was an AccessDenied error from `ctx.commit`', async () => {
     const shop = limited(1, 5)
     shop.consumer.always(asks('TransactWriteItems', 'payments'), refused('AccessDeniedException'))
     shop.handle = ({ ctx }) => ctx.commit([{ Put: { TableName: 'payments', Item: { id: { S: 'a' } } } }])
@@ -102,7 +102,7 @@ describe('rate-limited handler calls that are postponed, for example by `retryLa
     expect(shop.rows.items().find(({ pk }) => pk?.S === id)?.['failure']?.S).toMatch(/^waits for its turn/)
   })
 
-  test.each([1, 10])('have their stored reason erased when forget runs after %i minutes', async (minutes) => {
+  test.each([1, 10])('`forget` erases the stored reason for the delay (%i minutes later)', async (minutes) => {
     const shop = limited(1, 60)
     shop.handle = down
     const [id] = await shop.order(upTo(3))
@@ -113,7 +113,7 @@ describe('rate-limited handler calls that are postponed, for example by `retryLa
     expect(shop.inTables('HTTP 503')).toEqual([])
   })
 
-  test('no longer show their reason after a redrive', async () => {
+  test('the old reason for the delay is no longer shown after the event is redriven', async () => {
     const shop = limited(1, 60)
     shop.handle = (run) => (shop.runs.length === 1 ? down() : fail(run))
     const [id] = await shop.order([1])
@@ -125,7 +125,7 @@ describe('rate-limited handler calls that are postponed, for example by `retryLa
     ])
   })
 
-  test('no longer show their reason after the handler commits a page', async () => {
+  test('the old reason for the delay is no longer shown after the handler commits a page', async () => {
     const shop = limited(1, 60)
     shop.handle = ({ ctx }) => (shop.runs.length === 1 ? down() : ctx.commit([], { next: shop.runs.length }))
     await shop.order([1])
@@ -140,7 +140,7 @@ test.each([
   ['all calls fail', 1, [expect.stringMatching(/^most calls of c\/pay fail/)]],
   ['one call in two fails', 2, []],
 ])(
-  'status flags a handler under a shared rate limit only for consecutive failures (%s)',
+  'when two handlers share a rate limit, `status` reports one as failing only if its calls fail consistently (%s)',
   async (_, every, expected) => {
     const options = { rateLimit: { name: 'provider', runs: 1, perSeconds: 10 } }
     let calls = 0

@@ -34,7 +34,7 @@ async function openMoved() {
   return { ...world, id, denied: { ...world.system, sqs: { ...sqs, send } as never } }
 }
 
-it('status finds a DLQ message while the approximate count is still 0', async () => {
+it('`status` finds a new DLQ message while SQS still reports the DLQ as empty', async () => {
   const { system, deadLetters } = await openMoved()
   const { concerns, consumers } = await readStatus(system)
   expect(concerns).toContainEqual(expect.objectContaining({ kind: 'dead', text: '1 dead letter' }))
@@ -42,7 +42,7 @@ it('status finds a DLQ message while the approximate count is still 0', async ()
   expect(deadLetters.depth()).toMatchObject({ visible: 1, invisible: 0 })
 })
 
-it('show finds a DLQ message while the approximate count is still 0', async () => {
+it('`show` finds a new DLQ message while SQS still reports the DLQ as empty', async () => {
   const { system, id } = await openMoved()
   const view = await showEvent(system, { source: 'shop', key: '1' })
   expect(view).toMatchObject({ id, deadLetters: [{ handler: 'sqs' }] })
@@ -55,7 +55,7 @@ it('status and show warn when ReceiveMessage on the DLQ is denied', async () => 
   expect(view?.unchecked).toContainEqual(expect.stringContaining('whether SQS has moved it'))
 })
 
-it('peek uses long polling on a real SQS queue, because a short poll can miss messages', async () => {
+it('peeking into the DLQ uses long polling on real SQS, because a short poll can miss messages', async () => {
   const send = async ({ input }: { input: { WaitTimeSeconds: number } }) => ({
     Messages: input.WaitTimeSeconds > 0 ? [{ MessageId: 'on another server' }] : [],
   })

@@ -38,7 +38,7 @@ async function open(fifo = false) {
   return { ...world, dropVersions, readLater }
 }
 
-it('status does not report a newly added handler as stuck on earlier events', async () => {
+it('`status` does not mistake a consumer for stuck when a newly added handler has no ledger rows for earlier events', async () => {
   const { deliver, dropVersions, release, readLater } = await open()
   await deliver({})
   await dropVersions()
@@ -47,7 +47,7 @@ it('status does not report a newly added handler as stuck on earlier events', as
   expect((await readLater()).stuck).toEqual([])
 })
 
-it('status does not report an older consumer as stuck on event types that the consumer ignores', async () => {
+it('`status` does not mistake a consumer on an older release for stuck when ignored events have no ledger rows', async () => {
   const { deliver, expire, dropVersions, deployRoutes, readLater } = await open()
   deployRoutes({ handlers: [handler('pay'), handler('all', 'order.viewed')], ignore: [] })
   await expire(await deliver({}))
@@ -56,7 +56,7 @@ it('status does not report an older consumer as stuck on event types that the co
   expect((await readLater()).stuck).toEqual([])
 })
 
-it('status reports an unpaused consumer as stuck if its ledger was never written to', async () => {
+it('`status` reports a consumer as stuck if it has messages in flight but has never written to its ledger', async () => {
   const { lose, readLater, system } = await open()
   const id = await lose({})
   expect((await readLater()).stuck).toMatchObject([{ text: expect.stringContaining(id) }])
@@ -64,20 +64,20 @@ it('status reports an unpaused consumer as stuck if its ledger was never written
   expect((await readLater()).stuck).toEqual([])
 })
 
-it('a consumer whose pause has just ended is not stuck', async () => {
+it('`status` does not report a consumer as stuck right after its pause has ended', async () => {
   const { lose, readLater, system, clock } = await open()
   await pause(system, { name: 'shop', by: 'ann', until: clock.now() + HOUR - 60_000 })
   await lose({})
   expect((await readLater()).stuck).toEqual([])
 })
 
-it('status skips the stuck-consumer check for a FIFO queue', async () => {
+it('`status` looks for stuck consumers only on standard queues, not on FIFO queues', async () => {
   const { lose, readLater } = await open(true)
   await lose({})
   expect((await readLater()).stuck).toEqual([])
 })
 
-it('status warns that the stuck-consumer check was skipped when Scan is denied', async () => {
+it('`status` warns that it could not check whether a consumer is stuck when dynamodb:Scan is denied', async () => {
   const { lose, readLater, system, dynamoWith } = await open()
   await lose({})
   const dynamo = dynamoWith((name) => name === 'Scan' && Promise.reject(awsError('AccessDeniedException')))

@@ -19,7 +19,7 @@ async function loseAndDeploy(after: Record<string, string>) {
 const REPAIR = { afterSeconds: 0, repair: ANN }
 
 it.for([{ pay: 'order.placed' }, { pay: 'order.placed', track: 'parcel.found' }])(
-  'repair skips a lost event that no deployed handler subscribes to (handlers: %j)',
+  '`verify --repair` does not resend a lost event that no deployed handler subscribes to anymore (handlers: %j)',
   async (after) => {
     const world = await loseAndDeploy(after)
     await world.deliver({})
@@ -36,7 +36,7 @@ it.for([{ pay: 'order.placed' }, { pay: 'order.placed', track: 'parcel.found' }]
   },
 )
 
-it('a repair reaches a renamed handler that has not run yet', async () => {
+it('`verify --repair` delivers a lost event to a handler that was renamed and has not run under its new name yet', async () => {
   const world = await loseAndDeploy({ pay: 'order.placed', trace: 'parcel.lost' })
   expect(await world.check(REPAIR, world.declared)).toMatchObject({ repaired: 1 })
   await world.run()
@@ -47,19 +47,22 @@ it.for([
   [['a'], false],
   [['a', 'b'], true],
   [undefined, true],
-] as const)('repair resends only routed event types to a consumer that has never run (types: %j)', ([type, isSent]) => {
-  const queueUrl = 'http://127.0.0.1/1/shop.fifo'
-  const check = { recipients: { routes: [{ type, to: [{ name: 'shop', queueUrl }] }] } }
-  const loss = {
-    found: { handlers: [] },
-    recipient: { queueUrl, handlers: ['shop/pay'] },
-    names: { type: 'b' },
-    traces: [],
-  }
-  expect(deployedFor(check as never, loss as never).isSent).toBe(isSent)
-})
+] as const)(
+  'if a consumer has never run, `verify --repair` resends an event only if its type is routed to that consumer (routed types: %j)',
+  ([type, isSent]) => {
+    const queueUrl = 'http://127.0.0.1/1/shop.fifo'
+    const check = { recipients: { routes: [{ type, to: [{ name: 'shop', queueUrl }] }] } }
+    const loss = {
+      found: { handlers: [] },
+      recipient: { queueUrl, handlers: ['shop/pay'] },
+      names: { type: 'b' },
+      traces: [],
+    }
+    expect(deployedFor(check as never, loss as never).isSent).toBe(isSent)
+  },
+)
 
-it('repair resends an event that a newly deployed handler might subscribe to', () => {
+it('`verify --repair` resends a lost event if a newly deployed handler, whose event types are not known yet, might want it', () => {
   const current = { name: 'shop', handlers: [{ name: 'old', types: ['a'] }], ignore: [] }
   const recipient = { queueUrl: 'http://127.0.0.1/1/shop.fifo', handlers: ['shop/pay'], current }
   const loss = { found: { handlers: [] }, recipient, names: { type: 'b' }, traces: [] }

@@ -25,10 +25,10 @@ async function send(world: World, row: { source: string; key: string }, attribut
   return own
 }
 
-describe('two events with the same id from different sources', () => {
+describe('when two events from different sources have the same id,', () => {
   const id = '11111111-2222-4333-8444-555555555555'
 
-  it('verify reports and repairs the lost event even though the other was handled', async () => {
+  it('`verify` finds and resends the lost event even though the other event was handled', async () => {
     const world = await openWatched()
     await send(world, { source: 'shop', key: 'a' }, { id }, false)
     await send(world, { source: 'bank', key: 'b' }, { id }, true)
@@ -41,7 +41,7 @@ describe('two events with the same id from different sources', () => {
     expect(await world.check()).toMatchObject({ ok: true, checked: 3 })
   })
 
-  it('the verifier records two losses if both events are lost', async () => {
+  it('the scheduled `verify` Lambda counts two lost events if both are lost', async () => {
     const world = await openWatched()
     await send(world, { source: 'shop', key: 'a' }, { id }, true)
     world.skip(LATER)
@@ -61,7 +61,7 @@ describe("an event that reuses an earlier event's id", () => {
   }
 
   it.for(['handled', 'accepted', 'forgotten'] as const)(
-    'is reported when it is lost, even if the earlier event was %s',
+    'is reported by `verify` when it is lost, even if the earlier event was marked as %s',
     async (ended) => {
       const world = await openWatched()
       const first = await live(world, ended === 'accepted')
@@ -81,7 +81,7 @@ describe("an event that reuses an earlier event's id", () => {
     },
   )
 
-  it('is not expected to run on a handler that only the earlier event had', async () => {
+  it('is not reported as lost for a removed handler that only the earlier event went to', async () => {
     const world = await openWatched()
     const [pay, mail] = [world.handler('pay'), world.handler('mail')]
     world.deploy({ handlers: [pay, mail] })
@@ -92,7 +92,7 @@ describe("an event that reuses an earlier event's id", () => {
     expect(await world.check()).toMatchObject({ ok: true, checked: 2 })
   })
 
-  it('is no longer reported as lost once it is erased with forget', async () => {
+  it('is no longer reported as lost once `forget` has erased it', async () => {
     const world = await openWatched()
     await live(world, true)
     world.skip(LATER)
@@ -112,7 +112,7 @@ describe("an event that reuses an earlier event's id", () => {
   }
 })
 
-it('the verifier does not report events that `forget` has erased as lost', async () => {
+it('the scheduled `verify` Lambda does not report an event as lost once `forget` has erased it', async () => {
   const world = await openWatched()
   await world.lose({ key: 'lost' })
   world.skip(LATER)

@@ -11,7 +11,7 @@ import { ANN, createRecorder, HOUR, LATER, openVerified, openWatched } from '../
 const ALL = { select: { all: true }, ...ANN } as const
 const PAY = { name: 'shop/pay' }
 
-describe('verify with a paused handler', () => {
+describe('when a handler is paused, `verify`', () => {
   /** Sets up a handler that pauses itself for `seconds` on each of its next `pauses.left` runs. */
   async function openPausing(seconds: number) {
     const pauses = { left: 0 }
@@ -24,7 +24,7 @@ describe('verify with a paused handler', () => {
   }
 
   it.for([4 * HOUR, 30 * MINUTE])(
-    'still reports a lost event on time if the handler pauses for one second every %i ms',
+    'does not let brief pauses delay the report of a lost event (a one-second pause every %i ms)',
     async (gap) => {
       const world = await openPausing(1)
       const id = await world.lose({})
@@ -41,7 +41,7 @@ describe('verify with a paused handler', () => {
     },
   )
 
-  it('counts queued events as waiting while the handler keeps renewing its pause', async () => {
+  it('does not report queued events as lost while the handler keeps renewing its pause', async () => {
     const world = await openPausing(3600)
     world.pauses.left = 100
     for (const group of ['g', 'h']) await world.deliver({ group })
@@ -49,7 +49,7 @@ describe('verify with a paused handler', () => {
     expect(await world.check()).toMatchObject({ ok: true, waiting: 2 })
   })
 
-  it('reports an event as lost if it was already overdue when the pause began', async () => {
+  it('still reports an event as lost if it was already overdue when the pause began', async () => {
     const world = await openWatched()
     const id = await world.lose({})
     world.skip(5 * HOUR)
@@ -65,7 +65,7 @@ describe('verify with a paused handler', () => {
   })
 
   it.for(['is resumed', 'runs out'])(
-    'counts an event as waiting across two pauses, of which the first %s',
+    'does not report a queued event as lost across two pauses in a row (the first pause %s)',
     async (end) => {
       const world = await openWatched()
       await pause(world.system, { ...PAY, ...ANN, ...(end === 'runs out' && { until: world.clock.now() + DAY }) })
@@ -80,7 +80,7 @@ describe('verify with a paused handler', () => {
     },
   )
 
-  it('counts an event as waiting if a retry blocked its group before the pause', async () => {
+  it('does not report an event as lost that was waiting behind a retry in its group when the pause began', async () => {
     const { handler, retrying } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay'), handler('track', 'parcel.lost')] } })
     retrying.add('pay 1')
@@ -94,26 +94,29 @@ describe('verify with a paused handler', () => {
   })
 })
 
-describe('verify, when a later event of the same group has been handled,', () => {
+describe('when a later event of a group was handled but an earlier one was not, `verify`', () => {
   it.for([
-    ['on the same page', {}, true],
-    ['on a later page', { Limit: 1 }, true],
-    ['on a standard queue', {}, false],
-  ] as const)('reports the earlier event as lost only on a FIFO queue (later event %s)', async ([, paging, fifo]) => {
-    const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } }, { fifo })
-    const id = await world.lose({ group: 'g' })
-    world.skip(HOUR)
-    await world.deliver({ group: 'g' })
-    await pause(world.system, { ...PAY, ...ANN })
-    world.skip(LATER - HOUR)
-    const dynamo = through(world.system.dynamo, ({ name }, send) => send(name === 'Scan' ? paging : {}))
-    expect(await world.check({}, { ...world.system, dynamo })).toMatchObject({
-      young: 1,
-      events: fifo ? [{ id }] : [],
-    })
-  })
+    ['FIFO, both events in one Scan page', {}, true],
+    ['FIFO, events in different Scan pages', { Limit: 1 }, true],
+    ['standard queue', {}, false],
+  ] as const)(
+    'reports the earlier event as lost on a FIFO queue, but not on a standard queue, which may reorder (%s)',
+    async ([, paging, fifo]) => {
+      const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } }, { fifo })
+      const id = await world.lose({ group: 'g' })
+      world.skip(HOUR)
+      await world.deliver({ group: 'g' })
+      await pause(world.system, { ...PAY, ...ANN })
+      world.skip(LATER - HOUR)
+      const dynamo = through(world.system.dynamo, ({ name }, send) => send(name === 'Scan' ? paging : {}))
+      expect(await world.check({}, { ...world.system, dynamo })).toMatchObject({
+        young: 1,
+        events: fifo ? [{ id }] : [],
+      })
+    },
+  )
 
-  it('reports an earlier event that is still marked as retrying as lost', async () => {
+  it('reports the earlier event as lost even if the ledger still shows it as retrying', async () => {
     const world = await openWatched()
     world.retrying.add('pay 1')
     const ids = [await world.deliver({ key: '1', group: 'g' })]
@@ -127,7 +130,7 @@ describe('verify, when a later event of the same group has been handled,', () =>
     expect(await world.check({ afterSeconds: 0 })).toMatchObject({ ok: true, waiting: 2 })
   })
 
-  it('does not report an event that has a lower sequence number but was written afterwards', async () => {
+  it('does not report an event that is earlier only by sequence number, and was actually written last', async () => {
     const world = await openWatched()
     await world.deliver({ group: 'g', sequence: 9 })
     await pause(world.system, { ...PAY, ...ANN })
@@ -137,7 +140,7 @@ describe('verify, when a later event of the same group has been handled,', () =>
     expect(await world.check()).toMatchObject({ ok: true, waiting: 1 })
   })
 
-  it('does not report an event whose group was just unblocked by a discard', async () => {
+  it('does not report the earlier event if a discard has only just released it from behind a dead letter', async () => {
     const { handler, refusing } = createRecorder()
     const handlers = [handler('pay', undefined, { onDeadLetter: 'hold' }), handler('mail')]
     const world = await openVerified({ shop: { handlers } })
@@ -151,17 +154,17 @@ describe('verify, when a later event of the same group has been handled,', () =>
   it.for([
     ['nothing else has happened', {}, {}, true],
     ['its outbox row was redriven', { wasRedriven: true }, {}, false],
-    ['it was tried after that', {}, { changed: 6 }, false],
+    ['it was attempted again afterwards', {}, { changed: 6 }, false],
     ['it is being replayed', {}, { round: 3 }, false],
   ] as const)(
-    'treats a retrying event as lost only without more recent activity (%s)',
+    'reports a retrying earlier event as lost only if it has had no activity since (%s)',
     ([, event, change, expected]) => {
       const traces = [{ name: 'shop/pay', row: { status: 'failed', due: 9, round: 0, changed: 4, ...change } as never }]
       expect(isOvertaken({ sequence: 1, ...event }, { traces }, { sequence: 2, first: 1, at: 5 })).toBe(expected)
     },
   )
 
-  it('does not report a redriven event as lost', async () => {
+  it('does not report the earlier event if it is a dead letter that was redriven', async () => {
     const world = await openWatched()
     world.refusing.add('pay 1')
     for (const key of ['1', '2']) await world.deliver({ key, group: 'g' })
@@ -173,36 +176,41 @@ describe('verify, when a later event of the same group has been handled,', () =>
   })
 })
 
-describe.for(['a redriven letter', 'the parked head of a hold'])('the purged message of %s', (kind) => {
-  it.for(['repair', 'redrive'])(
-    'is still reported as lost after a %s fails with AccessDenied from SQS',
-    async (action) => {
-      const { handler, refusing, runs } = createRecorder()
-      const world = await openVerified(
-        { shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } },
-        { onEngine: true },
-      )
-      refusing.add('pay 1')
-      for (const key of ['1', '2']) await world.deliver({ key, group: 'g' })
-      refusing.clear()
-      await (kind === 'a redriven letter' ? redrive : discard)(world.system, ALL)
-      world.queue.purge()
-      world.skip(LATER)
-      const send = (command: { readonly input: object }) =>
-        JSON.stringify(command.input).includes('MessageBody')
-          ? Promise.reject(awsError('AccessDenied', { $metadata: { httpStatusCode: 403 } }))
-          : world.system.sqs.send(command as never)
-      const denied = { ...world.system, sqs: { send } as unknown as SQSClient }
-      await expect(action === 'repair' ? world.check({ repair: ANN }, denied) : redrive(denied, ALL)).rejects.toThrow()
-      expect(await world.check({ repair: ANN })).toMatchObject({ ok: false, unaccounted: 1, repaired: 1 })
-      await world.run(MINUTE)
-      expect(runs.at(-1)).toBe('pay 2')
-    },
-  )
-})
+describe.for(['a redriven letter', 'the parked head of a hold'])(
+  'when a queue purge has lost the message of %s,',
+  (kind) => {
+    it.for(['repair', 'redrive'])(
+      '`verify` still reports the event as lost after a %s was denied by SQS',
+      async (action) => {
+        const { handler, refusing, runs } = createRecorder()
+        const world = await openVerified(
+          { shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } },
+          { onEngine: true },
+        )
+        refusing.add('pay 1')
+        for (const key of ['1', '2']) await world.deliver({ key, group: 'g' })
+        refusing.clear()
+        await (kind === 'a redriven letter' ? redrive : discard)(world.system, ALL)
+        world.queue.purge()
+        world.skip(LATER)
+        const send = (command: { readonly input: object }) =>
+          JSON.stringify(command.input).includes('MessageBody')
+            ? Promise.reject(awsError('AccessDenied', { $metadata: { httpStatusCode: 403 } }))
+            : world.system.sqs.send(command as never)
+        const denied = { ...world.system, sqs: { send } as unknown as SQSClient }
+        await expect(
+          action === 'repair' ? world.check({ repair: ANN }, denied) : redrive(denied, ALL),
+        ).rejects.toThrow()
+        expect(await world.check({ repair: ANN })).toMatchObject({ ok: false, unaccounted: 1, repaired: 1 })
+        await world.run(MINUTE)
+        expect(runs.at(-1)).toBe('pay 2')
+      },
+    )
+  },
+)
 
-describe('a repair during a pause', () => {
-  it('does not resend dead letters, parked events, or events whose loss was accepted', async () => {
+describe('`verify --repair`, run while the handler is paused,', () => {
+  it('does not resend dead letters, the events waiting behind them, or events that an operator acknowledged as lost', async () => {
     const { handler, refusing } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } })
     refusing.add('pay 1')
@@ -214,7 +222,7 @@ describe('a repair during a pause', () => {
     expect([result.repaired, result.resent, world.queue.depth().visible]).toEqual([0, undefined, 0])
   })
 
-  it('resends a redriven dead letter whose outbox row has expired', async () => {
+  it('resends a redriven dead letter that was lost in a queue purge, even if its outbox row has expired', async () => {
     const world = await openWatched()
     world.refusing.add('pay 1')
     await world.expire(await world.deliver({ key: '1' }))
@@ -229,7 +237,7 @@ describe('a repair during a pause', () => {
     expect(world.runs).toEqual(['pay first', 'pay 1'])
   })
 
-  it('does not resend a redriven dead letter whose loss an operator has accepted', async () => {
+  it('does not resend a redriven dead letter that an operator has acknowledged as lost', async () => {
     const world = await openWatched()
     world.refusing.add('pay 1')
     await world.expire(await world.deliver({ key: '1' }))
@@ -242,23 +250,26 @@ describe('a repair during a pause', () => {
     expect(world.queue.depth().visible).toBe(0)
   })
 
-  it.for(['succeeds', 'dies again'])('does not duplicate a redriven event that later %s', async (end) => {
-    const world = await openWatched()
-    world.refusing.add('pay 1')
-    await world.deliver({ key: '1', group: 'g' })
-    world.refusing.clear()
-    world.retrying.add('pay 1')
-    await redrive(world.system, ALL)
-    await world.run()
-    await pause(world.system, { ...PAY, ...ANN })
-    expect(await world.check({ afterSeconds: 0, repair: ANN })).toMatchObject({ resent: 1 })
-    await resume(world.system, PAY)
-    world.retrying.clear()
-    if (end === 'dies again') world.refusing.add('pay 1')
-    await world.run(LATER)
-    expect(world.runs).toEqual(end === 'succeeds' ? ['pay first', 'pay 1'] : ['pay first'])
-    expect(world.deadLetters.depth().visible).toBe(end === 'succeeds' ? 0 : 1)
-  })
+  it.for(['succeeds', 'dies again'])(
+    'does not make a redriven event run twice by resending it (the event later %s)',
+    async (end) => {
+      const world = await openWatched()
+      world.refusing.add('pay 1')
+      await world.deliver({ key: '1', group: 'g' })
+      world.refusing.clear()
+      world.retrying.add('pay 1')
+      await redrive(world.system, ALL)
+      await world.run()
+      await pause(world.system, { ...PAY, ...ANN })
+      expect(await world.check({ afterSeconds: 0, repair: ANN })).toMatchObject({ resent: 1 })
+      await resume(world.system, PAY)
+      world.retrying.clear()
+      if (end === 'dies again') world.refusing.add('pay 1')
+      await world.run(LATER)
+      expect(world.runs).toEqual(end === 'succeeds' ? ['pay first', 'pay 1'] : ['pay first'])
+      expect(world.deadLetters.depth().visible).toBe(end === 'succeeds' ? 0 : 1)
+    },
+  )
 
   it('works without permission to read queue attributes or update the ledger', async () => {
     const world = await openWatched()
@@ -271,7 +282,7 @@ describe('a repair during a pause', () => {
     expect(await world.check(repair, { ...world.system, dynamo })).toMatchObject({ resent: 1 })
   })
 
-  it('warns in a dry run if resending would bring the queue to 60,000 messages', async () => {
+  it('warns in a dry run if resending would make the queue too long (60,000 messages)', async () => {
     const world = await openWatched()
     await pause(world.system, { ...PAY, ...ANN })
     await world.lose({})

@@ -13,7 +13,7 @@ const printed = (result: VerifyResult): string =>
   render(describeVerified(result, { action: 'repair', afterSeconds: 0, flags: {} }), { width: 999, systemFlags: '' })
 
 it.for(['is queued', 'is not sent yet', 'is lost too'])(
-  'warns that a repair may reorder a group if the event after the lost event %s',
+  '`verify --repair` warns that a resent event will arrive out of order if the next event of its group %s',
   async (state) => {
     const world = await openWatched()
     await world.deliver({ key: '1', group: 'g' })
@@ -25,7 +25,7 @@ it.for(['is queued', 'is not sent yet', 'is lost too'])(
   },
 )
 
-it("does not warn about a group's order if its later events only go to another consumer", async () => {
+it("`verify --repair` does not warn about ordering if the group's later events go only to another consumer", async () => {
   const { handler } = createRecorder()
   const world = await openVerified({
     shop: { handlers: [handler('pay')] },
@@ -38,7 +38,7 @@ it("does not warn about a group's order if its later events only go to another c
   expect(await world.check(PLAN)).not.toHaveProperty('overtaken')
 })
 
-it("a dry run of repair names the dead letter that blocks a lost event's group", async () => {
+it("a dry run of `verify --repair` names the dead letter that blocks a lost event's group", async () => {
   const { handler, refusing } = createRecorder()
   const world = await openVerified({ shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } })
   refusing.add('pay 1')
@@ -50,7 +50,7 @@ it("a dry run of repair names the dead letter that blocks a lost event's group",
   expect((await world.check(PLAN)).overtaken).toMatchObject([{ group: 'g', blockedBy }])
 })
 
-it('repair warns that the resent event will queue behind an event postponed by `retryLater`', async () => {
+it('`verify --repair` warns that the resent event will be stuck behind an event of its group that `retryLater` has postponed', async () => {
   const ship = on('order.paid', 'ship', () => Promise.reject(retryLater({ seconds: 60 })))
   const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay'), ship] } })
   await world.lose({ group: 'g' })
@@ -62,7 +62,7 @@ it('repair warns that the resent event will queue behind an event postponed by `
   }
 })
 
-it("repair warns about possible reordering if a group's outbox rows have expired", async () => {
+it('`verify --repair` warns that a group may get out of order when its outbox rows have expired and it cannot check', async () => {
   const world = await openWatched()
   world.refusing.add('pay 1')
   for (const key of ['1', '2']) await world.expire(await world.deliver({ key, group: 'g' }))
@@ -71,7 +71,7 @@ it("repair warns about possible reordering if a group's outbox rows have expired
   expect((await world.check(PLAN)).overtaken).toMatchObject([{ group: 'g', late: ['shop/pay'] }])
 })
 
-it('prints a blocked group even if the list of out-of-order groups is truncated', async () => {
+it('the output of `verify --repair` always names a blocked group, even when it shortens the list of affected groups', async () => {
   const world = await openWatched()
   const group = { consumer: 'shop', source: 'shop', group: 'g', handlers: ['shop/pay'] }
   const blockedBy = { id: 'blocker', handler: 'shop/ship', state: 'waiting' } as const
@@ -79,7 +79,7 @@ it('prints a blocked group even if the list of out-of-order groups is truncated'
   expect(printed({ ...(await world.check(PLAN)), overtaken })).toContain('It queues behind blocker')
 })
 
-it('returns all 150 out-of-order groups, while the CLI prints only the first ten', async () => {
+it('`verify --repair` returns all 150 groups that would get out of order, but prints only the first ten', async () => {
   const world = await openWatched()
   const ids = [await world.lose({ group: 'GROUP' }), await world.lose({ group: 'GROUP' })]
   const { dynamo, outboxTable: TableName } = world.system
@@ -91,7 +91,7 @@ it('returns all 150 out-of-order groups, while the CLI prints only the first ten
   expect(printed(result)).toMatch(/In 150 groups.*… and 140 more \(--json lists all\)/s)
 })
 
-it('repair suggests a replay command that restores the order for the affected handler', async () => {
+it('after resending an event out of order, `verify --repair` suggests a `replay` command that restores the order', async () => {
   const { handler, runs, retrying } = createRecorder()
   const world = await openVerified({ shop: { handlers: [handler('index'), handler('charge')] } })
   await world.deliver({ key: '1', group: 'g' })

@@ -12,7 +12,7 @@ import { ANN, createRecorder, HOUR, LATER, openVerified } from '../../../support
 const lost = (id: string, ...handlers: string[]) => ({ id, consumer: 'shop', handlers })
 const ALL = { select: { all: true }, by: 'ann' } as const
 
-it('a replay counts each event only for the handlers that subscribe to its type', async () => {
+it("a replay's per-handler counts include an event only for the handlers that subscribe to its type", async () => {
   const { handler } = createRecorder()
   const world = await openVerified({ shop: { handlers: [handler('lend', 'lent'), handler('take-back', 'returned')] } })
   for (const type of ['lent', 'returned']) await world.deliver({ type, group: 'g' })
@@ -26,21 +26,27 @@ it('a replay counts each event only for the handlers that subscribe to its type'
 })
 
 it.each([
-  ['the type is selected', {}, { type: 'lent' }],
-  ['the consumer may decode it as any type', { decodeFirst: true, decode: () => undefined }, {}],
-])('a replay also counts an event for a non-subscribing handler if %s', async (_, reading, selected) => {
-  const { handler } = createRecorder()
-  const handlers = [handler('lend', 'lent'), handler('take-back', 'returned')]
-  const world = await openVerified({ shop: { handlers, ...reading } })
-  await world.deliver({ type: 'lent', group: 'g' })
-  const sent: string[] = []
-  const selection = { source: 'shop', group: 'g', handlers: ['shop/take-back'], dryRun: true, ...selected, ...ANN }
-  await replay({ ...world.system, clock: world.clock }, { ...selection, onSent: (one) => void sent.push(one.handler) })
-  expect(sent).toEqual(['shop/take-back'])
-})
+  ['the operator selected that type explicitly', {}, { type: 'lent' }],
+  ['a custom decoder may change the type', { decodeFirst: true, decode: () => undefined }, {}],
+])(
+  "a replay's per-handler counts include an event that the handler does not subscribe to if %s",
+  async (_, reading, selected) => {
+    const { handler } = createRecorder()
+    const handlers = [handler('lend', 'lent'), handler('take-back', 'returned')]
+    const world = await openVerified({ shop: { handlers, ...reading } })
+    await world.deliver({ type: 'lent', group: 'g' })
+    const sent: string[] = []
+    const selection = { source: 'shop', group: 'g', handlers: ['shop/take-back'], dryRun: true, ...selected, ...ANN }
+    await replay(
+      { ...world.system, clock: world.clock },
+      { ...selection, onSent: (one) => void sent.push(one.handler) },
+    )
+    expect(sent).toEqual(['shop/take-back'])
+  },
+)
 
-describe('repair', () => {
-  it('reports a group as out of order if a sibling handler has handled a later event', async () => {
+describe('`verify --repair`', () => {
+  it('warns about ordering if another handler of the same consumer has already handled a later event of the group', async () => {
     const { handler } = createRecorder()
     const world = await openVerified({
       shop: { handlers: [handler('lend', 'lent'), handler('take-back', 'returned')] },
@@ -63,7 +69,7 @@ describe('repair', () => {
     expect((await world.check()).overtaken).toMatchObject(overtaken)
   })
 
-  it('does not warn about reordering for a handler that already handled the lost event', async () => {
+  it('leaves a handler out of its ordering warning if that handler has already handled the lost event', async () => {
     const { handler, refusing } = createRecorder()
     const lend = [handler('lend', 'lent'), handler('lend', 'renewed')]
     const takeBack = [handler('take-back', 'returned'), handler('take-back', 'renewed')]
@@ -80,7 +86,7 @@ describe('repair', () => {
     ])
   })
 
-  it('resends only the lost events to a renamed handler, in order', async () => {
+  it('sends a renamed handler only the lost events, not those handled under its old name', async () => {
     const { handler, runs } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay')] } })
     await world.deliver({ key: 'old' })
@@ -106,7 +112,7 @@ describe('repair', () => {
     expect(await world.check()).toMatchObject({ ok: true })
   })
 
-  it('resends an event only to its unfinished handlers', async () => {
+  it('resends an event only to the handlers that have not finished it', async () => {
     const { handler, runs, retrying } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay'), handler('mail')] } })
     retrying.add('mail 1')
@@ -134,7 +140,7 @@ describe('repair', () => {
     expect(await world.check({}, system)).toMatchObject({ ok: true, checked: 1 })
   })
 
-  it('sends nothing to a handler that the deployment no longer declares', async () => {
+  it('sends nothing to a handler that has been removed from the deployment', async () => {
     const { handler, retrying } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay'), handler('mail')] } })
     retrying.add('mail 1')
@@ -150,7 +156,7 @@ describe('repair', () => {
     expect(world.queue.depth().visible).toBe(0)
   })
 
-  it('does not resend an event that was erased with forget after the table scan', async () => {
+  it('does not resend an event that `forget` erases while the command is running', async () => {
     const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
     await world.deliver({})
     await world.lose({ key: '1' })
@@ -189,7 +195,7 @@ describe('repair', () => {
   )
 })
 
-describe.for(['is kept', 'has expired'])('a dead or parked event whose outbox row %s', (row) => {
+describe.for(['is kept', 'has expired'])('when a group has a dead letter (its outbox row %s),', (row) => {
   async function openHeld(onDeadLetter: 'hold' | 'continue') {
     const recorder = createRecorder()
     const handlers = ['pay', 'mail'].map((name) => recorder.handler(name, undefined, { onDeadLetter }))
@@ -205,7 +211,7 @@ describe.for(['is kept', 'has expired'])('a dead or parked event whose outbox ro
     return { ...world, ...recorder, ids, paid }
   }
 
-  it('is repaired if its redriven message was purged', async () => {
+  it('`verify --repair` resends the dead letter if its redrive was lost in a queue purge', async () => {
     const world = await openHeld('continue')
     expect(await world.check()).toMatchObject({ ok: true })
     await redrive(world.system, ALL)
@@ -227,7 +233,7 @@ describe.for(['is kept', 'has expired'])('a dead or parked event whose outbox ro
     expect((await listDeadLetters(world.system)).items).toEqual([])
   })
 
-  it('is reported when lost a second time, although an operator accepted the first loss', async () => {
+  it('`verify` reports a second lost redrive even though an operator acknowledged the first loss', async () => {
     const world = await openHeld('hold')
     for (const round of [1, 2]) {
       await redrive(world.system, { ...ALL, select: { ids: world.ids.slice(0, 1) } })
@@ -243,7 +249,7 @@ describe.for(['is kept', 'has expired'])('a dead or parked event whose outbox ro
     expect(await world.check()).toMatchObject({ ok: true })
   })
 
-  it('is repaired if the message that should unblock its group was purged', async () => {
+  it('`verify --repair` unblocks the group if the message that was to unblock it was lost in a queue purge', async () => {
     const world = await openHeld('hold')
     if (row === 'has expired') await world.expire(world.ids[1] ?? '')
     expect(await world.check()).toMatchObject({ ok: true })
@@ -258,7 +264,7 @@ describe.for(['is kept', 'has expired'])('a dead or parked event whose outbox ro
     expect(await world.check()).toMatchObject({ ok: true })
   })
 
-  it('is reported as lost if a retry of its redriven message is purged', async () => {
+  it('`verify` reports the dead letter as lost if a queue purge removed it while it was retrying after a redrive', async () => {
     const world = await openHeld('continue')
     world.retrying.add('pay 1')
     await redrive(world.system, ALL)
@@ -272,7 +278,7 @@ describe.for(['is kept', 'has expired'])('a dead or parked event whose outbox ro
   })
 })
 
-it('verify does not report a repaired event that is parked behind a dead letter', async () => {
+it('`verify` no longer reports an event as lost once it was resent and is waiting behind a dead letter', async () => {
   const { handler, retrying, refusing } = createRecorder()
   const world = await openVerified({ shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } })
   retrying.add('pay 1')
@@ -286,7 +292,7 @@ it('verify does not report a repaired event that is parked behind a dead letter'
   expect(await world.check()).toMatchObject({ ok: true, waiting: 0 })
 })
 
-it('repair recovers a purged redrive of a dead letter from an older release', async () => {
+it('`verify --repair` resends a dead letter from an older release whose redrive was lost in a queue purge', async () => {
   const { handler, runs, refusing } = createRecorder()
   const world = await openVerified({ shop: { handlers: [handler('pay')], withoutLetters: true } })
   refusing.add('pay 1')
@@ -300,7 +306,7 @@ it('repair recovers a purged redrive of a dead letter from an older release', as
   expect(runs).toEqual(['pay 1'])
 })
 
-it('verify resumes from a JSON checkpoint in the middle of a group', async () => {
+it('`verify` can resume its table scan from a JSON checkpoint that lies in the middle of a group', async () => {
   const world = await openVerified({
     shop: { handlers: [createRecorder().handler('pay'), createRecorder().handler('x', 'other')] },
   })

@@ -45,8 +45,8 @@ async function expectLost(world: World, ids: readonly string[]): Promise<void> {
   expect(verified?.events.map(({ id }) => id).sort()).toEqual(ids)
 }
 
-describe('a run of the scheduled verifier', () => {
-  it('can span several Lambda invocations', async () => {
+describe('the scheduled `verify` Lambda', () => {
+  it('can spread one table scan over several invocations', async () => {
     const world = await openWatched()
     const ids = await loseSome(world, 7)
     const reports = [await world.invoke(slow(world), MINUTE)]
@@ -66,7 +66,7 @@ describe('a run of the scheduled verifier', () => {
     await expectLost(world, ids)
   })
 
-  it('counts each row once despite repeated timeouts and crashes', async () => {
+  it('counts each event once despite repeated timeouts and crashes', async () => {
     const world = await openWatched()
     const ids = await loseSome(world, 4)
     for (const isFatal of [false, true]) {
@@ -98,7 +98,7 @@ describe('a run of the scheduled verifier', () => {
     expect(await world.invoke({}, 0)).toMatchObject({ seen: 4 })
   })
 
-  it('counts each row once if two invocations run at once', async () => {
+  it('counts each event once if two invocations run at the same time', async () => {
     const world = await openWatched()
     const ids = await loseSome(world, 7)
     const twice = () => Promise.all([1, 2].map(() => world.invoke(slow(world), 3 * MINUTE)))
@@ -106,7 +106,7 @@ describe('a run of the scheduled verifier', () => {
     await expectLost(world, ids)
   })
 
-  it('does not report losses that an operator accepts during the run', async () => {
+  it('does not report lost events that an operator acknowledges while the scan is running', async () => {
     const world = await openWatched()
     await loseSome(world, 2)
     await world.invoke()
@@ -123,7 +123,7 @@ describe('a run of the scheduled verifier', () => {
     expect((await world.status()).concerns).toEqual([])
   })
 
-  it('is flagged as late if no run has finished for two days', async () => {
+  it('reports that it is behind schedule if no scan has finished for two days', async () => {
     const world = await openWatched()
     expect(await world.invoke({}, 0)).toMatchObject({ isLate: false, seen: 0 })
     world.skip(2 * DAY)
@@ -135,7 +135,7 @@ describe('a run of the scheduled verifier', () => {
     expect(await world.invoke({}, 0)).toMatchObject({ isLate: true })
   })
 
-  it('reports denied access to a ledger until access is granted', async () => {
+  it("reports that it cannot read a consumer's ledger, until IAM grants it access", async () => {
     const world = await openWatched()
     const denied = denying(world, world.ledger.tableName)
     expect((await world.invoke(denied)).unchecked).toEqual([expect.stringContaining('the events of shop')])
@@ -147,7 +147,7 @@ describe('a run of the scheduled verifier', () => {
     expect((await runVerifier({ ...world.system, ...denied }, behindBus)).unchecked).toEqual([])
   })
 
-  it('does not overwrite a result that is stored in a newer format version', async () => {
+  it('does not overwrite the saved state of a newer package version that uses a different format', async () => {
     const world = await openWatched()
     await world.invoke()
     const { dynamo, outboxTable: TableName } = world.system
@@ -159,15 +159,15 @@ describe('a run of the scheduled verifier', () => {
   })
 })
 
-describe("the verifier's record of a lost event", () => {
-  it('is not created by a manual `verify`, even with `accept`', async () => {
+describe('the record that the scheduled `verify` Lambda keeps of a lost event', () => {
+  it('is never written by a manual `verify` run, even with --accept', async () => {
     const world = await openWatched()
     await loseSome(world, 1)
     await world.check({ accept: ANN })
     expect(await world.status()).not.toHaveProperty('verified')
   })
 
-  it('is kept after the outbox row expires, until an operator accepts the loss', async () => {
+  it("outlives the event's outbox row, until an operator acknowledges the loss", async () => {
     const world = await openWatched()
     const sentAt = world.clock.now()
     const [id = ''] = await loseSome(world, 1)
@@ -203,7 +203,7 @@ describe("the verifier's record of a lost event", () => {
     expect(await world.invoke()).toMatchObject({ unaccounted: 0 })
   })
 
-  it('gains the event type and send time that an older release did not store', async () => {
+  it('is filled in with the event type and send time if an older release stored it without them', async () => {
     const world = await openWatched()
     const [id = ''] = await loseSome(world, 1)
     await world.invoke()
@@ -234,7 +234,7 @@ describe("the verifier's record of a lost event", () => {
   it.for([
     ['a pause has just ended', {}],
     ['it is younger than `afterSeconds`', { afterSeconds: 86_400 }],
-  ] as const)('makes repair resend the event even if %s', async ([, options]) => {
+  ] as const)('makes `verify --repair` resend the event right away, even if %s', async ([, options]) => {
     const world = await openWatched()
     await loseSome(world, 1)
     await world.invoke()
@@ -251,7 +251,7 @@ describe("the verifier's record of a lost event", () => {
     expect(world.runs).toEqual(['pay first', 'pay lost-0'])
   })
 
-  it('is counted as unrepaired if repair can no longer trace the event', async () => {
+  it('stays open if `verify --repair` can no longer tell which handlers need the event', async () => {
     const world = await openWatched()
     await loseSome(world, 1)
     await world.invoke()
@@ -278,7 +278,7 @@ describe("the verifier's record of a lost event", () => {
     expect(await world.invoke()).toMatchObject({ unaccounted: 0 })
   })
 
-  it("is not cleared by an `accept` that excludes the event's still-deployed consumer", async () => {
+  it("is not cleared by a `verify --accept` that leaves out the event's consumer", async () => {
     const world = await openWatched()
     await loseSome(world, 1)
     await world.invoke()
@@ -293,7 +293,7 @@ describe("the verifier's record of a lost event", () => {
   })
 })
 
-describe('lost events beyond the first 1,000 that the verifier finds', () => {
+describe('when the scheduled `verify` Lambda finds more than 1,000 lost events, the additional ones', () => {
   /** Simulates 1,002 lost events by copying one outbox row, which is faster than writing and relaying them. */
   async function loseMany(world: World) {
     const { dynamo, outboxTable } = world.system
@@ -348,7 +348,7 @@ describe('lost events beyond the first 1,000 that the verifier finds', () => {
     expect(expiries).toEqual([expect.closeTo(world.clock.now() + 60 * MINUTE, -5)])
   })
 
-  it('stay counted until an operator accepts the loss, even without stored ids', async () => {
+  it('stay counted until an operator acknowledges them, even if an older release stored only their number', async () => {
     const world = await openWatched()
     const { table, system } = await loseMany(world)
     await deletePages(world)
@@ -365,7 +365,7 @@ describe('lost events beyond the first 1,000 that the verifier finds', () => {
     expect((await world.status()).concerns).toEqual([])
   })
 
-  it('stay counted while ledger access is denied', async () => {
+  it('stay counted while IAM denies reading their ledger rows', async () => {
     const world = await openWatched()
     const { ids, system } = await loseMany(world)
     await deletePages(world)
@@ -378,7 +378,7 @@ describe('lost events beyond the first 1,000 that the verifier finds', () => {
     expect(await world.invoke({ dynamo })).toMatchObject({ unaccounted: 1002, unchecked: [expect.any(String)] })
   })
 
-  it('are cleared once resolved, even without stored ids', async () => {
+  it('are cleared once they are resolved, even if an older release stored only their number', async () => {
     const world = await openWatched()
     const { ids, table, system } = await loseMany(world)
     await deletePages(world)

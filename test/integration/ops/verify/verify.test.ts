@@ -7,8 +7,8 @@ import { ANN, createRecorder, HOUR, LATER, openVerified } from '../../../support
 const CLEAN = { ok: true, unaccounted: 0, events: [], waiting: 0, unknown: 0, skipped: {} }
 const lost = (id: string, ...handlers: string[]) => ({ id, consumer: 'shop', handlers })
 
-describe('detecting lost events', () => {
-  it('reports the events of a purged queue once the grace period has passed', async () => {
+describe('`verify`', () => {
+  it('reports the events of a purged queue as lost once they are six hours old', async () => {
     const { handler } = createRecorder()
     const world = await openVerified({
       shop: { handlers: [handler('pay'), handler('mail'), handler('track', 'parcel.lost')] },
@@ -75,7 +75,7 @@ describe('detecting lost events', () => {
     expect(await world.check()).toMatchObject({ checked: 4, events: [lost(id, 'shop/track')] })
   })
 
-  it('reports only the unfinished events of a handler that a rollback has removed', async () => {
+  it('reports the events that a handler had not finished when a rollback removed it, and no others', async () => {
     const { handler, retrying } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay'), handler('mail')] } })
     await world.deliver({ key: 'done' })
@@ -94,7 +94,7 @@ describe('detecting lost events', () => {
     expect(await world.check()).toMatchObject({ ok: false, events: [lost(id)], unchecked })
   })
 
-  it('reports the check as incomplete if the stored handler list of a consumer version is missing', async () => {
+  it('reports an incomplete check if the ledger has no record of which handlers a consumer had', async () => {
     const { handler } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay')] } })
     await world.deliver({})
@@ -140,12 +140,12 @@ describe('detecting lost events', () => {
   })
 })
 
-describe('distinguishing waiting events from lost events', () => {
+describe('to tell delayed events from lost ones, `verify`', () => {
   it.for([
     [true, 0],
     [false, 1],
   ] as const)(
-    'counts an event behind a retry in its group as waiting only on a FIFO queue (FIFO: %s)',
+    'treats an event behind a retry in its group as delayed only on a FIFO queue (FIFO: %s)',
     async ([fifo, unaccounted]) => {
       const { handler, retrying } = createRecorder()
       const world = await openVerified({ shop: { handlers: [handler('pay')] } }, { fifo })
@@ -161,7 +161,7 @@ describe('distinguishing waiting events from lost events', () => {
     },
   )
 
-  it('counts an event as waiting behind a retry whose outbox row has expired', async () => {
+  it("treats an event behind a retry in its group as delayed, even if the retrying event's outbox row has expired", async () => {
     const { handler, retrying } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay')] } })
     const id = await world.lose({ key: '1', group: 'g' })
@@ -173,7 +173,7 @@ describe('distinguishing waiting events from lost events', () => {
     expect(await world.check()).toMatchObject({ events: [lost(id, 'shop/pay')], waiting: 1 })
   })
 
-  it("counts a paused handler's events as waiting until a grace period after the pause", async () => {
+  it("treats a paused handler's events as delayed until six hours after the pause ends", async () => {
     const { handler } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay'), handler('track', 'parcel.lost')] } })
     await world.deliver({})
@@ -189,7 +189,7 @@ describe('distinguishing waiting events from lost events', () => {
     expect(await world.check()).toMatchObject({ waiting: 0, unaccounted: 3 })
   })
 
-  it('reports an event as lost if its paused handler is no longer deployed', async () => {
+  it('treats an event as lost if its paused handler is no longer deployed', async () => {
     const { handler } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay'), handler('mail')] } })
     await pause(world.system, { name: 'shop/mail', ...ANN })
@@ -199,7 +199,7 @@ describe('distinguishing waiting events from lost events', () => {
     expect(await world.check()).toMatchObject({ waiting: 0, events: [lost(id, 'shop/mail')] })
   })
 
-  it("reports a paused handler's event two days before the outbox row expires", async () => {
+  it("treats a paused handler's event as lost two days before its outbox row expires, while it can still be resent", async () => {
     const { handler, runs } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay')] } })
     await pause(world.system, { name: 'shop', ...ANN })
@@ -220,8 +220,8 @@ describe('distinguishing waiting events from lost events', () => {
   })
 })
 
-describe('verify with events that cannot be traced', () => {
-  it('counts a delivery as unknown if its destination is unrecognized, excluded or not recorded', async () => {
+describe('when an event is hard to trace, `verify`', () => {
+  it('counts the event as unknown if it was sent to an unrecognized, excluded or unrecorded destination', async () => {
     const { handler } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay')] }, stats: { handlers: [handler('count')] } })
     await world.lose({ key: '1' })
@@ -247,7 +247,7 @@ describe('verify with events that cannot be traced', () => {
     })
   })
 
-  it('counts an event as unknown if its ledger rows may have expired', async () => {
+  it('counts the event as unknown if it is so old that its ledger rows may have expired', async () => {
     const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
     await world.deliver({})
     await world.write({ key: 'late' })
@@ -262,7 +262,7 @@ describe('verify with events that cannot be traced', () => {
     expect(await world.check()).toMatchObject({ ok: true, checked: 2, unknownBecause: { 'too-old': 2 } })
   })
 
-  it('counts the events of a consumer that uses decodeFirst as unknown', async () => {
+  it("counts the event as unknown if the consumer's custom decoder may change its type (`decodeFirst`)", async () => {
     const decoding = { decodeFirst: true, decode: () => undefined }
     const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')], ...decoding } })
     await world.deliver({})
@@ -271,7 +271,7 @@ describe('verify with events that cannot be traced', () => {
     expect(await world.check()).toMatchObject({ ok: true, checked: 2, unknownBecause: { decoded: 2 } })
   })
 
-  it('skips an event that was erased with forget', async () => {
+  it('skips the event if `forget` has erased it', async () => {
     const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
     await world.lose({ key: '1' })
     await forget(world.system, { source: 'shop', key: '1' }, { undelivered: true, by: 'ann' })
@@ -301,7 +301,7 @@ describe('verify with events that cannot be traced', () => {
       },
     ],
     ['BatchGetItem', { unaccounted: 1, unknown: 0, checked: 2 }],
-  ] as const)('does not report success for a lost event when %s is denied', async ([action, expected]) => {
+  ] as const)('does not report success for a lost event when IAM denies dynamodb:%s', async ([action, expected]) => {
     const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
     await world.deliver({})
     await world.lose({})
@@ -312,7 +312,7 @@ describe('verify with events that cannot be traced', () => {
     expect(await world.check({}, { ...world.system, dynamo })).toMatchObject(expected)
   })
 
-  it('returns `ok: false` if the outbox table was not scanned', async () => {
+  it('does not report success if it did not scan the outbox table', async () => {
     const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
     await world.deliver({})
     const { outboxTable: _, ...without } = world.system
@@ -336,7 +336,7 @@ it.for([
   [{ accept: { by: 'ann' } }, /accept.reason must be set/],
   [{ repair: ANN, accept: ANN }, /cannot be combined/],
   [{ after: 1 }, /"after" is not an option/],
-] as const)('rejects the invalid options %j', async ([options, message]) => {
+] as const)('`verify` rejects the invalid options %j', async ([options, message]) => {
   const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
   await expect(verify(world.system, options as never)).rejects.toThrow(message)
 })

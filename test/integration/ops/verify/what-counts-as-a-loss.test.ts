@@ -15,8 +15,8 @@ import { ANN, createRecorder, HOUR, LATER, openVerified, openWatched } from '../
 const lost = (id: string, ...handlers: string[]) => ({ id, consumer: 'shop', handlers })
 const ALL = { select: { all: true }, ...ANN } as const
 
-describe('manifests (the stored handler list of each consumer version)', () => {
-  it('an invocation does not return before its manifest is written', async () => {
+describe('with the handler list that each consumer version writes to the ledger (its manifest),', () => {
+  it('an invocation does not return before that list is written', async () => {
     const kit = createFailureKit({ handlers: [createRecorder().handler('pay')] })
     const answer = Promise.withResolvers<void>()
     kit.wire.around = (action, send) => (action === 'UpdateItem' ? answer.promise.then(send) : send())
@@ -29,7 +29,7 @@ describe('manifests (the stored handler list of each consumer version)', () => {
     await invoking
   })
 
-  it('verify uses the shortest ledger retention that a consumer version has recorded', async () => {
+  it('`verify` assumes the shortest ledger retention that any version has stored with its list', async () => {
     const handlers = [createRecorder().handler('pay')]
     const world = await openVerified({ shop: { handlers } })
     const running = { ...describeRunning({ name: 'shop', handlers }), queueUrl: world.queue.url }
@@ -42,7 +42,7 @@ describe('manifests (the stored handler list of each consumer version)', () => {
     for (const { expires } of stored) expect(Number(expires?.N) * 1000).toBeGreaterThan(world.clock.now() + 365 * DAY)
   })
 
-  it('a ledger row keeps its original consumer version when a different version retries the event', async () => {
+  it("an event's ledger row keeps naming the version that first received it, even if another version retries it", async () => {
     const world = await openWatched()
     world.retrying.add('pay 1')
     const id = await world.deliver({ key: '1' })
@@ -54,7 +54,7 @@ describe('manifests (the stored handler list of each consumer version)', () => {
     expect(await rowOf()).toMatchObject({ status: { S: 'done' }, version: { S: version } })
   })
 
-  it("verify attributes a lost event to the deployed handlers, not to a newer canary's", async () => {
+  it("`verify` reports a lost event for the deployed version's handlers, not for those of a newer canary", async () => {
     const { handler } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay')] } })
     await world.deliver({})
@@ -68,8 +68,8 @@ describe('manifests (the stored handler list of each consumer version)', () => {
   })
 })
 
-describe('verify still reports a lost event', () => {
-  it('if only another consumer in the same ledger table has handled the event', async () => {
+describe('`verify` still reports a lost event', () => {
+  it('if another consumer that shares the ledger table has handled the event', async () => {
     const world = await openWatched()
     const id = await world.lose({})
     const ledger = createLedger(world.ledger)
@@ -85,7 +85,7 @@ describe('verify still reports a lost event', () => {
     expect(await world.check()).toMatchObject({ events: [lost(id, 'shop/pay')] })
   })
 
-  it('if the event was once dead-lettered for lack of a handler', async () => {
+  it('if the event had earlier been a dead letter because no handler was deployed for it', async () => {
     const { handler, retrying } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay')] } })
     world.deploy({ handlers: [handler('track', 'parcel.lost')] })
@@ -113,7 +113,7 @@ describe('verify still reports a lost event', () => {
     expect(await world.check()).toMatchObject({ waiting: 1, events: [lost(id, 'shop/pay')] })
   })
 
-  it('if an event of another group is waiting for a paused handler', async () => {
+  it('if a paused handler is delaying only other events, such as those of another group', async () => {
     const { handler } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay'), handler('track', 'parcel.lost')] } })
     await world.deliver({})
@@ -124,7 +124,7 @@ describe('verify still reports a lost event', () => {
     expect(await world.check()).toMatchObject({ unaccounted: 2, waiting: 2 })
   })
 
-  it('if an operator accepted an earlier loss of the same event', async () => {
+  it('if an operator acknowledged an earlier loss of the same event', async () => {
     const { handler, refusing } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } })
     refusing.add('pay 1')
@@ -141,7 +141,7 @@ describe('verify still reports a lost event', () => {
   })
 })
 
-describe('verify does not report as lost', () => {
+describe('`verify` does not report as lost', () => {
   it('a redriven dead letter whose consumer is paused', async () => {
     const world = await openWatched()
     world.refusing.add('pay 1')
@@ -167,7 +167,7 @@ describe('verify does not report as lost', () => {
     expect(await world.check()).toMatchObject({ ok: true })
   })
 
-  it('an event whose group is blocked by a newly added, paused handler', async () => {
+  it('an event whose group is held up by a newly added handler that is paused', async () => {
     const { handler, retrying } = createRecorder()
     const [pay, track] = [handler('pay'), handler('track', 'parcel.lost')]
     const world = await openVerified({ shop: { handlers: [pay, track] } })
@@ -181,7 +181,7 @@ describe('verify does not report as lost', () => {
     expect(await world.check()).toMatchObject({ ok: true, waiting: 1 })
   })
 
-  it('a repaired event that a renamed handler has handled', async () => {
+  it('an event that `verify --repair` resent and that the handler then handled under a new name', async () => {
     const world = await openWatched()
     await world.lose({})
     world.skip(LATER)
@@ -193,8 +193,8 @@ describe('verify does not report as lost', () => {
   })
 })
 
-describe('verify', () => {
-  it('counts an event as unknown if only some of its destinations have accepted it', async () => {
+describe('`verify`', () => {
+  it('cannot tell whether an event arrived if the relay has reached only some of its destinations so far', async () => {
     const world = await openWatched()
     await world.write({ key: 'half' })
     const { dynamo, outboxTable: TableName } = world.system
@@ -205,7 +205,7 @@ describe('verify', () => {
   })
 
   it.for(['event', 'letter'])(
-    'reports the consumer as unchecked if ledger access is denied in the middle of a run (%s)',
+    'reports an incomplete check if ledger access is denied partway through (while looking up the %s)',
     async (kind) => {
       const world = await openWatched()
       world.refusing.add('pay 1')
@@ -227,7 +227,7 @@ describe('verify', () => {
     },
   )
 
-  it('counts a redriven dead letter as unrepaired if SQS rejects the resent message', async () => {
+  it('reports a lost dead letter as not repaired if SQS rejects the message that --repair resends', async () => {
     const world = await openWatched()
     world.refusing.add('pay 1')
     await world.deliver({ key: '1' })
@@ -241,7 +241,7 @@ describe('verify', () => {
     expect(result).toMatchObject({ repaired: 0, unrepaired: { refused: 1 } })
   })
 
-  it('keeps a new loss that the verifier records while an operator is accepting other losses', async () => {
+  it('with --accept does not acknowledge a new loss that the scheduled `verify` Lambda finds at the same time', async () => {
     const world = await openWatched()
     await world.lose({})
     world.skip(LATER)
@@ -260,7 +260,7 @@ describe('verify', () => {
   })
 })
 
-it("repair does not resend a newer event that has reused the lost event's key", async () => {
+it("`verify --repair` does not resend a newer event that has meanwhile reused the lost event's idempotency key", async () => {
   const world = await openWatched()
   const id = await world.lose({ key: '1' })
   world.skip(LATER)
@@ -278,7 +278,7 @@ it("repair does not resend a newer event that has reused the lost event's key", 
   expect(result).toMatchObject({ repaired: 0, unrepaired: { gone: 1 } })
 })
 
-it('SQS does not deduplicate the message of a second repair', async () => {
+it('running `verify --repair` twice sends two messages, which SQS does not deduplicate', async () => {
   const world = await openWatched()
   await world.lose({})
   world.skip(LATER)

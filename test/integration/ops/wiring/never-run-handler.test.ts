@@ -73,12 +73,12 @@ async function openCampaign(
   }
 }
 
-describe.each(CHANGES)('after the deployment of %s that has not run yet', (change) => {
+describe.each(CHANGES)('when a deployment adds %s that has not received any event yet,', (change) => {
   it.each([
-    ['scheduled mails', { isScheduled: true }],
-    ['scheduled mails before the new routes are stored', { isScheduled: true, hasOldRoutes: true }],
-    ['queued mails', {}],
-  ])('discardRelated stops %s', async (_, options) => {
+    ['scheduled events', { isScheduled: true }],
+    ['scheduled events before the sweeper has saved the new routes', { isScheduled: true, hasOldRoutes: true }],
+    ['queued events', {}],
+  ])("`discard --related` still stops a fan-out's %s", async (_, options) => {
     for (const declares of ['types', 'hash', 'names'] as const) {
       const { system, id, finish } = await openCampaign(change, { ...options, declares })
       const result = await discardRelated(system, { id }, ANN)
@@ -91,7 +91,7 @@ describe.each(CHANGES)('after the deployment of %s that has not run yet', (chang
   })
 
   it.each(['types', 'hash'] as const)(
-    "discardRelated stops the new handler's events even if the stored routes are outdated (%s)",
+    "`discard --related` stops the new handler's events even if the outbox table still has the old routes (SSM parameter has: %s)",
     async (declares) => {
       const { system, id, finish } = await openCampaign(change, {
         declares,
@@ -104,7 +104,7 @@ describe.each(CHANGES)('after the deployment of %s that has not run yet', (chang
     },
   )
 
-  it('discardRelated stops a handler that is selected by name', async () => {
+  it('`discard --related` can select the new handler by name', async () => {
     const { system, id, finish } = await openCampaign(change, { declares: 'names', isScheduled: true })
     expect(await discardRelated(system, { id }, { ...ANN, handler: 'mail/send' })).toMatchObject({
       stopped: true,
@@ -114,7 +114,7 @@ describe.each(CHANGES)('after the deployment of %s that has not run yet', (chang
   })
 
   it.each([true, false])(
-    'discardRelated counts the events for which no handler is known (scheduled: %s)',
+    '`discard --related` reports the events that it could not stop if the deployment does not list its handlers (scheduled: %s)',
     async (isScheduled) => {
       const { system, id, finish } = await openCampaign(change, { declares: 'nothing', isScheduled })
       const stopped = change !== 'a new consumer'
@@ -123,12 +123,12 @@ describe.each(CHANGES)('after the deployment of %s that has not run yet', (chang
     },
   )
 
-  it('discardRelated returns stopped: false if the consumer uses decodeFirst', async () => {
+  it('`discard --related` reports that the fan-out may continue if a custom decoder may change event types (`decodeFirst`)', async () => {
     const { system, id } = await openCampaign(change, { decodeFirst: true })
     expect(await discardRelated(system, { id }, ANN)).toMatchObject({ stopped: false, rows: 3 })
   })
 
-  it('show, map, forget and pause recognize the newly deployed handler', async () => {
+  it('`show`, `map`, `forget` and `pause` already know the new handler', async () => {
     const { system, id, finish } = await openCampaign(change)
     const { totals } = (await showEvent(system, { id }, { totals: true })) ?? {}
     expect(totals).toMatchObject({ unfinished: 3, handlers: { 'mail/send': { 'not started': 3 } } })
@@ -142,7 +142,7 @@ describe.each(CHANGES)('after the deployment of %s that has not run yet', (chang
     expect(await finish()).toEqual([])
   })
 
-  it('replay sends the new handler the events that it subscribes to', async () => {
+  it('`replay` sends the new handler the events that it subscribes to', async () => {
     const { system, clock, queue, skip, finish } = await openCampaign(change)
     queue.purge()
     skip(HOUR)
@@ -160,9 +160,9 @@ describe.each(CHANGES)('after the deployment of %s that has not run yet', (chang
   })
 })
 
-describe("discardRelated, when the deployment does not list a consumer's event types,", () => {
+describe("when a consumer's SSM parameter does not list its event types, `discard --related`", () => {
   it.each(['hash', 'names'] as const)(
-    'also stops a handler that has just subscribed to the event type (%s)',
+    "also stops a handler that has only just subscribed to the fan-out's event type (the parameter has: %s)",
     async (declares) => {
       const world = openFanOut()
       const withLog = (...types: string[]) => [
@@ -180,7 +180,7 @@ describe("discardRelated, when the deployment does not list a consumer's event t
     },
   )
 
-  it('writes no ledger rows for unrelated handlers once the deployed version has run', async () => {
+  it('avoids ledger writes for unrelated handlers by using the handler list that the running consumer recorded', async () => {
     const world = openFanOut()
     const handlers = [...world.handlers, ...Array.from({ length: 100 }, (_, n) => on(`t${n}`, `h${n}`, () => {}))]
     world.shop.deploy({ handlers })

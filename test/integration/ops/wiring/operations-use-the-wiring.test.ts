@@ -63,7 +63,7 @@ it.each([
   expect(didYouMean(name, ['shop/pay', 'shop/send-confirmation'])).toBe(meant ? ` Did you mean ${meant}?` : '')
 })
 
-describe('an unknown handler name', () => {
+describe('a handler name that does not exist, given to a command,', () => {
   const commands = (system: OutboxSystem, name: string, dryRun = false) => [
     () => replay(system, { ...REPLAY, handlers: [name], dryRun }),
     () => replay(system, { ...REPLAY, handlers: [name], onEstimate: () => false }),
@@ -71,7 +71,7 @@ describe('an unknown handler name', () => {
     () => pause(system, { ...ANN, name, dryRun }),
   ]
 
-  it('is rejected only if the deployment lists its handlers', async () => {
+  it('causes an error if the CLI knows which handlers are deployed, and only a warning otherwise', async () => {
     const { order, changed, system, queue } = await open()
     await order('dead')
     const declared = changed({ handlers: ['shop/pay', 'shop/new'] })
@@ -104,7 +104,7 @@ describe('an unknown handler name', () => {
     expect(await runCommand(line)).toMatchObject({ code: 2, err: expect.stringContaining('Nothing was sent.') })
   })
 
-  it('is accepted by pause, but not by replay, if an earlier deployment used that name', async () => {
+  it('is still accepted by `pause`, but not by `replay`, if an earlier deployment had that handler', async () => {
     const { order, changed } = await open()
     await order('1')
     const declared = changed({ handlers: ['shop/charge'] })
@@ -116,7 +116,7 @@ describe('an unknown handler name', () => {
   })
 })
 
-it('replay and pause find a consumer whose configured name differs from its name in code', async () => {
+it('`replay` and `pause` find a consumer whose name in the deployment differs from the name in its code', async () => {
   const { order, changed, run, runs, dropManifests, system, skip } = await open()
   await order('1')
   const named = changed({ name: 'Shop' })
@@ -147,7 +147,7 @@ it('replay and pause find a consumer whose configured name differs from its name
   expect(await pause(named, { ...ANN, name: 'shop/pay' })).toMatchObject({ confirmed: true, handlers: ['shop/pay'] })
 })
 
-it('pause recognizes a handler name from existing ledger rows alone', async () => {
+it('`pause` recognizes a handler by its ledger rows when the consumer has not recorded its handlers', async () => {
   const { order, deploy, handler, dropManifests, where } = await open()
   deploy({ handlers: [handler('pay'), handler('mail')] })
   await order('1')
@@ -162,8 +162,8 @@ it('pause recognizes a handler name from existing ledger rows alone', async () =
   expect(await codes()).toEqual([0, 1])
 })
 
-describe('a replay of missing events', () => {
-  it("skips events that are older than the consumer's ledger retention", async () => {
+describe('`replay --missing`', () => {
+  it('skips events that are so old that the ledger no longer shows whether they were handled', async () => {
     const { order, scan, ledger, skip, system, write, relayPending, queue } = await open()
     await order('old')
     skip(31 * DAY)
@@ -176,7 +176,7 @@ describe('a replay of missing events', () => {
     expect(await replay(system, MISSING)).toMatchObject({ replayed: 1, tooOld: 1 })
   })
 
-  it('warns if the handler may have handled the events under an earlier name', async () => {
+  it('warns if the handler may have been renamed and may have handled the events under its old name', async () => {
     const { order, deploy, handler, system, skip, clock } = await open()
     await order('1')
     const ask = (name: string, more = {}) => replay(system, { ...MISSING, handlers: [name], dryRun: true, ...more })
@@ -195,7 +195,7 @@ describe('a replay of missing events', () => {
     expect(await ask('shop/charge', { from: clock.now() })).not.toHaveProperty('warnings')
   })
 
-  it('flags a redriven dead letter as possibly lost if still unhandled after 5 minutes', async () => {
+  it('warns that a redriven dead letter may be lost if it has not run after 5 minutes', async () => {
     const { order, system, queue, skip } = await open()
     await order('dead')
     expect(await replay(system, MISSING)).not.toHaveProperty('warnings')
@@ -209,7 +209,7 @@ describe('a replay of missing events', () => {
   })
 
   it.each([0, 6])(
-    'treats expired outbox rows as a possible loss only for a lagging consumer (%i days behind)',
+    'warns of lost events that have already expired only if the consumer was far behind (%i days behind)',
     async (days) => {
       // Use a DynamoDB emulator, because the in-memory fake does not report a table's creation time.
       const dynamo = await openDynamo({ onEngine: true })
@@ -228,7 +228,7 @@ describe('a replay of missing events', () => {
   )
 })
 
-it('redrive warns about ordering only for later events that the handler subscribes to', async () => {
+it('`redrive` warns about ordering only if the group has later events of a type that the handler subscribes to', async () => {
   const refuse = on(['order.placed', 'order.paid'], 'pay', () => Promise.reject(permanentError('refused')))
   const { order, write, relayPending, system, dropManifests } = await open({
     handlers: [refuse, on('parcel.lost', 'track', () => {})],
@@ -247,7 +247,7 @@ it('redrive warns about ordering only for later events that the handler subscrib
   expect(await overtaken()).toEqual(['unknown'])
 })
 
-it('status prints notes about unrouted event types and unfinished replays', async () => {
+it('`status` mentions event types that are not routed to their consumer, and replays that were interrupted', async () => {
   const { order, system, queue, clock, skip, where } = await open()
   const region = await engine.client.config.region()
   for (const key of ['1', '2']) await order(key, 'g')
@@ -281,7 +281,7 @@ it('status prints notes about unrouted event types and unfinished replays', asyn
   }
 })
 
-it('forget reports no remaining data in an empty queue that the event was not routed to', async () => {
+it('`forget` reports no remaining data in an empty queue that the event was not routed to', async () => {
   const { order, write, relayPending, system } = await open(
     {},
     { parcels: { handlers: [on('parcel.lost', 'track', () => {})] } },
@@ -298,11 +298,11 @@ it('forget reports no remaining data in an empty queue that the event was not ro
 })
 
 it.each([
-  ['in the second of the forget', 0, [], true],
-  ['after the forget', -1, [], false],
-  ['in that second, from the progress of the forgotten row', 0, ['shop'], false],
+  ['in the same second as the erasure', 0, [], true],
+  ['after the erasure', -1, [], false],
+  ['in the same second, from a partly sent event', 0, ['shop'], false],
 ])(
-  "forget trusts an outbox row's list of destinations only if complete (recorded %s)",
+  "`forget` trusts an outbox row's record of where the event was sent only if that record is complete (written %s)",
   async (_, offset, accepted, isTrusted) => {
     const { order, scan, system } = await open()
     await order('1')
@@ -316,31 +316,37 @@ it.each([
   },
 )
 
-describe('forget, for a just-sent event and a queue that seems empty,', () => {
+describe("when a just-sent event is erased and a consumer's queue looks empty, `forget`", () => {
   const queueUrl = 'http://127.0.0.1/1/mail.fifo'
   const taking = (type: string) => [{ name: 'mail', handlers: [{ name: 'send', types: [type] }], ignore: [] }]
   const direct = [{ to: [{ queueUrl }] }]
 
   it.each([
-    ["reports the queue if the event's destinations were not recorded", undefined, taking('other'), direct, true],
-    ['reports the queue if the event was sent to it', [queueHash(queueUrl)], taking('other'), direct, true],
+    ["warns about the queue if the event's destinations were not recorded", undefined, taking('other'), direct, true],
+    ['warns about the queue if the event was sent to it', [queueHash(queueUrl)], taking('other'), direct, true],
     [
-      'reports the queue if the event went to a bus and the consumer subscribes to its type',
+      'warns about the queue if the event went to a bus and the consumer subscribes to its type',
       ['bus'],
       taking('t'),
       [],
       true,
     ],
-    ['reports the queue if the event went to a bus and the queue has no direct route', ['bus'], [], [], true],
-    ['reports the queue if the event went to a bus and the ledger cannot be read', ['bus'], undefined, undefined, true],
+    ['warns about the queue if the event went to a bus that may feed it', ['bus'], [], [], true],
     [
-      'omits the queue if the event went to a bus and the consumer subscribes only to other types',
+      'warns about the queue if the event went to a bus and the ledger cannot be read',
+      ['bus'],
+      undefined,
+      undefined,
+      true,
+    ],
+    [
+      'does not warn if the event went to a bus and the consumer subscribes only to other types',
       ['bus'],
       taking('other'),
       [],
       false,
     ],
-    ['omits the queue if the event went only to a bus and the queue has a direct route', ['bus'], [], direct, false],
+    ['does not warn if the event went only to a bus and the relay feeds the queue', ['bus'], [], direct, false],
   ])('%s', (_, to, manifests, routes, isNamed) => {
     const deliveries = { routes, sent: new Map(to && [['1', { at: 0, to }]]) }
     const consumer = { queueUrl, queueUrls: [queueUrl], manifests }
@@ -349,12 +355,12 @@ describe('forget, for a just-sent event and a queue that seems empty,', () => {
   })
 })
 
-describe('forget, while another event is in flight,', () => {
+describe('while an unrelated message is in flight in a queue, `forget`', () => {
   const slow = on('parcel.lost', 'track', () => Promise.reject(retryLater({ seconds: 3600 })))
   const queuesOf = async (system: OutboxSystem, key = '1') =>
     (await forget(system, { source: 'shop', key }, ANN)).remains?.map(({ name }) => name)
 
-  it('reports remaining data only in the queues that the event was sent to', async () => {
+  it('reports that data may remain in that queue only if the erased event was sent there', async () => {
     const { order, write, run, relayPending, skip, system } = await open({}, { parcels: { handlers: [slow] } })
     await order('1')
     skip(5 * DAY)
@@ -369,7 +375,7 @@ describe('forget, while another event is in flight,', () => {
   })
 
   it.each([
-    ['reports no remaining data for an event of an ignored type', undefined, undefined],
+    ['reports no remaining data for an event whose type the consumer ignores', undefined, undefined],
     ['reports that an event of an ignored type may be queued behind a retry in its group', 'g', ['shop.fifo']],
   ])('%s', async (_, group, queues) => {
     const { write, run, skip, system, deployRoutes, deploy, handler } = await open({

@@ -53,8 +53,8 @@ const queries = (pk: string) => (request: Request) =>
   request.name === 'Query' && JSON.stringify(request.input).includes(`"${pk}"`)
 const isManifest = (pk: string): boolean => pk === 'manifests'
 
-describe('with missing read permissions', () => {
-  it("replay works with a warning if it cannot read the consumer's stored handler lists", async () => {
+describe('when IAM denies a read,', () => {
+  it('`replay` still works, with a warning, if it cannot look up which handlers the consumer has', async () => {
     const { order, denying } = await open()
     await order('1')
     expect(await replay(denying(queries('manifests')), { ...MISSING, missing: false })).toMatchObject({
@@ -63,21 +63,21 @@ describe('with missing read permissions', () => {
     })
   })
 
-  it("forget works if it cannot read the sweeper's heartbeats", async () => {
+  it("`forget` still works if it cannot read the sweeper's heartbeat items", async () => {
     const { order, denying } = await open()
     await order('1')
     const report = await forget(denying(queries('H#sweeper')), { source: 'shop', key: '1' }, ANN)
     expect(report).toEqual({ row: 'forgotten', entries: 1, messages: 0 })
   })
 
-  it("status reports that it could not check unfinished replays and the verifier's result", async () => {
+  it('`status` says that it could not check for interrupted replays or for the last scheduled `verify` result', async () => {
     const { denying } = await open()
     const { unchecked } = await readStatus(denying((one) => queries('H#replay')(one) || queries('H#verifier')(one)))
     for (const what of ['unfinished replays', 'the last result of the verifier'])
       expect(unchecked).toContainEqual(expect.stringContaining(what))
   })
 
-  it('replay warns that outbox rows may have expired if DescribeTable is denied', async () => {
+  it("`replay --missing` warns that older events may have expired if it cannot read the outbox table's age with DescribeTable", async () => {
     const { order, denying, system } = await open()
     await order('1')
     const options = { ...MISSING, group: 'any' }
@@ -87,8 +87,8 @@ describe('with missing read permissions', () => {
   })
 })
 
-describe('resolving a handler name', () => {
-  it('an unknown consumer name is accepted by pause but rejected by `redrive --as`', async () => {
+describe('when a command is given a handler name,', () => {
+  it('`pause` accepts an unknown consumer in that name, but `redrive --as` rejects it', async () => {
     const refuse = on('order.placed', 'pay', () => Promise.reject(permanentError('refused')))
     const { order, system, declaring } = await open({ handlers: [refuse] })
     await order('1')
@@ -98,7 +98,7 @@ describe('resolving a handler name', () => {
     ).rejects.toThrow('Did you mean shop/charge? Nothing was sent.')
   })
 
-  it('pause applies to every ledger table that has rows for the handler', async () => {
+  it('`pause` pauses the handler in every ledger table that has rows for it', async () => {
     const { order, system, ledger, scan } = await open(undefined, { older: { handlers: [handler('pay', 'other')] } })
     await order('1')
     const TableName = system.consumers[1]?.ledgerTable
@@ -109,7 +109,7 @@ describe('resolving a handler name', () => {
   })
 })
 
-describe('a replay of missing events', () => {
+describe('`replay --missing`', () => {
   it("sends events of any type if the consumer's `decode` function may change the type", async () => {
     const { order, write, relayPending, queue, system } = await open({
       handlers: [handler('pay')],
@@ -122,7 +122,7 @@ describe('a replay of missing events', () => {
     expect(await replay(system, MISSING)).toMatchObject({ replayed: 1 })
   })
 
-  it('sends events of any type if the consumer has not stored its handler list', async () => {
+  it('sends events of any type if the consumer has not recorded which types its handlers take', async () => {
     const { order, write, relayPending, queue, system, dropFromLedger } = await open()
     await order('1')
     await dropFromLedger(isManifest)
@@ -131,7 +131,7 @@ describe('a replay of missing events', () => {
     expect(await replay(system, MISSING)).toMatchObject({ replayed: 1 })
   })
 
-  it('uses the event types of the deployed version, even if a canary ran more recently', async () => {
+  it('selects events by the types that the deployed version handles, even if a canary with other types ran more recently', async () => {
     const { order, write, relayPending, queue, deploy, skip, declaring } = await open()
     await order('1')
     skip(MINUTE)
@@ -142,7 +142,7 @@ describe('a replay of missing events', () => {
     expect(await replay(declaring('shop/pay'), MISSING)).toMatchObject({ replayed: 2 })
   })
 
-  it('does not run handled events again after `keepDays` was raised', async () => {
+  it('does not rerun events whose ledger rows expired under an earlier, shorter ledger retention (`keepDays`)', async () => {
     const { order, system, ledger, queue, clock, skip, dropFromLedger } = await open()
     await order('1')
     const outline = { name: 'shop', handlers: [{ name: 'pay', types: ['order.placed'] }], ignore: [] }
@@ -154,7 +154,7 @@ describe('a replay of missing events', () => {
     expect(await replay(system, MISSING)).toMatchObject({ replayed: 0, tooOld: 1 })
   })
 
-  it('estimates the ledger retention from row TTLs for events that an older release handled', async () => {
+  it("skips events that are older than the ledger's retention, which it estimates from row TTLs if an older release did not record it", async () => {
     const { order, write, relayPending, queue, system, ledger, scan, skip, deploy, dropFromLedger } = await open()
     await order('1')
     await write({ key: 'handled or lost' }).then(relayPending)
@@ -179,7 +179,7 @@ describe('a replay of missing events', () => {
     })
   })
 
-  it('does not warn of a rename if the removed handler subscribed to a different event type', async () => {
+  it('does not suspect a handler rename if the removed handler subscribed to a different event type', async () => {
     const { order, deploy, skip, system } = await open({ handlers: [handler('track', 'parcel.lost')] })
     await order('1', 'parcel.lost')
     skip(MINUTE)
@@ -198,7 +198,7 @@ describe('a replay of missing events', () => {
   })
 })
 
-describe('forget reports that data may remain in a non-empty queue', () => {
+describe('`forget` reports that data may remain in a queue that is not empty', () => {
   const slow = on('parcel.lost', 'track', () => Promise.reject(retryLater({ seconds: 3600 })))
   const queuesOf = async (system: OutboxSystem) =>
     (await forget(system, { source: 'shop', key: '1' }, ANN)).remains?.map(({ name }) => name)
@@ -217,7 +217,7 @@ describe('forget reports that data may remain in a non-empty queue', () => {
     return world
   }
 
-  it('if a handler subscribes to the event but has not received it', async () => {
+  it("if a handler subscribes to the erased event's type but has not received the event", async () => {
     const { system } = await openBusy({ handlers: [slow, handler('pay')] })
     expect(await queuesOf(system)).toEqual(['shop.fifo'])
   })
@@ -231,7 +231,7 @@ describe('forget reports that data may remain in a non-empty queue', () => {
     expect(await queuesOf(system)).toEqual(['shop.fifo'])
   })
 
-  it('if a crashed relay may have sent the event before it was erased', async () => {
+  it('if a relay may have sent the event and crashed before marking it as sent', async () => {
     const { system, write, send, relayPending, skip } = await open()
     await write({ key: '1' })
     send('the message of a relay that died before its mark')
@@ -241,14 +241,14 @@ describe('forget reports that data may remain in a non-empty queue', () => {
     expect(await queuesOf(system)).toEqual(['shop.fifo'])
   })
 
-  it('for an event of an ignored type if the queue has visible messages', async () => {
+  it("if the consumer ignores the event's type but may not have received the message yet", async () => {
     const { system, write, relayPending } = await openBusy({ ignore: ['order.placed'] })
     expect(await queuesOf(system)).toBeUndefined()
     await write({ type: 'parcel.lost' }).then(relayPending)
     expect(await queuesOf(system)).toEqual(['shop.fifo'])
   })
 
-  it("if permission to query the retries in the event's group is missing", async () => {
+  it('if IAM denies checking whether the event is queued behind a retry in its group', async () => {
     const { system, denying } = await openBusy({ ignore: ['order.placed'] }, 'g')
     expect(await queuesOf(system)).toBeUndefined()
     expect(await queuesOf(denying(({ input }) => input['IndexName'] === 'open'))).toEqual(['shop.fifo'])

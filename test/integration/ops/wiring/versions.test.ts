@@ -104,7 +104,7 @@ it('readVersions detects that the sweeper was rolled back to an older release', 
   expect(mixNotes(await read())).toEqual([expect.stringContaining(`${PACKAGE_VERSION}, older than 0.2.0.`)])
 })
 
-it("lists a worker's package version only if the worker has run recently", async () => {
+it("readVersions lists a polling worker's package version only if the worker has run recently", async () => {
   const { runAs, of, skip } = await openShop()
   await runAs('9.0.0', {})
   expect(await of('worker', 'jobs')).toEqual(['9.0.0'])
@@ -124,7 +124,7 @@ it('readVersions returns partial results if some tables are missing', async () =
   ])
 })
 
-it('readVersions reports a version as "unread" when access is denied', async () => {
+it('readVersions marks a component\'s package version as "unread" when IAM denies reading it', async () => {
   const { read, system } = await openShop()
   const denied = Object.assign(new Error('not authorized'), { name: 'AccessDeniedException' })
   const dynamo = Object.assign(Object.create(system.dynamo), { send: () => Promise.reject(denied) })
