@@ -4,7 +4,10 @@ import { EventBridgeDestination } from './destinations/event-bridge-destination.
 import type { OutboxDestination, OutboxRoute, PlainDestination } from './destinations/routes.ts'
 import { SqsDestination } from './destinations/sqs-destination.ts'
 
-/** Turns the deprecated `{ name, queue }` and `{ name, eventBus }` into destinations. */
+/**
+ * Converts the deprecated forms of a route's `to` option, `{ name, queue }` and `{ name, eventBus }`, to
+ * `SqsDestination` and `EventBridgeDestination`.
+ */
 export function withDestinations(route: OutboxRoute): OutboxRoute {
   if (!route?.to) throw invalidSetting('route.to', 'must be a destination, or a list of them')
   return { ...route, to: [route.to].flat().map(toDestination) }

@@ -157,5 +157,5 @@ function withKey(grant: Grant, grantee: IGrantable, { key, actions }: KeyUse): G
   return key === undefined ? grant : grant.combine(key.grant(grantee, ...actions))
 }
 
-/** A customer-managed key, if there is one, and the actions on it. */
+/** A customer-managed KMS key, if there is one, and the KMS actions to grant on it. */
 type KeyUse = { readonly key: IKey | undefined; readonly actions: readonly string[] }

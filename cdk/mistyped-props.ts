@@ -5,8 +5,8 @@ import { checkOptionsLeniently } from '../src/base/lenient-options.ts'
 type Allowed = Readonly<Record<string, true>>
 
 /**
- * Warns about unknown props. It does not throw, because an earlier release accepted them. `owner` is the construct or
- * option name to show in the warning.
+ * Warns about unknown props. For backward compatibility, it does not throw. `owner` is the construct or option name to
+ * show in the warning.
  */
 export function checkProps(scope: IConstruct, owner: string, props: object, allowed: Allowed): void {
   checkOptionsLeniently(owner, props, allowed)

@@ -2,9 +2,11 @@ import { Annotations, CfnResource, Stack } from 'aws-cdk-lib'
 import type { Construct, IConstruct } from 'constructs'
 
 /**
- * Warns at synthesis about an incomplete construct move: the user has pinned the logical ids of the queue, table or
- * function (`kept`), but not that of the event source mapping. CloudFormation would create a new mapping before it
- * deletes the old one, and Lambda rejects a second mapping for the same source and function.
+ * Warns at synthesis if the user has moved a construct, but has not pinned the logical id of its event source mapping.
+ * We recognize a move by the pinned logical ids of the queue, table or function (`kept`).
+ *
+ * The deployment would fail: CloudFormation creates the new mapping before it deletes the old one, and Lambda rejects a
+ * second mapping for the same source and function.
  */
 export function warnIfMappingMoves(mapping: Construct, ...kept: readonly IConstruct[]): void {
   mapping.node.addValidation({

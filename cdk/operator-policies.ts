@@ -48,7 +48,7 @@ type Kind = keyof typeof INLINE_LIMITS
 type Usage = { readonly inline: { characters: number }; managed: number }
 
 /**
- * An IAM policy to which grants are added until its size reaches `room` characters. Grants with the same actions and
+ * An IAM policy that we fill with grants, up to a size of `room` characters. Grants with the same actions and
  * conditions share one statement.
  */
 type FilledPolicy = {
@@ -122,8 +122,8 @@ function createFiller(identity: IIdentity): IPrincipal['addToPrincipalPolicy'] {
 
   return (statement) => {
     const results = statement.resources.map((arn) => {
-      // Deduplicate by the unresolved ARN token. Resolved references could collide, because logical ids are unique only
-      // within a stack.
+      // Skip repeated grants. Compare the ARNs as CDK tokens, not as resolved `Ref`s: two resources in different stacks
+      // can have the same logical id, and would then look equal.
       const key = JSON.stringify([statement.actions, statement.conditions, arn])
       const added = granted.get(key) ?? grant(statement, arn)
       granted.set(key, added)

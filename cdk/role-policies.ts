@@ -4,16 +4,16 @@ import type { IConstruct } from 'constructs'
 import { estimatedLength, INLINE_LIMITS, MAX_MANAGED } from './operator-policies.ts'
 
 /*
- * Estimates how much of IAM's policy quotas a role uses. IAM counts the policies from all stacks, but the CDK counts
- * only the default policy of a role that it creates. The CDK has no public API to list a role's policies or a
- * document's statements, so this file reads private fields.
+ * Estimates how much of IAM's policy quotas a role uses. The CDK's own size check is not enough: it covers only the
+ * default policy of a role that it creates, but IAM counts the policies from all stacks. The CDK has no public API to
+ * list a role's policies or a document's statements, so this file reads private fields.
  */
 
 /** The length of an empty policy document: `{"Statement":[],"Version":"2012-10-17"}` */
 const DOCUMENT_CHARACTERS = 39
 /**
- * The length of a generated table's ARN, without the stack name and logical id that CloudFormation puts in the table
- * name. Assumes the longest Region name.
+ * The length of the fixed parts of a table's ARN, if CloudFormation generates the table name. The lengths of the stack
+ * name and the logical id must be added to it. Assumes the longest Region name.
  */
 const GENERATED_ARN_CHARACTERS = 66
 /** The estimated length of a nested stack's name, which CloudFormation generates at deployment. */

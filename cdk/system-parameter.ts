@@ -6,8 +6,8 @@ import { describeLargeParameter } from '../src/deployment/deployed-sizes.ts'
 import { deployedStack } from './stacks.ts'
 
 /**
- * Writes the names of a construct's tables, queues and functions to the SSM parameter
- * `/dynamodb-outbox/<stack>/<path in the stack>`, where the command `dynamodb-outbox` finds them. It costs nothing.
+ * Writes the names of a construct's tables, queues and functions to the SSM parameter `/dynamodb-outbox/<stack>/<path
+ * in the stack>`, so that the CLI can find them. The parameter is free of charge.
  */
 export function writeSystemParameter(scope: Construct, content: OutboxParameter | ConsumerParameter): IStringParameter {
   scope.node.addValidation({ validate: () => checkSize(scope, content) })

@@ -75,8 +75,9 @@ function deletionPolicyOf(table: TableV2): unknown {
 }
 
 /**
- * Warns that a table with RETAIN_ON_UPDATE_OR_DELETE has no deletion protection. Users may expect protection, because
- * this policy retains data, and earlier releases enabled it. Never returns a validation error.
+ * Warns that a table with the removal policy RETAIN_ON_UPDATE_OR_DELETE has no deletion protection by default. Users
+ * may expect protection, because this policy retains data, and earlier releases of this package protected such tables.
+ * Never returns a validation error.
  */
 function warnIfKeptUnprotected(table: TableV2): string[] {
   if (deletionPolicyOf(table) === CfnDeletionPolicy.RETAIN_EXCEPT_ON_CREATE)
@@ -98,8 +99,9 @@ export function keepOnceCreated(policy: RemovalPolicy): RemovalPolicy {
 }
 
 /**
- * Returns the outbox table's keys and GSI. The GSI normally projects the attribute `id`. Apps whose table was deployed
- * without it set the context key `INDEX_WITHOUT_ID`, because CloudFormation cannot change an existing GSI's projection.
+ * Returns the outbox table's keys and GSI. The GSI normally projects the attribute `id`. An older table may have been
+ * deployed without that attribute, and CloudFormation cannot change an existing GSI's projection. Such an app sets the
+ * CDK context key `INDEX_WITHOUT_ID`, which leaves `id` out.
  */
 export function outboxDefinition(scope: Construct): TableDefinition {
   const { index } = OUTBOX_TABLE

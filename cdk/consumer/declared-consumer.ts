@@ -18,7 +18,10 @@ import type { RouteSetting } from '../../src/deployment/settings.ts'
 import { deployedStack, usesStackOf } from '../stacks.ts'
 import { timeoutOf } from './consumer-function.ts'
 
-/* The checks that the constructs run if their `consumer` prop contains the options of `createConsumer`. */
+/*
+ * Checks a construct's props and routes against the consumer's handlers at synthesis. The handlers are known only if
+ * the user passes the options of `createConsumer` in the `consumer` prop.
+ */
 
 type DeclaredProps = {
   readonly handler: IFunction
@@ -101,11 +104,11 @@ export function routesTo(
 ): readonly RouteSetting[] {
   const { queue } = consumer
   const isNear = deployedStack(Stack.of(consumer)) === deployedStack(Stack.of(outbox)) || usesStackOf(consumer, outbox)
-  // Do not match an imported queue in an unrelated stack. It may belong to another CDK stage that uses the same queue
-  // name or URL.
+  // An imported queue in a stack that is unrelated to the outbox's stack matches no route. Even if its name or URL is
+  // the same as in a route, it may be the queue of another CDK stage.
   if (!isNear && !Resource.isOwnedResource(queue)) return []
-  // Also match by queue name. If the queue's stack depends on the outbox's stack, the route's URL is built from that
-  // name to avoid a circular reference.
+  // Compare the queue's name as well as its URL. If the queue's stack depends on the outbox's stack, using
+  // `queue.queueUrl` in the route would be a circular reference. The route then has a URL built from the queue's name.
   const name: unknown = isNear && Stack.of(queue).resolve((queue.node.defaultChild as CfnQueue | undefined)?.queueName)
   const isQueue = (url = ''): boolean =>
     url === queue.queueUrl || (typeof name === 'string' && url.endsWith(`/${name}`))
@@ -128,9 +131,11 @@ export function warnOfUnrouted(consumer: RoutedConsumer, routes: readonly RouteS
 }
 
 /**
- * Checks for consumers of one outbox that have the same name, because the CLI could not tell them apart. Returns a
- * validation error if one of them got the name from its `consumer` prop. Otherwise a duplicate `consumerName` only adds
- * a warning, and duplicate construct ids are accepted.
+ * Checks whether two consumers of one outbox have the same name, because the CLI could not tell them apart. The result
+ * depends on where the name comes from:
+ * - the `consumer` prop of either construct: returns a validation error
+ * - otherwise, a `consumerName` prop: adds a warning
+ * - only the construct ids: accepts the duplicate
  */
 export function findSameNames(consumers: readonly RoutedConsumer[]): string[] {
   const byName = Map.groupBy(consumers, ({ consumerName, node }) => consumerName ?? node.id)

@@ -77,8 +77,9 @@ export type OutboxConsumerProps = {
   readonly deadLetterQueue?: IQueue
   /**
    * An existing DynamoDB table to use as the ledger, with the key schema of `LEDGER_TABLE`, in this account and Region.
-   * Do not call `TransactGetItems` on it from other code. The `NewDeadLetters` alarm counts those calls, because the
-   * consumer makes one to signal that it could not send to the dead-letter queue.
+   *
+   * If other code calls `TransactGetItems` on this table, the `NewDeadLetters` alarm fires. The consumer makes that
+   * call only to signal a failed send to the dead-letter queue, and the alarm watches DynamoDB's metric for it.
    * @default - a table is created, with point-in-time recovery and deletion protection
    */
   readonly ledgerTable?: ITable
@@ -115,7 +116,7 @@ export type OutboxConsumerProps = {
    */
   readonly encryptionKey?: IKey
   /**
-   * What happens to queue, dead-letter queue and ledger when you delete them from the stack.
+   * What happens to the queue, the dead-letter queue and the ledger table when you remove them from the stack.
    * @default - RETAIN: they are kept
    */
   readonly removalPolicy?: RemovalPolicy
@@ -245,8 +246,9 @@ export class OutboxConsumer extends Construct {
     this.node.addValidation({ validate })
     const { alarms = {} } = props
     if (alarms === false) return
-    // A table that the user provides causes false alarms only if other code also reads it, which we cannot detect. So
-    // add an info message, because a warning would fail `cdk synth --strict`.
+    // The `NewDeadLetters` alarm fires by mistake if other code calls `TransactGetItems` on the user's own ledger
+    // table. We cannot tell whether any code does, so add only an info message. A warning would fail `cdk synth
+    // --strict`.
     if (props.ledgerTable !== undefined) Annotations.of(this).addInfo(SHARED_LEDGER)
     // Inherit the outbox's alarm topic only if referencing it cannot create a circular dependency between stacks.
     const inherits = outbox !== undefined && (Stack.of(outbox) === Stack.of(this) || usesStackOf(this, outbox))
@@ -256,8 +258,8 @@ export class OutboxConsumer extends Construct {
 
   /**
    * Returns the event types that the consumer handles, for use in your own route or EventBridge rule. Throws
-   * `INVALID_SETTING` if the `consumer` prop is missing. Also throws if the consumer uses `decodeFirst`, because that
-   * function can accept messages of any type.
+   * `INVALID_SETTING` if the `consumer` prop is missing. Also throws if the consumer has a custom message decoder
+   * (`decodeFirst`), because it may then accept messages of any type.
    */
   handledTypes(): string[] {
     const types = this.outline && handledTypes(this.outline)

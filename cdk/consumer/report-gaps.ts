@@ -93,8 +93,8 @@ function peersOf(consumer: Consumer, all: readonly Consumer[]): readonly Consume
 }
 
 /**
- * Returns the table's ARN, its name token and its explicit name. They are used to recognize the same table when another
- * construct has imported it by one of these values.
+ * Returns the values that can identify a table: its ARN, the CDK token for its name, and its explicit name, if it has
+ * one. Two constructs that share one of these values refer to the same table, for example if one imports it.
  */
 function namesOf(table: ITable): readonly string[] {
   const fixed: unknown = Stack.of(table).resolve(Object(table.node.defaultChild).tableName)

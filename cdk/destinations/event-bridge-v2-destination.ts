@@ -46,7 +46,10 @@ export class EventBridgeV2Destination implements OutboxDestination {
     this.name = name
   }
 
-  /** Grants a function the permission to send. @hidden */
+  /**
+   * Grants `sender` permission to send to the bus, and returns the destination's runtime settings.
+   * @hidden
+   */
   bind(sender: IFunction): DestinationSetting {
     allow(sender, ['events:PutRawEvents'], this.busArn)
     useBundle(sender, KIND)

@@ -11,7 +11,8 @@ export type OutboxDestination = {
   /**
    * Grants `sender` permission to send to this destination. It is called once for the relay function and once for the
    * sweeper function. Returns the destination's runtime settings: its `kind`, a `name` of 1–64 characters, and any
-   * other strings, such as a URL. Never change the name, because outbox rows use it to record delivery.
+   * other strings, such as a URL. Never change the name, because each outbox row records by name which destinations
+   * have received its event.
    */
   readonly bind: (sender: IFunction) => DestinationSetting
 }
@@ -24,7 +25,8 @@ export type PlainDestination = { readonly name: string } & (
 
 export type DestinationProps = {
   /**
-   * The name of this destination, 1–64 characters. Never change it, because outbox rows use it to record delivery.
+   * The name of this destination, 1–64 characters. Never change it, because each outbox row records by name which
+   * destinations have received its event.
    * @default - the construct id of the queue or bus
    */
   readonly name?: string
@@ -46,7 +48,10 @@ export abstract class ResourceDestination<Resource extends IResource> implements
     this.name = props.name ?? resource.node.id
   }
 
-  /** Grants a function the permissions to send. @hidden */
+  /**
+   * Grants `sender` permission to send to the resource, and returns the destination's runtime settings.
+   * @hidden
+   */
   bind(sender: IFunction): DestinationSetting {
     checkRegion(this.resource, sender)
     const { kind, ...options } = this.connect(this.resource, sender)
@@ -54,8 +59,8 @@ export abstract class ResourceDestination<Resource extends IResource> implements
   }
 
   /**
-   * Grants `sender` permission to send to the resource. Returns the destination's `kind` and the runtime options for
-   * its publisher, such as `queueUrl`. The options `client` and `name` are added later.
+   * Grants `sender` permission to send to the resource. Returns the destination's `kind`, and the options that the
+   * relay needs to send there, such as `queueUrl`. Omit `name` and `client`, which are added automatically.
    */
   protected abstract connect(resource: Resource, sender: IFunction): Readonly<Record<string, string>> & { kind: string }
 }
@@ -63,11 +68,14 @@ export abstract class ResourceDestination<Resource extends IResource> implements
 /** Selects events and their destinations. If several routes match an event, it goes to all their destinations. */
 export type OutboxRoute = {
   /**
-   * Matches only events from these sources. @default - all sources, and also rows without a source, which other
-   * programs may write to the outbox table
+   * Matches only events from these sources.
+   * @default - all sources, and also rows without a source, which other programs may write to the outbox table
    */
   readonly source?: string | readonly string[]
-  /** Only events of these types. @default - all types, and rows without a type */
+  /**
+   * Matches only events of these types.
+   * @default - all types, and also rows without a type, which other programs may write to the outbox table
+   */
   readonly type?: string | readonly string[]
   /** The destinations of matching events. Pass `[]` to match events without sending them anywhere. */
   readonly to: OutboxDestination | PlainDestination | readonly (OutboxDestination | PlainDestination)[]

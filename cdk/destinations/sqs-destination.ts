@@ -8,8 +8,8 @@ import { isWithin, usesStackOf } from '../stacks.ts'
 import { type DestinationProps, ResourceDestination } from './routes.ts'
 
 /**
- * Sends events to an SQS queue. A FIFO queue delivers each group's events in order. A standard queue does not, but
- * there a busy group does not delay other groups.
+ * Sends events to an SQS queue. A FIFO queue delivers each group's events in order, but a busy group can delay other
+ * groups. A standard queue has no such delay, and does not keep the order.
  *
  * @example
  * import type { IQueue } from 'aws-cdk-lib/aws-sqs'
@@ -69,9 +69,10 @@ function connectByName(queue: IQueue, sender: IFunction): string {
 }
 
 /**
- * Lets the sender use the queue's KMS key, normally with `key.grant`. If the key's stack depends on the sender's stack,
- * that reference would be circular, and a key ARN cannot be built from a name. In that case, this creates the policy in
- * the queue's stack and attaches it to the sender's role.
+ * Lets the sender (the relay or sweeper function) use the queue's KMS key, normally with `key.grant`.
+ *
+ * If the key's stack already depends on the sender's stack, `key.grant` would add a circular reference to the key's
+ * ARN. In that case, this creates the IAM policy in the queue's stack instead, and attaches it to the sender's role.
  */
 function grantKey(queue: IQueue, sender: IFunction): void {
   const key = queue.encryptionMasterKey

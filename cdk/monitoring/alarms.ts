@@ -87,9 +87,9 @@ function createAlarm(scope: Construct, spec: AlarmSpec, topic: ITopic | undefine
 }
 
 /**
- * Defines two alarms: one on newly added dead letters (the metric `added`), and one on the total (`there`). The alarm
- * on the total keeps firing until all dead letters are resolved. CloudWatch notifies only on a state change, so the
- * other alarm is needed to report new dead letters during that time.
+ * Defines two alarms on dead letters. One watches their total number (the metric `there`), and stays in the ALARM state
+ * until all are resolved. CloudWatch notifies only on a state change, so nobody would hear of further dead letters
+ * during that time. The second alarm therefore watches newly added ones (the metric `added`).
  */
 export function deadLetterAlarms(
   id: 'DeadLetters' | 'DeadRows',

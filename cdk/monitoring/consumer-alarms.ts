@@ -15,8 +15,8 @@ const IGNORED_LIMIT = 'But a handler that ignores its timeoutSeconds ends the pr
 /** Settings for the alarms on dead letters and on messages that wait too long. */
 export type ConsumerAlarmOptions = AlarmOptions & {
   /**
-   * The `OldestMessage` alarm fires if a message has been in the queue this long. @default - 20 minutes, about twice as
-   * long as all retries of an event take
+   * The `OldestMessage` alarm fires if a message has been in the queue this long.
+   * @default - 20 minutes, about twice as long as all retries of an event take
    */
   readonly oldestMessage?: Duration
 }
@@ -38,8 +38,8 @@ export function consumerAlarms(watched: WatchedConsumer, options: ConsumerAlarmO
   const oldest = options.oldestMessage ?? Duration.minutes(20)
   const effects: readonly AlarmSpec[] = [
     ...deadLetterAlarms('DeadLetters', {
-      // Count the consumer's successful and failed sends to the DLQ. `NumberOfMessagesSent` does not include messages
-      // that SQS moves there through the redrive policy.
+      // Count new dead letters as the consumer's successful sends to the DLQ plus its failed sends. This misses
+      // messages that SQS itself moves there through the redrive policy, because `NumberOfMessagesSent` excludes them.
       added: sumOf([
         deadLetterQueue.metricNumberOfMessagesSent({ period: Duration.minutes(5) }),
         failedDlqSendsOf(watched.ledgerTable.tableName),
@@ -94,8 +94,8 @@ function stuckAlarm({ handler, queue }: WatchedConsumer, oldest: Duration): Alar
       period: PERIOD,
     }),
     threshold: 1,
-    // Add one period so that the alarm does not fire early: a message may be in flight for only a moment of the first
-    // and last periods.
+    // Require one extra period, so that the alarm does not fire early. The first and last periods breach even if the
+    // message was in flight for only a moment of them.
     datapoints: [periods + 1, periods + 1],
     missing: TreatMissingData.NOT_BREACHING,
     meaning: `Messages have been in flight for about ${periods * STUCK.periodMinutes} minutes, and the consumer finishes few or none. It cannot use its ledger table, does not start, or its events are waiting or paused.`,

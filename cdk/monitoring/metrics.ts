@@ -10,7 +10,10 @@ import { ALARM_OPERATION } from '../../src/table/definition.ts'
  */
 type MetricOwner = { readonly service: string; readonly tableName: string }
 
-/** A metric of this package. Default: the sum over 5 minutes, or the maximum if it is a gauge. */
+/**
+ * Returns one of this package's custom CloudWatch metrics. By default, the period is 5 minutes, and the statistic is
+ * the maximum for a gauge and the sum for a counter.
+ */
 export function ownMetric(owner: MetricOwner, key: MetricKey, options: MetricOptions = {}): Metric {
   const { name } = METRICS[key]
   return new Metric({

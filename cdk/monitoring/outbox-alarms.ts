@@ -62,8 +62,8 @@ export function outboxAlarms(watched: WatchedOutbox, options: OutboxAlarmOptions
     }),
     {
       id: 'SweeperNotRun',
-      // Use the count of pending rows as the sweeper's heartbeat. The sweeper emits that metric after each run that has
-      // read the whole `pending` GSI.
+      // Use the metric for pending outbox rows as the sweeper's heartbeat. The sweeper emits it at the end of each run
+      // in which it has read the whole GSI of unsent events.
       metric: outbox.metricPending({ statistic: Stats.SAMPLE_COUNT, period: Duration.minutes(5) }),
       threshold: 1,
       below: true,
@@ -79,9 +79,9 @@ export function outboxAlarms(watched: WatchedOutbox, options: OutboxAlarmOptions
 }
 
 /**
- * Defines the alarms for the verifier, which checks for lost events. `Unverified` watches the value of the `unverified`
- * metric. `VerifierLate` fires if that metric is missing: the verifier stops emitting it after two days without a
- * complete scan.
+ * Defines the alarms for the verifier, the Lambda function that checks for lost events. `Unverified` fires if the
+ * verifier reports lost events, or a consumer that it could not check. `VerifierLate` fires if the verifier stops
+ * emitting its metric, which also happens after two days without a complete scan.
  */
 function verifierAlarms({ outbox, relay }: WatchedOutbox, { handler, schedule }: Verifier): readonly AlarmSpec[] {
   return [
@@ -89,8 +89,8 @@ function verifierAlarms({ outbox, relay }: WatchedOutbox, { handler, schedule }:
       id: 'Unverified',
       metric: outbox.metric('unverified', { period: QUARTER }),
       threshold: 1,
-      // Missing data means that the verifier has stopped, which `VerifierLate` reports. It must not reset this alarm to
-      // OK.
+      // Keep this alarm's state if the metric is missing. Missing data means that the verifier has stopped, not that
+      // the lost events are repaired. The `VerifierLate` alarm reports that case.
       missing: TreatMissingData.IGNORE,
       meaning:
         'Events have not reached a handler that owes them, or the verifier could not check a consumer. You can repair a loss until its row expires.',

@@ -23,7 +23,8 @@ import { ACTIONS, acknowledge } from '../grants.ts'
 import { keepOnceCreated } from '../tables.ts'
 
 /**
- * Settings for the relay and sweeper Lambda functions. All settings except `entry` also apply to the verifier function.
+ * Settings for the relay and sweeper Lambda functions. All settings except `entry` also apply to the optional function
+ * that checks for lost events (`verify: true`).
  */
 export type FunctionOptions = {
   /**
@@ -33,8 +34,8 @@ export type FunctionOptions = {
    */
   readonly entry?: string
   /**
-   * Memory of each function, in MB. More memory also means more CPU. @default - 512, or 1,769 for the sweeper if the
-   * `hints` prop is enabled
+   * Memory of each function, in MB. More memory also means more CPU.
+   * @default - 512, or 1,769 for the sweeper if the relay has its internal SQS queues (the `hints` prop)
    */
   readonly memorySize?: number
   /** Tracing with AWS X-Ray. @default - no traces */
@@ -45,7 +46,8 @@ export type FunctionOptions = {
   readonly logRetention?: RetentionDays
   /**
    * A VPC for the relay and the sweeper. It needs VPC endpoints for DynamoDB and all destinations, and also for SSM if
-   * you enable `verify`. @default - no VPC
+   * you enable `verify`.
+   * @default - no VPC
    */
   readonly vpc?: IVpc
   /** The subnets in `vpc`. @default - the private ones */
@@ -92,8 +94,8 @@ type BundledFunctionProps = {
 const NODE_24 = new Runtime('nodejs24.x', RuntimeFamily.NODEJS)
 
 /**
- * Creates the relay, sweeper or verifier Lambda function, with its log group and execution role. The role gets no AWS
- * managed policies.
+ * Creates one of this package's Lambda functions: the relay, the sweeper, or the verifier, which checks for lost
+ * events. Also creates its log group and execution role. The role gets no AWS managed policies.
  */
 export function createBundledFunction(scope: Construct, id: string, props: BundledFunctionProps): LambdaFunction {
   const { code, description, timeout, environment, reservedConcurrentExecutions, options } = props
@@ -124,7 +126,10 @@ export function createBundledFunction(scope: Construct, id: string, props: Bundl
   return created
 }
 
-/** The functions that run the default bundles of this package. */
+/**
+ * The Lambda functions that still run this package's default prebuilt bundle. Only these can be switched to another
+ * bundle by `useBundle`.
+ */
 const plainFunctions = new WeakMap<IFunction, BundledFunctionProps['code']>()
 
 /**

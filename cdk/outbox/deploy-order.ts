@@ -24,8 +24,8 @@ export function deployAfterRoutes(outbox: Construct, writer: IGrantable, senders
           .node.findAll()
           .filter((one) => (one as IFunction).role === (own as IRole))
       : [own]
-  // Attach the hook to the producer, so that it runs before the producer's stack template is written, regardless of the
-  // order in which stacks are synthesized.
+  // Add the dependency in a synthesis hook on the producer, not on the outbox. The hook then runs before the template
+  // of the producer's stack is written, whichever stack is synthesized first.
   attachCustomSynthesis(new Construct(own, id), {
     onSynthesize: () => {
       const first = senders().map(({ node }) => node.defaultChild as CfnResource)

@@ -29,8 +29,9 @@ type HintQueuesProps = {
 export type HintQueue = { readonly variable: string; readonly queue: Queue; readonly mapping: EventSourceMapping }
 
 /**
- * Creates two internal SQS queues that trigger the relay. The hand-over queue passes a busy event group to another
- * relay invocation. The wake-up queue invokes the relay when a timer is due.
+ * Creates two internal SQS queues that trigger the relay. Through `HandOvers`, the relay passes a group with many
+ * unsent events to another invocation of itself, so that other groups are not delayed. `WakeUps` invokes the relay when
+ * a timer is due.
  */
 export function createHintQueues(scope: Construct, props: HintQueuesProps): readonly HintQueue[] {
   const wakeUps = createHintQueue(scope, 'WakeUps', 'wakeUpQueueUrl', props)
@@ -53,8 +54,8 @@ function createHintQueue(scope: Construct, id: string, setting: HintSetting, pro
     'AwsSolutions-SQS3',
     'Its messages only name rows. If one is lost, the sweeper finds the rows.',
   )
-  // Limit each of the two queues to a quarter of the relay's reserved concurrency, leaving half for DynamoDB Streams.
-  // Lambda accepts values from 2 to 1,000.
+  // Limit each of the relay's two internal queues to a quarter of its reserved concurrency, which leaves half for
+  // DynamoDB Streams. Lambda accepts a `maxConcurrency` from 2 to 1,000.
   const maxConcurrency = reservedConcurrency
     ? Math.min(1000, Math.max(2, Math.floor(reservedConcurrency / 4)))
     : undefined

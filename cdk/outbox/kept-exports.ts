@@ -11,16 +11,17 @@ type Shared = {
   readonly table: ITable
   readonly topic: ITopic | undefined
   readonly key: IKey | undefined
-  /** The verifier function's execution role. */
+  /** The execution role of the Lambda function that checks for lost events, if there is one. */
   readonly role: IRole | undefined
 }
 
 const REFERENCES = '@aws-cdk/core:defaultCrossStackReferences'
 
 /**
- * Exports the outbox's table, topic, key and role from its stack, even while no other stack imports them. The CDK
- * normally removes an export together with its last use. But it deploys the outbox's stack first, and CloudFormation
- * refuses to delete an export that the consumer's stack still imports.
+ * Always exports the outbox's table, topic, key and role from its stack, even if no other stack imports them.
+ *
+ * Otherwise removing the last consumer in another stack would fail. The CDK would drop the unused export, and deploy
+ * the outbox's stack first. CloudFormation would refuse, because the deployed consumer's stack still imports it.
  *
  * Does nothing if the app uses the CDK's weak cross-stack references, which need no exports.
  */

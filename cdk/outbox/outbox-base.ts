@@ -84,7 +84,7 @@ export abstract class OutboxBase extends Construct implements ITransactionalOutb
     return ownMetric({ service: OUTBOX_SERVICE, tableName: this.table.tableName }, key, options)
   }
 
-  /** Age of the oldest pending row, in milliseconds. Updated every minute. */
+  /** Age of the oldest event that the outbox has not sent yet, in milliseconds. Updated every minute. */
   metricOldestPending(options?: MetricOptions): Metric {
     return this.metric('oldestPendingMs', options)
   }

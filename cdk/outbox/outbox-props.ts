@@ -27,13 +27,13 @@ export type TransactionalOutboxProps = FunctionOptions & {
    */
   readonly tableName?: string
   /**
-   * A customer-managed KMS key for the table and the logs. The stack must have an explicit Region. @default - the
-   * default encryption of DynamoDB and CloudWatch Logs
+   * A customer-managed KMS key for the table and the logs. The stack must have an explicit Region.
+   * @default - the default encryption of DynamoDB and CloudWatch Logs
    */
   readonly encryptionKey?: IKey
   /**
-   * What happens to table and logs when you delete them from the stack. With RETAIN_ON_UPDATE_OR_DELETE, a failed
-   * first deployment leaves no table behind.
+   * What happens to the outbox table and the log groups when you remove them from the stack. With
+   * RETAIN_ON_UPDATE_OR_DELETE, a failed first deployment leaves no table behind.
    * @default - RETAIN: they are kept
    */
   readonly removalPolicy?: RemovalPolicy
@@ -71,8 +71,8 @@ export type TransactionalOutboxProps = FunctionOptions & {
    */
   readonly hints?: boolean
   /**
-   * The failed Regions of a global table. A relay normally sends only the events that were written in its own Region.
-   * With this prop, it also sends those of the listed Regions. No relay may be running there.
+   * For a global table: the failed Regions whose events this relay should send. A relay normally sends only the events
+   * that were written in its own Region. Make sure that no relay is still running in the listed Regions.
    * @default - none
    */
   readonly takeOverRegions?: readonly string[]
@@ -126,12 +126,16 @@ const OPTIONS = {
 
 /** The props of `addConsumer`: the consumer's settings, plus filters that select the events it receives. */
 export type AddConsumerProps = Omit<OutboxConsumerProps, 'outbox'> & {
-  /** Only events of these sources. @default - all sources */
+  /**
+   * Routes only events from these sources to the consumer.
+   * @default - all sources
+   */
   readonly source?: string | readonly string[]
   /**
    * Routes only events of these types to the consumer. If you set the `consumer` prop, the list must include every type
    * that has a handler.
-   * @default - the types that `consumer` handles. All types if `consumer` is not set, or has the `decodeFirst` option
+   * @default - the types that `consumer` handles. All types if `consumer` is not set, or has a custom message decoder
+   * (`decodeFirst`)
    */
   readonly type?: string | readonly string[]
   /**

@@ -13,8 +13,8 @@ const TOKEN = /(\$\{Token\[[^\]]+\]\})/
 
 /**
  * Builds the `OUTBOX_ROUTES` environment variable for the relay and the sweeper. Normally it contains the routes as
- * JSON. If that would exceed Lambda's 4 KB limit for all variables, the part of the routes that is known at synthesis
- * moves to a file in a Lambda layer.
+ * JSON. If that would exceed Lambda's 4 KB limit for all variables, the routes move to a file in a Lambda layer. The
+ * variable then keeps only the values that are resolved at deployment, such as generated queue names.
  */
 export class RoutesVariable {
   private readonly outbox: Construct
@@ -97,9 +97,11 @@ export class RoutesVariable {
 }
 
 /**
- * Rewrites a queue URL token as `https://sqs.<region>…/<account>/<name token>`. The common prefix can then move out of
- * the size-limited environment variable. The URL of a queue in another stack is returned unchanged, because
- * CloudFormation cannot change an export that is in use.
+ * Rewrites the CDK token for a queue URL as `https://sqs.<region>…/<account>/<token for the queue name>`. The
+ * size-limited `OUTBOX_ROUTES` variable then needs only each queue's name, not its whole URL.
+ *
+ * The URL of a queue in another stack is returned unchanged. That stack would have to replace its export of the URL
+ * with one of the name, and CloudFormation cannot remove an export that is in use.
  */
 function byName(stack: Stack, queueUrl: string): string {
   const { firstToken: token, length } = Tokenization.reverseString(queueUrl)

@@ -11,7 +11,10 @@ type Scheduled = {
   readonly roleDescription: string
 }
 
-/** Runs a function at a fixed rate. If a run cannot start, it is not repeated, because the next one follows soon. */
+/**
+ * Creates an EventBridge Scheduler schedule that invokes a function at a fixed rate. A failed invocation is not
+ * retried, because the next one follows soon.
+ */
 export function createSchedule(
   scope: Construct,
   id: string,

@@ -37,16 +37,17 @@ export function createStreamMapping(scope: Construct, id: string, props: StreamM
     // A large batch size lets the relay send full SQS batches during a backlog. It adds no latency, because Lambda does
     // not wait for a batch to fill.
     batchSize: 1000,
-    // Process one batch per shard at a time. With a higher factor, Lambda preserves order only per item, so concurrent
-    // invocations would send events of the same group. One invocation keeps up with a shard's roughly 333 events per
-    // second.
+    // Process one batch per shard at a time. With a higher factor, Lambda keeps only the records of one item in order,
+    // so two concurrent invocations could send events of the same group. One invocation is fast enough for a shard's
+    // maximum of about 333 events per second.
     parallelizationFactor: 1,
     reportBatchItemFailures: true,
     bisectBatchOnError: true,
-    // The relay fails a batch only if it can make no progress at all. After ten retries, Lambda moves on to newer
-    // records, and the sweeper sends the skipped events.
+    // The relay fails a batch only if it can make no progress at all. After ten retries, Lambda skips the batch and
+    // moves on to newer records. The sweeper then sends the skipped events.
     retryAttempts: 10,
-    // Less than the stream's 24 hours, so that dropped records are counted as DroppedEventCount.
+    // Let Lambda drop old records before the stream's 24-hour retention ends, so that they show up in the
+    // `DroppedEventCount` metric.
     maxRecordAge: Duration.hours(23),
     filters: streamFilters({ regions, wakeUps, globalTable }).map((pattern) => FilterCriteria.filter(pattern)),
     metricsConfig: { metrics: [MetricType.EVENT_COUNT] },

@@ -103,7 +103,7 @@ export class TransactionalOutbox extends OutboxBase {
     this.relay = this.createFunction('Relay', RELAY.timeoutSeconds, RELAY.memoryMb)
     this.sweeper = this.createFunction('Sweeper', SWEEPER.timeoutSeconds, (hints ? SWEEPER : RELAY).memoryMb)
     this.hintQueues = hints ? this.connectHints() : []
-    // A failed run is not repeated, because the next one follows within a minute.
+    // Do not retry a failed sweeper invocation, because the next one follows within a minute.
     this.sweeper.configureAsyncInvoke({ retryAttempts: 0, maxEventAge: Duration.minutes(1) })
     const { takeOverRegions = [], maxBatchingWindow, alarms = {} } = props
     const { relay, sweeper, table } = this
@@ -137,7 +137,8 @@ export class TransactionalOutbox extends OutboxBase {
       sweeper: sweeper.functionName,
       queues: Lazy.list({ produce: () => this.queueUrls() }),
     })
-    // The verifier reads this SSM parameter, so the parameter must exist before the schedule first fires.
+    // The verifier, which checks for lost events, reads this SSM parameter. So the parameter must exist before the
+    // verifier's schedule first fires.
     verifier?.schedule.node.addDependency(parameter)
     const crowded = props.role ?? this.verifier?.role
     if (crowded !== undefined) this.node.addValidation({ validate: () => warnIfRoleIsFull(this, crowded) })
@@ -155,11 +156,14 @@ export class TransactionalOutbox extends OutboxBase {
   }
 
   /**
-   * Creates a consumer and a route to its queue. If you pass the `consumer` prop, the route matches the handlers' event
-   * types, and the function gets write access to the outbox if a handler declares `emits`. Never change `id`, because
-   * outbox rows use it to record delivery. The consumer inherits the outbox's encryption key, removal policy and alarm
-   * settings, unless you override them. If `handler` is in another stack that is not nested in this one, the consumer
-   * is created in that stack.
+   * Creates a consumer and a route to its queue. Never change `id`, because each outbox row records by this name
+   * whether the queue has received its event.
+   *
+   * If you pass the `consumer` prop, the route matches the handlers' event types. The function also gets write access
+   * to the outbox if a handler has the `emits` option.
+   *
+   * The consumer inherits the outbox's encryption key, removal policy and alarm settings, unless you override them. If
+   * `handler` is in another stack that is not nested in this one, the consumer is created in that stack.
    *
    * @example
    * import type { IFunction } from 'aws-cdk-lib/aws-lambda'
@@ -192,16 +196,18 @@ export class TransactionalOutbox extends OutboxBase {
     if (outline !== undefined) checkTypes(consumer, outline, type)
     for (const route of outline ? deriveRoutes(outline, to, selection) : [{ ...selection, to }]) this.addRoute(route)
     this.dashboard?.addConsumer(consumer)
-    // The outbox's `metrics: false` also disables the `EventCount` metrics of the consumer's mapping. Keep them if the
-    // consumer has its own alarm settings, because the alarm for a stopped mapping reads them.
+    // If the outbox has `metrics: false`, also disable the `EventCount` metrics of the consumer's event source mapping.
+    // A consumer with its own `alarms` prop keeps these metrics, because its alarm for a stopped mapping reads them.
     if (this.props.metrics === false && !props.alarms) turnOffEventCounts(consumer.mapping)
     return consumer
   }
 
   /**
-   * Lets the grantee write events. If the grantee is a Lambda function, CloudFormation also deploys it after the relay
-   * and the sweeper, so that it cannot write a new event type before the route exists. This ordering applies only if at
-   * least one of the outbox's consumers has the `consumer` prop.
+   * Lets the grantee write events.
+   *
+   * If the grantee is a Lambda function, CloudFormation also deploys it after the relay and the sweeper, which contain
+   * the routes. The function then cannot write a new event type before its route exists. This ordering applies only if
+   * routes are derived from handlers, that is, if at least one consumer has the `consumer` prop.
    */
   override grantEnqueue(grantee: IGrantable): Grant {
     const hasDeclared = (): boolean => this.consumers().some(({ outline }) => outline !== undefined)

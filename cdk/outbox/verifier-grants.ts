@@ -11,15 +11,15 @@ import { policyLength, policyUse, statementsOf } from '../role-policies.ts'
 import { usesStackOf } from '../stacks.ts'
 
 /**
- * How many characters of the role's inline policy quota to leave unused. Usage can peak during a deployment: one stack
- * may add its inline policy before another stack has replaced its own with a managed policy.
+ * How many characters of the verifier role's inline policy quota to leave unused. A deployment can briefly need more
+ * than its end state: one stack may add an inline policy to the role before another stack has removed its old one.
  */
 const SPARE_CHARACTERS = 600
 
 /**
- * Returns a function that grants the verifier read access to consumers' ledger tables. The grants use inline policies
- * up to IAM's size limit, and then managed policies. If a consumer's stack depends on the outbox's stack, its policy is
- * created in the consumer's stack, to avoid a circular dependency.
+ * Returns a function that lets the verifier (the Lambda function that checks for lost events) read the consumers'
+ * ledger tables. The grants use inline policies up to IAM's size limit, and then managed policies. If a consumer's
+ * stack depends on the outbox's stack, the policy is created in the consumer's stack, to avoid a circular dependency.
  */
 export function createLedgerGrants(
   verifier: LambdaFunction,
@@ -44,8 +44,8 @@ export function createLedgerGrants(
     const earlier = newest.get(stack)
     if (earlier && policyLength(earlier, [...statementsOf(earlier.document), ...added]) <= MANAGED_CHARACTERS)
       return earlier
-    // Do not make the policy a child of the verifier function. The function would then depend on the policy, and
-    // through it on the consumer.
+    // Do not make the policy a child construct of the verifier's Lambda function. The function would then depend on the
+    // policy, and through it on the consumer's ledger table.
     const [scope, id] = isApart ? [consumer, suffix] : [verifier.node.scope ?? stack, consumer.node.addr.slice(-8)]
     const policy = new ManagedPolicy(scope, `VerifierLedgers${id}`, { roles: [role] })
     newest.set(stack, policy)
@@ -74,11 +74,12 @@ export function createLedgerGrants(
   }
 
   return (consumers) => {
-    // Skip consumers in another account or Region. The verifier discovers consumers through SSM parameters, so it would
-    // never find them.
+    // Skip consumers in another account or Region. The verifier function discovers consumers through the SSM parameters
+    // of its own account and Region, so it would never find them.
     const open = consumers.filter((one) => !granted.has(one) && !isElsewhere(one.queue, Stack.of(verifier)))
-    // Give the limited inline policy space to consumers in other stacks first. Consumers in the verifier's own stack
-    // can share one managed policy if that space runs out.
+    // IAM limits both the size of a role's inline policies and the number of its managed policies. So give the inline
+    // space to consumers in other stacks first: each such stack would need its own managed policy, but the consumers in
+    // the verifier's stack can share one.
     const rank = (one: OutboxConsumer): number => (usesStackOf(one, verifier) ? 0 : 1)
     for (const consumer of open.toSorted((a, b) => rank(a) - rank(b))) {
       granted.add(consumer)

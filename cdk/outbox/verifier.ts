@@ -27,8 +27,8 @@ const DESCRIPTION = 'Checks that each event of an outbox has reached its handler
 
 /**
  * Creates the verifier, a scheduled Lambda function that checks for lost events (`verify: true`). It can read the
- * outbox table and the consumers' ledger tables, and can write only its own result item. The `consumers` callback is
- * called at synthesis.
+ * outbox table and the consumers' ledger tables. It can write only the item in the outbox table that stores its result.
+ * The `consumers` callback is called at synthesis.
  */
 export function createVerifier(
   outbox: Construct,

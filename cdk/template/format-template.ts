@@ -1,7 +1,9 @@
 /** CloudFormation's size limit for an inline template body. A larger template must be uploaded to S3. */
 export const MAX_BODY_BYTES = 51_200
 
-/** A template as JSON. Each property of a resource is on one line, which keeps it small. */
+/**
+ * Formats a CloudFormation template as JSON. Each property of a resource is on one line, which keeps the file small.
+ */
 export function formatTemplate(template: unknown): string {
   return `${format(template, '')}\n`
 }

@@ -34,9 +34,9 @@ type Batch = Omit<Received, 'message' | 'soFar' | 'isFirst'> & {
 /**
  * Processes an SQS batch, and returns the messages that must stay in the queue. All other messages are finished.
  *
- * After a crash, any message that was being processed may have been the cause. Such a "suspect" is retried in
- * isolation: the rest of the batch is returned to the queue first. If the process crashes again, the suspect must be
- * the cause, and no other message uses up an attempt.
+ * After a crash, any message that was being processed may have been the cause. Each such message (`suspect`) is retried
+ * in isolation, after the rest of the batch is returned to the queue. If the process crashes again, that message must
+ * be the cause, and no other message uses up an attempt.
  */
 export async function runBatch(
   dependencies: ConsumerDependencies,
@@ -64,17 +64,17 @@ export async function runBatch(
       message,
       due: dueBeforeExpiry(dependencies, message, now + yieldSeconds(message.receiveCount) * 1000),
     }))
-  // Passing `now` as the deadline disables retries. If the request fails, SQS still redelivers the messages once this
-  // invocation's leases expire.
+  // Try only once to return the other messages to the queue: passing `now` as the deadline disables retries. If the
+  // request fails, SQS still redelivers them when their current visibility timeout ends.
   await returnToQueue(dependencies, yielding, now)
   const kept = await runGroups(dependencies, { messages: upToSuspect, lost, invocation, alone: true, looked })
   return [...others, ...kept]
 }
 
 /**
- * Checks the redelivered messages for a crash suspect: a message that was being handled when a process crashed. If
- * there are several, it picks the one with the highest receive count, so that none starves. `looked` is false if the
- * ledger could not be read.
+ * Looks for a redelivered message whose handler was running when a process crashed (`suspect`). If there are several,
+ * picks the one with the highest receive count, so that none starves. `looked` is false if the ledger could not be
+ * read.
  */
 async function findSuspect(
   { ledger, registry, logger }: ConsumerDependencies,
@@ -88,8 +88,9 @@ async function findSuspect(
     const own = claimRequest(
       taskOf({ message, invocation, alone: false, soFar: { progress: false, late: false } }, job),
     )
-    // With `onDeadLetter: 'hold'`, the group may have older events parked in the ledger, and delivering this message
-    // runs those first. A crash would then be recorded on the oldest parked event, so check that event instead.
+    // With `onDeadLetter: 'hold'`, older events of the group may be waiting in the ledger, and they run before this
+    // message's own event. If a process crashed, it was running the oldest of those events. So check the ledger row of
+    // that event instead.
     const held = job.holds ? await ledger.letters.holdOf(own, message.groupId).then(ledger.letters.head) : undefined
     const parked = held?.row
     return parked === undefined ? own : { ...own, id: parked.id, round: parked.round, about: undefined, parked }
@@ -100,8 +101,9 @@ async function findSuspect(
     return { looked: false }
   }
   let suspect: Message | undefined
-  // Consider only the first unfinished message of each group. A later message can look like a crash suspect, because
-  // the crashed process claimed it in advance. It cannot run yet, so isolating it would only delay the other groups.
+  // Only the first unfinished message of each group can have caused a crash. The next message can look interrupted too,
+  // because the crashed process claimed its ledger row in advance. That message cannot run yet, so retrying it in
+  // isolation would only delay the other groups.
   const firstUnfinished = new Map<string, Message>()
   for (const [n, { message }] of asked.entries()) {
     if ((firstUnfinished.get(message.group) ?? message) !== message) continue
@@ -160,8 +162,8 @@ const AFTER_EXIT_MS = 5000
 
 /**
  * Exits the process, because a handler is still running after its timeout. Lambda deletes no messages after an exit, so
- * this function first deletes the finished ones. If an SQS request fails, those messages are redelivered when their
- * leases expire.
+ * this function first deletes the finished ones. If an SQS request fails here, its messages are redelivered when their
+ * current visibility timeout ends.
  */
 async function endProcess(
   { queue, clock, logger, exit }: ConsumerDependencies,

@@ -30,7 +30,8 @@ import { createMappingGuard } from './untrusted-mapping.ts'
 export type ConsumerOptions = ReadingOptions & {
   /**
    * The name of the consumer: 1–64 letters, digits, `.`, `_` and `-`. Keep it stable, because the ledger deduplicates
-   * by this name. After a rename, past events are not sent again, but one that is redelivered runs a second time.
+   * by this name. After a rename, the consumer would handle a duplicate of a past event a second time. The rename
+   * itself resends nothing.
    */
   readonly name: string
   /** The idempotency store, which records the events that each handler has finished. Default: `createLedger()`. */
@@ -38,8 +39,9 @@ export type ConsumerOptions = ReadingOptions & {
   /** The queue and its dead-letter queue. Default: `createSqsQueue()`. */
   readonly queue?: ConsumerQueue
   /**
-   * Writes the events that your handlers pass to `ctx.commit`. It needs the same kind of client, account and Region
-   * as the ledger. Default: `createOutbox()` if `OUTBOX_TABLE` is set and you give no `ledger`.
+   * Writes the events that your handlers pass to `ctx.commit`. It must use the same account, Region and kind of
+   * DynamoDB client (document or low-level) as the ledger. Default: `createOutbox()` if `OUTBOX_TABLE` is set and you
+   * pass no `ledger`.
    */
   readonly outbox?: Committer
   /** Your handlers, made by `on`. */
@@ -61,8 +63,8 @@ export type ConsumerOptions = ReadingOptions & {
   /** The clock to use. Set it in tests. Default: the system clock. */
   readonly clock?: Clock
   /**
-   * How long other processes wait for a handler before they take over its event. 1–3,600 seconds. Default: until
-   * two seconds after the timeout of the function.
+   * The length of the lease on a running event. If this process crashes, another process can run the event once the
+   * lease has expired. 1–3,600 seconds. Default: until two seconds after the Lambda function's timeout.
    */
   readonly leaseSeconds?: number
   /**
@@ -72,19 +74,23 @@ export type ConsumerOptions = ReadingOptions & {
    */
   readonly retentionSeconds?: number
   /**
-   * Stops infinite loops of handlers that trigger each other. An event becomes a dead letter if the chain of events
-   * that caused it is longer than this. 1–1,000,000. Default: no limit, and an error is logged beyond 100.
+   * Stops infinite loops of handlers that trigger each other. An event's depth is the length of the chain of events
+   * that led to it. An event deeper than this becomes a dead letter. 1–1,000,000. Default: no limit, but an error is
+   * logged at a depth above 100.
    */
   readonly maxDepth?: number
-  /** Also logs the messages of your handlers' errors, which may contain data. Default: only in `dev` and the test kit. */
+  /**
+   * Whether to also log the messages of your handlers' errors, which may contain customer data. Default: true only in
+   * `dynamodb-outbox dev` and the test kit.
+   */
   readonly logErrorMessages?: boolean
 }
 
 const RETENTION = { min: 60, max: 1_209_600, default: 1_209_600, unit: 'seconds' }
 
 /**
- * How long the first batch after a cold start waits for the consumer's manifest (its list of handlers) to be written,
- * in ms.
+ * The maximum time that the first batch after a cold start waits for the DynamoDB request that stores the consumer's
+ * list of handlers, in ms. The batch can then reuse that request's connection.
  */
 const COLD_WAIT_MS = 250
 
@@ -119,12 +125,14 @@ export type Consumer = (event: SqsEvent, context: LambdaContext) => Promise<Batc
 
 /**
  * Creates a Lambda handler for an SQS queue, which runs your handlers. Its event source mapping needs
- * `ReportBatchItemFailures`.
+ * `ReportBatchItemFailures`. If the queue or the ledger is down, the messages stay in the queue, and no attempt is used
+ * up.
  *
- * You can import the consumer's file without setting its environment variables. If one is missing, the invocation fails
- * with an error that names it. The invocation also fails if the event does not come from SQS, or if a message needs a
- * retry while `OUTBOX_CONSUMER` is set without `OUTBOX_BATCH_ITEM_FAILURES`. If the queue or the ledger is down, the
- * messages stay in the queue, and no attempt is used up.
+ * You can import the consumer's file without setting its environment variables. An invocation fails in these cases:
+ * - A required environment variable is missing. The error names it.
+ * - The event does not come from SQS.
+ * - A message needs a retry, but the deployment has not confirmed `ReportBatchItemFailures`: it sets the variable
+ *   `OUTBOX_CONSUMER` without `OUTBOX_BATCH_ITEM_FAILURES`. Lambda might otherwise delete the message.
  *
  * @example
  * import { createConsumer, on } from 'dynamodb-outbox/consumer'
@@ -144,8 +152,8 @@ export function createConsumer(given: ConsumerOptions): Consumer {
   const writeManifest = createManifestWriter(options)
   const guardMapping = createMappingGuard()
   const checkPoller = createPollerCheck()
-  // Whether the ledger's DynamoDB client has yet to open a connection. We only know that for the default ledger,
-  // because a user-supplied client may already be in use.
+  // True until the first batch, because the ledger's DynamoDB client has no open connection before then. If the user
+  // passes a ledger, its client may already be in use, so assume that it is connected.
   let isCold = options.ledger === undefined
 
   const consume = async (event: SqsEvent, context: LambdaContext, fromMiddy: unknown): Promise<BatchResponse> => {
@@ -190,7 +198,8 @@ export function createConsumer(given: ConsumerOptions): Consumer {
   }
   // Use a rest parameter, because Lambda treats a handler with three declared parameters as callback-style.
   return async (event, context, ...[fromMiddy]: unknown[]) => {
-    // With a fake clock, the context's remaining time is not real time, so the keep-alive timer cannot use it.
+    // A timer keeps the Node.js event loop alive until the function's timeout. That timer runs in real time, so ignore
+    // the context's remaining time if a test has set a fake clock.
     const timeLeftMs = parts.clock === systemClock ? timeLeftIn(context) : undefined
     return keepAlive(consume(event, context, fromMiddy), timeLeftMs)
   }
@@ -199,8 +208,8 @@ export function createConsumer(given: ConsumerOptions): Consumer {
 /** Validates the options, and fills in the missing ones from the current environment variables. */
 function connect(options: ConsumerOptions) {
   const { clock = systemClock, queue = defaultQueue(), ledger = defaultLedger(clock) } = options
-  // Create a default outbox only with the default ledger. Both need the same kind of DynamoDB client, and a
-  // user-supplied ledger may use another kind.
+  // Create a default outbox only if the ledger is the default too. The two share transactions, so they need the same
+  // kind of DynamoDB client (document or low-level), and the user's ledger may use the other kind.
   const outboxTable = options.ledger === undefined && expandSettings()[VARIABLES.outboxTable]
   const { outbox = outboxTable ? createEventCommitter(outboxTable, clock, options.logger) : undefined } = options
   if (typeof queue?.deadLetter !== 'function') throw invalidSetting('queue', 'must be made by createSqsQueue')

@@ -37,9 +37,9 @@ export async function deadLetter(
   }
   if (stored.status === 'unavailable' && stored.reason === 'AccessDeniedException' && !task.job.holds) {
     const forgotten = await ledger.letters.isForgotten(eventId).catch(unavailable)
-    // IAM denied the ledger write, so the fallback is to send only the DLQ copy. Do not do that if an operator has
-    // erased the event with `forget`, or if checking for that failed with an error other than access denied. Keep the
-    // message in the queue instead.
+    // IAM denied storing the message in the ledger, so the fallback is to send it only to the DLQ. But an event that an
+    // operator has erased with `forget` must not be copied there. Keep the message in the queue if the event is erased,
+    // or if that check failed. If IAM denied the check too, send the message anyway.
     if (typeof forgotten === 'object' ? !wasDenied(forgotten) : forgotten)
       return notWritten(dependencies, task, exhausted, stored)
     const warning =
@@ -84,9 +84,9 @@ const ALARMING_AGE_MS = 30 * 60_000
  * Decides whether to stop retrying a failed send to the DLQ, so that the message's FIFO group can continue. The dead
  * letter is already stored in the ledger, but without a DLQ message no alarm would fire.
  *
- * So after the retry period, this triggers the dead-letter alarm with a special ledger read, and returns true. If that
- * read fails too, it returns false until the message is old enough to fire the `OldestMessage` alarm, or is about to
- * expire.
+ * So after the retry period, this calls `TransactGetItems` on the ledger and returns true. The dead-letter alarm also
+ * watches DynamoDB's metric for that call. If the call fails too, this returns false until the message is old enough to
+ * fire the `OldestMessage` alarm, or is about to expire.
  */
 async function continueWithoutDlqCopy(
   dependencies: Dependencies,
@@ -114,12 +114,12 @@ const MAX_BYTES = 1_048_576
 type Attributes = Readonly<Record<string, SqsAttribute>>
 
 /**
- * Builds the DLQ copy of a message. It has the original body, group and attributes, plus an attribute with the handler
- * name, the failure reason and an incremented `round`.
+ * Builds the message to send to the DLQ. It has the original body, group and attributes, plus an attribute with the
+ * handler name, the failure reason and an incremented redrive counter (`round`).
  *
- * The higher `round` tells the consumer that a redriven copy is not a duplicate, so the handler gets a fresh set of
- * attempts. That works for a redrive from the AWS console or from the CLI. The copy is deterministic, so a retry after
- * a crash builds an identical one.
+ * If an operator redrives the message, from the AWS console or the CLI, the higher counter tells the consumer that it
+ * is not a duplicate. The handler then gets a fresh set of attempts. The result is deterministic, so a retry after a
+ * crash builds an identical message.
  */
 export function deadLetterCopy(message: Letter, exhausted: Exhausted): DeadLetterCopy {
   const { id, name, round, attempts, failure } = exhausted
@@ -133,14 +133,15 @@ export function deadLetterCopy(message: Letter, exhausted: Exhausted): DeadLette
 }
 
 /**
- * Builds the SQS message attributes for a DLQ copy or a redrive: the original attributes, plus one that encodes
- * `rerun`. A replay's `events` flag, which lets handlers write their follow-up events again, is preserved.
+ * Builds the SQS message attributes for a message that goes to the DLQ or is redriven. They are the original
+ * attributes, plus one of ours that says which handlers must run again (`rerun`). If the message came from a replay
+ * that lets handlers write their follow-up events again, our attribute keeps that setting (`events`).
  *
- * If the message would exceed the SQS size limit, this drops the original attributes, and then ours if necessary. SQS
- * would otherwise reject the copy, and the message would block its group for days.
+ * SQS would reject an oversized message, which would block its group for days. So if there is no room, this drops the
+ * original attributes first, and then ours.
  *
- * Only messages from other producers are that large. Their SQS message id serves as the event id, so a redrive counts
- * as a new event even without our attribute.
+ * Only messages from other producers are that large, and they can be redriven without our attribute. Their event id is
+ * the SQS message id, which changes in a redrive, so the consumer does not see a duplicate.
  */
 export function rerunAttributes({ body, attributes }: Pick<Letter, 'body' | 'attributes'>, rerun: Rerun): Attributes {
   const { events } = decodeRerun(attributes[RERUN_ATTRIBUTE]?.stringValue ?? '') ?? {}

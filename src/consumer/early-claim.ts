@@ -10,9 +10,10 @@ import { isExpiring } from './retention.ts'
 import { type ConsumerDependencies, hasTimeFor, type JobOutcome, type Received, taskOf } from './run-job.ts'
 
 /*
- * The jobs of a group run sequentially, and each would wait for two round trips to the ledger: its claim and its
- * completion. An early claim saves one round trip. The consumer claims the next job in the request that completes the
- * current job, or concurrently with the current job's `ctx.commit`.
+ * A job is one handler's run for one message, and the jobs of a group run sequentially. Each job needs two writes to
+ * the ledger: a claim before it runs, and its completion afterward. To save one round trip, the consumer claims the
+ * next job in advance (an "early claim"). It does so in the request that completes the current job, or concurrently
+ * with the current job's `ctx.commit`.
  *
  *     claim 1 ── run 1 ── complete 1 ── run 2 ── complete 2 ── run 3 ── complete 3
  *                         claim 2                claim 3
@@ -22,8 +23,9 @@ import { type ConsumerDependencies, hasTimeFor, type JobOutcome, type Received, 
  */
 
 /**
- * How long a claim that was made in advance can be used without rechecking it, in ms. After that, the consumer renews
- * the claim before it starts the handler, because an operator may have discarded the event in the meantime.
+ * The consumer claims the next event's ledger row while the current handler is finishing. This is how long it trusts
+ * such a claim, in ms. An older claim is renewed before its handler starts, because an operator may have discarded the
+ * event in the meantime.
  */
 const TRUSTED_MS = 250
 /**
@@ -38,8 +40,9 @@ const WITHDRAW_MS = 5000
  */
 export type EarlyClaims = {
   /**
-   * Returns the callbacks with which a job takes over the claim that was made for it, and claims the next job. Call it
-   * right before the job starts. `outcomes` contains the results of this message's earlier jobs.
+   * Returns two callbacks for a job (one handler's run for one message). `takeEarlyClaim` gives the job the claim that
+   * was made for it in advance, and `onFinishing` claims the next job's ledger row. Call this right before the job
+   * starts. `outcomes` contains the results of this message's earlier jobs.
    */
   readonly hooksFor: (received: Received, job: Job, outcomes: ReadonlyMap<string, JobOutcome>) => Received['earlyHooks']
   /**
@@ -59,9 +62,11 @@ type OpenClaim = {
 }
 
 /**
- * Creates the tracker that claims each handler's ledger row in advance, for one message group of a batch. It claims
- * nothing from the first `lost` message on, because this process no longer owns that message. Returns undefined if the
- * ledger does not support early claims.
+ * Creates the object that claims each handler's ledger row in advance, for one message group of a batch. Returns
+ * undefined if the ledger does not support that.
+ *
+ * `lost` contains the messages whose receipt handle SQS has rejected. Another process may have received them, so
+ * nothing is claimed for such a message or for any later one.
  */
 export function createEarlyClaims(
   dependencies: ConsumerDependencies,
@@ -87,8 +92,9 @@ export function createEarlyClaims(
   const take = async (step: Step | undefined): Promise<EarlyClaim | undefined> => {
     if (open === undefined || open.step !== step) return undefined
     const early = await confirm(dependencies, open)
-    // The job now owns the claim, so stop tracking it. But if DynamoDB did not respond, the handler will not run
-    // although the write may have succeeded. Keep `open` in that case, so that `withdraw` releases the claim.
+    // The handler is about to start and takes over the claim, so stop tracking it in `open`. The exception is a claim
+    // to which DynamoDB did not respond. The handler will not run then, but the write may have locked the ledger row.
+    // Keep tracking that claim, so that `withdraw` releases it.
     if (early?.outcome.status !== 'unavailable') open = undefined
     return early
   }
@@ -100,8 +106,8 @@ export function createEarlyClaims(
       const begun = clock.now()
       const onFinishing = (): void => {
         if (open !== undefined || next === undefined) return
-        // Do not claim the next job if an earlier handler of this message needs a retry. The message then stays in the
-        // queue, and blocks the rest of its FIFO group.
+        // If an earlier handler of this message needs a retry, the message stays in the queue and blocks the rest of
+        // its FIFO group. So claim nothing in advance, because the claim might go unused.
         if ([...outcomes.values()].some(({ status }) => status === 'retry')) return
         received.invocation.noteRun(clock.now() - begun)
         if (isProbablyNew(next.message, received.message) && canStart(dependencies, received, next))
@@ -127,16 +133,19 @@ export function createEarlyClaims(
  * row, so the write would be wasted on a redelivery, redrive or duplicate.
  */
 function isProbablyNew(next: Message, current: Message): boolean {
-  // Two messages with the same event id share their ledger rows. Claiming a row for the second message could conflict
-  // with the transaction that is completing it for the first.
+  // Do not claim in advance for a duplicate of the current message. Both use the same ledger rows, so the claim could
+  // conflict with the transaction that is completing the current message.
   const isDuplicate = next !== current && next.id === current.id
-  // `life` is set if the event's id is a hash. Such an event may already have a ledger row under a different key, which
-  // inserting a new row would not detect.
+  // `life` is set only on events from this package's first release, whose id is a hash of their key. Such an event may
+  // already have a ledger row under another id, so a successful insert would not prove that it is new.
   const hasHashedId = next.content.ok && next.content.event.life !== undefined
   return next.receiveCount === 1 && next.rerun === undefined && !isDuplicate && !hasHashedId
 }
 
-/** Whether the handler of a step is expected to start as soon as the current one has finished. */
+/**
+ * Whether the given handler is expected to start on the given message as soon as the current handler has finished. Only
+ * then is it worth claiming its ledger row in advance.
+ */
 function canStart(dependencies: ConsumerDependencies, received: Received, { message, job }: Step): boolean {
   if (job.kind !== 'run' || job.holds || received.alone || isExpiring(dependencies, message)) return false
   return dependencies.ledger.pauses.until(job.name) === 0 && hasTimeFor(received, job)
@@ -157,7 +166,10 @@ async function confirm({ ledger, clock }: ConsumerDependencies, open: OpenClaim)
   return { outcome: renewed.status === 'written' ? { status: 'claimed', claim } : renewed }
 }
 
-/** Returns the claim if its write succeeded, or may have succeeded because DynamoDB did not respond (`unavailable`). */
+/**
+ * Returns the claim if it was written to the ledger. Also returns it if DynamoDB did not respond (`unavailable`),
+ * because the write may still have succeeded.
+ */
 function claimIn(outcome: ClaimOutcome | undefined): Claim | undefined {
   return outcome?.status === 'claimed' || outcome?.status === 'unavailable' ? outcome.claim : undefined
 }

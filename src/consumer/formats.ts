@@ -5,7 +5,10 @@ import { type Event, sha256 } from '../event/event.ts'
 import { NOT_JSON, type NumberReading, type ReadJson, readJson, withoutByteOrderMark } from '../event/read-json.ts'
 import type { Envelope } from '../handler/envelope.ts'
 
-/** An event that `decode` returns. If another message has the same source and id, it is a duplicate. */
+/**
+ * An event that your `decode` function returns. The consumer treats two events with the same `source` and `id` as
+ * duplicates.
+ */
 export type ForeignEvent = Pick<Event, 'id' | 'source' | 'type' | 'data'> & Partial<Event>
 
 type Members = Readonly<Record<string, unknown>>
@@ -69,8 +72,8 @@ function isCloudEvent(value: unknown): value is Members {
 }
 
 /**
- * Reassembles an event that was published with `detail: 'data'`. In that mode, `detail` has only the payload, and the
- * other fields are a JSON string in `resources`.
+ * Reassembles an event that the relay sent to EventBridge with the option `detail: 'data'`. In that mode, `detail` has
+ * only the payload, and the other fields are a JSON string in `resources`.
  */
 function wholeEvent(detail: unknown, resources: unknown): unknown {
   const [text]: readonly unknown[] = Array.isArray(resources) ? resources : []
@@ -98,8 +101,8 @@ function unwrapSnsNotification(value: unknown, reader: Reader): Unwrapped | unde
 }
 
 /**
- * Unwraps a message from a subscriber of an EventBridge V2 bus, which can have the event in `Data`, next to
- * `SystemMetadata`.
+ * Unwraps a message that a subscriber of an EventBridge V2 bus has delivered in the format `{ Data, SystemMetadata }`.
+ * The event is in `Data`.
  */
 function unwrapBusSubscription(value: unknown, { largeNumbers }: Reader): Unwrapped | undefined {
   const subscriber = Object(value)

@@ -20,16 +20,20 @@ import {
 const DONE = { status: 'done' } as const
 
 /**
- * How often to resend the DLQ copy of a dead letter that still blocks its group: half of the DLQ's 14-day retention.
+ * How often to send a dead letter to the DLQ again while it still blocks its group (`onDeadLetter: 'hold'`). SQS
+ * deletes the DLQ message after 14 days, which would clear the alarm.
  */
 const COPY_AGAIN_MS = 7 * 86_400_000
 
 /**
- * Runs a handler that has `onDeadLetter: 'hold'`. Rejects if the ledger is unavailable.
+ * Runs a handler that has `onDeadLetter: 'hold'`, which makes a group's later events wait behind a dead letter. Rejects
+ * if the ledger is unavailable.
  *
- * If the group is held behind a dead letter, the new event is first parked (stored in the ledger). The parked events
- * then run in order. The in-flight SQS message locks its FIFO group, so no later event can overtake them. That message
- * stays in the queue as long as any parked event can run.
+ * The waiting events are stored in the ledger (parked). If the group has any, this adds the new event to the end, and
+ * then runs them in order, unless the dead letter is still unresolved.
+ *
+ * The current SQS message stays in the queue until no waiting event can run. While in flight, it locks its FIFO group,
+ * so no later event can overtake them.
  */
 export async function runHolding(
   dependencies: ConsumerDependencies,
@@ -54,11 +58,11 @@ export async function runHolding(
 }
 
 /**
- * Runs the oldest event of a group that is held in the ledger (`onDeadLetter: 'hold'`). The caller moves on to the next
- * parked event only if the outcome is `done`.
+ * Runs the oldest of the events that wait in the ledger because of a dead letter in their group (`onDeadLetter:
+ * 'hold'`). The caller moves on to the next waiting event only if the outcome is `done`.
  *
- * `own` is the job for the SQS message that triggered this run. If that job says to dead-letter without running the
- * handler, as near `maxReceiveCount`, that applies to the oldest event instead.
+ * `own` is the job for the SQS message that triggered this run. Near `maxReceiveCount`, that job is to dead-letter the
+ * event without calling the handler. In that case, the oldest waiting event is dead-lettered instead.
  */
 async function runHead(
   dependencies: ConsumerDependencies,
@@ -83,8 +87,9 @@ async function runHead(
 }
 
 /**
- * Rebuilds the `Message` of an event that was parked in the ledger. The receive count and `sentAt` come from the
- * in-flight message, because that is the one that SQS redelivers and eventually expires.
+ * Rebuilds the `Message` of an event that was stored in the ledger to wait behind a dead letter. The event has no SQS
+ * message of its own, and runs while another message of its group is in flight. SQS redelivers and expires that other
+ * message, so the receive count and `sentAt` come from it.
  */
 function parkedMessage({ registry }: ConsumerDependencies, inFlight: Message, row: LedgerRow, letter: Letter): Message {
   const { messageId, body, attributes: messageAttributes, queueArn: eventSourceARN } = letter
@@ -101,8 +106,8 @@ function parkedMessage({ registry }: ConsumerDependencies, inFlight: Message, ro
 }
 
 /**
- * Keeps the dead-letter alarm firing while a group is held, by resending the DLQ copy before SQS deletes it after 14
- * days. If sending fails, the group's next event tries again.
+ * Keeps the dead-letter alarm firing while a dead letter blocks its group. SQS deletes the DLQ message after 14 days,
+ * so this sends a new one after a week. If sending fails, the consumer tries again when the group's next event arrives.
  */
 async function keepAlarmOn(
   { queue, ledger, clock }: ConsumerDependencies,

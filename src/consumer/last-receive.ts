@@ -1,20 +1,22 @@
 import type { JobOutcome, Received } from './run-job.ts'
 
 /*
- * After 1,000 receives, the queue's redrive policy moves a message to the DLQ. The message would not be saved in the
- * ledger, and nothing would trigger the events parked behind it. So the consumer dead-letters an unfinished event
- * itself shortly before that.
+ * After 1,000 receives, the queue's redrive policy moves a message to the DLQ without involving the consumer. The
+ * message would then not be saved in the ledger. With `onDeadLetter: 'hold'`, the events that wait in the ledger would
+ * also lose the message that triggers them. So the consumer dead-letters an unfinished event itself shortly before
+ * that.
  */
 
 const MAX_RECEIVES = 1000
 /**
  * The receive count at which the consumer dead-letters an unfinished event, before SQS does so at 1,000. Later messages
- * of the FIFO group were redelivered along with this one, so the margin leaves them 50 receives in which to run.
+ * of the same FIFO group came in the same batches, so their counts are as high. Stopping at 950 leaves them 50 receives
+ * in which to run.
  */
 const LAST_RECEIVE = 950
 /**
- * A message that is close to `maxReceiveCount` is not dead-lettered early if its retry delay is at least this long. At
- * that rate, its last 50 receives outlast the queue's 14-day retention.
+ * The consumer normally dead-letters an event 50 receives before `maxReceiveCount`. It does not if the retry delay is
+ * at least this long, because 50 such delays outlast the queue's 14-day retention.
  */
 const LONG_WAIT_MS = 11 * 3_600_000
 

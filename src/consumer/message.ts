@@ -16,7 +16,7 @@ export type Message = {
   readonly id: string
   readonly messageId: string
   readonly receiptHandle: string
-  /** The raw message body. It is copied unchanged to a dead letter. */
+  /** The raw message body. If the event becomes a dead letter, the body is stored and sent to the DLQ unchanged. */
   readonly body: string
   readonly attributes: Readonly<Record<string, SqsAttribute>>
   readonly queueArn: string
@@ -32,8 +32,9 @@ export type Message = {
   /** When the message was sent to this queue, in epoch milliseconds. */
   readonly sentAt: number
   /**
-   * Distinguishes a redrive or replay from a duplicate. It is normally 0. A redrive increments it, and a replay uses
-   * its start time in epoch milliseconds.
+   * A number that tells a redrive or replay from a duplicate: a finished event runs again only if this number is higher
+   * than the one in its ledger row. It is normally 0. A redrive increments it, and a replay sets it to the replay's
+   * start time in epoch milliseconds.
    */
   readonly round: number
   /** Set only on a replayed or redriven message. It lists the handlers that should run. */
@@ -45,7 +46,10 @@ export type Message = {
   readonly envelope: Envelope
   /** Calls the user's `decode` again to get a fresh copy of the event. Set only if `decode` produced the event. */
   readonly decodeAgain?: () => DecodedBody
-  /** True if a number was parsed as a string to avoid rounding, and the user has not set `largeNumbers`. */
+  /**
+   * True if a number in the payload was too large for JavaScript, and was parsed as a string. Set only if the user has
+   * not chosen a behavior with `largeNumbers`, so that the consumer can log a warning.
+   */
   readonly hasNumberAsText?: true
 }
 
@@ -56,8 +60,10 @@ export type { ForeignEvent }
  * notification. `record` is the whole SQS record.
  *
  * Return undefined for a message that you do not recognize, and the consumer tries its built-in formats. If you throw,
- * the message becomes a dead letter with your error. The one exception is a `SyntaxError` for an SNS message that is
- * not JSON, which is treated like returning undefined.
+ * the message becomes a dead letter with your error.
+ *
+ * You can still call `JSON.parse` on every body. If an SNS message is plain text, the resulting `SyntaxError` counts as
+ * returning undefined.
  */
 export type Decode = (body: string, record: SqsRecord) => ForeignEvent | undefined
 
@@ -78,7 +84,7 @@ export type ReadingOptions = {
   readonly largeNumbers?: LargeNumbers
 }
 
-/** Throws `INVALID_SETTING` for a wrong option. */
+/** Throws `INVALID_SETTING` if `decode`, `decodeFirst` or `largeNumbers` is invalid. */
 export function checkReading({ decode, decodeFirst, largeNumbers }: ReadingOptions): void {
   checkType('decode', decode, 'function')
   checkType('decodeFirst', decodeFirst, 'boolean')
@@ -101,7 +107,8 @@ export function readMessage(record: SqsRecord, reading: Decode | ReadingOptions 
       const event = decode?.(text, record)
       if (event instanceof Promise) return refusePromise(event)
       if (!event) return undefined
-      // The user's `decode` parsed the body, so the warning about large numbers does not apply.
+      // The event comes from the user's `decode`, not from our JSON parser. So do not warn that our parser has turned a
+      // large number into a string.
       numbers.gaveText = false
       decodeAgain = () => readMessage(record, reading).content
       return eventOf(event)
@@ -154,9 +161,11 @@ function firstSent({ eventBridge, sns }: Omit<Envelope, 'sqs'>, sentAt: number):
 }
 
 /**
- * Returns the id under which the ledger stores the event, normally `uniqueId(event)`. If another source had already
- * used that id, the event was stored under an id that includes its source. A redrive carries that id in `rerun.id`, so
- * that it finds the same row even after the other source's row has expired.
+ * Returns the id under which the ledger stores the event, normally `uniqueId(event)`.
+ *
+ * If events from two sources have the same id, the second is stored under a longer id that includes its source. A
+ * redrive of the second event carries that longer id in `rerun.id`. It then finds its ledger row even if the first
+ * event's row has expired, and the clash is no longer visible.
  */
 function ledgerId(event: Event, rerun: Rerun | undefined): string {
   return rerun?.id !== undefined && rerun.id === sourcedId(event) ? rerun.id : uniqueId(event)

@@ -13,7 +13,10 @@ type Instruments = {
   readonly flush?: (() => void) | undefined
 }
 
-/** The property of Lambda's context in which `instrumentConsumer` leaves its {@link Instrument}. */
+/**
+ * The key on the Lambda context under which the `instrumentConsumer` middleware stores its {@link Instrument}, the
+ * function that supplies the consumer's logger and metrics.
+ */
 export const INSTRUMENTS: symbol = Symbol.for('dynamodb-outbox.instruments')
 
 export type Instrument = (consumer: string, ledgerTable: string) => Instruments
@@ -40,8 +43,8 @@ export function instrumentsOf(
 }
 
 /**
- * Turns a body back into text if a middleware has parsed it. `@middy/event-normalizer` does that, also with the message
- * inside an SNS notification. Never throws.
+ * Converts a record's body back to a JSON string if a middleware such as `@middy/event-normalizer` has parsed it. Does
+ * the same for the message inside an SNS notification. Never throws.
  */
 export function withTextBody(record: SqsRecord): SqsRecord {
   const parsed: unknown = record?.body
@@ -58,12 +61,13 @@ export function withTextBody(record: SqsRecord): SqsRecord {
 
 /**
  * Makes middy's early timeout exit the process, as a real Lambda timeout would. `extra` is the third argument of the
- * Lambda handler.
+ * Lambda handler, which has middy's abort signal.
  *
- * middy aborts its signal and then responds to Lambda. Lambda would freeze the running handlers, and they would resume
- * in a later invocation, concurrently with their own retries. If the response is not an error, Lambda would also delete
- * the whole batch. So the process exits before middy responds. Outside Lambda, such as in a test, it keeps running but
- * starts no more handlers.
+ * Shortly before the function's timeout, middy aborts that signal and responds to Lambda. Lambda would then freeze the
+ * running handlers, and they would resume in a later invocation, concurrently with their own retries. If the response
+ * is not an error, Lambda would also delete the whole batch. So the process exits before middy responds.
+ *
+ * Outside Lambda, such as in a test, the process keeps running but starts no more handlers.
  */
 export function withEarlyTimeout(invocation: Invocation, extra: unknown, { logger, flush }: Instruments): Invocation {
   const { signal }: { signal?: unknown } = Object(extra)

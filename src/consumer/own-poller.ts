@@ -2,8 +2,8 @@ import type { Logger } from '../base/telemetry.ts'
 import type { Message } from './message.ts'
 
 /*
- * Warns about mistakes in a custom SQS poller. Unlike an event source mapping, it may pass incomplete records or
- * concurrent batches, which would otherwise go unnoticed.
+ * Warns about mistakes in a user's own SQS poller, which calls the consumer in place of a Lambda event source mapping.
+ * Such a poller may pass incomplete records, or several batches at once. Both mistakes would otherwise go unnoticed.
  */
 
 const ASK_FOR_SYSTEM_ATTRIBUTES = "the poller must receive with MessageSystemAttributeNames: ['All']"
@@ -13,8 +13,9 @@ const CONCURRENT_BATCHES =
   'several batches run in this process at once, so a crash can dead-letter healthy events; the poller must pass one batch at a time'
 
 /**
- * The warning to log when a custom SQS poller delivers an event that is already a dead letter. A redrive is marked by a
- * message attribute, so if the poller does not request attributes, the redrive looks like a duplicate and is skipped.
+ * The warning to log when a user's own SQS poller delivers an event that is already a dead letter. The message may be a
+ * redrive, which only a message attribute tells apart from a duplicate. If the poller does not request attributes, the
+ * consumer skips the redrive.
  */
 export const SKIPPED_DEAD_LETTER = `a message was skipped because its event is a dead letter; if it was redriven, ${ASK_FOR_MESSAGE_ATTRIBUTES}`
 

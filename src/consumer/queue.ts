@@ -2,8 +2,8 @@ import type { SqsRecord } from '../handler/envelope.ts'
 import type { SqsAttribute } from '../ledger/letter.ts'
 
 /**
- * The parts of Lambda's SQS event that a consumer reads. The types of `@types/aws-lambda` fit too, but you do not need
- * them.
+ * The parts of Lambda's SQS event that a consumer reads. `SQSEvent` from `@types/aws-lambda` is assignable to this
+ * type, but you do not need that package.
  */
 export type SqsEvent = { readonly Records: readonly SqsRecord[] }
 
@@ -20,17 +20,15 @@ export type BatchResponse = { batchItemFailures: { itemIdentifier: string }[] }
 
 /** The queue and dead-letter queue of a consumer, from `createSqsQueue`. Its functions never throw. @opaque */
 export type ConsumerQueue = {
-  /**
-   * Sets when messages become visible again. Gets at most 10 entries. Returns one outcome for each, in the same order.
-   */
+  /** Changes the visibility timeout of up to 10 messages. Returns one outcome for each entry, in the same order. */
   readonly setVisibility: (
     queueArn: string,
     entries: readonly VisibilityEntry[],
   ) => Promise<readonly VisibilityOutcome[]>
   /**
-   * Deletes the finished messages of a slow batch early, to unblock their FIFO groups. Takes at most 10 receipt
-   * handles, and returns one outcome for each, in the same order. If it is omitted, these groups wait until the whole
-   * batch has finished.
+   * Deletes up to 10 messages, and returns one outcome for each receipt handle, in the same order. In a slow batch, the
+   * consumer uses this to delete finished messages early, so that SQS delivers the next messages of their FIFO groups.
+   * Without this method, those groups wait for the whole batch.
    */
   readonly deleteMessages?: (
     queueArn: string,
@@ -40,13 +38,13 @@ export type ConsumerQueue = {
    * Returns the queue URL for a record's queue ARN. The `verify` command needs it to match the queue to this consumer.
    */
   readonly urlOf?: (queueArn: string) => string
-  /** Puts a copy into the dead-letter queue. */
+  /** Sends a copy of a failed message to the dead-letter queue. */
   readonly deadLetter: (copy: DeadLetterCopy) => Promise<DeadLetterOutcome>
 }
 
 export type VisibilityEntry = {
   readonly receiptHandle: string
-  /** Seconds from now, 0–43,200. */
+  /** The new visibility timeout, in seconds from now: 0–43,200. */
   readonly seconds: number
 }
 
@@ -64,8 +62,8 @@ export type DeadLetterCopy = {
   /** The SQS `MessageGroupId`. This and `deduplicationId` are sent only to a FIFO dead-letter queue. */
   readonly groupId: string
   /**
-   * Derived from the event, handler and redrive round, so that SQS drops a duplicate copy that is sent within 5
-   * minutes.
+   * The SQS `MessageDeduplicationId`. It stays the same if the consumer resends the same dead letter, so SQS drops the
+   * duplicate within 5 minutes. It changes if the event fails again after a redrive or replay.
    */
   readonly deduplicationId: string
   readonly attributes: Readonly<Record<string, SqsAttribute>>

@@ -10,7 +10,7 @@ import type { Message } from './message.ts'
  */
 
 export type Retention = Pick<AttemptDependencies, 'clock'> & {
-  /** How long the queue keeps a message. */
+  /** The message retention period of the consumer's queue. */
   readonly retentionSeconds: number
 }
 type Sent = Pick<Message, 'sentAt'>
@@ -37,8 +37,8 @@ export function isExpiring(retention: Retention, message: Sent): boolean {
 }
 
 /**
- * Caps the retry delay of a nearly expired message at this fraction of its remaining retention time. That results in at
- * most 160 deliveries.
+ * The longest retry delay for a message that SQS is about to expire, as a fraction of its remaining retention time. The
+ * delays shrink as the expiry nears, so the message is delivered up to 160 more times.
  */
 const EXPIRING_PART = 0.05
 
@@ -56,24 +56,24 @@ export function dueBeforeExpiry(retention: Retention, message: Sent, due: number
 /** A handler call is assumed to have hung if it takes at least this many ms and then needs a retry. */
 const HUNG_MS = 1000
 /**
- * How long to bypass a handler that has hung, as a multiple of the hung call's duration. After a 30-second hang, events
- * that SQS is about to expire are dead-lettered without a handler call for 10 minutes.
+ * If a handler hangs on an event that SQS is about to expire, the consumer dead-letters further such events without
+ * calling the handler. It does so for this multiple of the hung call's duration: 10 minutes after a 30-second hang.
  */
 const SKIP_FACTOR = 20
 
 const EXPIRING = 'the event waited so long that SQS was about to delete it'
 
 /**
- * For each consumer, maps a handler name to the time until which nearly expired events are dead-lettered without
- * calling that handler.
+ * For each consumer, maps the name of a handler that has hung to the time until which it is bypassed. Until then,
+ * events that SQS is about to expire are dead-lettered without calling that handler.
  */
 const skipping = new WeakMap<Registry, Map<string, number>>()
 
 /**
  * Runs a handler. If the event needs a retry but SQS is about to expire its message, dead-letters the event instead.
  *
- * If every call hung until the Lambda timeout, a long backlog would expire before each event had been tried. So after a
- * hung call, nearly expired events are temporarily dead-lettered without calling the handler.
+ * Each expiring event normally gets one last handler call. If those calls hang, they take so long that SQS deletes the
+ * rest of a large backlog. So after a hung call, expiring events are dead-lettered without a call for a while.
  */
 export async function runBeforeRetention(
   dependencies: AttemptDependencies & Retention & { readonly registry: Registry },
@@ -86,15 +86,15 @@ export async function runBeforeRetention(
     runAttempt(dependencies, { ...task, job: earlyDeadLetterJob(task.job, EXPIRING) })
   const begun = clock.now()
   if (isExpiring(dependencies, message) && begun < (skipping.get(registry)?.get(name) ?? 0)) return giveUp()
-  // A message that seems expired on arrival has a wrong timestamp or retention setting, so it is retried as usual.
-  // Check that before the handler runs: if SQS really expires the message during the call, this process has the last
-  // copy and must save it.
+  // Record whether the message is still within its retention period before the handler runs. If so, and it expires
+  // during the call, this process has the last copy and must dead-letter it. If not, its timestamp or the retention
+  // setting must be wrong, because SQS delivers no expired messages. It is then retried as usual.
   const wasKept = timeLeft(dependencies, message) >= 0
   const outcome = await runAttempt(dependencies, task)
   const now = clock.now()
   if (outcome.status !== 'retry' || !wasKept || now < endOfWaiting(dependencies, message)) return outcome
-  // A retry that is due immediately means that the invocation ran out of time. Allow it if SQS will keep the message
-  // for longer than this run took, because the retry gets a full invocation.
+  // If the retry is due immediately, the handler has not failed: the invocation just ran out of time. Retry instead of
+  // dead-lettering, provided that SQS keeps the message long enough for another run of the same length.
   if (outcome.due <= now && timeLeft(dependencies, message) > now - begun) return outcome
   if (now - begun >= HUNG_MS)
     skipping.set(registry, (skipping.get(registry) ?? new Map()).set(name, now + (now - begun) * SKIP_FACTOR))

@@ -29,7 +29,7 @@ export type ConsumerDependencies = AttemptDependencies &
 export type Received = {
   readonly message: Message
   readonly invocation: Invocation
-  /** Whether this process runs nothing else at the same time. */
+  /** True if the message is retried in isolation after a crash, with no other handler running in this process. */
   readonly alone: boolean
   /** Whether this is the first message of its group in the batch. */
   readonly isFirst: boolean
@@ -40,21 +40,27 @@ export type Received = {
   readonly looked: boolean
   /** What has happened in this message's group during the current invocation. */
   readonly soFar: {
-    /** True once a handler has finished one of the group's events, or has saved a checkpoint for it. */
+    /** True once a handler has finished one of the group's events, or has committed a page of work for one. */
     progress: boolean
     /** True if other handlers have already used part of the invocation's time. */
     late: boolean
   }
-  /** The event's ledger row. Set only when running the first parked event of a held group. */
+  /**
+   * The event's ledger row. Set only for an event that has waited in the ledger behind a dead letter (`onDeadLetter:
+   * 'hold'`), and has no SQS message of its own.
+   */
   readonly parked?: LedgerRow
-  /** Hooks that let the consumer claim the group's next job in the ledger while the current job is still finishing. */
+  /**
+   * Callbacks that let the consumer claim the ledger row for the group's next handler while the current handler is
+   * still finishing.
+   */
   readonly earlyHooks?: Pick<Task, 'onFinishing' | 'takeEarlyClaim'> | undefined
 }
 
 /** The result of running one handler for one message. A retry's `due` is in epoch milliseconds. */
 export type JobOutcome = { readonly status: 'done' | 'dead' } | (Omit<Retry, 'because'> & Partial<Retry>)
 
-/** Runs one handler for one message, and makes the message a dead letter after the last attempt. */
+/** Runs one handler for one message. If the handler's last attempt fails, turns the event into a dead letter. */
 export async function runJob(dependencies: ConsumerDependencies, received: Received, job: Job): Promise<JobOutcome> {
   const { clock, logger } = dependencies
   const { message, invocation, looked, soFar } = received
@@ -85,8 +91,9 @@ export async function runJob(dependencies: ConsumerDependencies, received: Recei
     logger.warn(SKIPPED_DEAD_LETTER, { eventId: message.id, handler: job.name })
   const outcome = ran.status === 'exhausted' ? await deadLetter(dependencies, message, task, ran.exhausted) : ran
   if (outcome.status === 'retry') return outcome
-  // A crash interrupted this event, so it must run in isolation. Requeue it, and the check at the start of the next
-  // batch will isolate it. That check needs the ledger, so back off longer if the ledger was unavailable.
+  // A crash interrupted this event's previous run, so it must be retried with no other handler running. The consumer
+  // arranges that only at the start of a batch, when it looks up redelivered events in the ledger. So return the
+  // message to the queue. If that lookup failed for this batch (`looked` is false), back off as after a ledger outage.
   if (outcome.status === 'suspect')
     return looked
       ? yieldToOthers(dependencies, received)
@@ -112,14 +119,14 @@ export function taskOf(
   const onTimeUsed = (): void => {
     soFar.late = true
   }
-  // If other handlers have already used part of the invocation, this handler does not count as running alone. It has
-  // less than the full time, so a Lambda timeout must not be blamed on it.
+  // If a handler runs in isolation (`alone`), a Lambda timeout counts as its failed attempt. That is fair only if it
+  // had the whole invocation. So clear `alone` if earlier handlers have used part of the time.
   return { job, arrival, time: invocation, alone: alone && !soFar.late, late: soFar.late, onTimeUsed }
 }
 
 /**
- * Whether the invocation has enough time left to start the job, including a possible rate-limit wait. A job that
- * dead-letters the event early always starts, because the message may not be delivered again.
+ * Whether the invocation has enough time left to start a handler, including a possible rate-limit wait. Always true if
+ * the job is only to dead-letter a message that SQS is about to remove, because there may be no next delivery.
  */
 export function hasTimeFor({ invocation }: Received, job: Job): boolean {
   return isEarlyDeadLetterJob(job) || invocation.hasTime(rateOf(job) && 1.5 * invocation.sleepMs)
@@ -127,7 +134,7 @@ export function hasTimeFor({ invocation }: Received, job: Job): boolean {
 
 /**
  * Returns a `retry` outcome that requeues the message, although nothing has failed. The message is due at once if its
- * group has made progress in this invocation. Otherwise the delay depends on its receive count.
+ * group has finished an event or a page in this invocation. Otherwise the delay grows with the receive count.
  */
 export function yieldToOthers({ clock }: AttemptDependencies, { message, soFar }: Received): JobOutcome {
   return { status: 'retry', due: clock.now() + (soFar.progress ? 0 : yieldSeconds(message.receiveCount) * 1000) }

@@ -51,7 +51,7 @@ export async function runMessage(
     const dues = [...outcomes.values()].flatMap((outcome) => (outcome.status === 'retry' ? outcome.due : []))
     return dues.length === 0 ? await closeMoved(dependencies, message, jobs) : Math.min(...dues)
   } catch (error) {
-    // An unexpected error, for example from a ledger that you wrote yourself, must not affect the other messages.
+    // An unexpected error, for example from a user's custom ledger, must not affect the other messages.
     const fields = { eventId: message.id, ...thrownFields(error) }
     logger.error('unexpected error; the message stays in the queue', fields)
     return clock.now() + waitSeconds(message.receiveCount) * 1000
@@ -78,8 +78,9 @@ async function startJob(dependencies: ConsumerDependencies, received: Received, 
 }
 
 /**
- * Closes a dead letter's original ledger row after a redrive, if the redrive used a different row. Rows are keyed by
- * event id and handler name. That key changes if the message had no handler at first, or could not be parsed.
+ * Marks a redriven dead letter as resolved if it has run under another ledger key than the one under which it failed.
+ * The key is the event id plus the handler name. It changes if the message had no handler when it failed, or could not
+ * be parsed. The old ledger row would otherwise stay listed as a dead letter.
  *
  * Returns a retry time if the ledger is unavailable, otherwise undefined.
  */

@@ -34,11 +34,12 @@ export type GroupWatch = {
  * Keeps a slow message group from delaying the other groups in its batch.
  *
  * Lambda deletes messages only when the invocation ends, and until then SQS delivers no later messages of their groups.
- * So in a slow batch, the consumer deletes finished messages itself, and returns unfinished ones to the queue.
+ * So in a slow batch, the consumer deletes finished messages itself, and returns unfinished ones to the queue. It does
+ * that for a group only after all the group's handlers have stopped, because SQS may then deliver the group to another
+ * process.
  *
- * An in-flight message locks its FIFO group, so a group's messages are released only after all its handlers have
- * stopped. The batch response does not depend on these SQS requests, so the batch never waits for them, and they are
- * safe to retry.
+ * The batch response is correct even if these SQS requests fail, so the batch never waits for them. They are safe to
+ * retry.
  */
 export function watchGroups(
   dependencies: ConsumerDependencies,
@@ -72,7 +73,8 @@ export function watchGroups(
     for (let failures = 0; done.size + kept.size > 0; ) {
       const pause = Math.min(LONGEST_PAUSE_MS, GATHER_MS * 4 ** failures)
       await clock.sleep(Math.max(pause, slowFrom - clock.now()), stop)
-      // Stop after the deadline: if this process was frozen, SQS may have redelivered its messages to another one.
+      // Stop after the invocation's deadline. Lambda may have frozen this process, and SQS may have redelivered the
+      // messages to another process since then.
       if (stop.aborted || clock.now() >= deadline) return
       const messages = await free()
       failures = messages === 0 ? 0 : failures + 1

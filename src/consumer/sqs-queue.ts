@@ -74,7 +74,8 @@ function openQueue(client: SQSClient, deadLetterQueueUrl: string, queueUrl?: str
       const failed = new Map(Failed.map((entry) => [entry.Id, entry]))
       return entries.map((_, n) => outcomeOf(failed.get(String(n))))
     } catch {
-      // Report `failed`, not `lost`: after an outage or a permission error, the receipt handles may still be valid.
+      // Do not report the receipt handles as invalid (`lost`). After an outage or a permission error, they may still be
+      // valid.
       return entries.map(() => 'failed')
     }
   }
@@ -123,7 +124,7 @@ function outcomeOf(failed: BatchResultErrorEntry | undefined): VisibilityOutcome
   return /InvalidParameterValue/.test(Code) && /receipt ?handle/i.test(Message) ? 'lost' : 'failed'
 }
 
-/** Converts attributes from the form that Lambda uses to the form that SQS accepts. */
+/** Converts message attributes from the format in Lambda's SQS event to the format of `SendMessage`. */
 export function toAttributes(
   attributes: Readonly<Record<string, SqsAttribute>>,
 ): Record<string, MessageAttributeValue> {

@@ -13,9 +13,11 @@ type Guard = (queue: ConsumerQueue, logger: Logger, all: readonly Message[], kep
  * Prevents message loss if the event source mapping lacks `ReportBatchItemFailures`. Without that setting, Lambda
  * deletes the whole batch unless the function throws.
  *
- * The guard is active if another tool deploys the function (`OUTBOX_CONSUMER` is set) and `OUTBOX_BATCH_ITEM_FAILURES`
- * is not `true`. If any message needs a retry, the guard deletes the finished messages and throws `INVALID_SETTING`. If
- * a delete fails, SQS redelivers that message, and the consumer skips it as a duplicate.
+ * The guard is needed only if the user creates the mapping with a tool other than our CDK constructs (`OUTBOX_CONSUMER`
+ * is then set). The user turns it off with `OUTBOX_BATCH_ITEM_FAILURES=true`.
+ *
+ * If any message needs a retry, the guard deletes the finished messages and throws `INVALID_SETTING`. If a delete
+ * fails, SQS redelivers that message, and the consumer skips it as a duplicate.
  */
 export function createMappingGuard(): Guard {
   let hasWarned = false

@@ -26,14 +26,15 @@ const MAX_CONCURRENT_REQUESTS = 10
  */
 const MAX_VISIBILITY_SECONDS = 12 * 3600 - 6000
 /**
- * The delay between a lease's expiry and the redelivery of its message, in ms. It allows for clock skew, so that every
- * process sees the lease as expired.
+ * How long after the end of an event's lease in the ledger SQS should redeliver the message, in ms. The delay allows
+ * for clock skew, so that the next process also sees the lease as expired.
  */
 const AFTER_LEASE_MS = 2000
 
 /**
- * Sets the batch's visibility timeout to end shortly after its leases expire, so that messages are redelivered promptly
- * after a crash. The queue's own, much longer visibility timeout then applies only if the function fails to start.
+ * Sets the visibility timeout of a new batch to end shortly after this invocation's leases in the ledger expire. After
+ * a crash, SQS then redelivers the messages as soon as another process can take them over. The queue's own, much longer
+ * visibility timeout applies only if the function fails before this call.
  *
  * Returns the messages that this process must not handle, because SQS rejected their receipt handle or they have no id.
  */
@@ -72,7 +73,10 @@ export async function returnToQueue(
   return left.length
 }
 
-/** Returns whole seconds, rounded up, so that no message comes back too early. */
+/**
+ * Converts a due time to an SQS visibility timeout in whole seconds. Rounds up, so that no message is redelivered too
+ * early.
+ */
 export function secondsUntil(due: number, now: number): number {
   return Math.min(MAX_VISIBILITY_SECONDS, Math.max(0, Math.ceil((due - now) / 1000)))
 }

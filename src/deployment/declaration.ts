@@ -31,8 +31,8 @@ export type ConsumerOutline = {
   }[]
   readonly ignore: readonly string[]
   /**
-   * Set if the consumer's `decode` can change any event's type. Its routes then cannot be derived from its handlers'
-   * event types.
+   * Set if the consumer passes every message to its own `decode` function, which can change the event's type. The
+   * consumer's routes then cannot be derived from its handlers' event types.
    */
   readonly decodeFirst?: true
 }
@@ -134,8 +134,9 @@ export function describeShortTimeout(limit: DeclaredTimeLimit | undefined, timeo
 }
 
 /**
- * Returns the event types to route to the consumer, or undefined if `decodeFirst` makes them unknown. They are sorted,
- * so that reordering handlers does not change the CloudFormation template.
+ * Returns the event types to route to the consumer. They are sorted, so that reordering handlers does not change the
+ * CloudFormation template. Returns undefined if the consumer has `decodeFirst`, because its decoder may turn any type
+ * into one that it handles.
  */
 export function handledTypes({ handlers, decodeFirst }: ConsumerOutline): string[] | undefined {
   return decodeFirst ? undefined : [...new Set(handlers.flatMap(({ types }) => types))].sort()
@@ -145,9 +146,10 @@ export function handledTypes({ handlers, decodeFirst }: ConsumerOutline): string
 export type Selection = { readonly source?: string | readonly string[]; readonly type?: string | readonly string[] }
 
 /**
- * Derives a consumer's routes from its handlers. The CDK constructs, `template`, `dev` and the test kit share this
- * function, so they all route events identically. An explicit `type` overrides the handlers' types. Ignored types get a
- * route with no destination, because an event that matches no route would become a dead letter.
+ * Derives a consumer's routes from its handlers. The CDK constructs, the `template` and `dev` commands and the test kit
+ * share this function, so they all route events identically. An explicit `type` overrides the handlers' types. The
+ * types in the consumer's `ignore` option get a route with no destination, because an event that matches no route would
+ * become a dead letter.
  */
 export function deriveRoutes<Destination>(
   outline: ConsumerOutline,

@@ -29,15 +29,18 @@ const MAX_NAME_BYTES_WITH_EXTRAS = 3000
 
 const hasRoom = (outline: ConsumerOutline): boolean => fits(handlerNames(outline), MAX_NAME_BYTES_WITH_EXTRAS)
 
-/** The consumer's `decodeFirst` option for its SSM parameter. Undefined if the parameter may have no room for it. */
+/**
+ * Returns the `decodeFirst` option, to be stored in the consumer's SSM parameter. Returns undefined if the handler
+ * names alone nearly fill the parameter's 4 KB.
+ */
 export function declaredDecodeFirst(outline: ConsumerOutline): boolean | undefined {
   return hasRoom(outline) ? outline.decodeFirst : undefined
 }
 
 /**
- * Returns a hash of the handlers' event types, to store in the SSM parameter when the full list does not fit. The CLI
- * uses it to tell whether the deployed version has run yet. Returns undefined if the full list fits, or if there is no
- * room even for the hash.
+ * Returns a hash of the handlers' event types, for a consumer whose SSM parameter has no room for the full list. The
+ * CLI compares the hash with the event types that the consumer has recorded in the ledger, to tell whether the deployed
+ * version has run yet. Returns undefined if the full list fits, or if even the hash does not.
  */
 export function declaredHash(outline: ConsumerOutline): string | undefined {
   return hasRoom(outline) && declaredTypes(outline) === undefined ? hashOfTypes(outline) : undefined

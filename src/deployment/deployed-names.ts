@@ -23,14 +23,20 @@ export type ConsumerParameter = ConsumerNames & {
    * the consumer.
    */
   readonly handler: string
-  /** Another tool deploys the function, so `handler` is only a placeholder. */
+  /**
+   * Set if the user deploys the consumer's Lambda function with another tool, such as Terraform. `handler` is then a
+   * dummy value, not the function's name.
+   */
   readonly ownFunction?: true
   readonly timeLimit?: DeclaredTimeLimit
   readonly emits?: DeclaredTypes
   readonly outboxTable?: string
 }
 
-/** The placeholder fields in a consumer's SSM parameter when another tool deploys its Lambda function. */
+/**
+ * The values for a consumer's SSM parameter if the name of its Lambda function is unknown, because the user deploys the
+ * function with another tool.
+ */
 export const OWN_FUNCTION = { handler: 'deployed-by-another-tool', ownFunction: true } as const
 
 type ConsumerNames = {
@@ -50,7 +56,7 @@ type ConsumerNames = {
  * `relay` and `sweeper` are absent.
  */
 export type DeployedOutbox = {
-  /** `<stack>/<path of the construct>`: unique in an account and Region. */
+  /** The outbox's name, `<stack>/<path of the construct>`. It is unique in an account and Region. */
   readonly name: string
   readonly outboxTable?: string
   readonly relay?: string
@@ -62,7 +68,7 @@ export type DeployedOutbox = {
      * mappings.
      */
     readonly ownFunction?: true
-    /** The longest `timeoutSeconds` of its handlers. */
+    /** The longest `timeoutSeconds` among the consumer's handlers. */
     readonly timeLimit?: DeclaredTimeLimit
     readonly emits?: DeclaredTypes
     /**
@@ -105,13 +111,13 @@ export function readDeployedOutboxes(parameters: readonly Parameter[]): readonly
 }
 
 /**
- * Determines which outboxes a consumer belongs to. The first rule that matches wins:
+ * Determines which outboxes a consumer belongs to. The first rule that finds any outbox wins:
  *
- * 1. The outboxes that send directly to its queue. There are none if, for example, an event bus is in between.
+ * 1. The outboxes that send directly to the consumer's queue, not through an event bus.
  * 2. The outbox that its handlers write events to or, if they write none, the outboxes in its stack.
  * 3. All outboxes.
  *
- * `isTied` is false if rule 2 or 3 leaves several candidates.
+ * `isTied` says whether the answer is certain. It is false if rule 2 or 3 finds several outboxes.
  */
 function ownersOf(
   { path, content }: ReadParameter<ConsumerParameter>,

@@ -1,9 +1,15 @@
 /* The deployment settings of the relay and the sweeper, shared by the CDK constructs, `doctor` and the test kit. */
 
 export const RELAY = {
-  /** Two minutes are enough, because after that time the sweeper picks up any row that is still unsent. */
+  /**
+   * The relay needs no more than two minutes, because the sweeper takes over any event that is still unsent after that
+   * time.
+   */
   timeoutSeconds: 120,
-  /** A batch is at most 6 MB and needs less than 256 MB of memory. The rest is for more CPU. */
+  /**
+   * The relay needs less than 256 MB, even for the largest batch of 6 MB. It gets more because Lambda allocates CPU in
+   * proportion to memory.
+   */
   memoryMb: 512,
 } as const
 
@@ -14,22 +20,30 @@ export const SWEEPER = {
    */
   timeoutSeconds: 75,
   /**
-   * Lambda provides one full vCPU at this size, so the sweeper clears backlogs quickly. An outbox without a wake-up
-   * queue uses the relay's smaller size instead, because its sweeper mostly sleeps until timers are due.
+   * Lambda provides one full vCPU at this size, so the sweeper clears backlogs quickly. If the outbox has no SQS queue
+   * for timers, the sweeper spends most of each run sleeping until timers are due. It then gets the relay's smaller
+   * size instead.
    */
   memoryMb: 1769,
 } as const
 
 export const VERIFIER = {
-  /** Shorter than the schedule interval. Overlapping runs would be safe, but would duplicate work. */
+  /**
+   * The timeout of the function that checks for lost events. It is shorter than the schedule interval, because
+   * overlapping runs would duplicate work, although they would be safe.
+   */
   timeoutSeconds: 600,
   memoryMb: 512,
   everyMinutes: 15,
-  /** The maximum number of days that the verifier may go without completing a full scan. */
+  /**
+   * How many days the verifier may go without completing a full scan for lost events. After that, the `VerifierLate`
+   * alarm fires.
+   */
   lateDays: 2,
   /**
-   * The shortest retention of outbox rows that the verifier supports, in days. It reports an event that is still
-   * unhandled two days before the row expires. Its scan can take two more days (`lateDays`) to reach that row.
+   * The shortest retention of outbox rows that the verifier supports, in days. A lost event can be resent only while
+   * its outbox row exists. The verifier reports an unhandled event once its row is within two days of expiring, and a
+   * full scan can take another two days (`lateDays`).
    */
   leastKeepDays: 4,
 } as const
@@ -48,7 +62,10 @@ export const STUCK = { periodMinutes: 5, periods: 4 } as const
 
 /** The relay's internal SQS queues, keyed by the name of the setting that holds each queue's URL. */
 export const HINT_QUEUES = {
-  /** The batch size is 1, so that one busy group never delays another. */
+  /**
+   * The queue through which the relay passes a group with many unsent events to another invocation. The batch size is
+   * 1, so that one such group never delays another.
+   */
   handOverQueueUrl: { name: 'hand-overs', fifo: true, batchSize: 1 },
   wakeUpQueueUrl: { name: 'wake-ups', fifo: false, batchSize: 10 },
 } as const
@@ -56,9 +73,9 @@ export const HINT_QUEUES = {
 export type HintSetting = keyof typeof HINT_QUEUES
 
 /**
- * Returns the batch size for one of the relay's internal queues. Normally each queue has its own size. If
- * `maxConcurrency` is set, the size is 10. Only a few invocations run then, and with one message each they would need
- * minutes to catch up after an outage.
+ * Returns the batch size for one of the relay's internal SQS queues, normally the size in `HINT_QUEUES`. If the event
+ * source mapping has a `maxConcurrency`, returns 10. Only a few invocations can run then, and with one message each
+ * they would need minutes to catch up after an outage.
  */
 export function hintBatchSize(setting: HintSetting, maxConcurrency: number | undefined): number {
   return maxConcurrency === undefined ? HINT_QUEUES[setting].batchSize : 10

@@ -3,9 +3,9 @@
  * have their maximum length.
  */
 
-/** Lambda's limit for the environment of a function, as JSON. */
+/** Lambda's size limit for all environment variables of a function, measured as JSON. */
 export const MAX_ENVIRONMENT_BYTES = 4096
-/** The limit of SSM for a parameter of the standard tier. */
+/** The size limit of an SSM parameter in the standard tier. */
 const MAX_PARAMETER_BYTES = 4096
 
 /** The size to assume for a value that is unknown until deployment: that of a queue URL with an 80-character name. */
@@ -39,8 +39,8 @@ export function estimatedBytes(resolved: unknown, measure: (text: string) => num
 }
 
 /**
- * How many bytes `estimatedBytes` overcounts for each Lambda function name. It assumes the length of a queue URL, but a
- * function name has at most 64 characters.
+ * A correction for each Lambda function name in an SSM parameter, in bytes. `estimatedBytes` assumes that an unknown
+ * value is as long as a queue URL, but a function name has at most 64 characters.
  */
 const SAVED_BY_FUNCTION = ADDRESS_BYTES - 64
 const PARAMETERS = {

@@ -1,24 +1,27 @@
 import { expandSettings, fromEnvironment } from './settings.ts'
 
 /*
- * Reads environment variables lazily. A CDK stack imports a consumer's file to get its options, without the function's
- * variables set. So a factory must not throw for a missing variable, and instead returns an object that reads it on
- * first use.
+ * Reads environment variables lazily. A CDK stack imports a consumer's file to get its options, and the Lambda
+ * function's variables are not set at that time. So functions such as `createLedger` must not throw if a variable is
+ * missing. They return an object that reads the variable on first use.
  */
 
 /**
- * The key of the function that lazily reads an environment variable. `Symbol.for` makes it work across multiple copies
- * of this package.
+ * The property under which a lazily configured object keeps the function that reads its environment variable.
+ * `Symbol.for` makes it work across multiple copies of this package.
  */
 const READ = Symbol.for('dynamodb-outbox.read-variable')
 
 type Missing = {
-  /** The name of the omitted option. `variable` is the environment variable that supplies its default. */
+  /**
+   * The name of the option that the user has omitted, such as `tableName`. `variable` is the environment variable that
+   * supplies its default.
+   */
   readonly option: string
   readonly variable: string
   /**
-   * A valid dummy value, which lets `create` validate the other options immediately. The object built from it is never
-   * called.
+   * A valid dummy value for the missing environment variable. `withVariable` builds a throwaway object with it, so that
+   * mistakes in the other options are reported immediately.
    */
   readonly example: string
   /**

@@ -1,9 +1,9 @@
 import { type ConsumerDeclaration, type ConsumerOutline, emittedTypes, type Selection } from './declaration.ts'
 
 /*
- * A gap is a misconfiguration that works locally, but fails or behaves differently once deployed. The CDK constructs,
- * `template`, `dev` and the test kit each pass the facts they know to `findGaps`, which skips checks whose facts are
- * missing.
+ * Finds misconfigurations ("gaps") that work locally, but fail or behave differently once deployed. The CDK constructs,
+ * the `template` and `dev` commands and the test kit all call `findGaps` with what they know about the app. It skips
+ * any check for which the caller lacks the information.
  */
 
 export type KnownConsumer = OwnParts & {
@@ -22,7 +22,7 @@ export type KnownConsumer = OwnParts & {
    */
   readonly isGranted?: boolean
   readonly lacksTimeout?: boolean
-  /** The routes that send to its queue. */
+  /** The routes that send to the consumer's queue. */
   readonly routes?: readonly Selection[]
 }
 
@@ -37,7 +37,7 @@ export function ownPartsOf({ ledger, outbox }: Pick<ConsumerDeclaration, 'ledger
 export type KnownCommits = {
   /** The qualified handler name, such as `shipping/ship`, or just `ship` if the consumer is unknown. */
   readonly handler: string
-  /** The `emits` of this handler. */
+  /** The event types that the handler lists in its `emits` option. */
   readonly declared: readonly string[] | undefined
   /**
    * Whether any handler of the same consumer declares `emits`, which grants their function write access to the outbox.
@@ -55,8 +55,8 @@ export type KnownTable = {
   /** The transaction actions used on the table, such as `Put` and `ConditionCheck`. */
   readonly actions: readonly string[]
   /**
-   * The environment variable that holds the table name. Present only if the variable comes from the `dev` command, so
-   * that it may be missing after deployment.
+   * The environment variable that holds the table name. Set only if the `dev` command has defined that variable,
+   * because the deployed function may then lack it.
    */
   readonly variable: string | undefined
 }
@@ -68,7 +68,7 @@ export type Facts = {
   readonly routes?: readonly Selection[]
   readonly commits?: readonly KnownCommits[]
   readonly tables?: readonly KnownTable[]
-  /** Types that were written, and that no consumer handles or ignores. */
+  /** The types of events that the app has written, but that no consumer handles or ignores. */
   readonly unhandled?: readonly string[]
 }
 
@@ -76,7 +76,7 @@ export type Gap = {
   readonly id: string
   /** `warning` for a likely mistake. `info` if an existing app may be configured this way on purpose. */
   readonly level: 'warning' | 'info'
-  /** The consumer on which to report this finding. */
+  /** The consumer to which the warning or info message is attached. */
   readonly consumer?: KnownConsumer
   /** A one-line message: the cause, its effect after deployment ("Deployed, …"), and the fix. */
   readonly text: string

@@ -44,8 +44,9 @@ export function splitRoutes(routes: readonly object[], placeholder: RegExp): Rou
 export type ReadFile = (path: string) => string
 
 /**
- * Rebuilds the routes from the file and the values that {@link splitRoutes} produced. A setting without `file` already
- * contains the routes, and is returned unchanged.
+ * Rebuilds routes that {@link splitRoutes} has split into a file in a Lambda layer and a list of deploy-time values.
+ * `setting` is the parsed environment variable. If it names no `file`, it contains the routes themselves, and is
+ * returned unchanged.
  *
  * Throws `INVALID_SETTING` if the file or any value is missing. With incomplete routes, the relay would skip a
  * destination and still mark events as relayed.

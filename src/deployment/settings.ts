@@ -1,19 +1,25 @@
 import { checkOptions, invalidSetting, isText, omitUndefined } from '../base/options.ts'
 import { joinRoutes, type ReadFile } from './routes-file.ts'
 
-/** Environment variables of the functions. The deployment sets them, and the functions read them. */
+/** The names of the environment variables that a deployment sets on the relay, the sweeper, producers and consumers. */
 export const VARIABLES = {
   /** Name of the outbox table. */
   outboxTable: 'OUTBOX_TABLE',
-  /** JSON list of {@link RouteSetting}. For large routes, it names a file in a layer instead. */
+  /**
+   * JSON list of {@link RouteSetting}. If the routes exceed Lambda's size limit for variables, it points to a file in a
+   * Lambda layer instead.
+   */
   routes: 'OUTBOX_ROUTES',
-  /** JSON list of Regions that have failed. This Region sends their events. Optional. */
+  /** For a global table: JSON list of the failed Regions whose events this Region's relay should send. Optional. */
   takeOverRegions: 'OUTBOX_TAKE_OVER_REGIONS',
-  /** How long a relayed row is kept, in seconds. Optional. */
+  /** How long an event stays in the outbox table after it was sent, in seconds. Optional. */
   keepRelayedSeconds: 'OUTBOX_KEEP_RELAYED_SECONDS',
-  /** URL of the relay's FIFO queue for busy groups. Optional. */
+  /**
+   * URL of the FIFO queue through which the relay passes a group with many unsent events to another invocation.
+   * Optional.
+   */
   handOverQueueUrl: 'OUTBOX_HAND_OVER_QUEUE_URL',
-  /** URL of the relay's standard queue for timers. Optional. */
+  /** URL of the standard queue that invokes the relay when a timer is due. Optional. */
   wakeUpQueueUrl: 'OUTBOX_WAKE_UP_QUEUE_URL',
   /** Name of the ledger table. */
   ledgerTable: 'LEDGER_TABLE',
@@ -25,11 +31,14 @@ export const VARIABLES = {
   queueRetentionSeconds: 'QUEUE_RETENTION_SECONDS',
   /** URL of the consumer's dead-letter queue. */
   deadLetterQueueUrl: 'DEAD_LETTER_QUEUE_URL',
-  /** The variables of a consumer as one JSON object, for a function that another tool deploys. Optional. */
+  /**
+   * All of a consumer's variables as one JSON object. Used if the consumer's function is deployed with a tool other
+   * than the CDK, such as Terraform. Optional.
+   */
   consumer: 'OUTBOX_CONSUMER',
   /**
-   * Set to `true` to confirm that the event source mapping has `ReportBatchItemFailures`, if another tool deploys the
-   * consumer. Optional.
+   * Set to `true` to confirm that the event source mapping has `ReportBatchItemFailures`. Needed only together with
+   * `OUTBOX_CONSUMER`, where the user creates the mapping. Optional.
    */
   batchItemFailures: 'OUTBOX_BATCH_ITEM_FAILURES',
 } as const
@@ -44,7 +53,8 @@ export const NO_METRICS_VARIABLE = 'POWERTOOLS_METRICS_DISABLED'
 export const DEV_VARIABLE = 'DYNAMODB_OUTBOX_DEV'
 
 /**
- * Lists the consumers that `dev` runs, as space-separated `--consumer` values. CLI commands in the `dev` shell read it.
+ * The environment variable through which `dynamodb-outbox dev` tells other CLI commands in its shell which consumers it
+ * runs. It holds space-separated values for the `--consumer` flag.
  */
 export const CONSUMERS_VARIABLE = 'DYNAMODB_OUTBOX_CONSUMERS'
 
@@ -60,8 +70,8 @@ export function isLocal(env: Environment = process.env): boolean {
 }
 
 /**
- * The name of a global symbol that is set once a process has created a consumer. `dev` checks it to avoid invoking an
- * unrelated function.
+ * The name of a global symbol that `createConsumer` sets. After loading a user's file, the `dev` command checks this
+ * symbol, so that it does not invoke an exported function that is not a consumer.
  */
 export const CONSUMER_MARK = 'dynamodb-outbox.consumer'
 
@@ -70,8 +80,8 @@ export function markConsumer(): void {
 }
 
 /**
- * A destination as an object of strings: its `kind`, its `name`, and the options of its publisher. The name is stored
- * with events, so never change it.
+ * The runtime settings of a destination, as strings: its `kind`, its `name`, and options such as `queueUrl`. Never
+ * change the name, because each outbox row records by name which destinations have received its event.
  * @opaque
  */
 export type DestinationSetting = Readonly<Record<string, string>> & { readonly kind: string; readonly name: string }
@@ -114,7 +124,7 @@ export function readRelaySettings(env: Environment, readFile?: ReadFile): RelayS
   }
 }
 
-/** The environment variables of relay and sweeper. Reverses {@link readRelaySettings}. */
+/** Builds the environment variables of the relay and the sweeper. The inverse of {@link readRelaySettings}. */
 export function relayEnvironment(settings: RelaySettings): Record<string, string> {
   const { tableName, routes, takeOverRegions = [], keepRelayedSeconds } = settings
   return {

@@ -1,6 +1,9 @@
 import { VERIFIER } from './deployed-settings.ts'
 
-/* Calculates the verifier's read rate. Both the verifier function and the `doctor` command use it. */
+/*
+ * Calculates how fast the verifier, the scheduled function that checks for lost events, may read DynamoDB. The `doctor`
+ * command uses the same calculation.
+ */
 
 /**
  * A table's size and capacity, from `DescribeTable`. `readCapacity` is in read units per second, and is undefined for
@@ -25,32 +28,38 @@ export function loadOf(table: Described): TableLoad {
     table.BillingModeSummary?.BillingMode === 'PAY_PER_REQUEST'
       ? table.OnDemandThroughput?.MaxReadRequestUnits
       : table.ProvisionedThroughput?.ReadCapacityUnits
-  // DynamoDB writes "no limit" as 0 or -1.
+  // `DescribeTable` reports "no limit" as 0 or -1.
   const readCapacity = units !== undefined && units > 0 ? units : undefined
   return { rows: table.ItemCount ?? 0, bytes: table.TableSizeBytes ?? 0, readCapacity }
 }
 
-/** The time reserved at the end of each verifier invocation to finish the current step and store the result. */
+/**
+ * The time reserved at the end of each invocation of the verifier (the function that checks for lost events), to finish
+ * its current step and store the result.
+ */
 export const RESERVE_SECONDS = 60
 const WORKING_SECONDS_A_DAY = (86_400 * (VERIFIER.timeoutSeconds - RESERVE_SECONDS)) / (VERIFIER.everyMinutes * 60)
 
 /**
- * The fraction of a table's read capacity that the verifier uses. It uses more if a full scan would otherwise take over
- * a day.
+ * The fraction of a table's read capacity that the daily check for lost events uses. It uses more if a full scan would
+ * otherwise take over a day.
  */
 export const CAPACITY_SHARE = 0.25
 
 /**
- * The verifier's estimated throughput. A row costs 0.12 ms of CPU, and the default memory size provides 0.29 vCPU. The
- * remaining time is spent waiting for DynamoDB.
+ * An estimate of how many outbox rows the verifier checks per second. A row costs 0.12 ms of CPU, and the default
+ * memory size provides 0.29 vCPU. That would allow 2,400 rows, but some time goes to waiting for DynamoDB.
  */
 const ROWS_A_SECOND = 2000
-/** The maximum number of rows that the verifier can scan within `lateDays` at its default memory size. */
+/**
+ * The largest number of outbox rows that the verifier can scan at its default memory size before the `VerifierLate`
+ * alarm fires (`lateDays`).
+ */
 export const mostRows = (): number => ROWS_A_SECOND * WORKING_SECONDS_A_DAY * VERIFIER.lateDays
 
 /**
- * Returns how many read units per second the verifier may consume on a table, or undefined for no limit. A full run
- * scans the outbox table, and reads at most every ledger row.
+ * Returns how many read units per second the check for lost events may consume on a table, or undefined for no limit.
+ * One full check scans the outbox table, and reads each ledger row at most once.
  */
 export function paceOf(kind: 'outbox' | 'ledger', { rows, bytes, readCapacity }: TableLoad): number | undefined {
   if (readCapacity === undefined) return undefined

@@ -21,13 +21,16 @@ export async function runAttempt(dependencies: AttemptDependencies, task: Task):
   if (answer !== undefined) return endAttempt(dependencies, attempt, answer)
   const slot = await waitForSlot(dependencies, attempt, job)
   if (slot.status !== 'free') return slot
-  // Do not await anything between this check and the handler call, or the check could be stale.
+  // Do not await anything between `mayStart` and `callHandler`. The handler could be paused, or miss its start time
+  // under the rate limit, during that wait.
   if (!mayStart(dependencies, attempt, slot)) return releaseBeforeStart(dependencies, attempt)
   const end = await callHandler(dependencies, attempt, job)
   return endAttempt(dependencies, attempt, decideResult(dependencies, attempt, end))
 }
 
-/** Ends an attempt that has no handler to run. Its event becomes a dead letter. */
+/**
+ * Ends an attempt without calling a handler, for example because the event has none. The event becomes a dead letter.
+ */
 export function giveUp(dependencies: AttemptDependencies, attempt: Attempt): Promise<TaskOutcome> {
   const { reason = 'it has no handler' } = attempt.job
   return endAttempt(dependencies, attempt, failure(dependencies, permanentError(reason)))

@@ -28,8 +28,8 @@ const FORGOTTEN = 'the event was to be forgotten: run `forget` again'
  * Claims the event in the ledger and returns the new attempt. If the handler must not run, for example because it is
  * paused or the event is a duplicate, returns a `TaskOutcome` instead.
  *
- * The attempt dead-letters the event without calling the handler in two cases: `forget` has marked the event for
- * erasure, or the handler has committed too many `next` cursors for it.
+ * In two cases, the returned attempt only dead-letters the event, without calling the handler: an operator has asked to
+ * erase the event with `forget`, or the handler has reached the limit on pages for one event.
  */
 export async function beginAttempt(dependencies: AttemptDependencies, task: Task): Promise<Attempt | TaskOutcome> {
   const { ledger, telemetry, clock } = dependencies
@@ -38,8 +38,9 @@ export async function beginAttempt(dependencies: AttemptDependencies, task: Task
   const pauses = isEarlyDeadLetterJob(task.job) ? undefined : ledger.pauses
   const isPaused = (): boolean => (pauses?.until(name) ?? 0) > 0
   const pauseFailure = (): Unavailable | undefined => pauses?.failure(name)
-  // The process caches which handlers are paused. Normally, refresh that cache in parallel with the claim, to add no
-  // latency. If the handler appears paused, or the last refresh failed, wait for the refresh before claiming.
+  // The process caches which handlers are paused. Normally, refresh that cache while claiming the ledger row, to add no
+  // latency. But if the cache says that this handler is paused, or its last refresh failed, refresh it first and claim
+  // afterward.
   const askedAt = clock.now()
   const refreshed = pauses?.refresh([name])
   if (isPaused() || pauseFailure() !== undefined) await refreshed
@@ -48,8 +49,9 @@ export async function beginAttempt(dependencies: AttemptDependencies, task: Task
   if (unread !== undefined) return waitForLedger(dependencies, task, unread)
 
   const request = claimRequest(task)
-  // An older release stored legacy events under a longer ledger id, so check there too. Skip this check for
-  // `createClaimer`, so that its IAM role needs no read permission.
+  // An event from this package's first release (`life` is set) may have been handled under a longer ledger id, which an
+  // older release used. Check that row too. Skip the check for `createClaimer` (`own-loop`), so that its IAM role needs
+  // no read permission.
   const mayHaveLongId = event?.life !== undefined && task.job.kind !== 'own-loop'
   const former = mayHaveLongId ? await readByLongId(ledger, event, request) : undefined
   if (former?.status === 'done' || former?.status === 'unavailable') return notClaimed(dependencies, task, former)
@@ -64,8 +66,9 @@ export async function beginAttempt(dependencies: AttemptDependencies, task: Task
   if (takenOver !== undefined) telemetry.count('takenOver')
   if (takenOver === 'crashed') telemetry.count('crashed')
 
-  // The tombstone, which says whether the event was erased, was read under `id`. If an event from another source
-  // already has that id, the ledger claims this event under a different id. In that case, read the tombstone again.
+  // We have checked whether `forget` has erased the event by reading its marker item (`tombstone`) under `id`. But if
+  // an event from another source already uses that id, the ledger has claimed this event under a different id. Then
+  // repeat the check with that id.
   const tombstone = claim.id === id ? read : await readTombstoneBeforeRun(dependencies, task, claim.id)
   if (clock.now() - askedAt > REFRESH_MS) await pauses?.refresh([name])
   if (isPaused()) {
@@ -91,11 +94,12 @@ export async function beginAttempt(dependencies: AttemptDependencies, task: Task
 /**
  * Claims the event's ledger row.
  *
- * The ledger refuses if the event has reserved a later start time under a rate limit. If that reservation is obsolete,
- * for example after a queue purge, this function claims again and ignores it.
+ * An event that waits under a rate limit has a reserved time, and the ledger refuses a claim before then. The
+ * reservation can become obsolete, for example if a purge has removed the backlog ahead of it. This function then
+ * claims again, ignoring the reservation.
  *
- * An event that a crash interrupted keeps its reservation. It must run in isolation, and the consumer only isolates
- * events that are due.
+ * An event that a crash interrupted still waits for its reserved time. It must be retried in isolation, and the
+ * consumer arranges that only for events that are due.
  */
 async function claimRow(dependencies: AttemptDependencies, task: Task, request: ClaimRequest): Promise<ClaimOutcome> {
   const outcome = await dependencies.ledger.claim(request)
@@ -112,8 +116,8 @@ async function claimRow(dependencies: AttemptDependencies, task: Task, request: 
 const AFTER_PAUSE_SECONDS = 180
 
 /**
- * Schedules a retry for an event whose handler is paused. The event comes back with the normal backoff instead of
- * waiting for the whole pause, because an operator may end the pause early.
+ * Schedules a retry for an event whose handler is paused. The event is redelivered with the normal backoff, even during
+ * the pause, so that it runs soon if an operator ends the pause early.
  */
 function waitForResume({ ledger, telemetry, clock }: AttemptDependencies, task: Task): Retry {
   telemetry.count('deferred')
@@ -123,7 +127,10 @@ function waitForResume({ ledger, telemetry, clock }: AttemptDependencies, task: 
   return { status: 'retry', due: dueWithJitter(Math.max(seconds, yieldSeconds(number)), clock), because: 'pause' }
 }
 
-/** Returns what to do with an event whose handler may not run now. */
+/**
+ * Decides what happens to an event whose ledger row could not be claimed, for example because it is a duplicate or its
+ * retry is not due yet.
+ */
 async function notClaimed(
   dependencies: AttemptDependencies,
   task: Task,
@@ -148,9 +155,10 @@ async function notClaimed(
       return outcome
     case 'unavailable': {
       const { claim, reason } = outcome
-      // DynamoDB may have written the claim although we got no response. Usually its lease can simply expire. But for a
-      // run in isolation, an expired lease counts as a crash. And a `createClaimer` loop retries immediately, and would
-      // find the event locked. So release the claim in these two cases.
+      // DynamoDB may have written the claim although we got no response. Usually we let its lease expire, but two cases
+      // need an explicit release:
+      // - The event is being retried in isolation after a crash. An expired lease would count as another crash.
+      // - The caller is `createClaimer`, whose user retries immediately and would find the event locked.
       if (claim !== undefined && (claim.status === 'alone' || task.job.kind === 'own-loop'))
         await releaseUnusedClaim(dependencies, task, claim, reason)
       return waitForLedger(dependencies, task, outcome)

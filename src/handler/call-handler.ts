@@ -38,8 +38,8 @@ export async function callHandler(
         attempt: claim.attempts + 1,
         signal: (limit ?? time).signal,
         redriven: arrival.redriven,
-        // The key stays the same across redrives and replays, so that downstream services can deduplicate the repeated
-        // calls.
+        // The idempotency key stays the same across redrives and replays, so that downstream services can deduplicate
+        // the repeated calls.
         idempotencyKey: sha256(`${knownAs} ${job.name}${cursor === undefined ? '' : ` ${cursor}`}`),
         commit: commits.commit,
         logger,
@@ -55,8 +55,9 @@ export async function callHandler(
   const unwatch = time.onDeadline?.(() => {
     isOutOfTime = true
     logger.warn(OUT_OF_TIME, {})
-    // Note in the ledger that Lambda is about to time out, so that a later dead letter can give this as its reason.
-    // This matters only if the event runs in isolation, because only then does a Lambda timeout use up an attempt.
+    // Record in the ledger that Lambda is about to time out, so that a later dead letter can give this as its reason.
+    // Do that only for an event that is retried in isolation after a crash. For any other event, a Lambda timeout does
+    // not count as a failed attempt.
     if (claim.status === 'alone') void ledger.noteOutOfTime(claim)
   })
   const begun = clock.now()
@@ -79,17 +80,17 @@ export async function callHandler(
     thrown,
     timeout,
     wasAlone,
-    // The deadline timer sets `isOutOfTime`, but a handler that blocks the event loop can return before that timer
-    // fires. So on Lambda (where `unwatch` is set), also check whether the handler's timeout was cut short by the
-    // deadline.
+    // A timer sets `isOutOfTime` shortly before the Lambda timeout. A handler that blocks the event loop can return
+    // after that deadline, but before the timer has fired. So on Lambda (where `unwatch` is set), also check
+    // `isCutShort`, which says that the deadline came before the handler's own `timeoutSeconds`.
     isOutOfTime: isOutOfTime || (unwatch !== undefined && timeout?.isCutShort === true),
     isPaging: cursor !== undefined || commits.hadNext(),
   }
 }
 
 /**
- * A chain of events causing other events is probably an infinite loop beyond this depth. Lambda's recursion detection
- * does not cover loops through DynamoDB.
+ * If a chain of events that cause each other is longer than this, it is probably an infinite loop. Lambda's recursion
+ * detection does not cover loops through DynamoDB.
  */
 const USUAL_DEPTH = 100
 

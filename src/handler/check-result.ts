@@ -10,12 +10,12 @@ const NEVER_RUNS =
   'the result is an Observable or an Effect that nothing runs, but the event counts as handled; return lastValueFrom(observable) or Effect.runPromise(effect)'
 
 /**
- * Checks a handler's return value. If the handler wrote `return retryLater(…)` or `return permanentError(…)`, this
- * function throws that error. Any other value is a success, but logs a warning if it looks like a failure, such as `{
- * ok: false }`.
+ * Checks a handler's return value. If the handler wrote `return retryLater(…)` or `return permanentError(…)` instead of
+ * `throw`, this function throws that error. Any other value counts as a success, with a warning if it looks like a
+ * failure, such as `{ ok: false }`.
  *
- * `processOnce` sets `isAnswer`, because its caller receives the value and can check it. Properties such as `ok` and
- * `error` then cause no warning.
+ * `isAnswer` turns off the warning for properties such as `ok` and `error`. `processOnce` sets it, because there the
+ * user's code receives the value and can check it.
  */
 export function checkResult<Result>(result: Result, logger: HandlerLogger | undefined, isAnswer = false): Result {
   // Check each element of an array too, because the handler may return the result of `Promise.all`.
@@ -30,7 +30,10 @@ export function checkResult<Result>(result: Result, logger: HandlerLogger | unde
   return result
 }
 
-/** Throws unless `when` has returned `true` or `false`. Otherwise a forgotten `return` would drop every event. */
+/**
+ * Throws unless the handler's `when` filter has returned `true` or `false`. If undefined counted as false, a forgotten
+ * `return` would drop every event.
+ */
 export function checkWhenResult(answer: unknown): boolean {
   if (typeof answer === 'boolean') return answer
   const isPromise = typeof propertyOf(answer, 'then') === 'function'
@@ -47,7 +50,8 @@ const EFFECT_MARKS = [Symbol.for('effect/Effect'), '~effect/Effect']
 
 /** Whether the value is an Observable or an Effect, which does nothing until it is subscribed to or run. */
 function isLazy(value: unknown): boolean {
-  // Exclude Effect's completed results, such as Exit and Either. They have the same marker property, but also a `_tag`.
+  // The Effect library's finished results, such as Exit and Either, do not need to be run. They have the same marker
+  // property as an Effect, so exclude them by their `_tag`.
   const isEffect = EFFECT_MARKS.some((mark) => mark in Object(value)) && propertyOf(value, '_tag') === undefined
   // Recognize an Observable by `subscribe` and `pipe` together, because many other objects have a `subscribe` method.
   return isEffect || ['subscribe', 'pipe'].every((name) => typeof propertyOf(value, name) === 'function')
@@ -58,8 +62,8 @@ function isLazy(value: unknown): boolean {
  * `retryLater` function itself.
  */
 function isUnfinished(value: unknown): boolean {
-  // Recognize `retryLater` by a string literal in its source, which survives minification. Importing it for comparison
-  // would add it to every bundle.
+  // Detect `return retryLater` without parentheses. The function is recognized by a string literal in its source, which
+  // survives minification. Importing it for comparison would add it to every bundle.
   if (typeof value === 'function') return /["'`]retryLater["'`]/.test(String(value))
   return isError(value) || /Promise|Generator/.test(Object.prototype.toString.call(value))
 }

@@ -16,8 +16,8 @@ import type { TimeLimit } from './time-limit.ts'
 /** The outcome of the `ctx.commit` calls in one handler run. */
 export type CommitState =
   /**
-   * Nothing was committed: `ctx.commit` was not called, or a user-supplied condition failed. The outcome depends on
-   * whether the handler returns or throws.
+   * Nothing was committed: the handler did not call `ctx.commit`, or one of its own condition expressions failed. The
+   * attempt still succeeds if the handler returns, and fails if it throws.
    */
   | { readonly status: 'open' }
   /** The commit was written, and the event is done. Nothing that the handler does now can change that. */
@@ -28,11 +28,15 @@ export type CommitState =
    */
   | { readonly status: 'paged' }
   /**
-   * The commit failed or got no response, for a reason outside the handler: a transaction conflict, throttling, an
-   * outage or a lost claim. The event is retried without using up an attempt.
+   * The commit failed or got no response, and the handler is not to blame. The cause is a transaction conflict,
+   * throttling, an outage, or another process that has taken over the event. The event is retried without using up an
+   * attempt.
    */
   | { readonly status: 'undecided'; readonly error: OutboxError }
-  /** The request itself was wrong. This is a failure, even if the handler ignores the error and returns. */
+  /**
+   * The commit was invalid, for example because an item is malformed. The attempt fails, even if the handler catches
+   * the error and returns.
+   */
   | { readonly status: 'refused'; readonly error: unknown }
 
 type CommitContext = {
@@ -41,8 +45,9 @@ type CommitContext = {
    * Returns the final commit state. Waits for a commit that is still in flight, because the handler may not have
    * awaited it.
    *
-   * After this call, `ctx.commit` rejects. Otherwise a late commit could find the event already marked as handled, and
-   * wrongly conclude that its own writes had succeeded.
+   * After this call, `ctx.commit` rejects. A late commit could find that this attempt has already marked the event as
+   * handled. It would mistake that for its own earlier request, and report success although its items were never
+   * written.
    */
   readonly end: () => Promise<CommitState>
   /**
@@ -101,8 +106,8 @@ export function createCommitContext(
     answers.find(({ isAwaited, failure }) => failure && !isAwaited)?.failure
 
   /**
-   * Throws if another `ctx.commit` call failed without being awaited. Committing now would mark the event as handled,
-   * and silently lose that call's writes.
+   * Throws if another `ctx.commit` call of this handler has failed, and the handler never awaited it. The current
+   * commit would otherwise mark the event as handled, and the failed call's writes would be lost unnoticed.
    */
   const checkOthers = async (): Promise<void> => {
     await Promise.resolve()
@@ -148,8 +153,8 @@ export function createCommitContext(
       return alsoAsList(committed(items, options, outcome))
     }
     const error = commitError(outcome, items)
-    // If a user-supplied condition failed, leave the state `open`, so that the handler can catch the error and
-    // continue.
+    // If one of the handler's own condition expressions failed, the state stays `open`. The handler can then catch the
+    // error, and commit again or return.
     if (outcome.status === 'conflict') state = { status: 'refused', error }
     else if (outcome.status !== 'condition-failed') state = { status: 'undecided', error }
     throw error
@@ -190,8 +195,8 @@ export function createCommitContext(
     hadNext: () => hadNext,
     end: async () => {
       ended = true
-      // Note the commits that have not failed so far. If one fails after the handler has returned, the handler cannot
-      // have seen the error.
+      // Remember which commits have not failed yet. The handler has already returned, so if one of them fails now, the
+      // handler cannot have caught the error, and the attempt must fail.
       const unfinished = answers.filter(({ failure }) => failure === undefined)
       await running
       const lost = unnoticed() ?? unfinished.find(({ failure }) => failure)?.failure

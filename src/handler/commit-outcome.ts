@@ -15,8 +15,8 @@ import type { CommitOptions } from './commit-request.ts'
 export type Unanswered = { readonly result: CommitResult; readonly cursor: string | undefined }
 
 /**
- * Builds the `ctx.commit` result for a replay, in which follow-up events and cancellations are skipped instead of
- * written again.
+ * Builds the `ctx.commit` result for a replayed event that the handler has finished before. Its follow-up events and
+ * cancellations are not written again, and are reported as `skipped`.
  */
 export function skipped(logger: Logger, { events = [], cancels = [] }: CommitOptions): CommitResult {
   const message = 'the handler has finished this event before, so its events and cancels are not written again'
@@ -27,9 +27,11 @@ export function skipped(logger: Logger, { events = [], cancels = [] }: CommitOpt
 }
 
 /**
- * Returns what the commit wrote: the event's completion (`end`), a page of work (`page`), or nothing. A failed
- * condition on the ledger row can still mean success. If the row is already done with our fencing token, an earlier
- * request succeeded and its response was lost:
+ * Returns what a `ctx.commit` has written: `end` if it marked the event as handled, `page` if it stored a `next`
+ * cursor, and undefined if it wrote nothing.
+ *
+ * A failed condition on the ledger row can still mean success. If the row is already done with our fencing token, an
+ * earlier request succeeded and its response was lost:
  *
  *     request 1 ── if running with token t1 ──▶ written, but the response is lost
  *     request 2 ── if running with token t1 ──▶ rejected: the row is done with t1, so request 1 succeeded
@@ -45,9 +47,10 @@ export function writtenBy(
 }
 
 /**
- * Returns the result of an earlier commit that succeeded although its response was lost. If there are several
- * candidates, the cursor or the event ids in the ledger row show which one was written. Returns an empty result if none
- * matches, as with a custom committer, which reports no candidates.
+ * Returns the result of an earlier `ctx.commit` that succeeded although DynamoDB's response was lost. `unanswered`
+ * lists the commits that got no response, and the cursor or the event ids in the ledger row show which of them was
+ * written. Returns an empty result if none matches. That happens with a custom `outbox`, which does not report such
+ * commits.
  */
 export function applied(unanswered: readonly Unanswered[], outcome: CommitOutcome): CommitResult {
   const { wrote = [], cursor } = parseDetails((outcome.status === 'guard-failed' && outcome.item) || {})
@@ -94,8 +97,8 @@ export function commitError(outcome: CommitOutcome, items: readonly ClientWrite[
 }
 
 /**
- * Builds the error details: the reason, and the table named in DynamoDB's error message. Most messages name no table,
- * so the fallback lists the tables of all items.
+ * Builds the details of a commit error: the reason, and the table that DynamoDB's error message names. Most messages
+ * name no table. In that case, the details list every table in the handler's items.
  */
 function errorDetailsOf(reason: string, cause: unknown, items: readonly ClientWrite[]): ErrorDetails {
   const message = propertyOf(cause, 'message')

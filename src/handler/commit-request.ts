@@ -14,7 +14,10 @@ export type CommitOptions = NonNullable<Parameters<Commit>[1]>
 const NEEDS_OUTBOX =
   'commit needs an outbox for events and cancels. Give the handler `emits`, and pass `consumer` to addConsumer. With your own `ledger`, a worker or processOnce, set `outbox: createOutbox()`.'
 
-/** Builds the transaction of one `ctx.commit`: the items, the follow-up events, and the change of the ledger row. */
+/**
+ * Builds the transaction for one `ctx.commit`: the handler's items, its follow-up events, and the update of the event's
+ * ledger row.
+ */
 export function planRequest(
   { ledger, outbox }: AttemptDependencies,
   { claim, logger, arrival: { event, receiveCount: receives = 1 } }: Attempt,
@@ -50,12 +53,13 @@ export function planRequest(
 function followUp(handled: Pick<Event, 'id' | 'headers'>, event: NewEvent, logger: Logger): NewEvent {
   const dropped: string[] = []
   const copy = snapshotEvent(event)
-  // Log a dropped header's name only if it consists of letters, `_` and `-`. Any other name could be customer data,
-  // such as a phone number.
+  // Follow-up events inherit the handled event's headers, except those that are not valid on a new event. Log such a
+  // header's name only if it consists of letters, `_` and `-`. Any other name could be customer data, such as a phone
+  // number.
   const caused = causedBy(handled, copy, (name) => dropped.push(/^[A-Za-z_-]{1,40}$/.test(name) ? name : '…'))
   if (dropped.length > 0)
     logger.warn('copied headers are left out, because a new event cannot have them', { headers: dropped.slice(0, 10) })
-  // `snapshotEvent` returns the original if it cannot copy the event. Invalid headers from another producer can cause
-  // that, so try again now that they are removed.
+  // `snapshotEvent` returns its argument if it cannot copy the event, for example because the event has invalid headers
+  // from another producer. `causedBy` has removed such headers, so try to copy it again.
   return copy === event ? snapshotEvent(caused) : caused
 }

@@ -4,7 +4,9 @@ import type { Pauses } from '../ledger/dynamo-pauses.ts'
 import type { Ledger } from '../ledger/ledger.ts'
 import type { Letters } from '../ledger/letters.ts'
 
-/** A ledger with all the optional parts that running a handler needs. */
+/**
+ * A ledger that has every optional method. `completeLedger` adds fallbacks for those that a user's custom ledger lacks.
+ */
 export type CompleteLedger = Ledger &
   Required<Omit<Ledger, 'swapWorkerName'>> & {
     readonly letters: Required<Letters>
@@ -18,8 +20,8 @@ const refuse = (option: string) => (): never => {
   throw new OutboxError('INVALID_USE', `\`${option}\` needs a ledger of createLedger.`)
 }
 /**
- * Stubs that throw. They should be unreachable, because `checkRegistry` rejects these handler options if the ledger
- * does not support them.
+ * Stubs for a custom ledger that does not support the handler options `onDeadLetter: 'hold'` and `rateLimit`. They
+ * throw, but should never be called, because `checkRegistry` rejects those options at startup.
  */
 const [noHolds, noLimits] = [refuse('onDeadLetter'), refuse('rateLimit')]
 

@@ -1,8 +1,8 @@
 import type { Clock } from '../base/clock.ts'
 
 /**
- * Counts the running and started handlers of a process. The clock serves as the key, because all consumers and workers
- * in a process share it.
+ * Counts how many handlers are running in this process, and how many have started so far. The map is keyed by clock,
+ * because all consumers and workers in one process share the same clock object.
  */
 const counts = new WeakMap<Clock, { running: number; started: number }>()
 

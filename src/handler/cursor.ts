@@ -30,14 +30,15 @@ export function checkNext(dependencies: AttemptDependencies, attempt: Attempt, n
   const text = cursorText(next, claim, (kind, place) =>
     warnOnce(dependencies, attempt, CONVERTED, { class: kind, place }),
   )
-  // Only warn, because a handler that polls may repeat its first cursor on purpose.
+  // A cursor that equals the first page's cursor suggests an endless loop. Only warn, because a handler that polls may
+  // repeat it on purpose.
   if (text !== undefined && repeatsFirstCursor(claim.row, text)) logger.warn(CURSOR_LOOP_WARNING, {})
   return text
 }
 
 /**
- * Called for each cursor value that `toJSON` converts, such as a `Date`. Receives its class name and a redacted path
- * such as `next[…][…]`.
+ * Called for each value in a cursor that JSON converts with `toJSON`, such as a `Date`, so that the caller can warn
+ * about it. Receives the value's class name, and its path without property names, such as `next[…][…]`.
  */
 type OnConverted = (kind: string, place: string) => void
 
@@ -93,11 +94,11 @@ function plainValue(value: unknown): unknown {
 }
 
 /**
- * Encodes the digits of the SDK's `NumberValue` without rounding: as a plain number if that is exact, otherwise as a
- * tagged string.
+ * Encodes a `NumberValue` of the AWS SDK for a cursor's JSON without rounding: as a plain number if that is exact,
+ * otherwise as a tagged string.
  *
- * The handler does not get a `NumberValue` back. The document client recognizes only its own copy of that class, which
- * this package cannot import.
+ * In `ctx.cursor`, the value comes back as a number, a bigint or a boxed `Number`, not as a `NumberValue`. The user's
+ * document client recognizes only its own copy of that class, which this package cannot import.
  */
 function exactNumber(digits: string): unknown {
   const number = Number(digits)
@@ -107,9 +108,9 @@ function exactNumber(digits: string): unknown {
 }
 
 /**
- * Restores a high-precision decimal from a cursor, as a boxed `Number` with a custom `toString`. The document client
- * calls `toString`, so DynamoDB receives the exact digits. The boxed value itself is clamped, because the client
- * rejects numbers above 2⁵³.
+ * Restores a high-precision decimal from a cursor, as a boxed `Number` whose `toString` returns the exact digits. The
+ * DynamoDB document client calls `toString`, so no precision is lost. The numeric value is clamped to ±2⁵³, because the
+ * client rejects anything larger.
  */
 function decimalOf(digits: string): object {
   const value = Math.max(Number.MIN_SAFE_INTEGER, Math.min(Number(digits), Number.MAX_SAFE_INTEGER))

@@ -36,7 +36,7 @@ export type HandlerEnd = {
   readonly isPaging: boolean
 }
 
-/** Decides whether a handler has succeeded, has failed, or has to wait. */
+/** Decides the result of a handler call: success, a failed attempt, or a retry that does not use up an attempt. */
 export function decideResult(dependencies: AttemptDependencies, attempt: Attempt, end: HandlerEnd): AttemptResult {
   const { commit, thrown, timeout } = end
   if (commit.status === 'committed' || commit.status === 'paged') {
@@ -52,8 +52,8 @@ export function decideResult(dependencies: AttemptDependencies, attempt: Attempt
     }
     return commit
   }
-  // A failure is permanent only if the handler throws `permanentError`. A rejected commit alone does not make it
-  // permanent.
+  // Skip the remaining retries only if the handler has thrown `permanentError`. A commit that was rejected as invalid
+  // is an ordinary failure, and is retried.
   const isPermanent = timeout === undefined && isOutboxError(thrown?.error, 'PERMANENT')
   const failed = thrown ?? (commit.status === 'open' ? undefined : commit)
   if (failed === undefined && timeout === undefined && !end.isPaging) return { status: 'succeeded' }
@@ -76,8 +76,9 @@ export function decideResult(dependencies: AttemptDependencies, attempt: Attempt
 }
 
 /**
- * Appends a note to the failure reason if the Lambda deadline aborted the handler, because abort errors rarely state
- * their cause. Truncates the reason to 400 characters so that the note fits.
+ * Appends "the function's time ran out" to the failure reason if the Lambda deadline aborted the handler, because abort
+ * errors rarely state their cause. Truncates the reason to 400 characters first, so that the addition fits into the
+ * ledger's size limit.
  */
 function withDeadline(result: FailedResult, { isOutOfTime, timeout }: HandlerEnd): FailedResult {
   if (!isOutOfTime || timeout?.isCutShort === false) return result
@@ -106,7 +107,10 @@ function warnOfWrapped(dependencies: AttemptDependencies, attempt: Attempt, erro
 const NO_PAGE =
   'The handler has more pages, and returned without a commit. Do not catch the errors of ctx.commit. To stop, commit without `next`.'
 
-/** Attaches the handler's error as the `cause` of the timeout error, because it shows which call was hanging. */
+/**
+ * Attaches the error that a timed-out handler threw as the `cause` of the timeout error. The handler's error shows
+ * which of its calls was hanging.
+ */
 function withCause(timeout: Error, thrown: unknown): Error {
   return thrown === undefined || [thrown, ...causesOf(thrown)].includes(timeout)
     ? timeout
@@ -182,8 +186,8 @@ type TransientFailure = { readonly reason: string; readonly table?: string; read
  */
 function transientFailureOf(error: unknown): TransientFailure | undefined {
   if (!isOutboxError(error) || !TRANSIENT_CODES.some((code) => isOutboxError(error, code))) return undefined
-  // User code can throw an error that imitates an `OutboxError`. To avoid leaking data, log only details that look like
-  // error or table names.
+  // User code can throw an error that imitates an `OutboxError`, with customer data in its details. So log only details
+  // that look like error names or table names.
   const isName = (value: unknown): value is string => typeof value === 'string' && /^[\w.:/, -]{1,300}$/.test(value)
   const { reason, table } = error.details ?? {}
   const known = omitUndefined({

@@ -8,8 +8,8 @@ const DROPPED =
 const SUPERSEDED = 'ctx.commit did not set the timer again, because it was moved or cleared after it fired'
 
 /**
- * Logs each committed event that will not be delivered at its requested `deliverAt`. The result of `ctx.commit` reports
- * this too, but few handlers check it.
+ * Logs each event of a `ctx.commit` that will not be delivered at its requested `deliverAt`, for example because its
+ * key was used before. The result of `ctx.commit` reports this too, but few handlers check it.
  */
 export function warnDropped(logger: Logger, events: readonly NewEvent[], result: CommitResult): void {
   for (const [n, written] of result.events.entries()) {

@@ -14,8 +14,8 @@ import { endOutage } from './waits.ts'
 export type AttemptResult = Success | FailedResult | WaitResult | Suspect
 
 /**
- * The handler timed out, but a concurrent handler may have been the cause. The event is retried in isolation, without
- * using up an attempt.
+ * The handler timed out while the event loop was blocked, and a concurrent handler may have blocked it. The event is
+ * retried in isolation, without using up an attempt.
  */
 type Suspect = { readonly status: 'suspect' }
 
@@ -37,8 +37,9 @@ export type FailedResult = Pick<Failure, 'reason' | 'thrown'> & {
 }
 
 /**
- * A retry that does not count toward `maxAttempts`. With the status `asked`, the handler threw `retryLater`, and
- * `reason` is its own text. With `waits`, the cause is outside the handler, such as throttling.
+ * A retry that does not count toward `maxAttempts`. The status `asked` means that the handler threw `retryLater`, and
+ * `reason` is the text that it passed. The status `waits` means that the cause is outside the handler, such as
+ * throttling.
  */
 export type WaitResult = Pick<Failure, 'due' | 'reason'> & {
   readonly status: 'waits' | 'asked'
@@ -80,8 +81,9 @@ async function store(dependencies: AttemptDependencies, attempt: Attempt, result
 }
 
 /**
- * Records a failed attempt in the ledger. The last attempt is recorded before the event is dead-lettered. If the
- * process crashes in between, the next delivery finishes the dead-lettering without running the handler again.
+ * Records a failed attempt in the ledger. If it was the last attempt, the caller dead-letters the event afterward.
+ * Should the process crash between these two steps, the next delivery finishes the dead-lettering without running the
+ * handler again.
  */
 async function storeFailure(
   dependencies: AttemptDependencies,
@@ -112,8 +114,9 @@ async function storeFailure(
 }
 
 /**
- * Expires the lease now, so that the ledger row looks like a crash and the event is retried in isolation. If the write
- * fails, the lease still expires on its own later.
+ * Arranges for an event to be retried in isolation. The next process does that for any running event whose lease has
+ * expired, as after a crash, so this function expires the lease now. If the write fails, the lease still expires on its
+ * own later.
  */
 async function storeSuspect(dependencies: AttemptDependencies, attempt: Attempt): Promise<TaskOutcome> {
   const { ledger, clock, telemetry } = dependencies

@@ -4,8 +4,9 @@ import { type Clock, realUptime } from '../base/clock.ts'
 const INTERVALS = 10
 
 /**
- * Watches for a blocked event loop by measuring how late timers fire, until `stop` aborts. Call the returned function
- * to learn whether any timer was late by at least a tenth of `limitMs`. That includes a timer that has still not fired.
+ * Watches for a blocked event loop by measuring how late timers fire, until `stop` aborts. The returned function tells
+ * whether any timer was late by at least a tenth of `limitMs`, the handler's timeout. An overdue timer that has not
+ * fired yet counts too.
  */
 export function watchEventLoop(clock: Clock, limitMs: number, stop: AbortSignal): () => boolean {
   const interval = limitMs / INTERVALS
@@ -14,7 +15,8 @@ export function watchEventLoop(clock: Clock, limitMs: number, stop: AbortSignal)
   const probe = async (): Promise<void> => {
     for (let n = 0; n < INTERVALS && !wasLate; n += 1) {
       const [setAt, setAtUptime] = [clock.now(), realUptime(clock)]
-      // Check real time too, because fake timers can make the clock jump although the event loop was not blocked.
+      // Require both `clock` and real time to show the delay. In a test, fake timers can make `clock` jump although the
+      // event loop was not blocked.
       isLate = () => Math.min(clock.now() - setAt, realUptime(clock) - setAtUptime) >= 2 * interval
       await clock.sleep(interval, stop)
       wasLate = isLate()

@@ -4,9 +4,10 @@ import type { CompleteLedger } from './complete-ledger.ts'
 import { type AttemptDependencies, rateOf, type Task } from './task.ts'
 
 /*
- * The `status` command cannot see successful calls, so for a handler that shares a rate limit, it cannot tell an outage
- * from occasional failures. Each process therefore counts a handler's consecutive failures, and stores that count with
- * each failure.
+ * Helps the `status` command detect an outage of a rate-limited handler. `status` sees only failed calls, and estimates
+ * the total number of calls from the rate limit. That estimate is too high if several handlers share the limit, so an
+ * outage can look like occasional failures. Each process therefore counts a handler's consecutive failures, and stores
+ * that count with each failure.
  */
 
 const streaks = new WeakMap<CompleteLedger, Map<string, Series>>()

@@ -2,14 +2,14 @@ import type { Logger } from '../base/telemetry.ts'
 import { describeThrown, isError } from '../base/thrown.ts'
 import { writableFields } from '../base/writable.ts'
 
-/** The logger of a handler. `fields` is an object with your own fields, or an error. */
+/** The type of `ctx.logger`. `fields` is an object with your own log fields, or an error. */
 export type HandlerLogger = {
   info(message: string, fields?: unknown): void
   warn(message: string, fields?: unknown): void
   error(message: string, fields?: unknown): void
 }
 
-/** Adds `fields` to each line. Never throws. */
+/** Creates a logger that adds `fields`, such as the event id, to each log entry. Its methods never throw. */
 export function createHandlerLogger(logger: Logger, fields: Readonly<Record<string, unknown>>): HandlerLogger {
   const write = (level: keyof Logger, first: unknown, second: unknown): void => {
     // Also accept pino's calling style, in which the first argument is the fields or an error.

@@ -33,19 +33,23 @@ export type Handler = {
   readonly onDeadLetter?: 'continue' | 'hold'
   readonly timeoutSeconds?: number
   readonly emits?: readonly string[]
-  /** The `rateLimit` option, with `key` wrapped so that it validates the event's data first. */
+  /**
+   * The `rateLimit` option. Its `key` function is wrapped, so that the event's data is validated against the schema
+   * before the user's function sees it.
+   */
   readonly rateLimit?: Omit<RateLimit, 'key'> & { readonly key?: (event: Event) => unknown }
   /** Validates the event's data, then calls the user's `when` filter. */
   readonly when?: (event: Event) => boolean | Promise<boolean>
-  /** Validates the data, then runs the handler's function. */
+  /** Validates the event's data against its schema, then calls the user's function. */
   readonly run: (event: Event, context: HandlerContext) => Promise<void>
 }
 
 export type HandlerOptions<Limited extends Event = Event> = {
   /**
-   * The event types that the handler passes to `ctx.commit`, including timers. Use `[]` if it only cancels events. With
-   * this option, `addConsumer` grants the function write access to the outbox. The list is not enforced at runtime.
-   * Default: it commits no events or cancels.
+   * The types of the follow-up events that the handler passes to `ctx.commit`, including timers. With this option, the
+   * CDK method `addConsumer` grants the function write access to the outbox. If the handler only cancels events, pass
+   * `[]` to get that access. The list is not enforced at runtime. Default: the handler neither writes nor cancels
+   * events.
    */
   readonly emits?: readonly Handled[]
   /** The number of failed attempts after which the event becomes a dead letter. 1–100. Default: 8. */
@@ -54,8 +58,8 @@ export type HandlerOptions<Limited extends Event = Event> = {
   readonly backoff?: Partial<Backoff>
   /**
    * What happens to the rest of a group after one of its events becomes a dead letter. With `'continue'`, the handler
-   * still gets the later events. With `'hold'`, they are parked until you redrive or discard the dead letter. `'hold'`
-   * needs a FIFO queue. Default: `'continue'`.
+   * still gets the later events. With `'hold'`, they wait in the ledger until you redrive or discard the dead letter.
+   * `'hold'` needs a FIFO queue. Default: `'continue'`.
    */
   readonly onDeadLetter?: 'continue' | 'hold'
   /**
@@ -105,9 +109,11 @@ export type HandledEvent<What extends Handled> = What extends string
 export type HandleFunction<Handling extends Event = Event> = (event: Handling, context: HandlerContext) => unknown
 
 /**
- * Creates a handler for one or more types of events: `on(type, name, handle, options)`. If you pass a definition of
- * `defineEvent` as the type, the data is checked first. Keep the name stable, because the ledger deduplicates by it.
- * After a rename, past events are not sent again, but one that is redelivered runs a second time.
+ * Creates a handler for one or more event types: `on(type, name, handle, options)`. If you pass a definition from
+ * `defineEvent` as the type, the event's data is validated before the handler runs.
+ *
+ * Keep the name stable, because the ledger deduplicates by it. After a rename, the handler would run again for a
+ * duplicate of a past event. The rename itself resends nothing.
  *
  * @example
  * import { on } from 'dynamodb-outbox/consumer'
@@ -196,9 +202,9 @@ function checkEmits(emits: readonly Handled[]): string[] {
 type Kind = { readonly type: string; readonly schema?: StandardSchema }
 
 /**
- * Validates an event's data, and returns the schema's output. A handler can list several schemas for one event type.
- * They are tried from last to first until one matches. If none does, throws a permanent error with the paths that the
- * last-listed schema rejected.
+ * Validates an event's data, and returns the schema's output. If a handler lists several schemas for one event type,
+ * they are tried from last to first until one matches. If none matches, throws a permanent error that names the invalid
+ * fields according to the last schema in the list.
  */
 async function validated(kinds: readonly Kind[], { type, data }: Event): Promise<unknown> {
   let paths: readonly string[] | undefined
@@ -220,7 +226,7 @@ export type Around = (event: Event, context: HandlerContext, next: () => Promise
 
 /** The second argument of a handler. */
 export type HandlerContext = {
-  /** 1 for the first attempt. */
+  /** The number of this attempt, starting at 1. */
   readonly attempt: number
   /** Aborts after `timeoutSeconds`, or shortly before the function times out. Pass it to your calls. */
   readonly signal: AbortSignal
@@ -232,17 +238,19 @@ export type HandlerContext = {
   /** True if the event was sent again by a redrive or a replay. */
   readonly redriven: boolean
   /**
-   * Writes your items and events, and marks the event as handled, in one transaction. So the effect happens exactly
-   * once, unless you replay the event.
+   * Writes your items and events, and marks the event as handled, in one transaction. So your writes happen exactly
+   * once, unless you replay the event. With the option `next`, the transaction stores that cursor instead of marking
+   * the event as handled, and the handler runs again.
    *
    * Pass plain values, as with `DynamoDBDocumentClient`. If you gave `createLedger` a `client`, pass AttributeValues.
-   * Conflicts are retried until shortly before the timeout. A new event that already exists with the same content is
-   * skipped. A handler can commit successfully only once, and calls must not overlap. With `next`, the transaction
-   * stores that cursor instead of marking the event as handled, and the handler runs again.
+   * Transaction conflicts are retried until shortly before the timeout. A new event that already exists with the same
+   * content is skipped. A handler can commit successfully only once, and calls must not overlap.
    *
-   * Throws `CONDITION_FAILED` (the handler may commit again, or return), `EVENT_CONFLICT`, `CLAIM_LOST`,
-   * `TRANSACTION_BUSY`, `UNAVAILABLE`, `OUTCOME_UNKNOWN`. After the last four, the event is retried later, and no
-   * attempt is used up.
+   * Throws:
+   * - `CONDITION_FAILED` if one of your conditions fails. The handler may then commit again, or return.
+   * - `EVENT_CONFLICT` if a new event conflicts with one that already exists.
+   * - `CLAIM_LOST`, `TRANSACTION_BUSY`, `UNAVAILABLE` or `OUTCOME_UNKNOWN` if the handler is not at fault. The event is
+   *   then retried later, and no attempt is used up.
    *
    * @example
    * import { on } from 'dynamodb-outbox/consumer'

@@ -1,8 +1,8 @@
 import { type Clock, startTimer } from '../base/clock.ts'
 
 /**
- * How long a lease outlasts the Lambda timeout, in ms. It is long enough to cover clock skew, and short enough for a
- * quick retry after a crash.
+ * How long the lease on an event's ledger row outlasts the Lambda timeout, in ms. It is long enough to cover clock
+ * skew, and short enough for a quick retry after a crash.
  */
 const LEASE_MARGIN_MS = 2000
 /**

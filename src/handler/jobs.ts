@@ -15,7 +15,7 @@ import type { Registry } from './registry.ts'
 
 /** The action to take for one event and one handler name: run the handler, or dead-letter the event. */
 export type Job = {
-  /** `consumer/handler`, the row's sort key. */
+  /** The handler's full name, `consumer/handler`. It is the sort key of the event's ledger row. */
   readonly name: string
   readonly maxAttempts: number
   readonly backoff: Backoff
@@ -27,24 +27,33 @@ export type Job = {
    * If set, replaces the message's `round`: the number by which the ledger tells a redrive or replay from a duplicate.
    */
   readonly round?: number
-  /** The failure reason. Set only if the job dead-letters the event. */
+  /** Why the event becomes a dead letter. Set only if this job dead-letters the event instead of running a handler. */
   readonly reason?: string
 } & (
   | {
       readonly kind: 'run'
       readonly run: (context: HandlerContext) => Promise<unknown>
-      /** An event becomes a dead letter if the chain of events that caused it is longer than this. */
+      /**
+       * The longest allowed chain of events that cause each other. An event at the end of a longer chain becomes a dead
+       * letter, which stops infinite loops.
+       */
       readonly maxDepth?: number | undefined
       readonly timeoutSeconds?: number | undefined
       readonly rate?: Rate | undefined
-      /** Calls the `key` of the rate limit with the event. */
+      /** Returns this event's rate-limit key, by calling the user's `rateLimit.key` function. */
       readonly rateKey?: () => unknown
-      /** Calls the option `when` with a copy of the event. */
+      /** Calls the handler's `when` filter with a copy of the event. */
       readonly when?: (() => unknown) | undefined
     }
-  /** The user's own loop handles the event, through `createClaimer`. */
+  /**
+   * The user's own code runs the handler in its batch loop, and uses `createClaimer` only to claim the event and store
+   * the result.
+   */
   | { readonly kind: 'own-loop' }
-  /** Dead-letters the event. With `early`, it does so even if the retry is not due yet or the handler is paused. */
+  /**
+   * Dead-letters the event without calling a handler. `early` is set if SQS is about to remove the message. The event
+   * is then dead-lettered even if its retry is not due yet or the handler is paused.
+   */
   | { readonly kind: 'give-up'; readonly early?: true }
   /**
    * No handler matches the event. The event first waits, in case a deployment adds the handler. After that, it becomes
@@ -56,8 +65,8 @@ export type Job = {
 export type HandlerJob = Extract<Job, { kind: 'run' }>
 
 /**
- * How long an event waits for a missing handler, in ms. During a deployment, the new code may write an event before the
- * consumer has the new handler.
+ * How long an event waits for a missing handler before it becomes a dead letter, in ms. During a deployment, a producer
+ * may write a new event type before the consumer has its handler.
  */
 export const HANDLER_MISSING_MS = 600_000
 
@@ -71,13 +80,15 @@ type Planned = {
 }
 
 /**
- * Returns the jobs for a message, one for each handler. If the body is malformed, no handler subscribes to the type, or
- * a targeted handler no longer exists, the job dead-letters the event through the normal path.
+ * Returns the jobs for a message, one for each handler that should run. In three cases, a job dead-letters the event
+ * instead: the body is malformed, no handler subscribes to the type, or a redrive or replay names a handler that no
+ * longer exists.
  */
 export function planJobs(message: Planned, registry: Registry): readonly Job[] {
   const jobs = chooseJobs(message, registry)
-  // The version in a ledger row identifies the list of handlers that should get this event. Leave it out if a redrive
-  // or replay targets only some handlers. Otherwise the other handlers would seem to have missed the event.
+  // A new ledger row records the consumer's version, from which `verify` learns which handlers should have run for the
+  // event. Leave the version out if a redrive or replay targets only some handlers. `verify` would otherwise report the
+  // event as lost for the remaining handlers.
   const isForAll = message.rerun?.handlers.includes(`${registry.name}/-`) ?? true
   return isForAll ? jobs.map((job) => ({ ...job, version: describeRunning(registry).version })) : jobs
 }
@@ -85,21 +96,25 @@ export function planJobs(message: Planned, registry: Registry): readonly Job[] {
 function chooseJobs(message: Planned, registry: Registry): readonly Job[] {
   const { content, rerun } = message
   const { name: consumer, handlers, ignore = [] } = registry
-  /** The placeholder handler name that the ledger and dead letters use when no handler applies. */
+  /**
+   * The dummy handler name under which a message is recorded if it cannot be parsed, or if no handler subscribes to its
+   * type.
+   */
   const noHandler = `${consumer}/-`
   if (!content.ok) return [deadLetterJob(noHandler, content.reason)]
   const { event } = content
   const nameOf = ({ name }: Handler): string => `${consumer}/${name}`
   const takers = new Set(handlers.filter(({ types }) => types.includes(event.type)).map(nameOf))
 
-  // A redriven or replayed message lists its target handlers. Any other message goes to all handlers of its event type,
-  // as does a redriven dead letter that originally had no handler.
+  // A normal message goes to all handlers of its event type. A redriven or replayed message names the handlers that
+  // should run. If it names `noHandler`, because no handler existed when it failed, it also goes to all handlers of its
+  // type.
   const named = rerun?.handlers ?? [noHandler]
   const names = new Set(named.filter((name) => name !== noHandler))
   if (named.includes(noHandler)) for (const name of takers) names.add(name)
-  // A message may name a handler that cannot run here. For a replay, that is normal, because it goes to every
-  // destination. So drop the handlers of other consumers and other event types. A redrive goes only to this queue, so
-  // dropping its handler would lose the event.
+  // A replayed message is sent to all of the event's destinations, so it may name handlers of other consumers, or
+  // handlers that do not subscribe to this type. Ignore those names. Do not do that for a redrive: it is sent only to
+  // this queue, so ignoring its handler would lose the event.
   const isReplay = isReplayed(message)
   if (isReplay) {
     const known = new Set(handlers.map(nameOf))
@@ -111,8 +126,9 @@ function chooseJobs(message: Planned, registry: Registry): readonly Job[] {
   if (names.size === 0) return [withoutHandler(noHandler, 'no handler takes this type', 'unhandledType')]
   return [...names].map((name) => ({
     ...planJob(message, registry, name, names.size > 1),
-    // A dead letter that had no handler goes to all current handlers when it is redriven. Treat that as a first
-    // delivery, so that a handler skips the event if it has already received it through a replay.
+    // This is a redriven dead letter that had no handler when it failed, and now goes to all handlers of its type. One
+    // of them may have received the event through a replay since then. Reset the redrive counter (`round`), so that
+    // such a handler skips the event as a duplicate.
     ...(!isReplay && !named.includes(name) && { round: roundFrom(event.life, 0) }),
   }))
 }
@@ -168,8 +184,8 @@ export function planJob(
 }
 
 /**
- * Deep-copies an event. `structuredClone` cannot preserve classes, private fields or functions, so if the user's
- * `decode` returned such data, `decode` is called again instead.
+ * Deep-copies an event, normally with `structuredClone`. If the user's `decode` returned data that cannot be cloned,
+ * such as class instances or functions, this calls `decode` again to get a second copy.
  */
 function copyEvent(event: Event, decodeAgain: Planned['decodeAgain']): Event {
   if (decodeAgain === undefined) return structuredClone(event)

@@ -42,8 +42,8 @@ export async function releaseUnusedClaim(
 }
 
 /**
- * Releases the claim after a check failed because the ledger was unavailable. Such checks find out whether the handler
- * is paused or rate-limited, or whether the event was erased. The event is retried later without using up an attempt.
+ * Releases the claim on an event because a ledger read has failed, such as the check for a pause, a rate limit, or an
+ * erasure by `forget`. The event is retried later without using up an attempt.
  */
 export async function releaseUnchecked(
   dependencies: AttemptDependencies,
@@ -57,9 +57,11 @@ export async function releaseUnchecked(
 }
 
 /**
- * Deletes the ledger's copy of a dead-lettered or parked message, now that its event is handled. Normally returns
- * `outcome`. If the delete fails, returns a retry, so that the next delivery deletes the copy without running the
- * handler again.
+ * Deletes the SQS message that the ledger has stored for an event, now that the event is handled. A message is stored
+ * if its event was a dead letter, or waited behind one.
+ *
+ * Normally returns `outcome`. If the delete fails, returns a retry, so that the next delivery deletes the stored
+ * message without running the handler again.
  */
 export async function dropLetter(
   dependencies: AttemptDependencies,
@@ -72,11 +74,11 @@ export async function dropLetter(
 }
 
 /**
- * Decides what to do when an attempt's result could not be stored, because the ledger was unavailable or the row had
- * changed.
+ * Decides what to do when an attempt's result could not be stored, because the ledger was unavailable or the event's
+ * ledger row had changed.
  *
- * If the row is done, the event is finished. That includes the case where our own commit succeeded but its response was
- * lost. If another process has taken over the event, it is retried later.
+ * If that row says that the event is finished, there is nothing left to do. Our own commit may have finished it, and
+ * only the response was lost. If another process has taken over the event, the event is retried later.
  */
 export function notWritten(
   dependencies: AttemptDependencies,

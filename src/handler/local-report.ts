@@ -4,14 +4,15 @@ import type { Cancel, NewEvent } from '../event/event.ts'
 import type { ClientWrite } from '../outbox/item-forms.ts'
 
 /**
- * The `Symbol.for` key under which the test kit and `dev` put a reporting callback on the Lambda context. Using the
- * context lets this work even if the consumer is wrapped in middleware. It is never set on AWS.
+ * The test kit and the `dev` command observe a consumer through a callback on the Lambda context, and this is the
+ * callback's `Symbol.for` key. Using the context works even if the consumer is wrapped in middleware. The callback is
+ * never set on AWS.
  */
 export const REPORT = 'dynamodb-outbox.report'
 
 /**
- * The `Symbol.for` key that the test kit's fake event source mapping sets on the Lambda context. It tells the consumer
- * that it may delete finished messages early, as with a real mapping.
+ * The `Symbol.for` key that the test kit's fake event source mapping sets on the Lambda context. The consumer then
+ * behaves as it does with a real mapping: in a slow batch, it deletes finished messages itself.
  */
 export const MAPPED = 'dynamodb-outbox.mapped'
 
@@ -36,16 +37,17 @@ export type Report =
    */
   | { readonly id: string; readonly handler: string; readonly threwAfterCommit: true }
   /**
-   * A commit that was sent to DynamoDB. It is reported even if its condition failed, because it still shows which IAM
-   * permissions the handler needs.
+   * A `ctx.commit` that was sent to DynamoDB, whether or not it succeeded. Even a commit whose condition failed shows
+   * which IAM permissions the handler needs.
    */
   | { readonly handler: string; readonly sent: Committed }
 
 export type Reporter = (report: Report) => void
 
 /**
- * The test kit and `dev` put a reporting callback on the Lambda context. This function sends it the consumer's handlers
- * and event types, and returns it for later reports. Returns undefined on AWS, where there is no callback.
+ * Looks for the reporting callback that the test kit and the `dev` command put on the Lambda context. Reports the
+ * consumer's handlers and event types to the callback, and returns the callback for later reports. Returns undefined on
+ * AWS, where there is none.
  */
 export function beginReports(registry: ConsumerDeclaration, context: object): Reporter | undefined {
   const report = hookIn<Reporter>(context, Symbol.for(REPORT))

@@ -5,15 +5,16 @@ import type { Unavailable } from '../ledger/unavailable.ts'
 import { MAX_COUNT } from '../old-formats/hashed-id.ts'
 
 /**
- * What the ledger has under an event's legacy id. `begun` means that the handler has already started under `id`, so
- * retries must keep deriving the idempotency key from that id.
+ * What the ledger knows about an event under the longer id (`source/id`) that an older release used. `done`: the
+ * handler has finished the event. `begun`: the handler has started under that id, so retries must use it too to derive
+ * the same `ctx.idempotencyKey`.
  */
 type FormerRow = { readonly status: 'done' } | { readonly status: 'begun'; readonly id: string } | Unavailable
 
 /**
- * Checks whether a handler has started or finished an event under the legacy ledger id `source/id`. An older release
- * (commit a141603) used that form by mistake for events with hashed ids. Returns undefined if the handler has not run
- * under that id.
+ * Checks whether a handler has started or finished an event under the ledger id `source/id`. An older release used that
+ * form by mistake for events from the first release, whose id is a hash of their key. Returns undefined if the handler
+ * has not run under that id.
  */
 export async function readByLongId(
   ledger: Ledger,

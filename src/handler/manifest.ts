@@ -77,12 +77,15 @@ export function createManifestWriter(declaration: Registry): ManifestWriter {
   }
 }
 
-/** How long an invocation waits for a pending manifest write after finishing its batch, in ms. */
+/**
+ * How long an invocation waits at the end of its batch for the ledger write that stores the consumer's list of handlers
+ * (the manifest), in ms.
+ */
 const LAST_WAIT_MS = 1000
 
 /**
- * Waits briefly for the manifest write, because Lambda freezes the process once the invocation returns. Never waits
- * past `deadline`.
+ * Waits briefly for the ledger write that stores the consumer's list of handlers (the manifest). Lambda freezes the
+ * process once the invocation returns, which would interrupt the write. Never waits past `deadline`.
  */
 export async function awaitManifest(writing: Promise<unknown>, clock: Clock, deadline: number): Promise<void> {
   const timer = new AbortController()

@@ -15,10 +15,11 @@ export function pageLimitReason({ row, round }: Claim): string | undefined {
 }
 
 /**
- * Returns the jobs to run again for the same event: each handler that has just committed a `next` cursor, and any other
- * handler whose retry is now due. Returns no jobs if no handler has a next page.
+ * Returns the jobs to run again for the same event after a handler has committed a page of work with a `next` cursor.
+ * These are the handlers with more pages, plus any handler whose retry has become due in the meantime. Returns no jobs
+ * if no handler has more pages.
  *
- * `plan` must parse the event again, because a handler may have mutated it.
+ * `plan` creates the jobs. It must parse the event again, because a handler may have mutated it.
  */
 export function dueBetweenPages(
   outcomes: ReadonlyMap<string, { readonly status: string; readonly due?: number; readonly because?: string }>,

@@ -13,22 +13,28 @@ import { completeLedger } from './complete-ledger.ts'
 import type { HandlerContext } from './handler.ts'
 
 export type ProcessOnceOptions = {
-  /** The name of the consumer: 1–64 letters, digits, `.`, `_` and `-`. Never change it. */
+  /**
+   * The name of the consumer: 1–64 letters, digits, `.`, `_` and `-`. Never change it, because the ledger deduplicates
+   * by this name.
+   */
   readonly consumer: string
-  /** The name of the handler: 1–64 letters, digits, `.`, `_` and `-`. Never change it. */
+  /**
+   * The name of the handler: 1–64 letters, digits, `.`, `_` and `-`. Never change it, because the ledger deduplicates
+   * by this name.
+   */
   readonly handler: string
   /** Identifies the event: 1–1,024 bytes, the same for each delivery. */
   readonly eventId: string
   /**
-   * To rerun an event that is already handled or dead, pass a higher value than before: the current time in epoch
-   * milliseconds. Default: 0.
+   * Lets you run an event again on purpose. An event that is already handled or dead runs only if this number is higher
+   * than in its last run, so pass the current time in epoch milliseconds. Default: 0.
    */
   readonly round?: number
   /** @deprecated Use `round`. */
   readonly life?: number | undefined
   /**
-   * Whether `ctx.commit` writes its follow-up events and cancellations again when you rerun a handled event with
-   * `round`. Default: false.
+   * Applies when you run a handled event again with the `round` option. If true, `ctx.commit` writes its follow-up
+   * events and cancellations a second time, instead of skipping them. Default: false.
    */
   readonly eventsAgain?: boolean
   /**
@@ -46,8 +52,8 @@ export type ProcessOnceOptions = {
   /** How long to wait between attempts. Default: 5 seconds, doubling up to 300. */
   readonly backoff?: Partial<Backoff>
   /**
-   * Whether this is the only event that the process is handling. A crash counts as a failed attempt only if this is
-   * true. Default: true.
+   * Whether this is the only event that the process is handling. If so, a crash counts as a failed attempt of this
+   * event. If not, another event may have caused the crash, so it does not count. Default: true.
    */
   readonly alone?: boolean
   /** Writes the events that you pass to `ctx.commit`. Default: none. */
@@ -65,7 +71,7 @@ export type ProcessOnceOptions = {
   readonly clock?: Clock
 }
 
-/** Half of the length that DynamoDB allows for a partition key. */
+/** The maximum size of `eventId`: half of what DynamoDB allows for a partition key. */
 const MAX_ID_BYTES = 1024
 const RECEIVES = { min: 1, max: Number.MAX_SAFE_INTEGER, default: 1, unit: 'deliveries' }
 
@@ -91,9 +97,9 @@ const OPTIONS = {
 export type OnceOutcome<Result> =
   /** Your function has run, and the event is handled. */
   | { readonly status: 'handled'; readonly result: Result | undefined }
-  /** The event was handled before. */
+  /** The event had already been handled, so your function did not run. */
   | { readonly status: 'duplicate' }
-  /** The event became a dead letter before. */
+  /** The event is already a dead letter, so your function did not run. */
   | { readonly status: 'dead' }
   /**
    * Deliver the event again, but not before `due` (epoch milliseconds). If your function threw, `error` is the thrown
@@ -101,13 +107,13 @@ export type OnceOutcome<Result> =
    */
   | { readonly status: 'later'; readonly due: number; readonly error?: unknown }
   /**
-   * The process crashed while it handled this event, and the event may be the cause. Deliver it again with `alone:
-   * true`, while nothing else runs.
+   * A process crashed while it was handling this event and others, so this event may be the cause. Deliver it again
+   * with `alone: true`, while no other event is running.
    */
   | { readonly status: 'suspect' }
   /**
-   * All attempts are used up. Store the event as a dead letter, then call `markDead`. Until then, each delivery returns
-   * this again.
+   * All attempts are used up. Store the event as a dead letter, for example in your DLQ, then call `markDead`. Until
+   * you do, every delivery of the event returns `exhausted`.
    */
   | {
       readonly status: 'exhausted'

@@ -7,13 +7,16 @@ import type { Rate } from '../ledger/ledger-row.ts'
  * paginated job. Events over the limit are delayed, never dropped.
  */
 export type RateLimit<Limited extends Event = Event> = {
-  /** How many runs may start in `perSeconds`. They are spread evenly. At most 500 for each second. */
+  /**
+   * How many handler calls may start in each period of `perSeconds`. They are spread evenly over the period. The rate
+   * can be at most 500 per second.
+   */
   readonly runs: number
   /** The period: 1–86,400 seconds. */
   readonly perSeconds: number
   /**
-   * Handlers with the same name and ledger share the limit, also in different consumers. 1–64 letters, digits, `.`, `_` and
-   * `-`. Default: the handler has a limit of its own.
+   * Handlers that use the same name here share one limit, even across consumers, provided that they use the same ledger
+   * table. 1–64 letters, digits, `.`, `_` and `-`. Default: the handler has its own limit.
    */
   readonly name?: string
   /**
@@ -36,7 +39,7 @@ export function rateNamed(handler: string, { name = handler, runs, perSeconds }:
   return { name, runs, perSeconds }
 }
 
-/** Throws `INVALID_SETTING` for a wrong option. */
+/** Throws `INVALID_SETTING` if the `rateLimit` option is invalid. */
 export function checkRateLimit(limit: RateLimit<never>): void {
   checkOptions('rateLimit', limit, OPTIONS)
   const { runs = 0, perSeconds = 0, name, key } = limit

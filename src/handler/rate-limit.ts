@@ -46,8 +46,9 @@ export async function waitForSlot(
 }
 
 /**
- * A busy process can wake up too late for the start time (slot) that it reserved under a rate limit. It then reserves
- * another one. After this many misses, the event goes to the back of the line.
+ * How many times in a row a process reserves a start time (slot) for one event under a rate limit. A busy process can
+ * wake up too late for its reserved time, and then needs a new one. After this many misses, the event moves to the end
+ * of the backlog.
  */
 const MAX_SLOTS = 3
 
@@ -63,9 +64,11 @@ async function takeSlot(
   const { ledger, clock } = dependencies
   const { claim, time } = attempt
   const { sleepMs = 0 } = time
-  // Cap the wait, so that the handler keeps half of the remaining time even if the ledger is slow.
+  // The latest start time to accept. It leaves the handler half of the invocation's remaining time, even if ledger
+  // requests are slow.
   const latest = clock.now() + Math.max(sleepMs, (time.deadline - clock.now()) / 2)
-  // Every event first reserves a place in the backlog (a turn), so that new events cannot overtake waiting ones.
+  // Every event first reserves a delivery time (`turn`) behind all events that already wait under this rate limit. New
+  // events therefore cannot overtake a backlog.
   const turn = claim.turn?.at ?? (await ledger.limits.takeTurn(rate))
   if (turn > clock.now() + (claim.turn === undefined ? sleepMs / 2 : sleepMs))
     return awaitTurn(dependencies, attempt, rate, { ...claim.turn, at: turn })
@@ -77,14 +80,14 @@ async function takeSlot(
     if (answeredAt < slot) attempt.onTimeUsed?.()
     // Sleep in a loop, because a timer can fire early.
     while (clock.now() < slot) await clock.sleep(Math.ceil(slot - clock.now()))
-    // A handler may start a little after its reserved time. For a limit with a long period, that tolerance could
-    // outlast the lease, so cap it at the deadline.
+    // A handler may start slightly after its reserved time, by up to 3 % of the rate limit's period. With a long
+    // period, that could be after the event's lease has expired, so cap it at the deadline.
     const startBy = Math.min(slot + toleranceOf(rate), time.deadline)
     if (clock.now() <= startBy) return { status: 'free', startBy }
     slept += clock.now() - answeredAt
   }
-  // Enforce a growing minimum delay, so that an event that is rescheduled repeatedly does not reach the queue's
-  // `maxReceiveCount`.
+  // No start time was available, so the event moves to the end of the backlog. Its minimum delay grows with the receive
+  // count, so that repeated moves do not push the message to the queue's `maxReceiveCount`.
   const least = Math.max(1, yieldSeconds(attempt.arrival.receiveCount ?? 1)) * 1000
   const missed = ledger.limits.fasterTaker(rate) && extendSeries(claim.turn?.missed, clock.now())
   const next = { at: await ledger.limits.takeTurn(rate), ...omitUndefined({ missed }) }
@@ -92,8 +95,9 @@ async function takeSlot(
 }
 
 /**
- * Warns if a handler is starved because another handler uses the same rate limit name with a higher rate. For example,
- * one waits for a 1 s gap between calls, but the other starts a call every 100 ms, so that gap never comes.
+ * Warns if this handler is starved by another handler that uses the same rate limit name with a higher rate. For
+ * example, this handler needs a gap of 1 s since the last call. The other handler starts a call every 100 ms, so that
+ * gap never comes.
  */
 function warnOfFasterLimit({ ledger }: AttemptDependencies, { logger }: Attempt, rate: KeyedRate): void {
   const faster = ledger.limits.fasterTaker(rate)
@@ -143,8 +147,8 @@ export function scheduleRecheck({ clock }: AttemptDependencies, { arrival }: Tas
 }
 
 /**
- * Whether a rate-limited event is waiting behind events that no longer exist, for example after a queue purge. The sign
- * is that the rate limit's backlog has stopped advancing. Returns false if the check fails.
+ * Whether a rate-limited event is waiting behind events that no longer exist, for example after a queue purge. We
+ * assume so if no handler has been called under this rate limit for a while. Returns false if the check fails.
  */
 export async function isTurnLost({ ledger }: AttemptDependencies, { job }: Task, givenAt: number): Promise<boolean> {
   try {

@@ -8,7 +8,7 @@ export type Registry = {
   /** The name of the consumer. */
   readonly name: string
   readonly handlers: readonly Handler[]
-  /** Types that need no handler. */
+  /** Event types that are dropped if they have no handler, instead of becoming dead letters. */
   readonly ignore?: readonly string[]
   readonly around?: Around
   readonly maxDepth?: number

@@ -12,7 +12,10 @@ export type RetryLaterOptions = {
   readonly seconds?: number | string | null | undefined
   /** Also pauses this handler for all other events, in all processes. Default: false. */
   readonly all?: boolean | undefined
-  /** Shown to operators, and cut to 512 bytes. Put no personal data in it. Default: none. */
+  /**
+   * Why the event has to wait. The CLI shows it to operators, truncated to 512 bytes. Do not include personal data.
+   * Default: none.
+   */
   readonly reason?: string | undefined
 }
 
@@ -22,8 +25,8 @@ const OPTIONS = { seconds: true, all: true, reason: true } satisfies Record<keyo
 const MAX_SECONDS = 14 * 86_400
 const NAME = 'RetryLater'
 /**
- * Values at or above these thresholds are read as Unix timestamps rather than delays. Both are September 2001, in
- * seconds and in milliseconds.
+ * If the `seconds` option of `retryLater` is at least this large, it is read as a Unix timestamp in seconds or in
+ * milliseconds, not as a delay. Both thresholds correspond to September 2001.
  */
 const UNIX = { seconds: 1e9, ms: 1e12 }
 
@@ -85,8 +88,9 @@ export function planWait(thrown: unknown, receiveCount: number, clock: Clock): W
   if (!isRetryLater(thrown) || typeof message !== 'string') return undefined
   const now = clock.now()
   const asked = Math.min(MAX_SECONDS, Math.max(1, secondsOf(seconds, now) ?? waitSeconds(receiveCount)))
-  // `all` pauses the handler for every event. Make that pause at least a tenth of the current backoff. A shorter pause
-  // would usually be over before the next message arrives, and so would prevent no calls.
+  // With `all`, the handler is paused for every event. Make that pause last at least a tenth of the current backoff, so
+  // that it grows during a long outage. A shorter pause would usually end before the next message arrives, and so would
+  // not spare the downstream service any calls.
   const least = all ? Math.max(asked, waitSeconds(receiveCount) / 10) : asked
   return {
     due: dueWithJitter(Math.max(least, yieldSeconds(receiveCount)), clock),

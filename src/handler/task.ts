@@ -29,15 +29,15 @@ export type Arrival = Omit<Ordered, 'event'> & {
   /** The event id, as the ledger stores it and the logs show it. */
   readonly id: string
   /**
-   * Lets the ledger tell an intended rerun from a duplicate: 0 for the original message, and higher for a redrive or
-   * replay.
+   * A counter that lets the ledger tell a redrive or replay from a duplicate. It is 0 for the original message, and
+   * higher for a redrive or replay.
    */
   readonly round: number
   /** The parsed event. Absent if the message is unparsable, and in `processOnce`. */
   readonly event?: Event | undefined
   /**
-   * The queue's receive count, which drives the backoff. Without a queue, the backoff uses the number of handler runs
-   * instead.
+   * The SQS receive count, from which the backoff is calculated. A worker has no queue, and uses the number of times
+   * that the handler has run instead.
    */
   readonly receiveCount?: number
   readonly redriven: boolean
@@ -46,24 +46,30 @@ export type Arrival = Omit<Ordered, 'event'> & {
    * of skipping them.
    */
   readonly eventsAgain?: boolean | undefined
-  /** The event's ledger row. Set only when running the first parked event of a held group. */
+  /**
+   * The event's ledger row. Set only for an event that has waited in the ledger behind a dead letter (`onDeadLetter:
+   * 'hold'`), and has no SQS message of its own.
+   */
   readonly parked?: LedgerRow | undefined
 }
 
-/** One job for one event, and the time that this process has for it. */
+/** The work of running one handler for one event, with the deadline and lease that this process has for it. */
 export type Task = {
   readonly job: Job
   readonly arrival: Arrival
   readonly time: Pick<Invocation, 'lease' | 'deadline' | 'signal'> &
     Partial<Pick<Invocation, 'sleepMs' | 'isStopped' | 'onDeadline'>>
-  /** Whether this process runs nothing else until the handler has ended. */
+  /** True if the process runs no other handler at the same time, so that a crash can be blamed on this event. */
   readonly alone: boolean
   /**
    * True if earlier handlers have used part of the invocation's time. Reaching the deadline then does not count as a
    * failed attempt.
    */
   readonly late?: boolean
-  /** Called when this task has used some of the invocation's time, so that later tasks can be marked as `late`. */
+  /**
+   * Called when this task has used some of the invocation's time. Later tasks then get `late: true`, so that a timeout
+   * is not blamed on them.
+   */
   readonly onTimeUsed?: () => void
   /**
    * Called with the handler's pending promise if it keeps running after its timeout. The attempt then finishes without
@@ -71,8 +77,8 @@ export type Task = {
    */
   readonly onIgnored?: (running: Promise<unknown>) => void
   /**
-   * Called right before each request that would mark the event as handled. The consumer uses it to claim the group's
-   * next job at the same time, which saves a round trip.
+   * Called right before each request that would mark the event as handled. The consumer uses it to claim the ledger row
+   * for the group's next handler at the same time, which saves a round trip.
    */
   readonly onFinishing?: () => void
   /**
@@ -89,12 +95,12 @@ export type Task = {
 export type Tombstone = { readonly status: 'none' | 'forgotten' | 'denied' } | Unavailable
 
 /**
- * The result of claiming an event ahead of time, while the previous task was finishing. `tombstone` says whether the
- * event was erased. If it is absent, the attempt checks that itself.
+ * The result of claiming an event's ledger row in advance, while the previous handler was finishing. `tombstone` says
+ * whether `forget` has erased the event. If `tombstone` is absent, `beginAttempt` checks that itself.
  */
 export type EarlyClaim = { readonly outcome: ClaimOutcome; readonly tombstone?: Tombstone }
 
-/** A task whose row this process has claimed. Every outcome must be stored with `endAttempt`. */
+/** A task whose ledger row this process has claimed. Always finish it with `endAttempt`, which stores the result. */
 export type Attempt = Task & {
   readonly status: 'begun'
   readonly claim: Claim
@@ -122,7 +128,10 @@ export type Retry = {
 }
 
 export type TaskOutcome =
-  /** There is nothing left to do. The event was handled now, or was done or dead before. */
+  /**
+   * There is nothing left to do. `handled`: this attempt has finished the event. `done`: the event was already finished
+   * or discarded. `dead`: the event is a dead letter.
+   */
   | { readonly status: 'handled' | 'done' | 'dead' }
   | Retry
   /** The event may have crashed a process or blocked its event loop, so it must be retried in isolation. */
@@ -141,8 +150,9 @@ export function claimRequest({ job, arrival, time, alone }: Task): ClaimRequest 
 export const rateOf = (job: Job): ClaimRequest['rate'] => (job.kind === 'run' ? job.rate : undefined)
 
 /**
- * Whether the job dead-letters its event immediately, because SQS is about to drop the message. Such a job ignores
- * retry delays and pauses, and skips the check for erased events.
+ * Whether the job dead-letters its event immediately, because the message is about to reach the SQS retention period or
+ * `maxReceiveCount`. Such a job ignores retry delays and pauses, and does not check first whether `forget` has erased
+ * the event.
  */
 export function isEarlyDeadLetterJob(job: Job): boolean {
   return job.kind === 'give-up' && job.early === true

@@ -3,7 +3,10 @@ import { TIMEOUT_SUFFIX } from '../base/stored-texts.ts'
 import { watchEventLoop } from './event-loop-lag.ts'
 import type { Task } from './task.ts'
 
-/** How long a handler may go on after its signal has aborted, in ms. */
+/**
+ * How long a timed-out handler may keep running after `ctx.signal` has aborted, in ms. After that, it counts as
+ * ignoring the signal.
+ */
 const GRACE_MS = 2000
 
 /** Describes a handler's timeout after it has occurred. */
@@ -19,7 +22,7 @@ export type Timeout = {
  * comes first.
  */
 export type TimeLimit = {
-  /** Aborts when the limit is reached. */
+  /** Aborts when the handler times out. */
   readonly signal: AbortSignal
   /** When the timeout expires, in epoch milliseconds. */
   readonly end: number
@@ -29,9 +32,10 @@ export type TimeLimit = {
    */
   readonly reached: () => Timeout | undefined
   /**
-   * Resolves when a timed-out handler has used up its grace period of two seconds. That period starts once
-   * `timeoutSeconds` has elapsed and any in-flight commit has finished. Never settles if `stop` is called first, or if
-   * the invocation's deadline caused the timeout.
+   * Resolves if the handler ignores its timeout, that is, if it is still running two seconds after `timeoutSeconds`. If
+   * a commit is in flight, the two seconds start when it finishes.
+   *
+   * Never settles if `stop` is called first, or if the invocation's deadline came before `timeoutSeconds`.
    */
   readonly ignored: (committed: () => Promise<unknown> | undefined) => Promise<'ignored'>
   readonly stop: () => void
@@ -60,8 +64,8 @@ export function startTimeLimit(clock: Clock, seconds: number, time: Task['time']
   // Start the timer before the handler is called, because the handler may block the event loop immediately.
   const expired = clock.sleep(Math.max(0, end - begun), timer.signal).then(expire)
   const ignored: TimeLimit['ignored'] = async (committed) => {
-    // Skip the grace period if the deadline caused the timeout, because the invocation or lease would end before it is
-    // over.
+    // If the invocation's deadline caused the timeout, do not wait two more seconds for the handler. The invocation or
+    // its lease ends sooner than that.
     if ((await expired).isCutShort) return never()
     await committed()
     await clock.sleep(GRACE_MS, timer.signal)
@@ -71,7 +75,8 @@ export function startTimeLimit(clock: Clock, seconds: number, time: Task['time']
     signal: AbortSignal.any([time.signal, abort.signal]),
     end,
     reached: () => (clock.now() > end || time.signal.aborted ? expire() : timeout),
-    // `stop` makes the pending sleep reject. In that case, never settle.
+    // `stop` cancels the timers, which makes this promise reject. The handler has finished in that case, so return a
+    // promise that never settles.
     ignored: (committed) => ignored(committed).catch(never),
     stop: () => timer.abort(ENDED),
   }

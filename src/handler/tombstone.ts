@@ -21,10 +21,11 @@ const FRESH_MS = 5000
 const OLDEST_MS = 14 * 86_400_000
 
 /**
- * Checks whether `forget` has erased the event, before its handler runs. A handler that has never started has no ledger
- * row that `forget` could close, so this reads the event's tombstone item instead.
+ * Checks whether `forget --undelivered` has erased the event, before its handler runs. If the handler had not started
+ * yet, there was no ledger row for `forget` to mark. So this reads a separate item that `forget` writes for the whole
+ * event (its tombstone).
  *
- * To save a read, it skips the check on the first delivery of a message that is at most five seconds old.
+ * To save a read, the check is skipped on the first delivery of a message that is at most five seconds old.
  */
 export async function readTombstoneBeforeRun(
   { ledger, clock }: AttemptDependencies,
@@ -36,12 +37,13 @@ export async function readTombstoneBeforeRun(
   return hasWaited && parked === undefined && !isEarlyDeadLetterJob(job) ? ask(ledger.letters.isEnded(id)) : NONE
 }
 
-/** How long to retry a failed tombstone read after the handler has run, in ms. */
+/** How long to keep retrying the check whether `forget` has erased the event, after the handler has run, in ms. */
 const ASK_AGAIN_MS = 5000
 
 /**
- * Checks whether `forget` has erased the event, before the handler's error messages are stored. If `forget` runs after
- * this read, it closes the ledger row, so the conditional write of those messages fails.
+ * Checks whether `forget` has erased the event, before the handler's error messages are stored. They may quote the
+ * event's data. If `forget` runs right after this check, the messages are still not stored: `forget` changes the
+ * event's ledger row, which makes their conditional write fail.
  */
 export async function readTombstoneAfterRun(
   dependencies: AttemptDependencies,
@@ -51,17 +53,17 @@ export async function readTombstoneAfterRun(
   if (isEarlyDeadLetterJob(job)) return NONE
   const deadline = Math.min(time.deadline, clock.now() + ASK_AGAIN_MS)
   const tombstone = await retryUntilDeadline(dependencies, deadline, () => ask(ledger.letters.isForgotten(arrival.id)))
-  // Normally, if IAM denies this read, we assume that the event may be erased and do not store the failure reason. But
-  // the role of a `createClaimer` loop needs no read permission, so it would lose every reason. There, assume that the
-  // event is not erased.
+  // If IAM denies this read, we normally assume that the event may be erased, and do not store the failure reason. A
+  // user's own batch loop (`createClaimer`) is the exception. Its role needs no read permission, so it would never
+  // store a reason. For such a loop, assume that the event is not erased.
   return tombstone.status === 'denied' && job.kind === 'own-loop' ? NONE : tombstone
 }
 
 type Texts = Pick<Failure, 'reason' | 'thrown'>
 
 /**
- * Returns the error messages to store for a handler. They may quote the event's data. So if `forget` has erased the
- * event, or that could not be checked, a placeholder replaces them.
+ * Returns the error messages to store for a failed handler. They may quote the event's data, so they are replaced with
+ * a fixed text if `forget` has erased the event, or if that could not be checked.
  */
 export function redactIfForgotten(texts: Texts, { status }: Tombstone): Texts {
   if (status === 'none') return texts

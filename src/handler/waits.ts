@@ -7,9 +7,10 @@ import { type AttemptDependencies, rateOf, type Task } from './task.ts'
 /* Calculates the backoff for retries that do not count as failed attempts. */
 
 /**
- * In a held group, one SQS message triggers the retries of all parked events, so its receive count says little about
- * any one event. The backoff therefore ignores this many receives. After that it slows down, so that the message does
- * not reach `maxReceiveCount` within 14 days.
+ * How many receives the backoff ignores for an event that has waited in the ledger behind a dead letter (`onDeadLetter:
+ * 'hold'`). One SQS message triggers all such events of a group, so its receive count says little about any one of
+ * them. Beyond this count, the delay grows with each receive, so that the message does not reach `maxReceiveCount`
+ * within 14 days.
  */
 const SHARED_RECEIVES = 470
 /**
@@ -21,9 +22,12 @@ const TURN_RECEIVES = 10
 /**
  * Returns the step of the exponential backoff, starting at 1.
  *
- * Normally that is the SQS receive count. Receives that were not failures are subtracted: those for earlier pages of a
- * paginated job, for a rate limit, or for other parked events. If the event has no SQS message of its own, the
- * handler's runs since its last committed page count too.
+ * Normally that is the SQS receive count, minus the receives that were not caused by a failure. A message is also
+ * redelivered between pages of work, while it waits for a rate limit, and to run other events that wait behind a dead
+ * letter.
+ *
+ * An event in a worker, or one that waited behind a dead letter, has no SQS message of its own. Its step is at least
+ * the number of handler calls since the last committed page.
  *
  * Pass `claim` if the handler requested or caused the delay.
  */
@@ -44,8 +48,8 @@ const outages = new WeakMap<CompleteLedger, number>()
  * Returns when to retry an event after a failed ledger request, in epoch milliseconds. The delay is 5 seconds plus the
  * duration of the outage so far.
  *
- * `number` is the backoff step, which comes from the receive count. It only bounds the delay, because a message can
- * have many receives for other reasons, such as a rate limit.
+ * `number` is the backoff step, which comes from the SQS receive count. It only sets the minimum and maximum delay. A
+ * high receive count does not imply a long outage, because a rate limit also causes redeliveries.
  */
 export function dueAfterOutage({ ledger, clock }: AttemptDependencies, number: number): number {
   const now = clock.now()

@@ -5,7 +5,10 @@ import type { Attempt, AttemptDependencies } from './task.ts'
  */
 const logged = new WeakMap<object, Set<string>>()
 
-/** Warns of a mistake in a handler's code once for each handler and process, because every event would repeat it. */
+/**
+ * Logs a warning about a mistake in a handler's code. Each process logs it only once per handler, because it would
+ * otherwise repeat for every event.
+ */
 export function warnOnce(
   { ledger }: AttemptDependencies,
   { job, logger }: Attempt,

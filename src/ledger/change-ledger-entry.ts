@@ -31,8 +31,9 @@ import {
 const TRIES = 8
 
 /**
- * Updates a ledger entry with optimistic locking: writes the changes that `plan` returns, and on a conflict rereads the
- * entry and calls `plan` again. Returns the entry as it was last read. Throws `UNAVAILABLE` if the conflicts persist.
+ * Updates a ledger entry (an event's ledger row for one handler, plus its saved SQS message) with optimistic locking.
+ * Writes the changes that `plan` returns. On a conflict, rereads the entry and calls `plan` again. Returns the entry as
+ * it was last read. Throws `UNAVAILABLE` if the conflicts persist.
  */
 async function changeLedgerEntry(
   first: LedgerEntry,
@@ -50,8 +51,10 @@ async function changeLedgerEntry(
 }
 
 /**
- * Marks a ledger row as discarded, and deletes its stored message. The predicate `takes` decides whether the row
- * qualifies, and is reevaluated if the row changes concurrently. Returns `handled` if the handler finished the event
+ * Marks a ledger row as discarded, and deletes the SQS message that the ledger has saved for it. The predicate `takes`
+ * decides whether the row may be discarded, and is called again if the row changes concurrently.
+ *
+ * Returns `closed` on success, `refused` if `takes` returns false, and `handled` if the handler finished the event
  * first.
  */
 export async function discardLedgerEntry(
@@ -86,21 +89,27 @@ export async function discardTogether(
   return first !== undefined && updates.length < MAX_ACTIONS && transact(first.ledger, [], [...updates, update])
 }
 
-/** How many ledger rows to discard in one transaction. This leaves room for the items of their stored messages. */
+/**
+ * How many ledger rows to discard in one transaction. It is well below DynamoDB's limit of 100 actions, because the
+ * same transaction also clears each row's saved SQS message.
+ */
 const ROWS_TOGETHER = 25
 /** Errors that mean that the transaction was too large, or kept conflicting with other writes. */
 const TOO_MUCH: ReadonlySet<string> = new Set(['ValidationException', 'TransactionCanceledException'])
 
 /**
- * The result of trying to discard one ledger row. `isClosed` is true if the row is now discarded. `last` is the entry
- * as it was read before the write. A running handler may have committed more pages since that read.
+ * The result of trying to discard one ledger row. `isClosed` is true if the row is now discarded. `last` is the row as
+ * it was read before the write. Its page count may be too low, because a running handler may have committed more pages
+ * since that read.
  */
 export type Stopped = { readonly last: LedgerEntry; readonly isClosed: boolean }
 
 /**
- * Marks ledger rows as discarded, and creates those that are missing. Writes 25 rows per transaction, and falls back to
- * one at a time if that fails. The predicate `takes` is reevaluated for a row that has changed. The results are in the
- * order of `rows`.
+ * Marks ledger rows as discarded. If a handler has no row for the event yet, creates a discarded one, so that the
+ * consumer drops the event when it arrives. The results are in the order of `rows`.
+ *
+ * Writes 25 rows per transaction, and falls back to one at a time if that fails. A row that has changed since it was
+ * read is discarded only if the predicate `takes` still accepts it.
  */
 export async function stopLedgerEntries(
   rows: readonly Unfinished[],
@@ -163,9 +172,11 @@ export async function markRedriven(ledgerEntry: LedgerEntry, act: HistoryEntry):
 }
 
 /**
- * Marks a ledger row as moved, after its message was redriven under another event id or to the handler `movedTo`. With
- * `keepsLetter`, the same transaction stores the message under the new handler name, unless that handler already has
- * the event.
+ * Marks a dead letter's ledger row as moved, because its message was redriven under another ledger key: another event
+ * id, or the renamed handler `movedTo`.
+ *
+ * With `keepsLetter`, the same transaction saves the SQS message under the new handler name, so that a queue purge
+ * cannot lose it. That is skipped if the new handler already has the event.
  */
 export async function moveLedgerEntry(
   ledgerEntry: LedgerEntry,
@@ -189,11 +200,11 @@ export async function moveLedgerEntry(
 }
 
 /**
- * Copies a row's pagination cursor to the handler `movedTo`, so that this handler continues where the old one stopped.
- * Call it before sending the message. Copies nothing if the new handler has finished the event, or is already at least
- * as far along.
+ * Copies the pagination cursor from a dead letter's ledger row to the row of the renamed handler `movedTo`, which then
+ * continues where the old handler stopped. Call it before redriving the message. Copies nothing if the new handler has
+ * finished the event, or has committed at least as many pages.
  *
- * Returns false if the old row is done, or `forget` has erased the event.
+ * Returns false if the dead letter has been resolved in the meantime, or if `forget` has erased the event.
  */
 export async function moveCursor(ledgerEntry: LedgerEntry, movedTo: string): Promise<boolean> {
   const { ledger, id } = ledgerEntry
@@ -213,8 +224,8 @@ export async function moveCursor(ledgerEntry: LedgerEntry, movedTo: string): Pro
 }
 
 /**
- * Deletes the stored message of a finished ledger row. A consumer leaves it behind if it crashes, or if it runs an
- * older release.
+ * Deletes the SQS message that the ledger still has for a finished event. The consumer normally deletes it, but leaves
+ * it behind if it crashes or runs an older release.
  */
 export async function deleteStaleLetter(ledgerEntry: LedgerEntry): Promise<void> {
   await changeLedgerEntry(ledgerEntry, withoutLetter)
@@ -238,8 +249,9 @@ function withOperatorAction({ row, storedHistory: history }: LedgerEntry, act: H
 }
 
 /**
- * Builds the write that removes the history entry added by {@link withOperatorAction}. This undoes the redrive of a row
- * that was not dead, because such a redrive writes nothing else.
+ * Builds the write that removes the history entry that {@link withOperatorAction} has added. It is used to undo a
+ * redrive whose message could not be sent. If the event was not a dead letter, that entry is all that the redrive
+ * wrote.
  */
 function withoutOperatorAction({ row, storedHistory: history }: LedgerEntry, act: HistoryEntry): readonly ItemChange[] {
   if (row === undefined) return []
@@ -255,8 +267,8 @@ export function reopen(ledger: LedgerTable, row: LedgerRow): Promise<boolean> {
 }
 
 /**
- * Stores the message of a dead letter in the ledger, if an older release sent it only to the DLQ. Does nothing if the
- * row has changed, or if `forget` has erased the event in the meantime.
+ * Saves a dead letter's SQS message in the ledger. This is for dead letters from older releases, which sent the message
+ * only to the DLQ. Does nothing if the ledger row has changed since it was read, or if `forget` has erased the event.
  */
 export async function addLetter(found: LedgerEntry, letter: Letter, names: EventNames | undefined): Promise<void> {
   if (!isDead(found.row)) return
@@ -275,16 +287,17 @@ export async function makeDue(table: LedgerTable, key: LedgerKey): Promise<boole
 }
 
 /**
- * Writes the tombstone of an erased event, which prevents its message from being stored again. With `undelivered`, it
- * also prevents handlers from running the event.
+ * Writes the item that marks an event as erased by `forget` (its tombstone). Consumers that see it do not save the
+ * event's message in the ledger again. With `undelivered`, they also do not run handlers for the event.
  */
 export async function writeTombstone(ledger: LedgerTable, id: string, at: number, undelivered: boolean): Promise<void> {
   await transact(ledger, tombstone(id, at, undelivered))
 }
 
 /**
- * Erases a ledger row's stored message and error messages, and closes the row so that it is not retried. Returns false
- * if `mayClose` returns false, or the row no longer exists.
+ * Erases the SQS message and the error messages that the ledger has for one event and handler. An unfinished event is
+ * also marked as forgotten, so that it is not retried. Returns false if the predicate `mayClose` rejects the ledger
+ * row, or the row no longer exists.
  */
 export async function forgetLedgerEntry(
   ledgerEntry: LedgerEntry,
@@ -296,7 +309,8 @@ export async function forgetLedgerEntry(
 }
 
 /**
- * Skips the empty positions at the front of a held group's event list, which removed events leave behind. If the list
+ * Cleans up the list of a group's events that wait behind a dead letter (`onDeadLetter: 'hold'`). An event that an
+ * operator removes leaves an empty position, and this moves the head of the list past such positions. If the list
  * becomes empty, it gets a TTL. Stops if a consumer changes the list concurrently.
  */
 export async function trimHold(table: LedgerTable, id: string): Promise<void> {

@@ -1,13 +1,16 @@
 import { nextImmediate } from '../base/clock.ts'
 
 type CoalesceOptions<Job, Answer> = {
-  /** The maximum number of jobs in one request. */
+  /** The maximum number of individual calls (jobs) to combine into one request. */
   readonly maxJobs: number
-  /** Jobs with the same key are never in the same request, and never run at the same time. */
+  /**
+   * Returns a call's key. Two calls with the same key are never in the same request, and never in flight at the same
+   * time.
+   */
   readonly keyOf: (job: Job) => string
   /**
-   * Sends one request. Returns one answer for each job, in the same order. If it rejects, all jobs of the request
-   * reject.
+   * Sends a batch of calls (jobs) as one request, and returns one result for each, in the same order. If it rejects,
+   * all calls in the batch reject.
    */
   readonly send: (jobs: readonly Job[]) => Promise<readonly Answer[]>
 }

@@ -8,8 +8,8 @@ import type { NextPage, Written } from './ledger-row.ts'
 import { type Times, toCommitted, toNextPage } from './transitions.ts'
 
 /**
- * Marks the event as done, as part of a transaction. Like every other write of a claim's owner, it needs the claim's
- * token. So if another process has taken over the event, the whole transaction writes nothing:
+ * Builds the transaction action with which `ctx.commit` marks the event as handled. It is conditional on the claim's
+ * fencing token. So if process A freezes and process B takes over the event, A's whole transaction writes nothing:
  *
  *     A: claims (token t1) ── frozen ───────────────────── items + done if t1 ──▶ refused as a whole
  *     B:                  lease ends ── claims (token t2) ── items + done if t2 ──▶ written
@@ -19,9 +19,9 @@ export function completionAction(tableName: string, claim: Claim, written: Writt
 }
 
 /**
- * Builds the ledger's transaction actions for a `ctx.commit` with a `next` cursor. One action stores the cursor in the
- * ledger row, if the caller still owns the claim. If the commit includes events, a second action lists them in a
- * separate item.
+ * Builds the ledger's part of the transaction for a `ctx.commit` with a `next` cursor. One action stores the cursor in
+ * the event's ledger row, on condition that this process still owns the claim. If the commit writes follow-up events, a
+ * second action lists them in a separate ledger item for this page.
  */
 export function pageActions(
   tableName: string,
@@ -35,13 +35,15 @@ export function pageActions(
   const { now, keepSeconds } = times
   const expires = seconds(Math.max(now, written.lastDeliverAt ?? 0)) + keepSeconds
   const names = { wrote: JSON.stringify(written.events), changed: now, expires }
-  // Key the item by `runs`, which grows with every claim. Each page thus gets its own item, even in a replay.
+  // Each page needs its own item. Its key includes `runs`, the total number of handler calls for this event. So even a
+  // replay, which starts at the first page again, overwrites no item.
   return [row, action(tableName, pageKey(claim, formatSequence(claim.runs)), names)]
 }
 
 function action(tableName: string, key: ItemKey, changes: Item, owner?: Claim): InternalWrite {
   const remove = Object.keys(changes).filter((name) => changes[name] === undefined)
-  // The cast is safe although `paged` is a nested map, because maps are marshalled for both kinds of DynamoDB client.
+  // The cast is needed because the attribute `paged` is a nested map, which `InternalItem` does not allow. It is safe,
+  // because maps are marshalled correctly for both the document client and the low-level client.
   const set = Object.fromEntries(Object.entries(changes).filter(([, value]) => value !== undefined)) as InternalItem
   const expect = owner === undefined ? {} : { token: owner.token, status: owner.status }
   const update = asUpdate<InternalItem[string]>(tableName, key, { set, remove, expect })

@@ -6,47 +6,63 @@ import type { Ordered } from './open-index.ts'
 import type { Series } from './series.ts'
 import { turnOf } from './state.ts'
 
-/** A request to run one handler for one event. */
+/** A request to claim the ledger row for one event and one handler, so that this process may run the handler. */
 export type ClaimRequest = LedgerKey & {
   /**
-   * The message's round number, which a redrive or replay raises. If it is higher than the round of a done or dead row,
-   * the event is handled again.
+   * The message's redrive counter: 0 at first, and higher for a redrive or replay. A finished or dead event runs again
+   * only if this number is higher than the one in its ledger row. Otherwise the message is a duplicate.
    */
   readonly round: number
-  /** When the lease expires, in epoch milliseconds. The process must have stopped by then. */
+  /**
+   * When the claim's lease expires, in epoch milliseconds. The handler must have stopped by then, because another
+   * process may take over the event.
+   */
   readonly lease: number
-  /** Whether this process runs nothing else until the handler has ended. */
+  /** True if the process runs no other handler at the same time, so that a crash can be blamed on this event. */
   readonly alone: boolean
   /** After this many attempts, the event becomes a dead letter. 1–100. */
   readonly maxAttempts: number
   readonly backoff: Backoff
   /**
-   * Describes the event for the CLI's lists: its source, type and key, and the SQS group, send time and sequence number
-   * that the lists are sorted by.
+   * What the CLI needs to list the event: its source, type and key for display, and its SQS group, send time and
+   * sequence number for sorting.
    */
   readonly about?: Ordered | undefined
-  /** @deprecated This value is ignored. The consumer's manifest records each handler's event types. */
+  /**
+   * @deprecated This value is ignored. The ledger records each handler's event types in a separate item for the whole
+   * consumer.
+   */
   readonly takes?: string | undefined
   /**
-   * The consumer's version, to record in a new row. Absent for a replay, which runs only the handlers that it targets.
+   * The consumer's version, a hash of its handler list. It is recorded in a new ledger row, so that `verify` knows
+   * which handlers should have run. Absent for a replay, which runs only the handlers that it targets.
    */
   readonly version?: string | undefined
   /**
-   * The creation time of a legacy event, in epoch milliseconds. Legacy ids are a hash of source and key, so reusing a
-   * key repeats the id. A ledger row whose `round` is below this time belongs to the earlier event.
+   * The event's creation time, in epoch milliseconds. Set only for events from this package's first release, whose id
+   * is a hash of source and key. Reusing a key repeated the id. If the ledger row's `round` is below this time, the row
+   * belongs to an earlier event with the same id.
    */
   readonly life?: number | undefined
   /**
-   * True if the handler has `onDeadLetter: 'hold'`. If the event is parked behind a dead letter, the claim is then
-   * deferred unless the caller passes its row as `parked`. This keeps a duplicate message from jumping the line.
+   * True if the handler has `onDeadLetter: 'hold'`, so that a group's later events wait in the ledger behind a dead
+   * letter. A waiting event can be claimed only if the caller passes its ledger row as `parked`. This keeps a duplicate
+   * SQS message from running the event out of order.
    */
   readonly holds?: boolean | undefined
-  /** The ledger row that was read for this event, if it is the first event of a held group. */
+  /**
+   * The event's ledger row, as the caller has read it. Set only if the event has waited in the ledger behind a dead
+   * letter, and is now the next one of its group to run.
+   */
   readonly parked?: LedgerRow | undefined
-  /** Allows claiming a row before its retry is due, in order to dead-letter the event. */
+  /**
+   * Allows the claim even if the event's retry is not due yet. Used to dead-letter an event before SQS removes its
+   * message.
+   */
   readonly early?: boolean | undefined
   /**
-   * The handler's current rate limit. If the row was postponed under a different limit, it can be claimed immediately.
+   * The handler's current rate limit. If the event was postponed under a different limit, its reserved time no longer
+   * applies, and it can be claimed immediately.
    */
   readonly rate?: Rate | undefined
 }
@@ -61,8 +77,8 @@ export type Claim = Pick<LedgerRow, 'id' | 'name' | 'token' | 'lease'> &
     /** The ledger row as this claim has updated it. Absent if the claim created the row. */
     readonly row?: LedgerRow
     /**
-     * The time that the event reserved when a rate limit postponed it. Absent if it was not postponed, or if the limit
-     * has changed since.
+     * The delivery time that the event reserved in the backlog of the handler's rate limit. Absent if the event has not
+     * had to wait for the limit, or if the limit has changed since.
      */
     readonly turn?: Turn
   }
@@ -72,7 +88,7 @@ export type Failure = {
   readonly attempts: number
   /** When the event may be claimed again, in epoch milliseconds. `NEVER` means that this was the last attempt. */
   readonly due: number
-  /** 1–512 bytes without control characters. */
+  /** Why the attempt failed, for operators: 1–512 bytes without control characters. */
   readonly reason: string
   /** The error that the handler threw. The ledger row keeps the errors of the most recent attempts. */
   readonly thrown?: Thrown
@@ -81,7 +97,7 @@ export type Failure = {
 }
 
 /**
- * Describes a failed or postponed call of a rate-limited handler:
+ * Describes a failed or postponed call of a rate-limited handler, so that the `status` command can detect an outage:
  *
  * - `streak`: how many calls in a row have not succeeded.
  * - `isRequested`: the handler threw `retryLater`.
@@ -90,30 +106,33 @@ export type Failure = {
 export type LimitedCall = { readonly streak: Series; readonly isRequested: boolean; readonly mayBePoll: boolean }
 
 /**
- * A row whose attempts are used up. Its handler does not run again. The event is copied to the dead-letter queue, and
- * then the row is marked as dead.
+ * The ledger row of an event whose attempts are used up, so that its handler does not run again. The caller sends the
+ * event to the dead-letter queue, and then marks the row as dead.
  */
 export type Exhausted = Pick<LedgerRow, 'id' | 'name' | 'token' | 'status' | 'attempts' | 'round'> & {
   readonly failure: string
 }
 
 /**
- * Why an expired claim was taken over. `lapsed`: its process may have been running other events too, so no attempt is
- * counted. `crashed`: the event crashed the process while running in isolation, which uses up an attempt.
+ * What happened to the previous claim, whose lease expired without a result:
+ *
+ * - `lapsed`: its process crashed or timed out. Another event may have been the cause, so no attempt is counted.
+ * - `crashed`: the same happened while this event was running in isolation, which uses up an attempt.
  */
 export type TakenOver = 'lapsed' | 'crashed'
 
-/** Why a handler may not run now. */
+/** Why the ledger refuses a claim, so that the handler may not run now. */
 export type Refusal =
   /**
-   * The message is a duplicate, because the event is already done or dead. `letter` is set if the ledger still has a
-   * stored message, which can now be deleted.
+   * The message is a duplicate, because the event is already finished or dead. `letter` is set if the ledger still has
+   * a saved copy of the event's SQS message, which the caller can now delete.
    */
   | { readonly status: 'done'; readonly letter?: LedgerKey }
   | { readonly status: 'dead' }
   /**
-   * Another process is running the handler, or the next attempt is not due yet. No attempt is used up. `until` is in
-   * epoch milliseconds. If the event is waiting for the rate limit, `turnGivenAt` is when it was scheduled.
+   * Another process is running the handler, or the next attempt is not due yet. Try again at `until`, in epoch
+   * milliseconds. No attempt is used up. If the event is waiting under a rate limit, `turnGivenAt` is when it reserved
+   * its place in the backlog.
    */
   | { readonly status: 'deferred'; readonly until: number; readonly turnGivenAt?: number }
   /**
@@ -128,7 +147,10 @@ export type Refusal =
   | { readonly status: 'exhausted'; readonly exhausted: Exhausted; readonly crashed?: true }
 
 export type ClaimDecision =
-  /** The handler may run, once `state` has been written on the condition that the row is unchanged. */
+  /**
+   * The handler may run. The caller must first write `state` to the ledger row, on the condition that the row is
+   * unchanged.
+   */
   { readonly status: 'free'; readonly state: ClaimedState; readonly takenOver?: TakenOver } | Refusal
 
 const CRASHED = 'the process ended while only this handler was running'
@@ -148,14 +170,15 @@ export const MAX_SKEW_MS = 600_000
  */
 export const isFromWrongClock = (writtenAt: number, now: number): boolean => writtenAt > now + MAX_SKEW_MS
 
-/** How long an event waits after another process has changed its row, in ms. */
+/** How long to postpone an event if another process is changing its ledger row at the same time, in ms. */
 export const CONTENDED_MS = 1000
 
 /**
  * Decides from a ledger row whether the handler may run. The caller then writes the claim on the condition that the
  * row's token and status are unchanged. See docs/internals/ledger.md for the state diagram.
  *
- * A redrive or replay (a higher `round`) restarts a done or dead row. An expired row counts as missing.
+ * A finished or dead event runs again only for a redrive or replay, whose message has a higher `round` than the row. A
+ * row whose TTL has passed counts as missing.
  */
 export function decideClaim(row: LedgerRow | undefined, request: ClaimRequest, now: number): ClaimDecision {
   if (request.holds && row?.position !== request.parked?.position)
@@ -166,8 +189,8 @@ export function decideClaim(row: LedgerRow | undefined, request: ClaimRequest, n
 }
 
 /**
- * Handles two sources that use the same event id. If the row under this id belongs to the other source, returns an
- * alternative ledger id that includes a hash of this event's source. Returns undefined if there is no collision.
+ * Detects whether an event from another source already uses this event's id in the ledger. If so, returns the id to use
+ * instead, which includes a hash of this event's source. Otherwise returns undefined.
  */
 export function idAfterCollision(
   row: LedgerRow | undefined,
@@ -187,17 +210,19 @@ function decideByStatus(row: LedgerRow | undefined, request: ClaimRequest, now: 
   const anew = { status: 'free', state: { status: 'running', attempts: 0, round, runs } } as const
   if (row === undefined || isExpired(row, now)) return anew
   const later = round > row.round
-  // Ignore times from a wrong clock. Otherwise a clock that is a day ahead would block the event for a day.
+  // Ignore the row's lease and retry time if its last write is dated in the future. Otherwise a writer whose clock is a
+  // day ahead would block the event for a day.
   const wait = (until: number): Refusal | undefined =>
     until > now && !isFromWrongClock(row.changed, now) ? { status: 'deferred', until } : undefined
-  // A message from an earlier redrive round is a duplicate, so it must never lower the row's round number.
+  // Never lower the row's redrive counter (`round`). A message with a lower number is a leftover from before the latest
+  // redrive or replay.
   const state = { attempts: row.attempts, round: Math.max(row.round, round), runs }
   if (turnOf(row) !== undefined) {
-    // A row that waits for a rate limit normally has the status `failed`. `running` means that a crash interrupted the
-    // event earlier, so it still has to run in isolation.
+    // The event is waiting under a rate limit, so its status is normally `failed`. The status `running` means that a
+    // crash had interrupted the event before it began to wait. It must then be retried in isolation.
     const isSuspect = row.status === 'running' && !request.early
-    // Defer the event until its reserved time, unless the rate limit has changed. A claim that only dead-letters the
-    // event passes no rate limit, so it never waits here.
+    // Defer the event until the time that it has reserved under the rate limit, unless the limit has changed. A request
+    // to dead-letter the event has no `rate`, so it is never deferred here.
     if (turnUnder(row, request, now) && wait(row.due))
       return { status: 'deferred', until: row.due, turnGivenAt: row.changed }
     if (isSuspect && !request.alone) return { status: 'suspect' }
@@ -214,8 +239,8 @@ function decideByStatus(row: LedgerRow | undefined, request: ClaimRequest, now: 
       if (!request.alone) return wait(row.lease) ?? { status: 'suspect' }
       return wait(row.lease) ?? { status: 'free', state: { ...state, status: 'alone' }, takenOver: 'lapsed' }
     case 'alone': {
-      // The handler ran in isolation, so it must have caused the crash. Count a failed attempt, and start the normal
-      // backoff from the lease's expiry.
+      // If the lease has expired, the process crashed while only this handler was running, so the handler must be the
+      // cause. Count a failed attempt, and start the normal backoff from the lease's expiry.
       const attempts = row.attempts + 1
       const atLimit = attempts >= request.maxAttempts
       const held = wait(row.lease)
@@ -229,8 +254,8 @@ function decideByStatus(row: LedgerRow | undefined, request: ClaimRequest, now: 
 }
 
 /**
- * Returns the row's rate-limit reservation (turn) if it is still valid: the limit is unchanged, and the row was not
- * written with a skewed clock.
+ * Returns the delivery time that the event has reserved in a rate limit's backlog (its turn). Returns undefined if
+ * there is none, if the limit has changed since, or if the row was written with a skewed clock.
  */
 export function turnUnder(row: LedgerRow | undefined, { rate }: ClaimRequest, now: number): Turn | undefined {
   if (row === undefined || isFromWrongClock(row.changed, now)) return undefined

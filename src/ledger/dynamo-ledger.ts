@@ -88,22 +88,22 @@ export function createLedger(options: LedgerOptions = {}): Ledger & FormerMember
 }
 
 /**
- * A consumer's equivalent of `createLedger({ clock })`. It is separate so that bundlers can drop the code for other
- * options, for other clients and for workers.
+ * Creates a consumer's default ledger, like `createLedger({ clock })`. It is a separate function, so that bundlers can
+ * drop the code that only `createLedger` needs: options, other DynamoDB clients and worker support.
  */
 export function defaultLedger(clock: Clock): Ledger {
   return withVariable(TABLE, (tableName) => allowEarlyClaims(...openLedger(defaultClient(), tableName, clock)))
 }
 
 /**
- * Remembers the original properties of each built-in ledger, so that `earlyClaimWritesOf` can detect whether a user has
- * replaced a method.
+ * Remembers the original methods of each built-in ledger. `earlyClaimWritesOf` compares them with the current ones, to
+ * detect whether a user has replaced a method.
  */
 const originals = new WeakMap<Ledger, { readonly properties: [string, unknown][]; readonly writes: EarlyClaimWrites }>()
 
 /**
- * Registers the writes that let a consumer claim the next event while the current one is finishing. They apply only to
- * this ledger object, not to a copy or wrapper.
+ * Registers the functions (`writes`) with which a consumer claims the next event in advance, while the current one is
+ * finishing. They are tied to this ledger object, so a user's copy or wrapper of it does not get them.
  */
 export function allowEarlyClaims<Created extends Ledger>(ledger: Created, writes: EarlyClaimWrites): Created {
   originals.set(ledger, { properties: Object.entries(ledger), writes })
@@ -111,8 +111,9 @@ export function allowEarlyClaims<Created extends Ledger>(ledger: Created, writes
 }
 
 /**
- * Returns the writes for claiming an event ahead of time, if this is an unmodified built-in ledger. Returns undefined
- * for a custom, copied, wrapped or patched ledger, because these writes would bypass the user's own `claim` method.
+ * Returns the functions with which a consumer claims an event in advance. Returns undefined unless `ledger` is an
+ * unmodified built-in ledger. A custom, copied, wrapped or patched ledger may have its own `claim` method, which these
+ * functions would bypass.
  */
 export function earlyClaimWritesOf(ledger: Ledger): EarlyClaimWrites | undefined {
   const original = originals.get(ledger)
@@ -157,7 +158,7 @@ const MAX_STATEMENTS = 25
  * `ConditionalCheckFailed`, even if the row does not exist.
  */
 const REFUSED: ReadonlySet<unknown> = new Set(['ConditionalCheckFailed', 'DuplicateItem'])
-/** Codes of temporary errors. With any other code, the same statement would fail again. */
+/** The PartiQL error codes that are worth retrying. With any other code, the same statement would fail again. */
 const TRANSIENT_CODES: ReadonlySet<string> = new Set([...BUSY, ...THROTTLING])
 
 /**
@@ -215,15 +216,19 @@ function toAnswer(
     : { status: 'refused', entry }
 }
 
-/** Joins a key into one string. It is unambiguous, because handler names contain no spaces. */
+/**
+ * Joins an event id and a handler name into one string. The result is unambiguous, because handler names contain no
+ * spaces.
+ */
 function keyText({ id, name }: LedgerKey): string {
   return `${id} ${name}`
 }
 
 /**
- * Builds the PartiQL statement of one write. `tableName` must have been checked, because it is part of the text.
+ * Builds the PartiQL statement for one ledger write. The caller must have validated `tableName`, because it is
+ * interpolated into the statement.
  *
- * An INSERT fails with `DuplicateItem` if there is a row, even an expired one. An UPDATE fails with
+ * An INSERT fails with `DuplicateItem` if the row exists, even if its TTL has passed. An UPDATE fails with
  * `ConditionalCheckFailed` if the row has changed or is gone. It never creates a row.
  */
 function toStatement(tableName: string, { id, name, expect, lacks, set }: LedgerWrite): BatchStatementRequest {
@@ -240,8 +245,9 @@ function toStatement(tableName: string, { id, name, expect, lacks, set }: Ledger
 }
 
 /**
- * Parses a DynamoDB item as a ledger row. Unlike `parseLedgerRow`, it also returns a row whose claim was withdrawn
- * before the handler started. Returns undefined if the item is not a valid ledger row.
+ * Parses a DynamoDB item as a ledger row, or returns undefined if it is not a valid one. A consumer that claims an
+ * event in advance and then does not run it leaves an unused row behind. `parseLedgerRow` skips such a row, but this
+ * function returns it.
  */
 export function fromItem(item: Readonly<Record<string, AttributeValue>>): LedgerRow | undefined {
   return parseStoredRow(plainItem(item))

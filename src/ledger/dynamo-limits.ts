@@ -11,9 +11,11 @@ import { type Item, type ItemKey, type LedgerTable, slotCounterKey, turnCounterK
 import type { Rate } from './ledger-row.ts'
 
 /*
- * A rate limit uses two atomic counters, each of which stores the last time it handed out. The slot counter (`gate`)
- * reserves start times for handlers, and enforces the limit. The turn counter (`line`) schedules the redelivery of
- * waiting events, so an error in it can only cause delay.
+ * A rate limit uses two atomic counters in the ledger table. Each stores the last time that it has handed out.
+ *
+ * - The slot counter (`gate`) hands out the times at which handlers may start. It enforces the limit.
+ * - The turn counter (`line`) hands out the times at which SQS should redeliver waiting events. It only spreads out the
+ *   backlog, so a wrong value can delay events, but cannot break the limit.
  */
 
 /**
@@ -32,27 +34,29 @@ export type Limits = {
   /** Reserves a redelivery time (turn) at the end of the rate limit's backlog. */
   readonly takeTurn: (rate: KeyedRate) => Promise<number>
   /**
-   * Reserves the next free start time (slot). Returns undefined if it would be later than `latest` plus an allowance
-   * for DynamoDB's latency.
+   * Reserves the next free time at which a handler may start under the rate limit (a slot). Returns undefined if none
+   * is free by `latest`, which is extended slightly to allow for DynamoDB's latency.
    */
   readonly takeSlot: (rate: KeyedRate, latest: number) => Promise<number | undefined>
   /**
-   * Whether a backlog reservation made at `givenAt` is obsolete, because the backlog was reset or has stopped
-   * advancing.
+   * Whether the delivery time that a waiting event reserved at `givenAt` is obsolete. That is the case if the rate
+   * limit's backlog was reset since then, or if no handler has started for a while, as after a queue purge.
    */
   readonly isTurnLost: (rate: KeyedRate, givenAt: number) => Promise<boolean>
   /**
-   * Handlers can share a limit's name but configure different rates. If the last reservation came from a handler with a
-   * higher rate than `rate`, returns that rate, and otherwise undefined. Makes no request.
+   * Detects a faster handler that may be starving this one. Handlers can share a limit's name but configure different
+   * rates. If the last start time went to a handler with a higher rate than `rate`, returns that rate, and otherwise
+   * undefined. Uses only cached data.
    */
   readonly fasterTaker?: (rate: KeyedRate) => Pace | undefined
 }
 
 /**
- * How late a handler may start after its reserved time, in ms: 3 % of the limit's period.
+ * How late a handler may start after its reserved time, in ms: 3 % of the rate limit's period.
  *
- * For example, at 10 calls per second, reservations are 105 ms apart, so the 11th is 1,050 ms after the first. If the
- * first call starts 30 ms late, the limit still holds, with 20 ms left for clock skew.
+ * This cannot break the limit, because reservations are spaced 5 % wider than necessary. At 10 calls per second, the
+ * 11th is reserved for 1,050 ms after the first. If the first starts 30 ms late, they are still more than a second
+ * apart, with 20 ms left for clock skew.
  */
 export const toleranceOf = ({ perSeconds }: Rate): number => perSeconds * 30
 /** The interval between two handler calls under a rate limit, in ms. It includes a 5 % safety margin. */
@@ -61,18 +65,23 @@ export const intervalOf = ({ runs, perSeconds }: Pace): number => (perSeconds * 
 /** The counters store microseconds, because the interval between calls can be as short as 2.1 ms. */
 const MICRO = 1000
 const KEEP_SECONDS = 2 * 86_400
-/** A rate limit's backlog counter is reset if no handler has started for this many ms plus two call intervals. */
+/**
+ * If no handler has started under a rate limit for this many ms, plus twice the normal interval between calls, we
+ * assume that the waiting events are gone, as after a queue purge. The counter that schedules the backlog is then
+ * reset.
+ */
 const IDLE_MS = 60_000
 /**
- * How long a cached rate-limit counter is trusted without rereading it, in ms. `isTurnLost` also uses this value as its
- * tolerance for clock skew.
+ * How long a cached rate-limit counter is trusted without rereading it, in ms. It is also the clock skew that
+ * `isTurnLost` tolerates when it compares timestamps from two processes.
  */
 const FRESH_MS = 5000
 /** The DynamoDB latency above which a request counts as slow, in ms. */
 const SLOW_MS = 100
 /**
- * Start times are reserved slightly ahead, so that they have not passed when DynamoDB responds. This is the maximum
- * lead in ms: normally `once`, or `twice` if the last two requests were both slow.
+ * Under a rate limit, a handler's start time is reserved slightly in the future, so that it has not passed when
+ * DynamoDB responds. This caps that lead time, in ms. `twice` applies if the last two DynamoDB requests were both slow,
+ * and `once` otherwise.
  */
 const LONGEST_LEAD_MS = { once: 1000, twice: 5000 }
 /** How many times to try a reservation while other processes keep updating the counter. */
@@ -97,14 +106,15 @@ type Schedule = {
   /** When the counter was last reset to the current time, for example after being idle. */
   began: number
   seenAt: number
-  /** The rate of the handler that made the last reservation. Older releases do not store it. */
+  /** The rate limit setting of the handler that made the last reservation. Older releases do not store it. */
   taker?: Pace | undefined
   reading?: Promise<void> | undefined
 }
 
 /**
- * Returns how far ahead to reserve a time, so that it is still in the future when DynamoDB responds. Takes the last two
- * latencies, and adds 50 % if both were slow, because a slow table's latency varies more.
+ * Returns how far in the future to reserve a handler's start time, in ms, so that it has not passed when DynamoDB
+ * responds. The argument is the latency of the last two requests, and normally the last one is used. If both were slow,
+ * the result is 1.5 times the slower one, because a slow table's latency varies more.
  */
 function leadTimeOf([last, before]: readonly [number, number]): number {
   if (Math.min(last, before) <= SLOW_MS) return Math.min(LONGEST_LEAD_MS.once, last)
@@ -114,8 +124,9 @@ function leadTimeOf([last, before]: readonly [number, number]): number {
 const hashOf = ({ name, key }: KeyedRate): string => sha256(JSON.stringify([name, key])).slice(0, 32)
 
 /**
- * Resets a rate limit's backlog counter, if it exists. Each waiting event reserves a new time when it is next
- * delivered. The limit is still enforced, because the separate counter of start times is unchanged.
+ * Resets the counter that schedules the events waiting under a rate limit, if it exists. Each waiting event then
+ * reserves a new time when it is next delivered. The limit is still enforced, because a separate counter hands out the
+ * start times of handlers.
  */
 export async function restartLine({ client, tableName, clock }: LedgerTable, rate: KeyedRate): Promise<void> {
   const change = { set: marshalItem({ last: 0, began: clock.now() }), condition: 'attribute_exists(#last)' }
@@ -152,8 +163,8 @@ export function createLimits(table: LedgerTable): Limits {
   }
 
   /**
-   * Updates a counter item. Returns its new `last`, or undefined if the condition failed. In both cases, refreshes
-   * `schedule` with the stored values.
+   * Updates a rate-limit counter in DynamoDB. Returns the latest time that it has now handed out (`last`), or undefined
+   * if the condition failed. In both cases, refreshes the cached copy, `schedule`.
    */
   const update = async (schedule: Schedule, change: Change): Promise<number | undefined> => {
     const sentAt = clock.now()
@@ -176,8 +187,8 @@ export function createLimits(table: LedgerTable): Limits {
   }
 
   /**
-   * Reserves up to `count` consecutive times with one write. If the write is applied twice, the extra reservations just
-   * go unused.
+   * Reserves up to `count` consecutive times on a rate-limit counter with one write. If an SDK retry applies the write
+   * twice, the extra reservations just go unused.
    */
   const reserve = async (
     schedule: Schedule,
@@ -190,9 +201,11 @@ export function createLimits(table: LedgerTable): Limits {
       const now = clock.now()
       const earliest = Math.ceil(now + leadTimeOf(roundTrips)) * MICRO
       const end = Math.min(LAST_TURN * MICRO, earliest + Math.max(0, Math.floor(withinMs)) * MICRO)
-      // Allow reserving a time that is slightly in the past, so that one late call does not shift all later ones.
+      // A counter below `oldest` counts as idle, and restarts from the current time. It may lag slightly without
+      // restarting, so that one late call does not shift all later calls.
       const oldest = earliest - step - (toleranceOf(rate) / 2) * MICRO
-      // A counter beyond this time must have been written with a skewed clock, and is reset.
+      // A counter above `wrong` is so far in the future that a process with a skewed clock must have written it. Such a
+      // counter is reset.
       const wrong = Math.min(Number.MAX_SAFE_INTEGER, end + MAX_SKEW_MS * MICRO)
       const isIdle = schedule.last < oldest || schedule.last > wrong
       const room = Math.floor((end - (isIdle ? earliest : schedule.last + step)) / step) + 1
@@ -242,8 +255,9 @@ export function createLimits(table: LedgerTable): Limits {
   }
 
   /**
-   * Whether the rate limit's backlog counter should be reset: its events have stopped arriving, as after a queue purge,
-   * or it was started with a skewed clock.
+   * Whether to reset the counter that schedules the events waiting under a rate limit. That is the case if no handler
+   * has started for a while, because the waiting events are then probably gone, as after a queue purge. It is also the
+   * case if a process with a skewed clock has started the counter.
    */
   const isAbandoned = async (rate: KeyedRate): Promise<boolean> => {
     const { gate, line } = itemsOf(rate)
@@ -265,7 +279,8 @@ export function createLimits(table: LedgerTable): Limits {
       const turn = await take()
       const { began } = line
       if (turn < clock.now() + FRESH_MS || !(await isAbandoned(rate).catch(() => false))) {
-        // If a concurrent call has reset the counter in the meantime, reserve again.
+        // If a concurrent call has reset the counter in the meantime, the time that we reserved is obsolete. Reserve a
+        // new one.
         return line.began === began ? turn : take()
       }
       await update(line, { set: marshalItem({ last: 0, began: clock.now() }), expect: marshalItem({ began }) })

@@ -10,8 +10,8 @@ import { type Item, type LedgerTable, manifestKey } from './items.ts'
 import type { Rate } from './ledger-row.ts'
 
 /**
- * A handler's rate limit for these event types. `isForAll` is true if every event counts against the same limit: there
- * is no `key` and no `when` filter.
+ * A handler's rate limit, and the event types that the handler subscribes to. `isForAll` is true if every such event
+ * counts against the same quota, because the limit has no `key` function and the handler has no `when` filter.
  */
 export type DeclaredLimit = {
   readonly handler: string
@@ -36,15 +36,15 @@ export type Manifest = ConsumerOutline & {
   readonly keepSeconds: number
   readonly firstSeen: number
   /**
-   * When this version last updated its manifest. It may have kept running for up to {@link MANIFEST_EVERY_MS} after
-   * that.
+   * When a process of this consumer version last updated this item. Updates are at most hourly ({@link
+   * MANIFEST_EVERY_MS}), so the version may have run for up to an hour longer.
    */
   readonly lastSeen: number
-  /** Maps each version of this package to the time when the consumer was last seen using it. */
+  /** Maps each release of dynamodb-outbox to the time when this consumer was last seen running it. */
   readonly packageVersions?: Readonly<Record<string, number>>
   /**
-   * The rate limits of the process that last wrote the manifest. They do not affect `version`. Absent if that process
-   * has no limits or runs an older release.
+   * The handlers' rate limits, according to the process that last updated this item. They are not part of the `version`
+   * hash. Absent if that process has no rate limits, or runs an older release.
    */
   readonly limits?: readonly DeclaredLimit[]
 }
@@ -59,14 +59,15 @@ export type NoteManifest = (running: Running) => Promise<void>
 
 export const MANIFEST_EVERY_MS = 3_600_000
 /**
- * The minimum TTL of a manifest, the ledger item that lists a consumer's handlers. A consumer renews it only when it
- * runs. The TTL is long, so that `verify` can still detect lost events of a consumer that rarely runs.
+ * The minimum TTL of a manifest, the ledger item that lists a consumer's handlers. The consumer renews the TTL only
+ * when it runs, and `verify` needs the list to detect lost events. So the TTL is long enough for a consumer that rarely
+ * runs.
  */
 const MIN_KEEP_SECONDS = 400 * 86_400
 
 /**
- * The prefix of the last-seen attributes. Each package version has its own attribute, so that versions running side by
- * side do not overwrite each other.
+ * The prefix of the attributes that record when a consumer last ran with each release of this package, such as
+ * `v:0.4.0`. Each release has its own attribute, so that two releases running side by side do not overwrite each other.
  */
 const SEEN_WITH = 'v:'
 
@@ -82,8 +83,8 @@ export function createManifests(
     if (now < (noted.get(name) ?? 0) + MANIFEST_EVERY_MS) return
     const expires = Math.floor(now / 1000) + Math.max(keepSeconds + MANIFEST_EVERY_MS / 1000, MIN_KEEP_SECONDS)
     const set = { outline: JSON.stringify(outline), version, queueUrl, keepSeconds, lastSeen: now, expires }
-    // Include the retention in the key. After `keepDays` changes, rows with the old TTL still exist, so the old
-    // manifest must remain too.
+    // Include the ledger's retention in this item's key, so that a change of `keepDays` creates a new item. The old
+    // item must remain, because ledger rows with the old TTL still exist.
     const key = manifestKey(sha256(`${name} ${keepSeconds}`).slice(0, 32))
     const change = {
       set: marshalItem({
@@ -98,7 +99,10 @@ export function createManifests(
   }
 }
 
-/** All manifests of a ledger, the most recently seen first. One consistent query. */
+/**
+ * Reads the items that list the handlers of each consumer version (manifests), with one consistent query. The most
+ * recently active version comes first.
+ */
 export async function readManifests(table: LedgerTable): Promise<readonly Manifest[]> {
   const items = await readPartition(table, manifestKey('').pk)
   return items.flatMap((item) => parseManifest(item) ?? []).sort((one, other) => other.lastSeen - one.lastSeen)

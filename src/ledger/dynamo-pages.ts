@@ -8,15 +8,15 @@ import { parseDetails, type WrittenEvent } from './ledger-row.ts'
 export type Effect = { readonly names: WrittenEvent; readonly writtenBy: string; readonly at: number }
 
 /**
- * A paginating handler stores one item per commit, which lists up to 100 events that it wrote. A query reads only this
- * many of those items, because most callers need just the first few events.
+ * A handler that works in pages stores one ledger item for each page, which lists the up to 100 follow-up events that
+ * the page wrote. Each query reads only this many of those items, because most callers need just the first few events.
  */
 const PAGES_PER_QUERY = 25
 
 /**
- * Yields the follow-up events that handlers have committed. The ledger row lists the events of the final commit. If the
- * work was split into pages, the earlier pages are separate items, which are queried lazily. Rejects with the AWS SDK's
- * errors.
+ * Yields the follow-up events that handlers have written with `ctx.commit` for one event. The event's ledger row lists
+ * those of the final commit. If a handler worked in pages, each earlier page lists its events in a separate item, and
+ * these items are queried lazily. Rejects with the AWS SDK's errors.
  */
 export async function* readEffects(ledgerEntries: readonly LedgerEntry[]): AsyncGenerator<Effect> {
   for (const ledgerEntry of ledgerEntries) {

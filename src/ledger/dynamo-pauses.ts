@@ -10,7 +10,7 @@ import { type Unavailable, unavailable, wasDenied } from './unavailable.ts'
 
 /** The active pauses of a handler or a consumer. Times are in epoch milliseconds. */
 export type Pause = {
-  /** `consumer/handler`, or `consumer` for all its handlers. */
+  /** What is paused: one handler (`consumer/handler`), or all handlers of a consumer (`consumer`). */
   readonly name: string
   /** A pause that an operator has set. Without `until`, it lasts until an operator ends it. */
   readonly operator?: { readonly by: string; readonly reason?: string; readonly since: number; readonly until?: number }
@@ -35,8 +35,9 @@ export async function listPauses(table: LedgerTable): Promise<readonly Pause[]> 
 }
 
 /**
- * Parses a pause, and looks up its reason if the handler paused itself. The reason may contain event data, so it is
- * stored only in the event's ledger row, where `forget` can erase it.
+ * Parses a pause item. If the handler paused itself with `retryLater`, also reads the reason from the ledger row of the
+ * event that caused the pause. The reason is stored only there, because it may contain event data, which `forget` must
+ * be able to erase.
  */
 async function withReason(table: LedgerTable, item: Item): Promise<Pause | undefined> {
   const pause = parsePause(item, table.clock.now())
@@ -100,8 +101,8 @@ export type Pauses = {
   /** Returns the cached end of a handler's pause in epoch milliseconds, or 0 if it is not paused. */
   readonly until: (name: string) => number
   /**
-   * Returns the last read error if no read has succeeded for 30 seconds. The handler must not start in that case,
-   * because it might be paused.
+   * Returns the error of the last attempt to read the pauses, if no attempt has succeeded for 30 seconds. The handler
+   * must not start in that case, because it might be paused.
    */
   readonly failure?: (name: string) => Unavailable | undefined
   /**
@@ -149,8 +150,8 @@ export function createPauses(table: LedgerTable): Pauses {
     return found
   }
   /**
-   * Caches when a pause ends, and schedules the next read. That read is due after `REFRESH_MS`, or when the pause ends
-   * if that is sooner, because another process may have extended the pause.
+   * Caches when a pause ends, and schedules the next read of the pause item. Normally that read is due after
+   * `REFRESH_MS`. If the pause ends sooner, it is due then, to check whether another process has extended the pause.
    */
   const learn = (one: Known, until: number): void => {
     one.until = until > clock.now() ? until : 0

@@ -19,14 +19,17 @@ import { type Letter, unpackLetter } from './letter.ts'
 import { isDone } from './state.ts'
 
 /*
- * Strongly consistent reads of the ledger table, which reject with the AWS SDK's errors. Only operator commands may use
- * the queries, because a consumer's IAM role may not allow `Query`.
+ * Strongly consistent reads of the ledger table, which reject with the AWS SDK's errors. The functions that send a
+ * `Query` are only for CLI commands, because a consumer's IAM role may not allow that action.
  */
 
 /** The maximum number of `BatchGetItem` attempts for keys that DynamoDB leaves unprocessed because of throttling. */
 const MAX_READS = 4
 
-/** Returns the items in the order of their keys, and undefined where there is none. */
+/**
+ * Reads ledger items with `BatchGetItem`. Returns them in the order of `keys`, with undefined for each item that does
+ * not exist.
+ */
 export async function readItems(table: LedgerTable, keys: readonly ItemKey[]): Promise<readonly (Item | undefined)[]> {
   const textOf = ({ pk, sk }: Item): string => JSON.stringify([pk, sk])
   const distinct = new Map(keys.map((key) => [textOf(key), marshalItem(key)]))
@@ -70,13 +73,15 @@ export async function readHold(table: LedgerTable, id: string): Promise<Hold> {
 }
 
 /**
- * An event in a group that is held behind a dead letter. `letter` is its stored SQS message. If the message exists but
- * the ledger `row` is gone, we cannot tell whether the handler finished the event.
+ * An event in a group that a dead letter has blocked (`onDeadLetter: 'hold'`): the dead letter itself, or an event
+ * waiting behind it. `letter` is the event's SQS message, as saved in the ledger. If the message exists but the ledger
+ * `row` is gone, we cannot tell whether the handler finished the event.
  */
 export type Held = LedgerKey & { readonly row: LedgerRow | undefined; readonly letter: Letter | undefined }
 
 /**
- * Reads the event at one position of a held group's list. Returns undefined if the event is no longer at that position.
+ * Reads one event from the list of a group's events that wait behind a dead letter. `hold` is the list's id. Returns
+ * undefined if the position is empty, or if the event has since moved to another position.
  */
 export async function readPosition(table: LedgerTable, hold: string, position: number): Promise<Held | undefined> {
   const [{ id, name } = {}] = await readItems(table, [positionKey(hold, position)])
@@ -88,7 +93,10 @@ export async function readPosition(table: LedgerTable, hold: string, position: n
   return { ...key, row, letter: await wholeLetter(table, key, first) }
 }
 
-/** Returns the first unfinished event of a held group, or undefined if there is none. */
+/**
+ * Returns the first unfinished event in the list of a group's events that wait behind a dead letter, or undefined if
+ * there is none. The dead letter itself is at the front of that list.
+ */
 export async function firstInHold(table: LedgerTable, hold: string): Promise<Held | undefined> {
   const { head, tail } = await readHold(table, hold)
   for (let position = head; position < tail; position++) {
@@ -118,7 +126,10 @@ export async function readPartition(table: LedgerTable, pk: string): Promise<rea
   return items
 }
 
-/** Yields the rows of each page of a scan, and whether it is the last one. Without `limit`, a page has up to 1 MB. */
+/**
+ * Scans the ledger table. For each page of the scan, yields its ledger rows and whether it is the last page. Without
+ * `limit`, a page has up to 1 MB.
+ */
 export async function* scanRows(
   { client, tableName }: Omit<LedgerTable, 'clock'>,
   limit?: number,
@@ -141,8 +152,8 @@ const SAMPLE = 25
  * table has no rows.
  */
 export async function sampleRetention(client: LedgerTable['client'], tableName: string): Promise<number | undefined> {
-  // Normally the retention is the time from a row's last change to its TTL. A row with a different TTL, such as a dead
-  // letter that never expires, stores the retention in `keep`.
+  // Normally the retention is the time from a row's last change to its TTL. That does not work for a row with a special
+  // TTL, such as a dead letter, which never expires. Such a row stores the retention in `keep`.
   const timeOf = ({ keep, expires, changed }: LedgerRow): number =>
     keep === undefined ? expires * 1000 - changed : keep * 1000
   for await (const { rows } of scanRows({ client, tableName }, SAMPLE))

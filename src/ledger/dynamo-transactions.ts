@@ -29,8 +29,8 @@ export const KEEP_SECONDS = 30 * 86_400
 export const seconds = (ms: number): number => Math.floor(ms / 1000)
 
 /**
- * Builds the tombstone of an erased event, which prevents its message from being stored again. With `undelivered`, it
- * also prevents handlers from running the event.
+ * Builds the write that marks an event as erased by `forget` (its tombstone). Consumers that see it do not save the
+ * event's message in the ledger again. With `undelivered`, they also do not run handlers for the event.
  */
 export function tombstone(id: string, now: number, undelivered = false): readonly ItemChange[] {
   return [
@@ -42,8 +42,8 @@ export function tombstone(id: string, now: number, undelivered = false): readonl
 }
 
 /**
- * Builds an update of a held group's event list, conditional on the list being unchanged since it was read. An empty
- * list gets a TTL.
+ * Builds an update of the list of a group's events that wait behind a dead letter (a `Hold`). The update is conditional
+ * on the list being unchanged since it was read. An empty list gets a TTL.
  */
 export function changeHold(hold: Hold, change: Partial<Hold> & { readonly token: string }, now: number): ItemChange {
   const { id, ...next } = { ...hold, ...change }
@@ -52,7 +52,8 @@ export function changeHold(hold: Hold, change: Partial<Hold> & { readonly token:
 }
 
 /**
- * Builds the write that puts an event at a position in a held group's list. Without `event`, it clears the position.
+ * Builds the write that puts an event at a position in the list of a group's events that wait behind a dead letter.
+ * Without `event`, it clears the position.
  */
 export function setPosition(hold: Hold, position: number, event: LedgerKey | undefined, now: number): ItemChange {
   const expires = event === undefined ? seconds(now) : FOREVER

@@ -41,15 +41,15 @@ export type LossResolution = 'accepted' | 'repaired'
 type ResolvedLoss = { readonly id: string; readonly queue: string; readonly keepUntil?: number }
 
 /**
- * How long the ledger remembers an operator's decision about a lost event. `accepted` must outlive the event's outbox
- * row, or `verify` would report the loss again. `repaired` matters only while the resent message can be in the queue,
- * which is at most 14 days.
+ * How long the ledger remembers that an operator has accepted the loss of an event, or has resent the event
+ * (`repaired`). An acceptance must outlive the event's outbox row, or `verify` would report the loss again. A repair
+ * matters only while the resent message can be in the queue, which is at most 14 days.
  */
 const KEEP_SECONDS = { accepted: 400 * 86_400, repaired: 14 * 86_400 } satisfies Record<LossResolution, number>
 
 /**
- * Records that an operator has accepted or repaired a lost event. It changes no ledger row, so the event still runs if
- * it is in the queue after all.
+ * Records that an operator has accepted the loss of an event, or has resent the event. This writes a separate item, and
+ * leaves the handlers' ledger rows unchanged. So if the event was only delayed, it still runs when it arrives.
  */
 export async function writeLossResolution(
   { client, tableName }: LedgerTable,
@@ -62,9 +62,9 @@ export async function writeLossResolution(
 }
 
 /**
- * Reads an event's ledger entries in one query, along with any operator decision about its loss from these queues.
- * `accepted` is when an operator last accepted the loss, and `repaired` is when one last resent the event. Each is in
- * epoch milliseconds, or undefined if it never happened.
+ * Reads everything that the ledger has about an event, in one query. If the event was lost from one of `queues`, the
+ * result also says what operators did about it: `accepted` is when one last accepted the loss, and `repaired` is when
+ * one last resent the event. Each is in epoch milliseconds, or undefined if it never happened.
  */
 export async function readEventWithResolutions(
   table: LedgerTable,
@@ -80,26 +80,27 @@ export async function readEventWithResolutions(
 }
 
 /**
- * The first unfinished event of a held group. `since` is when it became the first, in epoch milliseconds, or 0 if that
- * is unknown.
+ * The event at the front of a group that a dead letter has blocked (`onDeadLetter: 'hold'`). All later events of the
+ * group wait for it. `since` is when it reached the front, in epoch milliseconds, or 0 if that is unknown.
  */
 export type HoldHead = LedgerKey & { readonly since: number }
 
 /**
- * Finds the first unfinished event of a held group, without reading stored messages. Returns undefined if there is
- * none.
+ * Finds the first unfinished event in the list of a group's events that wait behind a dead letter. Returns undefined if
+ * there is none. Unlike `firstInHold`, it does not read the saved SQS messages.
  */
 export async function readHoldHead(table: LedgerTable, hold: string): Promise<HoldHead | undefined> {
   const { head, tail } = await readHold(table, hold)
-  // A consumer frees a position by setting its TTL to the current time. So the previous position's TTL shows when its
-  // event left the list.
+  // Find out when the first event reached the front of the list, which is when the event before it left. A consumer
+  // removes an event by setting the TTL of its position's item to the current time, so that TTL has the answer.
   const [freed] = head === 0 ? [] : await readItems(table, [positionKey(hold, head - 1)])
   let since = Number(freed?.['expires'] ?? 0) * 1000
   for (let position = head; position < tail; position++) {
     const [{ id, name } = {}] = await readItems(table, [positionKey(hold, position)])
     if (typeof id !== 'string' || typeof name !== 'string') continue
     const [row] = await readRows(table, [{ id, name }])
-    // Skip finished rows. An event that an operator has discarded stays in the list until a consumer removes it.
+    // Skip finished events. An event that an operator has discarded stays in the group's waiting list until a consumer
+    // removes it.
     if (isDone(row)) since = Math.max(since, row?.changed ?? 0)
     else if (row === undefined || placeInHold(row)?.position === position) return { id, name, since }
   }

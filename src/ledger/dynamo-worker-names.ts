@@ -5,7 +5,9 @@ import { sha256 } from '../event/event.ts'
 import { type LedgerTable, manifestKey } from './items.ts'
 
 /**
- * Records the name of the worker that is starting for an event source. Returns the previously recorded name, if any.
+ * Records the name of a worker (a long-running process that runs handlers) when it starts for an event source. Returns
+ * the previously recorded name, if any, so that the caller can warn if differently named workers compete for that
+ * source.
  */
 export type SwapWorkerName = (outboxTable: string, source: string, name: string) => Promise<string | undefined>
 
@@ -16,8 +18,9 @@ export type SwapWorkerName = (outboxTable: string, source: string, name: string)
 const KEEP_SECONDS = 400 * 86_400
 
 /**
- * Swaps the recorded worker name with a single `UpdateItem`, because a worker's IAM role may not allow queries. The
- * item is in the `manifests` partition, where `readManifests` ignores it.
+ * Creates the function that stores a worker's name and returns the previous name. It uses a single `UpdateItem`,
+ * because a worker's IAM role may not allow queries. The item shares the partition `manifests` with the consumers'
+ * handler lists, but `readManifests` ignores it.
  */
 export function createWorkerNames({ client, tableName, clock }: LedgerTable): SwapWorkerName {
   return async (outboxTable, source, worker) => {

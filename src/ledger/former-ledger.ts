@@ -2,8 +2,9 @@ import type { Claim, ClaimRequest } from './decide-claim.ts'
 import type { ClaimOutcome, Ledger, LedgerWriteOutcome } from './ledger.ts'
 
 /*
- * Adapters in both directions between the current `Ledger` and the legacy interface (commit cf28da9), which has `bury`
- * instead of `markDead`, no `look`, and different status names.
+ * Backward compatibility with the `Ledger` interface of an older release, which has `bury` instead of `markDead`, no
+ * `look` method, and different status names. One adapter adds the old methods to the built-in ledger. The other
+ * converts a user's custom ledger from the old interface.
  */
 
 /** @deprecated Use the members of `Ledger`. */
@@ -32,7 +33,10 @@ export function withFormerMembers(ledger: Ledger): Ledger & FormerMembers {
 
 const STATUSES: Readonly<Record<string, string>> = { settled: 'written', lost: 'stale', 'wait-alone': 'suspect' }
 
-/** Converts an outcome from a legacy ledger: maps the old status names, and copies each row's `life` to `round`. */
+/**
+ * Converts a result from a custom ledger that implements the old `Ledger` interface. Maps the old status names, and
+ * copies each row's redrive counter from its old attribute, `life`, to `round`.
+ */
 function fromLegacyOutcome<Outcome extends ClaimOutcome | LedgerWriteOutcome>(outcome: Outcome): Outcome {
   const rows = Object.entries(outcome).flatMap(([name, row]) =>
     row?.life === undefined ? [] : [[name, { round: row.life, runs: 1, ...row }]],
@@ -46,9 +50,9 @@ function fromLegacyOutcome<Outcome extends ClaimOutcome | LedgerWriteOutcome>(ou
 export function currentLedger(ledger: Ledger): Ledger {
   const former = ledger as Ledger & FormerMembers
   if (typeof former?.bury !== 'function' || typeof ledger.markDead === 'function') return ledger
-  // The consumer calls `look` to find events that a crash interrupted, but a legacy ledger has no such method. Emulate
-  // it by remembering the events for which `claim` returned `suspect`. Their next delivery to this process then runs in
-  // isolation.
+  // At the start of a batch, the consumer calls `look` to find events that a crash interrupted, so that it can retry
+  // them in isolation. The old interface has no such method. To emulate it, remember each event that `claim` has
+  // reported as interrupted (`suspect`), and report it from `look` on its next delivery to this process.
   const suspects = new Set<string>()
   const keyOf = ({ id, name }: ClaimRequest): string => `${id} ${name}`
   return {

@@ -27,9 +27,9 @@ export const pauseKey = (name: string): ItemKey => ({ pk: 'pause', sk: `! ${name
 export const manifestKey = (hash: string): ItemKey => ({ pk: 'manifests', sk: `! ${hash}` })
 export const slotCounterKey = (hash: string): ItemKey => ({ pk: `gate ${hash}`, sk: '! gate' })
 /**
- * The key of the counter that schedules the events waiting for a rate limit. It includes the rate, so that a changed
- * limit starts with a fresh schedule. The limit itself is enforced by another counter (`slotCounterKey`), which a
- * change does not reset.
+ * The key of the counter that schedules the events waiting under a rate limit. The key includes the rate, so that
+ * changing the limit starts a fresh schedule. The limit stays enforced during such a change, because the counter of
+ * handler start times (`slotCounterKey`) keeps its key.
  */
 export const turnCounterKey = (hash: string, { runs, perSeconds }: Rate): ItemKey => ({
   pk: `line ${hash}`,
@@ -47,8 +47,8 @@ export const holdKey = (hold: string): ItemKey => ({ pk: `hold ${hold}`, sk: '! 
 export const positionKey = (hold: string, position: number): ItemKey => ({ pk: `hold ${hold}`, sk: `! at ${position}` })
 
 /**
- * Extracts the event id, handler name and part number from an item that holds part of a stored message (see
- * {@link partKey}). Returns undefined for any other item.
+ * The ledger saves a dead letter's SQS message in one or more items (see {@link partKey}). This extracts the event id,
+ * handler name and part number from the key of such an item. Returns undefined for any other item.
  */
 export function parsePartKey({ pk, sk }: Item): (LedgerKey & { readonly part: number }) | undefined {
   const [, name, part] = /^! letter (\S+) (\d+)$/.exec(String(sk)) ?? []

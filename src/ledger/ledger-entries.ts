@@ -14,8 +14,9 @@ import { redrivenAt } from './state.ts'
 export type HandlerState = LedgerRow & {
   readonly history: readonly HistoryEntry[]
   /**
-   * How many pages the handler has committed with the `next` option of `ctx.commit`. Operations such as `showEvent` add
-   * this count to their result. They include the `cursor` itself only together with the event's data.
+   * How many pages the handler has committed with the `next` option of `ctx.commit`. It is not a table attribute:
+   * operations such as `showEvent` add it to their result. The `cursor` may contain personal data, so they return it
+   * only if they also return the event's payload.
    */
   readonly pages?: number
   /**
@@ -27,18 +28,32 @@ export type HandlerState = LedgerRow & {
   readonly life?: number
 }
 
-/** Everything that the ledger stores for one event and handler: a row, a stored SQS message, or both. */
+/**
+ * Everything that the ledger has for one event and handler: a ledger row, a saved copy of the SQS message, or both. The
+ * message is saved if the event is a dead letter, or waits behind one.
+ */
 export type LedgerEntry = LedgerKey &
   Pick<LedgerRow, 'event' | 'queue' | 'since' | 'openKey'> & {
     readonly ledger: LedgerTable
     readonly row: HandlerState | undefined
-    /** The raw `history` attribute, for use in a condition expression. */
+    /**
+     * The row's `history` attribute (the operator actions) exactly as it is stored, for use in a condition expression.
+     */
     readonly storedHistory?: unknown
-    /** The number of items that the stored message is split into, or 0 if no message is stored. */
+    /**
+     * The number of DynamoDB items that the saved SQS message is split into, or 0 if the ledger has not saved the
+     * message.
+     */
     readonly parts: number
-    /** When the event was redriven, in epoch milliseconds. Undefined once a consumer has claimed it. */
+    /**
+     * When an operator redrove the dead letter, in epoch milliseconds. Undefined once a consumer has started on the
+     * redriven event.
+     */
     readonly redrivenAt?: number | undefined
-    /** Decompresses the stored message. Throws `UNAVAILABLE` if its parts are corrupt or inconsistent. */
+    /**
+     * Returns the saved SQS message, decompressed. Throws `UNAVAILABLE` if its parts are corrupt or do not belong
+     * together.
+     */
     readonly letter: () => Letter | undefined
   }
 
@@ -46,8 +61,8 @@ export type LedgerEvent = {
   readonly ledgerEntries: readonly LedgerEntry[]
   readonly forgotten: boolean
   /**
-   * When `forget` erased the event, in epoch milliseconds. A newer event that reuses the same legacy hashed id is not
-   * affected.
+   * When `forget` erased the event, in epoch milliseconds. Ids from this package's first release can be reused, and an
+   * event that was created after this time does not count as erased.
    */
   readonly forgottenAt?: number
   /** True if the event was erased with `forget --undelivered`, so no handler may run it. */
@@ -57,7 +72,10 @@ export type LedgerEvent = {
 /** The maximum size of a DynamoDB partition key. */
 const MAX_ID_BYTES = 2048
 
-/** Reads everything about an event with one consistent query, which every operator's role allows. */
+/**
+ * Reads all of an event's ledger items with one strongly consistent `Query`. Every operator's IAM role allows that
+ * action.
+ */
 export async function readEvent(ledger: LedgerTable, id: string): Promise<LedgerEvent> {
   return eventFrom(ledger, id, Buffer.byteLength(id) > MAX_ID_BYTES ? [] : await readPartition(ledger, id))
 }
@@ -84,9 +102,11 @@ export function eventFrom(ledger: LedgerTable, id: string, items: readonly Item[
       letter,
     }
   })
-  // Older releases record `forget` only in the row's history, without a tombstone. A legacy id can be reused, and the
-  // row's `round` then starts at the new event's creation time. So ignore a `forget` from before that time: it erased
-  // the earlier event.
+  // Older releases record a `forget` only in the row's history, and write no separate marker item (tombstone). So check
+  // the history too.
+  //
+  // Ignore a `forget` that erased an earlier event with the same id. That can happen with the reusable ids of this
+  // package's first release, where the row's `round` starts at the current event's creation time.
   const cleared = [...rows.values()].flatMap(({ history, round }) =>
     history.filter(({ action, at }) => action === 'forget' && at >= round).map(({ at }) => at),
   )
@@ -104,7 +124,7 @@ export async function readLedgerEntry(ledger: LedgerTable, { id, name }: LedgerK
 }
 
 /**
- * Batch-reads ledger rows, 100 per request, and omits missing ones. It does not read stored messages, so `letter()`
+ * Reads ledger rows in batches of 100, and omits missing ones. It does not read the saved SQS messages, so `letter()`
  * returns undefined.
  */
 export async function readLedgerEntries(
@@ -117,7 +137,10 @@ export async function readLedgerEntries(
     .map((found) => ({ ...found, parts: found.row?.letter ?? 0 }))
 }
 
-/** Batch-reads only the tombstones, which show whether `forget` has erased these events. Reads 100 per request. */
+/**
+ * Checks whether `forget` has erased these events. It reads only the marker item that `forget` writes for an event (its
+ * tombstone), in batches of 100.
+ */
 export async function readTombstones(
   ledger: LedgerTable,
   ids: readonly string[],
@@ -140,7 +163,7 @@ function unpack({ tableName }: LedgerTable, parts: readonly Item[]): Letter {
   }
 }
 
-/** Returns a placeholder entry for an event and handler that the ledger has no record of. */
+/** Returns an empty entry, for an event and handler that the ledger has no record of. */
 export function emptyLedgerEntry(ledger: LedgerTable, { id, name }: LedgerKey): LedgerEntry {
   return { id, name, ledger, row: undefined, parts: 0, letter: () => undefined }
 }

@@ -13,8 +13,8 @@ export type LedgerRow = LedgerKey & {
    * The stored status:
    *
    * - `running`: claimed by a process that may be running other handlers too.
-   * - `alone`: claimed for a run in isolation, so a crash is this handler's fault.
-   * - `failed`: retrying, waiting, parked, or about to be sent to the DLQ.
+   * - `alone`: claimed for a retry in isolation after a crash. Another crash is this handler's fault.
+   * - `failed`: waiting for a retry, waiting behind a dead letter, or about to be sent to the DLQ.
    * - `dead`: a dead letter, possibly already redriven.
    * - `done`: handled, unless `closed` gives another reason, such as a discard.
    */
@@ -26,8 +26,8 @@ export type LedgerRow = LedgerKey & {
   /** When the lease expires, in epoch milliseconds. Only used while the status is `running` or `alone`. */
   readonly lease: number
   /**
-   * The number of failed attempts, including crashes during a run in isolation. A crash is counted when the row is next
-   * claimed.
+   * The number of failed attempts. A crash counts only if the event was running in isolation, and is added when the row
+   * is next claimed.
    */
   readonly attempts: number
   /** How many times the handler has run for this event, including redrives and replays. */
@@ -40,8 +40,9 @@ export type LedgerRow = LedgerKey & {
   /** When the row was last changed, in epoch milliseconds. */
   readonly changed: number
   /**
-   * Distinguishes a redrive or replay from a duplicate. It normally starts at 0. A redrive increments it, and a replay
-   * sets it to its start time in epoch milliseconds.
+   * A counter that tells a redrive or replay from a duplicate: a finished or dead event runs again only for a message
+   * with a higher number. It normally starts at 0. A redrive increments it, and a replay sets it to the replay's start
+   * time in epoch milliseconds.
    */
   readonly round: number
   /**
@@ -59,11 +60,14 @@ export type LedgerRow = LedgerKey & {
 /** The optional attributes of a ledger row. Rows written by older releases do not have them. */
 type RowDetails = {
   readonly event: EventNames
-  /** @deprecated Only old rows have it. `verify` and `showEvent` say which handlers have to run an event. */
+  /**
+   * @deprecated Only rows from older releases have it. To find out which handlers must run for an event, use `verify`
+   * or `showEvent`.
+   */
   readonly takes: string
   /**
-   * The version of the consumer that created the row. Every handler in that version that subscribes to the event's type
-   * is expected to handle it.
+   * The version of the consumer that created the row, a hash of its handler list. `verify` looks up that list to find
+   * out which other handlers should also have run for this event.
    */
   readonly version: string
   /** The last failed attempts, oldest first. */
@@ -73,46 +77,52 @@ type RowDetails = {
   /** Set if the last run postponed the event without using up an attempt. */
   readonly waits: true
   /**
-   * The number of items that the event's stored SQS message is split into. While this is set, the row does not expire.
+   * Set if the ledger has saved the event's SQS message, as it does for a dead letter. It is the number of items that
+   * the message is split into. While this is set, the row does not expire.
    */
   readonly letter: number
-  /** The name of the queue that the stored message came from. */
+  /** The name of the queue from which the saved SQS message was received. */
   readonly queue: string
   /**
-   * The consumer's retention period for ledger rows, in seconds. Normally it follows from `expires` and `changed`. It
-   * is stored only if this row's TTL may differ, as for a dead letter, which never expires.
+   * The consumer's retention period for ledger rows, in seconds. For most rows it is not stored, because it equals the
+   * time from `changed` to `expires`. It is stored if the row has a special TTL, such as a dead letter, which never
+   * expires.
    */
   readonly keep: number
   /**
-   * The row's minimum TTL, in epoch seconds. Set if the handler has scheduled a timer, because `forget` needs this row
-   * to find that timer.
+   * The row's minimum TTL, in epoch seconds. Set if the handler has scheduled a timer. The row must outlive that timer,
+   * because `forget --related` finds the timer through the row's list of follow-up events.
    */
   readonly keepUntil: number
   /**
-   * If the event's group is held behind a dead letter, the id of the group's event list. `position` is the event's
-   * index in that list.
+   * Set if the event is a dead letter that blocks its group, or waits behind one (`onDeadLetter: 'hold'`). It is the id
+   * of the group's waiting list, and `position` is the event's index in that list.
    */
   readonly hold: string
   readonly position: number
   /**
-   * A second position in the held group's list, set if the event was replayed while it was parked. After the event
-   * finishes, it is parked again at this position.
+   * A second position in the list of the group's events that wait behind a dead letter. It is set if a replay has sent
+   * the event while it was already in that list. The event then runs twice, so that it also comes after the older
+   * events that the replay has added.
    */
   readonly again: { readonly position: number; readonly openKey: string }
   /** The events that the handler has committed. Stored as JSON text. */
   readonly wrote: readonly WrittenEvent[]
   /** Set if the handler had already finished this event once, before a redrive or replay made it run again. */
   readonly finished: true
-  /** The fencing token of the claim in which the `when` filter skipped the event. Read it with `isDeclined`. */
+  /**
+   * Records that the handler's `when` filter skipped the event, by storing the fencing token of that claim. Read it
+   * with `isDeclined`.
+   */
   readonly declinedBy: string
   /**
-   * Why the row is done although the handler did not finish the event. `moved` means that the event continues under
-   * another id or handler name.
+   * Why the row has the status `done` although the handler did not finish the event: an operator discarded the event,
+   * erased it with `forget`, or redrove it under another id or handler name (`moved`).
    */
   readonly closed: 'discarded' | 'forgotten' | 'moved'
-  /** The handler's new name, if an operator has moved the event to it. */
+  /** The handler's new name, if an operator has redriven the dead letter to a renamed handler with `redrive --as`. */
   readonly movedTo: string
-  /** The sort key of the index `open`. */
+  /** The sort key of `open`, the sparse GSI of unfinished events. */
   readonly openKey: string
   /**
    * The `next` value that the handler last passed to `ctx.commit`, as JSON. It may contain personal data. Read it with
@@ -120,28 +130,31 @@ type RowDetails = {
    */
   readonly cursor: string
   /**
-   * A short hash of the first page's cursor, which `repeatsFirstCursor` uses to detect loops. It is removed once a loop
-   * is detected.
+   * A short hash of the first `next` cursor that the handler committed. If a later page commits the same cursor, the
+   * handler is probably in an endless loop. The consumer then logs a warning, and removes this attribute.
    */
   readonly firstCursor: string
   /** The paging progress as of the last `ctx.commit` that passed a `next` cursor. */
   readonly paged: Paged
-  /** The event's reserved time in a rate limit's backlog. Read it with `turnOf`. */
+  /**
+   * The delivery time that the event has reserved in the backlog of the handler's rate limit. Read it with `turnOf`.
+   */
   readonly turn: Turn
   /**
-   * The fencing token of a claim whose handler was still running at the Lambda deadline. It distinguishes a timeout
-   * from other crashes.
+   * Records that the handler was still running when Lambda was about to time out, by storing the fencing token of that
+   * claim. The next process can then report a timeout instead of a crash.
    */
   readonly outOfTime: string
   /**
-   * Counts the handler calls that ended without using up an attempt, such as with `retryLater`, and keeps the latest
-   * reason. Only rate-limited handlers need it, because each wait for the limit overwrites the reason in `failure`.
-   * Read it with `deferralOf`.
+   * How often the handler has postponed this event without using up an attempt, for example with `retryLater`, and the
+   * latest reason. It is stored only for rate-limited handlers. For other handlers, `failure` has the reason, but a
+   * wait for the rate limit overwrites that attribute. Read it with `deferralOf`.
    */
   readonly deferral: Deferral
   /**
-   * How many calls of this handler had failed in a row, across all events in one process, when this event last failed.
-   * The `status` command uses it to detect outages. Stored only for rate-limited handlers.
+   * The handler's number of consecutive failed calls at the time of this event's last failure. Each process counts them
+   * across all its events. The `status` command uses the number to detect outages. Stored only for rate-limited
+   * handlers.
    */
   readonly streak: Series
 }
@@ -164,22 +177,23 @@ export type Deferral = Series & {
 export type Rate = { readonly name: string; readonly runs: number; readonly perSeconds: number }
 
 /**
- * An event's reservation in a rate limit's backlog. `at` is the reserved time in epoch milliseconds. It is valid only
- * while the ledger row still has this `token`.
+ * An event's place in the backlog of a rate limit. `at` is the delivery time that it has reserved, in epoch
+ * milliseconds. The reservation is valid only until the event is claimed again, which replaces the ledger row's fencing
+ * token (`token`).
  */
 export type Turn = Rate & {
   readonly at: number
   readonly token: string
   /**
-   * Counts the consecutive deliveries in which the event could not run, because a handler with a higher rate used up
-   * the shared limit.
+   * How many deliveries in a row the event could not run because of another handler. That handler uses the same rate
+   * limit name with a higher rate, and has taken every available start time.
    */
   readonly missed?: Series
 }
 
 /**
- * The progress of a handler that paginates with the `next` option of `ctx.commit`. `token`, `round` and `runs` are
- * copied from the claim that committed the latest page.
+ * How far a handler has got that works in pages, with the `next` option of `ctx.commit`. `token`, `round` and `runs`
+ * are the ledger row's values at the time of the latest page.
  */
 export type Paged = {
   readonly token: string
@@ -195,10 +209,11 @@ export type Paged = {
 /** The fields that identify an event. A ledger row stores them so that the event's outbox row can be found. */
 export type EventNames = Pick<Event, 'source' | 'type' | 'key' | 'group' | 'sequence'> & {
   /**
-   * The event's CloudEvents `id`. Set only if the ledger stores the event under a different id, such as `source/id`.
+   * The event's own CloudEvents `id`. Set only if the ledger stores the event under a different id, such as `source/id`
+   * for an event from another producer.
    */
   readonly id?: string
-  /** The ledger id of the event whose handler wrote this one. */
+  /** If this is a follow-up event, the ledger id of the event whose handler wrote it. */
   readonly cause?: string
 }
 
@@ -247,14 +262,16 @@ export function nameEvent(event: Event): EventNames {
 export const FOREVER = 253_402_300_799
 
 /**
- * A consumer can claim an event ahead of time, and then not run it. It undoes that claim by setting the row's token to
- * this value. Readers treat such a row as missing.
+ * The fencing token that marks an unused ledger row. A consumer can claim the next event in advance, and then not run
+ * it, for example because the current event fails. It undoes that claim by setting the row's token to this value.
+ * Readers treat such a row as missing.
  */
 export const WITHDRAWN = 'withdrawn'
 
 /**
- * Whether a row's TTL has passed, so that it counts as missing. A row with a stored message never counts as expired,
- * even if an older release has set a TTL on it.
+ * Whether a ledger row counts as missing, because its TTL has passed or it was claimed in advance and never used. A row
+ * whose SQS message is saved in the ledger, such as a dead letter, never expires. That holds even if an older release
+ * has set a TTL on it.
  */
 export function isExpired(row: LedgerRow, now: number): boolean {
   return row.token === WITHDRAWN || (row.expires * 1000 <= now && row.letter === undefined)
@@ -266,23 +283,27 @@ export const NEVER = Number.MAX_SAFE_INTEGER
 export type LedgerKey = {
   /** The event id, or the SQS message id if the message is not a recognized event. */
   readonly id: string
-  /** `consumer/handler`. A renamed handler has no rows, so it cannot recognize duplicates of earlier events. */
+  /**
+   * The handler's full name, `consumer/handler`. After a rename, the handler has no ledger rows under its new name, so
+   * it cannot recognize duplicates of earlier events.
+   */
   readonly name: string
 }
 
 const STATUSES: ReadonlySet<unknown> = new Set<LedgerRow['status']>(['running', 'alone', 'failed', 'dead', 'done'])
 
 /**
- * Parses an unmarshalled item as a ledger row. Returns undefined if the item is not a valid row, or if its claim was
- * withdrawn before the handler started. Never throws.
+ * Parses an unmarshalled item as a ledger row. Returns undefined if the item is not a valid row. Also returns undefined
+ * for an unused row: one that a consumer claimed in advance, and gave up before the handler started. Never throws.
  */
 export function parseLedgerRow(row: Readonly<Record<string, unknown>>): LedgerRow | undefined {
   return row['token'] === WITHDRAWN ? undefined : parseStoredRow(row)
 }
 
 /**
- * Like `parseLedgerRow`, but also returns a row whose claim was withdrawn. The next claim must UPDATE that row, because
- * a PartiQL INSERT fails while the item exists.
+ * Like `parseLedgerRow`, but also returns an unused row: one that a consumer claimed in advance, and gave up before the
+ * handler started. The next claim must know that this row exists, because it has to use a PartiQL UPDATE instead of an
+ * INSERT.
  */
 export function parseStoredRow(row: Readonly<Record<string, unknown>>): LedgerRow | undefined {
   const { pk: id, sk: name, status, token, failure } = row
@@ -297,18 +318,18 @@ export function parseStoredRow(row: Readonly<Record<string, unknown>>): LedgerRo
 const LONGEST_LEASE_MS = 3_600_000
 
 /**
- * Upgrades a legacy row (commit cf28da9), which stores `round` as `life`. Such rows lack `runs` and `changed`, so both
- * are estimated.
+ * Converts a ledger row from an older release, which stores the redrive counter `round` under the name `life`. Such a
+ * row lacks `runs` and `changed`, so both are estimated.
  */
 function withRound(row: Readonly<Record<string, unknown>>): Readonly<Record<string, unknown>> {
   const { life, round = 0, attempts, lease, status } = row as Partial<LedgerRow> & { readonly life?: unknown }
   if (typeof life !== 'number') return row
   const runs = Number(attempts) + (status === 'failed' || status === 'dead' ? 0 : 1)
-  // Estimate the row's last change as the earliest time that its lease could have started. The lease's end may be in
-  // the future, and a future `changed` would be mistaken for clock skew.
+  // Estimate when the row was last changed: the end of its lease, minus the longest possible lease. The lease's end
+  // alone would not do. It may be in the future, and a `changed` in the future would be mistaken for clock skew.
   const changed = Math.max(life, Number(lease) - LONGEST_LEASE_MS)
-  // The legacy release leaves the last retry time in a dead row's `due`. Reset it, or the row would appear to have been
-  // redriven.
+  // The older release leaves the last retry time in a dead letter's `due`. Reset it, because `stateOf` takes a dead
+  // letter with a due time for one that has been redriven.
   const isOldDeath = status === 'dead' && row['changed'] === undefined
   return { runs, changed, ...row, ...(isOldDeath && { due: NEVER }), round: Math.max(life, round) }
 }
@@ -349,7 +370,10 @@ const DETAILS = Object.entries({
   streak: isSeries,
 } satisfies Record<keyof RowDetails, (value: unknown) => boolean>)
 
-/** Parses the optional attributes of a ledger row or stored message. Omits malformed ones. */
+/**
+ * Parses the optional attributes of a ledger row, or of an item that holds a saved SQS message. Omits malformed
+ * attributes.
+ */
 export function parseDetails(stored: Readonly<Record<string, unknown>>): Partial<RowDetails> {
   const item = isText(stored['wrote']) ? { ...stored, wrote: parseJson(stored['wrote']) } : stored
   return Object.fromEntries(DETAILS.filter(([name, fits]) => fits(item[name])).map(([name]) => [name, item[name]]))
@@ -363,14 +387,14 @@ function parseJson(text: string): unknown {
   }
 }
 
-/** One conditional write to one row. */
+/** A conditional write to one ledger row. */
 export type LedgerWrite = LedgerKey & {
   /**
    * The token and status that the row must still have (optimistic locking). Each claim changes the token, and each
    * result changes the status. If `expect` is undefined, the row must not exist yet.
    */
   readonly expect: Pick<LedgerRow, 'token' | 'status'> | undefined
-  /** A further condition: the row does not have this attribute. */
+  /** An additional condition: the write fails if the ledger row has this attribute. */
   readonly lacks?: keyof RowDetails
   readonly set: Change
 }
@@ -388,7 +412,7 @@ export type WriteAnswer =
    */
   | { readonly status: 'failed'; readonly reason: string; readonly retryable: boolean; readonly detail?: string }
 
-/** Stores the rows of the ledger. */
+/** The storage layer for ledger rows. `createClaims` implements leases and fencing on top of it. */
 export type LedgerStore = {
   /** Applies one conditional write. It returns failures instead of throwing. */
   readonly write: (write: LedgerWrite) => Promise<WriteAnswer>

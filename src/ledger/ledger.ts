@@ -57,7 +57,10 @@ import { type Unavailable, unavailable } from './unavailable.ts'
  */
 export type Ledger = {
   readonly tableName: string
-  /** Returns what `claim` would decide for each request now. Changes nothing. */
+  /**
+   * A read-only version of `claim`: returns for each request whether the handler could run now, and if not, why. The
+   * consumer uses it to find events that a crash has interrupted.
+   */
   readonly look: (requests: readonly ClaimRequest[]) => Promise<readonly ClaimDecision[] | Unavailable>
   /** Claims the event for a handler in this process, or returns why it may not run. */
   readonly claim: (request: ClaimRequest) => Promise<ClaimOutcome>
@@ -77,9 +80,9 @@ export type Ledger = {
    */
   readonly markDead: (exhausted: Exhausted) => Promise<LedgerWriteOutcome>
   /**
-   * Builds a transaction action that marks the event as handled, on the condition that the caller still owns the claim.
-   * The row's TTL is extended past `lastDeliverAt`, the latest delivery time of the committed events in epoch
-   * milliseconds.
+   * Builds the transaction action with which `ctx.commit` marks the event as handled, on the condition that the caller
+   * still owns the claim. If the commit schedules timers, `lastDeliverAt` is the due time of the latest one, in epoch
+   * milliseconds. The ledger row's TTL is then extended past that time.
    */
   readonly completion: (claim: Claim, wrote?: readonly WrittenEvent[], lastDeliverAt?: number) => InternalWrite
   /**
@@ -87,7 +90,10 @@ export type Ledger = {
    * the event as handled. Pass `written` only if the commit includes events.
    */
   readonly nextPage?: (claim: Claim, page: NextPage, written?: Written) => readonly InternalWrite[]
-  /** Records that the handler was still running at the Lambda deadline. The claim stays valid. */
+  /**
+   * Records that the handler was still running when Lambda was about to time out, so that a dead letter can later give
+   * this as its reason. The claim stays valid.
+   */
   readonly noteOutOfTime?: (claim: Claim) => Promise<LedgerWriteOutcome>
   /** Reserves start times under rate limits. Required if any handler has a `rateLimit`. */
   readonly limits?: Limits & Pick<Claims, 'awaitTurn'>
@@ -97,8 +103,8 @@ export type Ledger = {
    */
   readonly committer: Committer
   /**
-   * Stores the messages of dead and parked events. If it is absent, dead letters go only to the DLQ, and `onDeadLetter:
-   * 'hold'` is unavailable.
+   * Saves the SQS messages of dead letters, and of events that wait behind them. If it is absent, dead letters go only
+   * to the DLQ, and `onDeadLetter: 'hold'` is unavailable.
    */
   readonly letters?: Letters
   /** Tracks which handlers are paused. If it is absent, pausing has no effect. */
@@ -109,8 +115,8 @@ export type Ledger = {
    */
   readonly noteManifest?: NoteManifest
   /**
-   * Records a worker's name at startup. If it is absent, there is no warning when differently named workers compete for
-   * one event source.
+   * Records the name of a worker (a long-running process that runs handlers) at startup, so that it can warn if
+   * differently named workers compete for one event source. If this method is absent, there is no such warning.
    */
   readonly swapWorkerName?: SwapWorkerName
 }
@@ -127,8 +133,9 @@ export type ClaimOutcome =
   | { readonly status: 'claimed'; readonly claim: Claim; readonly takenOver?: TakenOver }
   | Refusal
   /**
-   * The request failed, but DynamoDB may still have written `claim`. The caller must release a claim for a run in
-   * isolation (status `alone`). If left to expire, that claim would count as a crash and use up an attempt.
+   * The request failed, but DynamoDB may still have written `claim`. If that claim is for a retry in isolation (status
+   * `alone`), the caller must release it. An expired claim of that kind counts as a crash, and would use up an attempt
+   * although the handler never ran.
    */
   | (Unavailable & { readonly claim?: Claim })
 
@@ -151,8 +158,8 @@ type Stale = Extract<LedgerWriteOutcome, { status: 'stale' }>
  */
 export type EarlyClaimWrites = {
   /**
-   * Claims an event only if it has no ledger row yet. If a row exists, changes nothing, and returns `done` for a
-   * finished event or undefined for any other.
+   * Claims an event only if it has no ledger row yet. If a row exists, this changes nothing. It then returns `done` if
+   * the event is finished, and otherwise undefined.
    */
   readonly claimNew: (request: ClaimRequest) => Promise<ClaimOutcome | undefined>
   /** Undoes a claim that `claimNew` made. Call it only if the handler has not started. */
@@ -166,7 +173,10 @@ type Claims = EarlyClaimWrites &
       'look' | 'claim' | 'renew' | 'complete' | 'decline' | 'fail' | 'release' | 'markDead' | 'noteOutOfTime'
     >
   > & {
-    /** Postpones a rate-limited event until `due`, and stores its reserved time (`turn`) in the row. */
+    /**
+     * Postpones an event under a rate limit until `due`. Stores its reserved place in the backlog (`turn`) in the
+     * ledger row.
+     */
     readonly awaitTurn: (claim: Claim, turn: Omit<Turn, 'token'>, due: number) => Promise<LedgerWriteOutcome>
   }
 
@@ -202,8 +212,8 @@ export function createClaims(options: ClaimsOptions): Claims {
   }
 
   /**
-   * Claims an event with a conditional write. If two processes read the same row, only one wins, because its new token
-   * makes the other's condition fail:
+   * Claims an event with a conditional write. If processes A and B read the same ledger row, only one wins, because its
+   * new fencing token (t1) makes the other's condition fail:
    *
    *     A: reads (t0, failed) ───────── set t1 if t0, failed ──▶ applied
    *     B: reads (t0, failed) ── set t2 if t0, failed ─────────────────▶ rejected: the row has t1
@@ -243,9 +253,10 @@ export function createClaims(options: ClaimsOptions): Claims {
     const { id, name, lease, about } = request
     const beside = idAfterCollision(seen, request, now)
     if (seen !== undefined && beside !== undefined) {
-      // An event from another source already has this id, so ours is stored under the id `beside`. Later deliveries
-      // find our row only by hitting the same collision, so extend the other row's TTL. Setting `keep` also stops that
-      // row's owner from withdrawing it.
+      // An event from another source already has this id, so ours is stored under the id `beside`. A later delivery of
+      // our event looks under `beside` only if it finds the other event's row again, so that row must not disappear
+      // first. Extend its TTL. Also set `keep`, which prevents another consumer from expiring the row to undo an unused
+      // claim.
       const set = { status: seen.status, expires: expiry(seen, times()), keep: keepSeconds }
       const kept = await write({ id, name, expect: seen, set })
       return kept.status === 'written' ? claim({ ...request, id: beside }) : kept
@@ -270,8 +281,8 @@ export function createClaims(options: ClaimsOptions): Claims {
   }
 
   /**
-   * Revokes the claim of a last attempt that appears to have crashed, before the event is dead-lettered. The process
-   * may only be frozen, and without this step the event could be committed twice:
+   * Revokes another process's claim before its event is dead-lettered. That process (A) seems to have crashed during
+   * the event's last attempt, but it may only be frozen. Without this step, the event could be committed twice:
    *
    *     A: claims (token t1) ── frozen ──────────────────── resumes and commits with t1
    *     B:                      lease expires ── sends to DLQ ───────────────── a redrive commits again

@@ -4,9 +4,9 @@ import { transact } from './dynamo-transactions.ts'
 import type { ItemKey, LedgerTable } from './items.ts'
 
 /*
- * SQS returns only the first ten messages of a FIFO group, so a dead letter can be redriven or discarded while its DLQ
- * copy cannot be deleted. The ledger records these stale copies, so that later commands can tell them from DLQ messages
- * that still need attention.
+ * Tracks stale DLQ messages. SQS returns only the first ten messages of a FIFO group. So if an operator redrives or
+ * discards the eleventh dead letter, the CLI cannot receive its DLQ message to delete it. The ledger records such
+ * messages, so that later commands do not report them as unresolved dead letters.
  */
 
 /** Identifies the message that a dead letter is expected to have in the DLQ. */

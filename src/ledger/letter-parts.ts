@@ -4,17 +4,20 @@ import { FOREVER, type LedgerKey, type LedgerRow, WITHDRAWN } from './ledger-row
 import { type Letter, packLetter } from './letter.ts'
 import { letterSortKey, OPEN_KEYS, openKeys } from './open-index.ts'
 
-/* A stored message is always written or deleted in the same transaction as an update of its ledger row. */
+/*
+ * Builds the writes that save an event's SQS message (a "letter") in the ledger, or delete it. They always go into one
+ * transaction with an update of the event's ledger row.
+ */
 
 /**
- * A ledger row as it was last read, for use in a conditional write. `parts` is the number of items in its stored
- * message, in case the row does not record it.
+ * A ledger row as it was last read, for use in a conditional write. `parts` is the number of items that the event's
+ * saved SQS message is split into. It is needed if the row is missing, or does not record that number.
  */
 export type Found = LedgerKey & { readonly row?: LedgerRow | undefined; readonly parts?: number | undefined }
 
 export const removed = (...names: readonly string[]): Item => Object.fromEntries(names.map((name) => [name, undefined]))
 
-/** How long the consumer that wrote this row keeps its rows, in seconds. */
+/** Returns the ledger retention period of the consumer that wrote this row, in seconds. */
 function retentionSecondsOf(row: LedgerRow | undefined): number {
   if (row?.keep !== undefined) return row.keep
   return row === undefined || row.expires === FOREVER
@@ -23,12 +26,13 @@ function retentionSecondsOf(row: LedgerRow | undefined): number {
 }
 
 /**
- * Builds an update that is conditional on the row being unchanged. The condition includes `letter`, because storing a
- * message does not change the row's token.
+ * Builds an update of a ledger row that is conditional on the row being unchanged. Besides the fencing token and
+ * status, the condition checks the attribute `letter`. Saving the event's SQS message sets that attribute without
+ * changing the token.
  */
 export function changeRow({ row, ...key }: Found, set: Item): ItemChange {
-  // If the caller found no row, the item is either absent or left over from a withdrawn claim. The condition must
-  // accept both.
+  // If the caller found no row, the item may still exist. A claim that was made in advance and never used leaves an
+  // item with the token `WITHDRAWN`, which readers skip. So accept either no item or such an item.
   const { token = WITHDRAWN, status = 'failed', letter } = row ?? {}
   const mayLack = row === undefined ? ['token', 'status'] : []
   return { key: rowKey(key), set, expect: { token, status, letter }, mayLack }
@@ -41,7 +45,7 @@ function emptyParts(found: Found, now: number): readonly ItemChange[] {
 }
 
 type Storing = {
-  /** The sort key for the GSI `open`, used if the row does not have one yet. */
+  /** The ledger row's sort key in `open`, the GSI of unfinished events. Ignored if the row already has one. */
   readonly place: string
   /**
    * Additional attributes to set on the row. If the row does not exist yet, this must contain all of its attributes.
@@ -84,8 +88,8 @@ export function storeLetter(
 }
 
 /**
- * Builds the writes that delete a finished row's stored message, remove the row from its held group, and restore its
- * TTL.
+ * Builds the writes that delete the SQS message that the ledger has saved for a finished event. They also take the
+ * event out of its group's waiting list (`onDeadLetter: 'hold'`), and give its ledger row a normal TTL again.
  */
 export function dropLetter(found: Found, now: number, set: Item = {}): readonly [ItemChange, ...ItemChange[]] {
   const gone = removed('letter', 'queue', 'hold', 'position', 'again', ...OPEN_KEYS)

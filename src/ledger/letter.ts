@@ -1,6 +1,6 @@
 import { gunzipSync, gzipSync } from 'node:zlib'
 
-/** A whole message, as the ledger table stores it for a dead or parked event. */
+/** A complete SQS message, as the ledger saves it for a dead letter, or for an event that waits behind one. */
 export type Letter = {
   readonly body: string
   readonly attributes: Readonly<Record<string, SqsAttribute>>
@@ -14,13 +14,13 @@ export type Letter = {
 export type SqsAttribute = {
   readonly dataType: string
   readonly stringValue?: string | undefined
-  /** Base64. */
+  /** The value of a binary attribute, Base64-encoded. */
   readonly binaryValue?: string | undefined
 }
 
 /**
- * The size of each part of a stored message. It leaves room for keys and other attributes within DynamoDB's 400 KB item
- * limit.
+ * The maximum size of each part of an SQS message that is saved in the ledger. It leaves room for keys and other
+ * attributes within DynamoDB's 400 KB item limit.
  */
 const PART_BYTES = 390_000
 
@@ -32,7 +32,8 @@ export function packLetter({ body, attributes, groupId, messageId, queueArn, sen
 }
 
 /**
- * Reassembles and decompresses a stored message. The gzip checksum makes it throw if the parts do not belong together.
+ * Reassembles and decompresses an SQS message that is saved in the ledger. Throws if the parts do not belong together,
+ * which the gzip checksum reveals.
  */
 export function unpackLetter(parts: readonly Uint8Array[]): Letter {
   return JSON.parse(gunzipSync(Buffer.concat(parts)).toString())

@@ -14,40 +14,55 @@ import { hasLetter, isClaimed, isDone, isGivenUp } from './state.ts'
 import { finishLetter, toClosed, toParked } from './transitions.ts'
 
 /**
- * A consumer's operations on stored messages, and on groups that are held behind a dead letter. Each call is safe to
- * retry, and rejects if DynamoDB is unavailable.
+ * A consumer's operations on the SQS messages that it saves in the ledger ("letters"). It saves the message of each
+ * dead letter. With `onDeadLetter: 'hold'`, it also saves the group's later messages, and keeps them in a waiting list
+ * (a `Hold`). Each call is safe to retry, and rejects if DynamoDB is unavailable.
  */
 export type Letters = {
   readonly isForgotten: (id: string) => Promise<boolean>
   /** Whether the event was erased with `forget --undelivered`, so that no handler may run it. */
   readonly isEnded: (id: string) => Promise<boolean>
   /**
-   * Stores a dead letter's message, and blocks its group if the handler has `onDeadLetter: 'hold'`. If `forget` has
-   * erased the event, marks the row as forgotten instead.
+   * Saves a dead letter's SQS message in the ledger. If the handler has `onDeadLetter: 'hold'`, also makes the group's
+   * later events wait. If `forget` has erased the event, saves nothing, and marks the ledger row as forgotten.
    */
   readonly store: (exhausted: Exhausted & Wanted, letter: Letter) => Promise<Storing>
-  /** Raises the alarm for a dead letter that has no copy in the dead-letter queue. */
+  /**
+   * Triggers the dead-letter alarm for a dead letter that could not be sent to the DLQ. Normally the DLQ message
+   * triggers it.
+   */
   readonly raiseAlarm?: (key: LedgerKey) => Promise<void>
-  /** Deletes the stored message of a finished row, unless a pending replay still needs it. */
+  /**
+   * Deletes the saved SQS message of a finished event. Keeps the message if a replay has queued the event to run a
+   * second time.
+   */
   readonly drop: (key: LedgerKey) => Promise<void>
-  /** Marks a dead row as moved, after its event was redriven and has run under another id or handler name. */
+  /**
+   * Marks a dead letter's ledger row as moved, so that it is no longer listed. Call it after the redriven event has run
+   * under another id or handler name, and therefore has a new ledger row.
+   */
   readonly closeMoved: (key: LedgerKey, round: number) => Promise<void>
   /**
-   * If the group is held behind a dead letter, appends the event to the group's list, unless it is finished or already
-   * listed. A replayed event is always appended at the end.
+   * Adds the event to the end of its group's waiting list, if a dead letter has blocked the group (`onDeadLetter:
+   * 'hold'`). Does nothing for a duplicate of an event that is finished or already waiting. If a replayed event is
+   * already waiting further ahead, it gets a second position at the end.
    */
   readonly park: (request: ClaimRequest, letter: Letter, isReplay?: boolean) => Promise<Parking>
   readonly holdOf: (request: Wanted, groupId: string) => Promise<Hold>
   /**
-   * Returns the first event in a held group's list. Returns undefined if that event was removed, or the list is empty.
+   * Returns the first event in the list of a group's events that wait behind a dead letter. Returns undefined if the
+   * list is empty, or if an operator has removed that event.
    */
   readonly head: (hold: Hold) => Promise<Held | undefined>
   /**
-   * Advances a held group's list to its next event, unless another process has changed the list. Returns the current
-   * list.
+   * Removes the first event from the list of a group's events that wait behind a dead letter. Does nothing if another
+   * process has changed the list. Returns the current list.
    */
   readonly advance: (hold: Hold) => Promise<Hold>
-  /** Records that the dead letter that blocks this group was resent to the DLQ. */
+  /**
+   * Records when the dead letter that blocks this group was last sent to the DLQ. It is resent weekly to keep the alarm
+   * firing.
+   */
   readonly markCopied: (hold: Hold) => Promise<void>
 }
 
@@ -71,8 +86,8 @@ type RowAndHold = Wanted & { readonly row: LedgerRow | undefined; readonly hold:
 const MAX_TRIES = 5
 
 /**
- * Creates the operations on stored messages and held groups. `keepSeconds` is a row's retention period after its stored
- * message is deleted.
+ * Creates the operations on the SQS messages that the ledger saves for dead letters, and for events that wait behind
+ * them. `keepSeconds` is how long a ledger row is kept after its message is deleted.
  */
 export function createLetters(table: LedgerTable, keepSeconds: number): Letters {
   const { clock } = table
@@ -92,8 +107,8 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
     const row = parseLedgerRow(item)
     const id = idAfterCollision(row, wanted, clock.now())
     if (id !== undefined) return find({ ...wanted, id }, groupId)
-    // If the event is already parked in a held group, use that group, even if this message has a different
-    // `MessageGroupId`.
+    // If the event is already in a list of events that wait behind a dead letter, use that list. Do so even if this
+    // message has a different `MessageGroupId`, so that the event is never in two lists.
     const hold =
       row?.hold === undefined || row.hold === own ? parseHold(own, holdItem) : await readHold(table, row.hold)
     return { ...wanted, row, hold, forgotten: isTombstone(stone) }
@@ -107,8 +122,8 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
     })
 
   /**
-   * Builds the writes that store the message and add its event to the held group's list, by default at the end. Also
-   * returns the updated list.
+   * Builds the writes that save an SQS message in the ledger, and add its event to the group's waiting list
+   * (`onDeadLetter: 'hold'`), by default at the end. Also returns the updated list.
    */
   const holding = (
     found: RowAndHold,
@@ -119,8 +134,8 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
     const { hold } = found
     const next = { ...hold, tail: Math.max(hold.tail, position + 1), token: clock.id() }
     const changes = [changeHold(hold, next, clock.now()), setPosition(hold, position, found, clock.now())]
-    // When the event joins the list, clear `again`, the second position that a replay can give it. An older release may
-    // have left a stale value there.
+    // A replay can give a waiting event a second position in the list, which is stored in `again`. Clear that attribute
+    // when the event first joins the list, because an older release may have left a stale value.
     const entering = positionOf(found) === undefined && { again: undefined }
     return [next, [...storing(found, letter, { hold: hold.id, position, ...entering, ...set }), ...changes]]
   }
@@ -140,14 +155,16 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
       if (step === undefined) return [{ status: 'held', hold }]
       if ('until' in step) return [{ status: 'deferred', until: step.until }]
       if (found.forgotten) return [{ status: 'held', hold }, forgetting(found)]
-      // If a redriven event has no ledger row because the row expired, check whether the event is still first in the
-      // held group's list. If so, it keeps that position.
+      // A redriven dead letter must run before the events that wait behind it. Normally its ledger row says that it is
+      // first in the list. If that row has expired, check the list itself.
       const isHead = row === undefined && request.round > 0 && (await head(hold))?.id === found.id
-      // Change the token, so that a concurrent claim fails if it read the row before the event was parked.
+      // Change the fencing token. If another process read the ledger row before the event joined the waiting list, its
+      // claim then fails.
       const set = { ...step.set, token: clock.id() }
       const position = isHead ? hold.head : positionOf(found)
-      // A replay can put an older event behind one that is already parked: the list [2] becomes [2, 1]. So when event 2
-      // is replayed too, give it a second position: [2, 1, 2]. The handler then sees the newest event last.
+      // Suppose that event 2 is waiting behind a dead letter, and an operator replays events 1 and 2. Event 1 is
+      // appended, which gives [2, 1], so the handler would end with outdated data. Give event 2 a second position: [2,
+      // 1, 2]. The handler then sees the newest event last.
       const again = { position: hold.tail, openKey: row?.openKey ?? indexSortKey({ ...found, ...found.about }) }
       const [next, changes] =
         isReplay && position !== undefined && position < hold.tail - 1
@@ -206,8 +223,9 @@ function positionOf({ row, hold }: RowAndHold): number | undefined {
 }
 
 /**
- * Decides how to park an event in a held group. Returns the row attributes to set, a time to wait until if another
- * process is running the event, or undefined if there is nothing to do.
+ * Decides whether to add an event to the list of its group's events that wait behind a dead letter. Returns the ledger
+ * row attributes to set if so. Returns a time to wait until if another process is running the event, and undefined if
+ * there is nothing to do.
  */
 function decideParking(
   found: RowAndHold,
@@ -217,8 +235,8 @@ function decideParking(
   const { row } = found
   if (row === undefined) return { set: toParked(row, request, now) }
   const decision = decideClaim(row, { ...request, holds: false }, now)
-  // Do not park a duplicate of a finished event. Its ledger row could expire during the wait, and the handler would
-  // then run twice.
+  // Do not add a duplicate of a finished or dead event to the waiting list. The event's ledger row could expire during
+  // the wait. The duplicate would then look new, and the handler would run twice.
   if (decision.status === 'done' || decision.status === 'dead') return undefined
   const isNew = isExpired(row, now) || request.round > row.round
   if (!isNew && positionOf(found) !== undefined) return undefined

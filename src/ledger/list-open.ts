@@ -18,12 +18,15 @@ import {
 } from './open-index.ts'
 import { isDone, type OpenState, openState, redrivenAt } from './state.ts'
 
-/** An event that a handler has not finished, or whose message is still stored in the ledger. */
+/**
+ * An entry in `open`, the ledger's GSI of unfinished events. It is an event that a handler has not finished, or a
+ * finished one whose saved SQS message has not been deleted yet.
+ */
 export type OpenEntry = LedgerKey &
   Pick<LedgerRow, 'event' | 'queue'> & {
     /**
-     * The event's state. `unknown` means a stored message without a ledger row, and `done` a stored message that is no
-     * longer needed.
+     * The event's state. Two values describe a leftover SQS message in the ledger: `unknown` if its ledger row is
+     * missing, and `done` if its event is finished.
      */
     readonly state: OpenState | 'unknown'
     /**
@@ -33,14 +36,20 @@ export type OpenEntry = LedgerKey &
     readonly row?: LedgerRow
     /** When the event first failed or was postponed, in epoch milliseconds. */
     readonly since: number
-    /** When the event was redriven, in epoch milliseconds. Absent once a consumer has claimed it. */
+    /**
+     * When an operator redrove the dead letter, in epoch milliseconds. Absent once a consumer has started on the
+     * redriven event.
+     */
     readonly redrivenAt?: number
     /**
-     * The send time of the SQS message that first put this event in the GSI, in epoch milliseconds. Absent if the sort
-     * key does not contain it.
+     * When the event's SQS message was sent, in epoch milliseconds. It is read from the GSI sort key, so a redrive does
+     * not change it. Absent for an event with a group, whose sort key has a sequence number instead.
      */
     readonly sentAt?: number
-    /** The number of items that the stored message is split into, or 0 if no message is stored. */
+    /**
+     * The number of DynamoDB items that the saved SQS message is split into, or 0 if the ledger has not saved the
+     * message.
+     */
     readonly parts: number
     /** A hash of the event's group. Events with the same hash must stay in order. */
     readonly groupHash: string
@@ -50,11 +59,14 @@ export type OpenEntry = LedgerKey &
 
 type ListOptions = {
   readonly list: OpenList
-  /** `consumer/handler`, or `consumer` for all its handlers. */
+  /** Lists only the events of one handler (`consumer/handler`), or of all handlers of a consumer (`consumer`). */
   readonly handler?: string | undefined
   readonly group?: { readonly source: string; readonly group: string } | undefined
   readonly after?: string | undefined
-  /** How many GSI items to read per query. A dead letter has two: its row and its stored message. */
+  /**
+   * How many GSI items to read per query. Each dead letter counts twice, because both its ledger row and its saved SQS
+   * message are in the GSI.
+   */
   readonly pageSize?: number | undefined
   readonly signal?: AbortSignal | undefined
 }
@@ -91,13 +103,16 @@ export async function* listOpen(table: LedgerTable, options: ListOptions): Async
   }
 }
 
-/** Returns an `after` cursor that skips this handler's remaining entries in the current shard. */
+/**
+ * Returns an `after` cursor for {@link listOpen} that skips the remaining events of this entry's handler in the current
+ * GSI shard.
+ */
 export const behindHandler = ({ cursor, name }: OpenEntry): string => `${cursor[0]} ${name} ${END}`
 
 /**
- * Whether the event may be waiting for a rate limit, or may have a pagination cursor. The GSI projects neither `turn`
- * nor `cursor`, so this checks their side effects: a rate-limited row has `waits` set, and a row with a cursor never
- * expires.
+ * Whether the event may be waiting under a rate limit, or its handler may be working in pages. The attributes that
+ * would say so (`turn` and `cursor`) are not projected into the GSI, so this checks two that are. A row that waits
+ * under a rate limit has `waits` set, and a row with unfinished pages never expires.
  */
 export const mayHaveTurnOrPages = ({ row }: OpenEntry): boolean => row?.waits === true || row?.expires === FOREVER
 
@@ -111,8 +126,9 @@ type GroupRange = {
 }
 
 /**
- * Lists the next unfinished events of one group, for every handler. Without a handler name, {@link listOpen} would read
- * every group in the shard. This function instead skips from one handler to the next, with two queries for each.
+ * Lists the next unfinished events of one group, for every handler. The GSI is sorted by handler first, so {@link
+ * listOpen} without a handler name would read all groups in the shard. This function instead makes two queries for each
+ * handler: one to find its name, and one to read the group's events.
  */
 export async function listOpenInGroup(
   table: LedgerTable,
@@ -149,9 +165,9 @@ export async function listOpenInGroup(
 }
 
 /**
- * Creates a filter that lists each event only once. A dead letter has two GSI items: its row, directly followed by its
- * stored message. The filter keeps the row and drops the message. If the row is finished or missing, it keeps the
- * message instead. Pass the items in sort order.
+ * Creates a filter that lists each event only once. A dead letter has two GSI items: its ledger row, directly followed
+ * by its saved SQS message. The filter normally keeps the row and drops the message. If the row is finished or missing,
+ * it keeps the message instead. Pass the items in sort order.
  */
 function createFilter(group: string | undefined, now: number): (item: Item) => boolean {
   let listedLetter: string | undefined
@@ -159,7 +175,7 @@ function createFilter(group: string | undefined, now: number): (item: Item) => b
     const place = String(item['openKey'])
     if (place === listedLetter || (group !== undefined && groupAt(place) !== group)) return false
     const row = parseLedgerRow(item)
-    // Older versions finish a row without taking it out of the index.
+    // Skip finished and expired rows. Older releases of this package do not remove a finished row from the GSI.
     if (row !== undefined && (isDone(row) || isExpired(row, now))) return false
     if (row?.letter !== undefined) listedLetter = letterSortKey(place)
     return true
@@ -172,8 +188,8 @@ function prefixOf(handler: string | undefined, group = ''): string {
 }
 
 /**
- * Converts GSI items to entries. If a stored message is listed without its row, reads the row from the table to find
- * out whether it is being retried, done or missing.
+ * Converts GSI items to entries. An item can be a saved SQS message whose ledger row is not in the same GSI list. That
+ * row is then read from the table, to find out whether the event is being retried, is finished, or has no row.
  */
 async function entriesOf(table: LedgerTable, items: readonly Item[], shard: number): Promise<readonly OpenEntry[]> {
   const rows = (

@@ -3,7 +3,7 @@ import type { EventNames, LedgerKey } from './ledger-row.ts'
 
 /**
  * The GSI `open` holds two separate lists of unfinished events. `retrying` has the events that will be retried. `dead`
- * has the dead letters, the events parked behind them, and all stored messages.
+ * has the dead letters, the events that wait behind them, and all SQS messages that are saved in the ledger.
  */
 export type OpenList = 'retrying' | 'dead'
 
@@ -14,8 +14,8 @@ export const OPEN_KEYS = ['openShard', 'openKey'] as const
 export type Ordered = {
   readonly event?: EventNames | undefined
   /**
-   * The SQS message's group id, send time and sequence number. They order events that have no group or sequence number
-   * of their own.
+   * The SQS message's group id, send time and sequence number. They determine the order of events that have no group or
+   * sequence number from an outbox, such as those from other producers.
    */
   readonly groupId?: string | undefined
   readonly sentAt?: number | undefined
@@ -25,7 +25,10 @@ export type Ordered = {
 /** The maximum number of digits in an SQS `SequenceNumber`, which has 128 bits. */
 const SQS_DIGITS = 39
 
-/** The sort key of a row in the index: by handler, then by group, then in the order of the group. */
+/**
+ * Returns a ledger row's sort key in `open`, the GSI of unfinished events. It sorts by handler, then by group, then by
+ * the event's order in its group.
+ */
 export function indexSortKey({
   id,
   name,
@@ -43,10 +46,16 @@ export function indexSortKey({
   return `${name} ${group} ${order} ${shortHash(id)}`
 }
 
-/** Returns the GSI sort key of a stored message, which sorts directly after its row's key, `place`. */
+/**
+ * Returns the GSI sort key for the SQS message that the ledger has saved for an event. It sorts directly after `place`,
+ * the key of the event's ledger row.
+ */
 export const letterSortKey = (place: string): string => `${place} letter`
 
-/** Returns both GSI key attributes for the sort key `place`. All events of a group are in the same shard. */
+/**
+ * Returns a ledger row's partition key and sort key for the GSI `open`, given the sort key `place`. The shard is
+ * derived from the group, so all events of a group are in the same shard.
+ */
 export function openKeys(list: OpenList, place: string): Record<(typeof OPEN_KEYS)[number], string> {
   return { openShard: shardName(list, shardOf(groupAt(place))), openKey: place }
 }

@@ -24,8 +24,8 @@ type Stored = {
 /** The maximum length of a pause history. It keeps the item small, because every consumer reads it every 10 seconds. */
 const MAX_SPANS = 8
 /**
- * Pauses that are at most this far apart count as one outage. During an outage, the event that paused the handler is
- * redelivered within six minutes and pauses it again.
+ * Two pauses that a handler sets with `retryLater({ all: true })` count as one outage if they are at most this far
+ * apart. During an outage, the next pause follows within six minutes, when an event is redelivered and fails again.
  */
 const SAME_OUTAGE_MS = 420_000
 
@@ -36,7 +36,10 @@ export function ownSpans(item: Item): readonly Span[] {
   return until > (known.at(-1)?.[1] ?? 0) ? [...known, [0, until]] : known
 }
 
-/** Returns the periods of the pauses that operators have set. `end` caps the end of the current pause. */
+/**
+ * Returns the start and end of each recent pause that an operator has set. To end the current pause early, pass its new
+ * end as `end`.
+ */
 export function operatorSpans(item: Item, end = NEVER): readonly Span[] {
   const { operator, resumed = 0, operatorSpans: ended = [] } = item as Stored
   const isKnown = resumed === 0 || [...ended, ...ownSpans(item)].some(([, until]) => until >= resumed)
@@ -45,13 +48,14 @@ export function operatorSpans(item: Item, end = NEVER): readonly Span[] {
 }
 
 /**
- * Adds a pause that the handler has set itself to its history. Merges it with the previous pause if both belong to the
- * same outage.
+ * Adds a pause that a handler has set with `retryLater({ all: true })` to the handler's pause history. If the previous
+ * pause ended only a few minutes ago, both belong to the same outage, and are merged.
  */
 export function withOwnPause(spans: readonly Span[], now: number, until: number): readonly Span[] {
   const [since, end] = spans.at(-1) ?? [0, 0]
-  // In a long outage, retries get further apart, so allow a larger gap between pauses. For example, after a day, an
-  // event is retried about every 15 minutes, but each retry pauses the handler for only about 90 seconds.
+  // The longer an outage has lasted, the larger the gap between two pauses that still counts as the same outage.
+  // Retries slow down over time: after a day, an event is retried about every 15 minutes, but each retry pauses the
+  // handler for only about 90 seconds.
   const growth = Math.min((end - since) / 50, (until - now) * 10)
   const goesOn = end > 0 && now - end <= SAME_OUTAGE_MS + growth
   return goesOn ? [...spans.slice(0, -1), [since, Math.max(end, until)]] : withSpan(spans, [now, until])

@@ -1,7 +1,10 @@
-/** How often something has happened. `since` and `at` are the first and the last time, in epoch milliseconds. */
+/**
+ * A count of repeated occurrences, such as a handler's consecutive failures. `since` is the time of the first one and
+ * `at` of the latest, in epoch milliseconds.
+ */
 export type Series = { readonly count: number; readonly since: number; readonly at: number }
 
-/** Adds one occurrence, or starts a series with it. */
+/** Counts one more occurrence at the time `at`. If `series` is undefined, starts a new count at 1. */
 export function extendSeries(series: Series | undefined, at: number): Series {
   return { count: (series?.count ?? 0) + 1, since: series?.since ?? at, at }
 }

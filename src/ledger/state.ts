@@ -9,32 +9,35 @@ import { type Deferral, FOREVER, type LedgerRow, NEVER, type Turn } from './ledg
  */
 
 export type State =
-  /** The ledger has no row, or only a row whose claim was withdrawn before the handler started. */
+  /**
+   * The ledger has no row for this event and handler. A row that a consumer claimed in advance and never used also
+   * counts as missing.
+   */
   | 'none'
-  /** Claimed, while the process may run other handlers too. */
+  /** A process has claimed the event. It may be running other handlers at the same time. */
   | 'running'
   /** Claimed for a retry in isolation after a crash. The process runs no other handler. */
   | 'alone'
-  /** The last attempt failed, and another one follows. */
+  /** The latest attempt failed, and another one will follow. */
   | 'retrying'
   /** Postponed without using up an attempt, for example by `retryLater` or a rate limit. */
   | 'waiting'
   /** Not tried yet, because an earlier dead letter is blocking its group. */
   | 'parked'
-  /** No attempt is left, and the dead-letter queue has no copy yet. */
+  /** All attempts are used up, but the event has not been sent to the dead-letter queue yet. */
   | 'exhausted'
   | 'dead'
-  /** Dead, and an operator has sent it again. No consumer has claimed it since. */
+  /** An operator has redriven the dead letter, and no consumer has started on it yet. */
   | 'redriven'
   | 'handled'
   | 'discarded'
   | 'forgotten'
-  /** The event was redriven under another id or handler name. */
+  /** The dead letter was redriven under another event id or handler name, and continues in a different ledger row. */
   | 'moved'
 
 /**
- * The attributes from which a row's state is derived. The GSI `open` projects all of them except `closed`, which it
- * does not need because finished rows are not listed from it.
+ * The attributes from which a ledger row's state is derived. The GSI `open` projects all of them except `closed`. That
+ * attribute matters only for finished rows, which are never listed from the GSI.
  */
 type Stored = Pick<LedgerRow, 'status' | 'due' | 'changed' | 'waits' | 'position' | 'closed'>
 
@@ -66,17 +69,26 @@ const isAnyOf =
 /** Whether a process has claimed the row and has not stored a result yet. */
 export const isClaimed = isAnyOf('running', 'alone')
 /**
- * Whether the handler is running or will run without a redrive. This includes parked events, which run once their group
- * is unblocked.
+ * Whether the handler is running for this event, or will run without a redrive. That includes an event that waits
+ * behind a dead letter (`parked`), because it runs once the dead letter is resolved.
  */
 export const isActive = isAnyOf('running', 'alone', 'retrying', 'waiting', 'parked')
 /** Whether the event has used up its attempts, so that only a redrive or replay can run it again. */
 export const isGivenUp = isAnyOf('exhausted', 'dead', 'redriven')
-/** Whether the event is a dead letter, and the step of sending it to the DLQ is complete. */
+/**
+ * Whether the event is a dead letter, possibly already redriven. Unlike `isGivenUp`, it is false while the consumer has
+ * yet to send the event to the DLQ.
+ */
 export const isDead = isAnyOf('dead', 'redriven')
-/** Whether the row was discarded, erased or moved instead of being finished by its handler. */
+/**
+ * Whether the event ended without its handler finishing it: it was discarded, erased with `forget`, or redriven under
+ * another id or handler name.
+ */
 export const isClosed = isAnyOf('discarded', 'forgotten', 'moved')
-/** Whether nothing is left to do: the event was handled, discarded, erased or moved. */
+/**
+ * Whether this ledger row needs no more work: the event was handled, discarded, erased with `forget`, or redriven under
+ * another id or handler name.
+ */
 export const isDone = isAnyOf('handled', 'discarded', 'forgotten', 'moved')
 
 /**
@@ -126,8 +138,8 @@ export function isFirstClaim(row: LedgerRow | undefined): boolean {
 }
 
 /**
- * If the event's group is held behind a dead letter, returns the id of the group's waiting list and the event's
- * position in it. Returns undefined if the event is not in such a list.
+ * If the event is a dead letter that blocks its group, or waits behind one, returns the id of the group's waiting list
+ * and the event's position in it. Otherwise returns undefined.
  */
 export function placeInHold(
   row: LedgerRow | undefined,
@@ -136,9 +148,11 @@ export function placeInHold(
 }
 
 /**
- * Returns the time that the event has reserved under a rate limit, or undefined if it is not waiting for one. Even a
- * `running` row can be waiting, because an event keeps that status after a crash. Pass a row from the table, because
- * the GSI does not project `turn`.
+ * Returns the delivery time that the event has reserved under a rate limit, or undefined if it is not waiting under
+ * one. Pass a row from the table, because the GSI does not project `turn`.
+ *
+ * A waiting row can have the status `running`. An event that a crash interrupted keeps that status while it waits, so
+ * that it is still retried in isolation.
  */
 export function turnOf(row: LedgerRow | undefined): Turn | undefined {
   return isActive(row) && row?.turn?.token === row?.token ? row?.turn : undefined
@@ -156,9 +170,9 @@ export function deferralOf(row: LedgerRow | undefined): Deferral | undefined {
 }
 
 /**
- * Whether a replay must ignore the row's pagination cursor and start at the first page. That is the case once the
- * handler has finished the event. A cursor that is still there was left by an older release, or by a replay that was
- * discarded halfway.
+ * Whether a replay must start at the first page, even if the ledger row has a pagination cursor. That is the case if
+ * the handler has finished the event before. The cursor is then a leftover from an older release, or from a replay that
+ * was discarded halfway.
  */
 export function restartsPages(row: LedgerRow | undefined): boolean {
   return stateOf(row) === 'handled' || (isDone(row) && wasHandled(row))
@@ -193,7 +207,10 @@ export function isBetweenPages(row: LedgerRow | undefined): boolean {
   return stateOf(row) === 'waiting' && row?.paged?.token === row?.token
 }
 
-/** Whether the row never expires, which means that it has a cursor or a stored message. Also works on GSI items. */
+/**
+ * Whether the ledger row never expires. That is the case while it has the cursor of unfinished pages, or a saved SQS
+ * message. Also works on GSI items.
+ */
 export function isKeptForever(row: LedgerRow): boolean {
   return row.expires === FOREVER
 }
@@ -204,8 +221,9 @@ export function hasLetter(row: LedgerRow | undefined): boolean {
 }
 
 /**
- * Whether the `when` filter skipped the event. This compares tokens instead of reading a flag, so that any later claim
- * resets it, even one by an older release.
+ * Whether the handler's `when` filter skipped the event. The claim that skipped it copied its fencing token to
+ * `declinedBy`, so the two stop matching if a replay claims the event again. A boolean flag would not work, because an
+ * older release would not clear it.
  */
 export function isDeclined(row: LedgerRow | undefined): boolean {
   return stateOf(row) === 'handled' && row?.declinedBy === row?.token
@@ -222,8 +240,8 @@ export function wasHandledBefore(row: LedgerRow): boolean {
 }
 
 /**
- * Whether the last completed run postponed the event without using up an attempt. This stays true while the next run is
- * in progress.
+ * Whether the handler's last completed call postponed the event without using up an attempt, for example with
+ * `retryLater`. This stays true while the next call is in progress.
  */
 export function hasWaited(row: LedgerRow | undefined): boolean {
   return row?.waits === true
@@ -238,19 +256,21 @@ export function lastDue(row: LedgerRow): number {
 }
 
 /**
- * For a discarded, erased or moved row, returns when its SQS message was due for redelivery, in epoch milliseconds.
- * Returns undefined if no message was pending.
+ * For an event that was discarded, erased or moved to another handler, returns when SQS was expected to redeliver its
+ * message, in epoch milliseconds. The message stays in the queue until then. Returns undefined if no message was in the
+ * queue.
  */
 export function messageDue(row: LedgerRow): number | undefined {
   return isClosed(row) && row.due > 0 && row.due < NEVER ? row.due : undefined
 }
 
 /**
- * Returns the round number for a redriven message. For a dead letter, it is the row's round plus 1, which makes the
- * handler run again. If the row still has attempts left, the round stays the same, so the message counts as a
- * duplicate.
+ * Returns the redrive counter (`round`) to put on a redriven message. For a dead letter, it is the ledger row's counter
+ * plus 1, which makes the handler run again. If the event still has attempts left, the counter stays the same, so the
+ * message counts as a duplicate.
  *
- * The stored message's own round is not used, because the event may have been redriven and failed again since.
+ * The counter on the SQS message that is saved in the ledger is not used. It is outdated if the event has been redriven
+ * and has failed again.
  */
 export function nextRound(row: LedgerRow): number {
   return isGivenUp(row) ? row.round + 1 : row.round
@@ -267,8 +287,8 @@ export function committedBy(item: Item | undefined, { token }: Pick<LedgerRow, '
 }
 
 /**
- * Returns when a dead letter was redriven, in epoch milliseconds, or undefined if a consumer has claimed it since. If
- * the row is missing, the time is read from the first item of the stored message.
+ * Returns when a dead letter was redriven, in epoch milliseconds, or undefined if a consumer has started on it since.
+ * If the ledger row is missing, the time is read from `firstPart`, the first item of the event's saved SQS message.
  */
 export function redrivenAt(row: LedgerRow | undefined, firstPart?: Item): number | undefined {
   const due = row === undefined ? firstPart?.['due'] : stateOf(row) === 'redriven' && row.due

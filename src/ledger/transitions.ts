@@ -47,8 +47,9 @@ import {
  * Each write is conditional on the token and status that were last read, so a stalled process or an operator with stale
  * data changes nothing.
  *
- * DynamoDB and its emulators differ in how one PartiQL statement removes several attributes. So a `LedgerWrite` removes
- * only `openShard`, and sets other obsolete attributes to null.
+ * A PartiQL write (`LedgerWrite`) removes at most one attribute, the GSI key `openShard`. It sets other obsolete
+ * attributes to null instead, because DynamoDB and its emulators differ in how one statement removes several
+ * attributes.
  */
 
 /** The current time in epoch milliseconds, and how many seconds a ledger row is kept after its last claim. */
@@ -60,8 +61,8 @@ const LEASE_ENDED = 'the process crashed or timed out while this handler was run
 // Transitions that a consumer or worker writes with a single PartiQL statement
 
 /**
- * Builds the write that claims a row, setting it to `running` or `alone`. Call it after `decideClaim` has allowed the
- * claim for the row `seen`.
+ * Builds the write that claims a ledger row. The status becomes `running`, or `alone` for a retry in isolation after a
+ * crash. Call it after `decideClaim` has allowed the claim. `seen` is the row that this decision was based on.
  */
 export function toClaimed(
   seen: LedgerRow | undefined,
@@ -84,8 +85,9 @@ export function toClaimed(
 }
 
 /**
- * Records the consumer's version, but only when the event is new to this row. Overwriting it with a later version would
- * lose track of which handlers existed when the event first arrived.
+ * Returns the `version` attribute for a ledger row, which tells `verify` which handlers the consumer had when the event
+ * first arrived. A retry must therefore not overwrite it. It is set only if the row is new, has expired, or belonged to
+ * an earlier event with the same id.
  */
 function versioned(row: LedgerRow | undefined, { version, life = 0 }: ClaimRequest, now: number): Item {
   if (row === undefined) return omitUndefined({ version })
@@ -93,8 +95,9 @@ function versioned(row: LedgerRow | undefined, { version, life = 0 }: ClaimReque
 }
 
 /**
- * Returns the extra attributes to write when claiming a row that already exists. They add an unfinished row to the GSI
- * `open`, so that the CLI lists it. Normally a failed attempt does that, but a process that crashed never got that far.
+ * Returns the extra attributes to write when claiming a ledger row that already exists. If the event is unfinished,
+ * they add the row to the GSI `open`, so that the CLI lists it. Normally the previous attempt has done that when it
+ * failed, but not if its process crashed.
  */
 function claimedAgain(row: LedgerRow, { about, life }: ClaimRequest, now: number): Item {
   const changes = reopened(row, now, life)
@@ -144,33 +147,34 @@ export function toWaiting(claim: Claim, wait: Omit<Failure, 'attempts'>, times: 
 }
 
 /**
- * Builds the write that undoes a claim that was made ahead of time and never used. A consumer's IAM role may not allow
- * deletes, so the row is marked as expired instead. It stays out of the GSI, and older releases can claim it like any
- * expired row.
+ * Builds the write that undoes a claim that a consumer made in advance and never used. The consumer's IAM role may not
+ * allow deletes, so the ledger row is marked as expired instead. It stays out of the GSI, and older releases can claim
+ * it like any expired row.
  *
- * The write fails if the row has `keep`. That attribute means that an event from another source has the same id, and
- * the ledger needs this row to detect the collision.
+ * The write fails if the row has the attribute `keep`. An event from another source with the same id has then been
+ * stored under a longer id. Its duplicates are recognized only as long as this row exists.
  */
 export function toWithdrawn(claim: Claim, { now, keepSeconds }: Times): LedgerWrite {
-  // Older CLI releases still read this row, and estimate the ledger's retention from its TTL. This row expires
-  // immediately, so store the real retention in `keep`.
+  // Older CLI releases do not know that this row is unused. They estimate the ledger's retention from the TTL of
+  // sampled rows, and this row expires immediately. So store the real retention in `keep`, which they read instead.
   const forOlderVersions = { waits: true, due: now, version: null, keep: keepSeconds }
   const set = { status: 'failed', token: WITHDRAWN, runs: 0, expires: seconds(now), ...forOlderVersions } as const
   return { ...byOwner(claim, set, now), lacks: 'keep' }
 }
 
 /**
- * The maximum lease, in ms, of an event that a crash interrupted and that now waits for the rate limit. No handler runs
- * during this lease, so it need not cover the function's timeout.
+ * If an event that a crash interrupted has to wait under a rate limit, its ledger row keeps a lease until the event is
+ * due. This caps that lease, in ms. No handler runs during the lease, so it need not cover the function's timeout.
  */
 const LONGEST_LEASE_MS = 3_600_000
 
 /**
- * Builds the write that postpones an event because of a rate limit, before its handler has started. The row normally
- * becomes `waiting`.
+ * Builds the write that postpones an event because of a rate limit, before its handler has started. The ledger row
+ * normally becomes `waiting`.
  *
- * If the event was about to be retried in isolation after a crash (`alone`), the row goes back to `running`, so that it
- * still looks crashed. Otherwise a poison message would never run in isolation, and never use up its attempts.
+ * If the event was about to be retried in isolation after a crash (`alone`), the row goes back to `running` instead.
+ * The next process then still sees the crash, and isolates the event. Only a crash in isolation uses up an attempt, so
+ * a poison message would otherwise be retried forever.
  */
 export function toAwaitingTurn(claim: Claim, turn: Omit<Turn, 'token'>, due: number, times: Times): LedgerWrite {
   const reason = `waits for its turn under the rate limit ${turn.name}: ${turn.runs} runs in ${turn.perSeconds} s`
@@ -187,7 +191,7 @@ export function toDead(exhausted: Exhausted, now: number): LedgerWrite {
 
 /**
  * Builds a write that is conditional on the row's fencing token and status, so that a stalled process cannot overwrite
- * newer state. Two examples:
+ * newer state. In both examples, process B claims the event with a new token (t2), so A's late write is rejected:
  *
  *     A: claims (t1) ── frozen ─────────────────────────── set done if t1, running ──▶ rejected
  *     B:                  lease expires ── claims (t2) ── runs …
@@ -208,8 +212,8 @@ function toReleased(claim: Claim, { due, reason }: Omit<Failure, 'attempts'>, mo
 }
 
 /**
- * Returns a row's TTL in epoch seconds. A row never expires while it has a stored message, or the cursor of unfinished
- * work.
+ * Returns a ledger row's TTL in epoch seconds. The row never expires while the ledger has saved its SQS message, as for
+ * a dead letter, or while its handler has unfinished pages.
  */
 export function expiry(row: LedgerRow | undefined, { now, keepSeconds }: Times): number {
   if (row?.letter !== undefined || (isText(row?.cursor) && !isDone(row))) return FOREVER
@@ -217,8 +221,8 @@ export function expiry(row: LedgerRow | undefined, { now, keepSeconds }: Times):
 }
 
 /**
- * Returns a row's TTL attributes. A row with a cursor does not expire, so its normal retention period is saved in
- * `keep` for later.
+ * Returns a ledger row's TTL attributes. A row with a pagination cursor does not expire, so its normal retention period
+ * is saved in `keep`, to be applied once the work is finished.
  */
 function keptUntil(row: LedgerRow | undefined, times: Times): Item {
   return { expires: expiry(row, times), ...(isText(row?.cursor) && { keep: times.keepSeconds }) }
@@ -247,7 +251,10 @@ function reopened(row: LedgerRow, now: number, life = 0): Item {
 /** Caps the size of a row's error history, because every update of the row costs one write unit per KB. */
 const MAX_ERRORS_BYTES = 4096
 
-/** Adds an attempt, and drops the oldest ones that do not fit. */
+/**
+ * Appends a failed attempt to a ledger row's error history. Drops the oldest attempts until the history fits into
+ * `MAX_ERRORS_BYTES`.
+ */
 function withAttempt(errors: readonly FailedAttempt[], attempt: FailedAttempt): readonly FailedAttempt[] {
   const kept = [...errors, attempt]
   while (kept.length > 1 && Buffer.byteLength(JSON.stringify(kept)) > MAX_ERRORS_BYTES) kept.shift()
@@ -257,8 +264,8 @@ function withAttempt(errors: readonly FailedAttempt[], attempt: FailedAttempt): 
 // Transitions that are written as part of the `ctx.commit` transaction
 
 /**
- * The maximum number of follow-up events listed in a row, since each replay can add more. This many fit in a DynamoDB
- * item even with the longest allowed fields.
+ * The maximum number of follow-up events that a ledger row lists. The list needs a cap, because each replay can add
+ * more. This many fit in a DynamoDB item even with the longest allowed fields.
  */
 const MAX_WRITTEN = 200
 
@@ -301,8 +308,8 @@ export function toNextPage(claim: Claim, page: NextPage, lastDeliverAt: number |
 }
 
 /**
- * If a commit schedules an event, returns the attributes that extend the row's TTL past that event's `deliverAt` (epoch
- * milliseconds).
+ * If a commit schedules a timer, returns the attributes that extend the ledger row's TTL past the timer's `deliverAt`
+ * (epoch milliseconds). `forget --related` needs the row to find the timer.
  */
 function keptForTimer(row: LedgerRow | undefined, deliverAt: number | undefined, times: Times): Item {
   if (deliverAt === undefined) return {}
@@ -310,15 +317,16 @@ function keptForTimer(row: LedgerRow | undefined, deliverAt: number | undefined,
   return { keep: times.keepSeconds, keepUntil, expires: Math.max(expiry(row, times), keepUntil) }
 }
 
-// Transitions that are written in one transaction with the row's stored message
+// Transitions that are written in one transaction with the event's saved SQS message
 
 const PARKED: Item = { status: 'failed', due: 0, lease: 0, attempts: 0 }
 
 const nextToken = (row: LedgerRow | undefined, now: number): string => sha256(`${row?.token} ${now}`).slice(0, 32)
 
 /**
- * Returns the attributes that park a new, redriven or replayed event behind its group's dead letter. `storeLetter`
- * writes them along with the event's position in the group's list.
+ * Returns the ledger row attributes for an event that has to wait behind a dead letter of its group (the state
+ * `parked`). The event can be new, redriven or replayed. `storeLetter` writes the attributes, together with the event's
+ * position in the group's waiting list.
  */
 export function toParked(row: LedgerRow | undefined, request: ClaimRequest, now: number): Item {
   const { round, life } = request
@@ -333,8 +341,10 @@ export function toParked(row: LedgerRow | undefined, request: ClaimRequest, now:
 }
 
 /**
- * Cleans up a finished row by deleting its stored message. If a replay has queued the event a second time in its held
- * group, parks it again at that position instead.
+ * Builds the writes that delete the saved SQS message of a finished event.
+ *
+ * There is one exception. If the event was replayed while it waited behind a dead letter, it has a second position
+ * (`again`) in its group's waiting list. The message is then kept, and the event waits at that position.
  */
 export function finishLetter(found: Found, now: number): readonly ItemChange[] {
   const { row } = found
@@ -346,8 +356,9 @@ export function finishLetter(found: Found, now: number): readonly ItemChange[] {
 }
 
 /**
- * Resets a dead row to `retrying` with a fresh set of attempts. Normally an SQS attribute on the redriven message makes
- * the consumer do this. If the message is too large to add that attribute, the redrive resets the row directly.
+ * Builds the write that resets a dead letter to `retrying`, with a fresh set of attempts. Normally a redrive does not
+ * need this, because a message attribute tells the consumer to start over. It is used if the message is too close to
+ * the SQS size limit to add that attribute.
  */
 export function toReopened(row: LedgerRow, now: number): readonly ItemChange[] {
   const set = {
@@ -364,14 +375,14 @@ export function toReopened(row: LedgerRow, now: number): readonly ItemChange[] {
 export type Closing = { readonly as: NonNullable<LedgerRow['closed']>; readonly now: number; readonly set?: Item }
 
 /**
- * Closes a row as `discarded`, `forgotten` or `moved`, and deletes its stored message. A row that is already done keeps
- * its state.
+ * Builds the writes that end an event without its handler, as `discarded`, `forgotten` or `moved`, and delete its saved
+ * SQS message. A ledger row that is already finished keeps its state.
  *
- * A new fencing token keeps a running handler from committing. A higher round number makes the consumer skip the DLQ
- * copy as a duplicate if someone redrives it.
+ * The row gets a new fencing token, so that a running handler cannot commit. It also gets a higher redrive counter
+ * (`round`), so that the consumer skips the event's DLQ message if someone redrives it.
  *
- * Error messages and the cursor may contain personal data, so only a discarded row keeps them. A moved event may have a
- * new id, from which `forget` could not find this row.
+ * Error messages and the pagination cursor may contain personal data, so they are removed unless the event is
+ * discarded. A moved event loses them too: it may continue under a new id, from which `forget` could not find this row.
  */
 export function toClosed(found: Found, { as, now, set }: Closing): readonly ItemChange[] {
   const { row } = found
@@ -391,11 +402,12 @@ export function toClosed(found: Found, { as, now, set }: Closing): readonly Item
 }
 
 /**
- * Returns a looser write condition for closing the row of a paginating handler, or undefined for any other row.
+ * Returns a looser write condition for discarding or erasing an event whose handler is working through pages. Returns
+ * undefined for any other event.
  *
- * The usual condition checks the token, but that changes with every page, faster than the CLI can read and write. This
- * condition instead checks that the row is still in the GSI's `retrying` list, so it has neither finished nor become a
- * dead letter.
+ * The usual condition checks the fencing token, but that changes with every page, faster than the CLI can read and
+ * write. This condition instead checks that the ledger row is still in the GSI's `retrying` list, which means that the
+ * event is neither finished nor a dead letter.
  */
 function whilePaging(row: LedgerRow | undefined): Pick<ItemChange, 'expect'> | undefined {
   if (row?.cursor === undefined || row.openKey === undefined || !isActive(row) || stateOf(row) === 'parked')
@@ -407,25 +419,27 @@ function whilePaging(row: LedgerRow | undefined): Pick<ItemChange, 'expect'> | u
 }
 
 /**
- * Returns the round number to store when closing a row. The consumer drops every message with this round number or a
- * lower one.
+ * Returns the redrive counter (`round`) to store when an event is discarded, erased or moved. The consumer then drops
+ * every message for this event whose counter is not higher.
  */
 function closingRound({ id, row }: Found, as: Closing['as'], now: number): number {
-  // Without a row, we do not know the round number of the message in the DLQ. A round is either a small count or a past
-  // timestamp, so `now` is high enough to make that message a duplicate.
+  // Without a ledger row, we do not know the `round` of the event's DLQ message. It is either a small count of redrives
+  // or a past timestamp, so `now` is certainly higher, and the consumer will drop that message.
   if (row === undefined) return now
-  // With legacy hashed ids, reusing a key creates a new event with the same id, whose round number is its creation
-  // time. That event must not be blocked.
+  // In this package's first release, an event's id is a hash of its key, so a later event can have the same id. That
+  // event's `round` is its creation time, which may be before `now`. Storing `now` would make the consumer drop it as a
+  // duplicate.
   const mayComeAgain = row.event !== undefined && id === hashedId(row.event.source, row.event.key ?? '')
-  // A replay uses its start time as its round number. Storing `now` thus keeps an already queued replay from undoing
-  // the discard.
+  // A replay of this event may already be in the queue, and would undo the discard. A replayed message has the replay's
+  // start time as its `round`, so storing `now` makes the consumer drop it.
   const stopsReplays = as === 'discarded' && !wasHandled(row) && !mayComeAgain
   return Math.max(row.round + 1, stopsReplays ? now : 0)
 }
 
 /**
- * Builds the writes for the `discard` command. Normally the row's token guards against a concurrent redrive. If there
- * is only a stored message and no row, the writes check that the message's redrive time (`due`) is unchanged.
+ * Builds the writes for the `discard` command. They must fail if someone has redriven the event since it was read.
+ * Normally the ledger row's fencing token ensures that. If the row is missing and only the saved SQS message is left,
+ * they check that the redrive time on that message (`due`) is unchanged.
  */
 export function toDiscarded(
   found: LedgerEntry,
@@ -448,9 +462,9 @@ export function toDiscarded(
 export type Unfinished = LedgerEntry & { readonly dueAt: number; readonly keepSeconds: number }
 
 /**
- * Builds the writes that discard an event whose SQS message may still arrive, and records when it is expected. If the
- * handler has no row yet, one is created so that the consumer will skip the message. That row's TTL lasts past the
- * delivery, even for an event scheduled a year ahead.
+ * Builds the writes that discard an event whose SQS message may still arrive, and records when the message is expected.
+ * If the handler has no ledger row for the event yet, a discarded row is created, so that the consumer will skip the
+ * message. That row's TTL starts at the expected delivery, which for a timer can be a year ahead.
  */
 export function toStopped(found: Unfinished, act: HistoryEntry, now: number): readonly ItemChange[] {
   if (found.row !== undefined) return toDiscarded(found, act, now, { due: nextMessage(found.row, now) })
@@ -460,21 +474,24 @@ export function toStopped(found: Unfinished, act: HistoryEntry, now: number): re
 }
 
 /**
- * Marks a dead letter as `redriven`, before its message is sent. The round number is unchanged, so a held group stays
- * blocked until the message arrives. Replacing the token makes a concurrent discard fail its condition.
+ * Builds the write that marks a dead letter as `redriven`, before its message is sent. The event counts as a dead
+ * letter until the consumer receives that message, so any events that wait behind it keep waiting. The write replaces
+ * the fencing token, so that a concurrent discard fails its condition.
  */
 export function toRedriven(found: LedgerEntry, act: HistoryEntry, now: number): readonly ItemChange[] {
   const { row } = found
   if (row === undefined) return [{ key: partKey(found, 0), set: { due: now }, expect: { letter: found.parts } }]
-  // Write `changed` explicitly. Legacy rows (commit cf28da9) lack it, and are not recognized as redriven without it.
+  // Write `changed` back even though it is the same. In a row from an older release, it is only an estimate and is not
+  // stored, and `stateOf` needs it to recognize a redrive.
   const { changed } = row
   const mark = { status: 'dead', changed, due: Math.max(now, changed + 1), token: nextToken(row, now) }
   return [changeRow(found, { ...mark, history: withEntry(row.history, act) })]
 }
 
 /**
- * Reverts `toRedriven` when the message could not be sent. The row becomes `dead` again, or gets back the time of its
- * previous redrive. The write is conditional on the token that `toRedriven` set.
+ * Reverts `toRedriven` if the redriven message could not be sent. The ledger row becomes `dead` again. If it was
+ * already `redriven` before, it gets back the time of that earlier redrive. The write is conditional on the fencing
+ * token that `toRedriven` set.
  */
 export function toUnsent(unmarked: LedgerEntry, markedAt: number): readonly ItemChange[] {
   const { row, redrivenAt } = unmarked
@@ -484,9 +501,9 @@ export function toUnsent(unmarked: LedgerEntry, markedAt: number): readonly Item
 }
 
 /**
- * For `redrive --as`: copies the stored message from the old handler's entry (`from`) to the new handler's (`to`). The
- * new row is marked as `redriven`. Its round number is below that of the redriven message, so the consumer does not
- * skip the message as a duplicate.
+ * For `redrive --as`, which sends a dead letter to a renamed handler: copies the saved SQS message from the old
+ * handler's ledger entry (`from`) to the new handler's (`to`). The new ledger row is marked as `redriven`. Its redrive
+ * counter (`round`) is below that of the redriven message, so the consumer does not skip the message as a duplicate.
  */
 export function toRenamed(
   from: LedgerEntry,
@@ -509,18 +526,19 @@ export function toRenamed(
 }
 
 /**
- * For `redrive --as`: copies the pagination cursor from the old handler's row (`from`) to the new handler's (`to`),
- * before the message is sent.
+ * For `redrive --as`, which sends a dead letter to a renamed handler: copies the pagination cursor from the old
+ * handler's ledger row (`from`) to the new handler's (`to`), before the message is sent.
  *
- * If the new handler has no unfinished row, it gets a dead letter with the stored message. So if the redrive is
- * interrupted, the cursor does not expire, and the CLI still lists the event.
+ * Unless the new handler is already working on the event, its row is written as a dead letter, with the saved SQS
+ * message. If the redrive is then interrupted, the cursor does not expire, and the CLI still lists the event.
  */
 export function toCursorMoved(from: LedgerEntry, to: LedgerEntry, letter: Letter | undefined): readonly ItemChange[] {
   const { row, id, name } = to
   const now = from.ledger.clock.now()
   const { cursor, firstCursor, paged, finished, round = 0, attempts = 0, keep = KEEP_SECONDS } = from.row ?? {}
   const runs = row?.runs ?? 0
-  // Replace the fencing token, so that a handler that has already started at an earlier page cannot commit.
+  // The new handler may already be running this event from an earlier page. Replace the fencing token, so that this run
+  // cannot commit and overwrite the copied cursor.
   const token = nextToken(row, now)
   const place = {
     cursor,
@@ -533,8 +551,9 @@ export function toCursorMoved(from: LedgerEntry, to: LedgerEntry, letter: Letter
   if (row !== undefined && !isDone(row)) return [changeRow(to, { ...place, keep, expires: FOREVER }), unforgotten]
   const set = {
     ...removed('closed', 'movedTo', 'waits'),
-    // Keep the old row's round number. For a legacy event, rounds start at its creation time. With a lower round, the
-    // consumer would take this row for an earlier event with the same id, and clear the cursor.
+    // Carry over the old handler's redrive counter (`round`). For an event from this package's first release, the
+    // counter starts at the event's creation time. If it were lower, the consumer would take this row for that of an
+    // earlier event with the same id, and clear the cursor.
     ...{ status: 'dead', round: Math.max(round, row?.round ?? 0), changed: now, due: NEVER, lease: 0, attempts, runs },
     ...{ ...place, keep, since: now, failure: `moved from ${from.name}`, ...omitUndefined({ event: from.event }) },
   }
@@ -548,8 +567,8 @@ function placeUnder(name: string, from: LedgerEntry, letter: Letter): string {
 }
 
 /**
- * Builds the writes that erase a row's data for `forget`. Also records when its SQS message is next due: see
- * `messageDue` in `state.ts`.
+ * Builds the writes with which `forget` erases the data in a ledger row. If the event's SQS message is still in the
+ * queue, they also record when it will next be delivered, which `messageDue` in `state.ts` reads.
  */
 export function toForgotten(found: LedgerEntry, act: HistoryEntry): readonly ItemChange[] {
   const { row } = found
@@ -558,13 +577,14 @@ export function toForgotten(found: LedgerEntry, act: HistoryEntry): readonly Ite
 }
 
 /**
- * Estimates when SQS will next deliver the row's message, at which point the consumer deletes it. Returns 0 if no
- * message is in the queue.
+ * Estimates when SQS will next deliver the message of an event that is being discarded or erased. The consumer deletes
+ * the message at that time. Returns 0 if no message is in the queue.
  */
 function nextMessage(row: HandlerState, now: number): number {
   if (stateOf(row) === 'redriven') return now
-  // Check the history too. A redrive does not change the state of a parked event, and older releases never set the
-  // state `redriven`.
+  // A redriven message can be in the queue although the row's state is not `redriven`, so check the row's history too.
+  // Older releases never set that state, and a redrive does not set it on an event that waits behind a dead letter
+  // (`parked`).
   const wasSent = row.history.some(({ action, at }) => action === 'redrive' && at >= row.changed)
   if (isDead(row) || stateOf(row) === 'parked') return wasSent ? now : 0
   return Math.max(now, nextTry(row) ?? row.lease)
