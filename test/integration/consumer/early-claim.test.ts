@@ -153,6 +153,7 @@ describe('an event that the consumer claimed in advance but never started', () =
     const shop = await openBlocked()
     await shop.deliver()
     expect(Number(rowOf(shop, 2)?.['expires']?.N) * 1000).toBeLessThanOrEqual(shop.clock.now())
+    expect(rowOf(shop, 2)).not.toHaveProperty('openShard')
     expect((await listRetries(shop.direct)).items).toMatchObject([{ id: shop.id(1) }])
     await discard(shop.direct, { ...WHY, select: { all: true }, retrying: true })
     await shop.run(MINUTE)
@@ -274,6 +275,16 @@ it.for<[string, (shop: OrderedGroup) => unknown]>([
       shop.handle = () => shop.skip(30_000)
     },
   ],
+  [
+    'for a redriven message',
+    async (shop) => {
+      shop.handle = fail
+      await shop.deliver()
+      expect(shop.moveCopies()).toBe(2)
+      shop.fix()
+    },
+  ],
+  ['for a message that SQS is about to expire', (shop) => shop.skip(13.5 * DAY)],
 ])('the consumer does not claim the next event in advance %s', async ([, prepare]) => {
   const shop = await openOrderedGroup(2)
   shop.fix()
