@@ -65,7 +65,7 @@ const SPARED: Result = { outcome: 'spared' }
  *
  * A dead letter is stored in the ledger, and has a copy in the DLQ. This function reads the DLQ. For each copy, it
  * processes the dead letter and then deletes the copy. If the command is interrupted, the remaining copies keep the DLQ
- * alarm on. Some messages exist only in the DLQ, and reading it from the front keeps those in order too.
+ * alarm on. Following the DLQ's order also keeps the order of messages that exist only there.
  *
  * Dead letters for which SQS returns no copy are processed last.
  */
@@ -138,9 +138,9 @@ export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest>
   }
 
   /**
-   * Whether this DLQ message is an event that this same command has already redriven, and that has failed again. A
-   * redriven dead letter comes back with a higher redrive counter (`round`). An event that was redriven while still
-   * waiting or retrying comes back in a different state.
+   * Whether this DLQ message is an event that this command has just redriven, and that has failed again. A redriven
+   * dead letter comes back with a higher redrive counter (`round`). An event that was redriven while waiting or
+   * retrying comes back in a different state.
    */
   const diedAgain = ({ letter }: Copy): boolean => {
     const sent = pass.action === 'redrive' ? resolved.get(letter.tag) : undefined
@@ -191,9 +191,9 @@ export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest>
 }
 
 /**
- * Counts the queued messages that no handler has started. They have no ledger row, so `discard` cannot stop them. The
- * result warns about them if the operator set `retrying` or `parked`, which suggests that all unfinished events should
- * stop.
+ * Counts the queued messages that no handler has started. They have no ledger row, so `discard` cannot stop them. An
+ * operator who sets `retrying` or `parked` probably wants to stop all unfinished events, so the result warns about
+ * these messages.
  */
 async function findOnlyQueued(
   { system, select, retrying, parked }: Pass,

@@ -70,9 +70,9 @@ function failedEvents({ system, select }: Choice, { named }: Stored): ReadonlySe
 }
 
 /**
- * Returns the groups that are blocked by a dead letter, and that `redrive --as` moves to the new handler name. All
- * waiting events of such a group move too, because the old handler will never run them. Includes groups for which an
- * interrupted command moved only the dead letter.
+ * Returns the blocked groups that `redrive --as` moves to the new handler name. The events waiting behind a group's
+ * dead letter move with it, because the old handler will never run them. Also returns groups in which an interrupted
+ * command moved only the dead letter.
  */
 function movingHolds(select: Selection, { letters, named }: Stored): ReadonlySet<string | undefined> {
   const own = letters.filter(({ item }) => isSelected(omitUndefined({ handler: select.handler }), item))

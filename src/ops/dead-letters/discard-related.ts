@@ -73,8 +73,8 @@ export type DiscardRelatedSummary = MaybeUnchecked & {
    */
   readonly running: number
   /**
-   * How many unfinished events could not be discarded, because no handler is known for their type. A deployed handler
-   * is unknown if the deployment's configuration does not list it and it has never run. It would still receive these
+   * How many unfinished events could not be discarded, because no handler is known for their type. A handler is unknown
+   * if it has never run and the deployment's configuration does not list it. Such a handler would still receive these
    * events, even if `stopped` is true.
    */
   readonly withoutHandler?: number

@@ -100,8 +100,10 @@ export type RedriveSummary = MaybeUnchecked &
     readonly kept: number
     readonly planned: number
     /**
-     * The number of messages and rows that were read but left unchanged. Either they did not match the selection, or
-     * `discard` skipped them because they may still succeed (see `spared`), or they failed again during this redrive.
+     * The number of messages and rows that were read but left unchanged, for one of these reasons:
+     * - They did not match the selection.
+     * - `discard` skipped them because they may still succeed (see `spared`).
+     * - They failed again during this redrive.
      */
     readonly left: number
     /** The `done` or `planned` events, counted by handler and previous state. Absent if there are none. */

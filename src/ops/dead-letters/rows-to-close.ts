@@ -108,8 +108,8 @@ function doubtsWithoutRow(
  */
 function mayStillGet(recipients: Recipients, event: StoredEvent, handler: KnownHandler): boolean {
   const siblings = event.ledgerEntries.filter((one) => consumerKey(one) === consumerKey(handler))
-  // If the consumer has already handled the event, a handler that was removed from it will not get the event. We can be
-  // sure of the removal only if the deployment's configuration lists the consumer's current handlers.
+  // A handler that was removed will not get an event that its consumer has already handled. But we can be sure of the
+  // removal only if the deployment's configuration lists the consumer's current handlers.
   const isDeclared = recipients.all.some(({ queueUrl, handlers }) => queueUrl === handler.queueUrl && handlers)
   if (handler.kind === 'former' && isDeclared && siblings.some(({ row }) => stateOf(row) === 'handled')) return false
   // The consumer has already received the event, but SQS can deliver its message again, even after all handlers have

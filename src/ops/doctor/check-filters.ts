@@ -23,9 +23,9 @@ const FAULTS = {
 
 /**
  * Checks the DynamoDB Streams filters on the relay's event source mapping. The filters must match new pending outbox
- * rows of this Region. Optionally, they also match timers, other Regions' rows, and rows that another Region overwrote.
+ * rows of this Region. They may also match timers, other Regions' rows, and rows that another Region overwrote.
  *
- * Returns what is wrong (`fault`), if anything, and the correct filter `patterns`. The patterns include the optional
+ * Returns what is wrong (`fault`), if anything, and the correct filter `patterns`. The patterns keep any optional
  * matches that are already configured.
  */
 export function checkFilters(

@@ -18,9 +18,9 @@ export function checkVerifier({ verifier, outboxTable, consumers }: Deployment):
 }
 
 /**
- * Warns if the outbox table has too many rows for the daily `verify` function (the verifier) to scan in time with its
- * default memory size. There is no warning if its last scan took a day or less (`passDays`), which shows that it has
- * enough memory.
+ * Warns if the outbox table is too large for the verifier, the Lambda function that runs `verify` daily. The row limit
+ * assumes the default memory size, and more memory makes the scan faster. So there is no warning if the last scan took
+ * a day or less (`passDays`).
  */
 function checkSize({ name, load }: TableFacts, passDays: number | undefined): readonly Finding[] {
   if (load === undefined || load.rows <= mostRows() || (passDays !== undefined && passDays <= 1)) return []

@@ -122,9 +122,9 @@ export async function readCauses(
 }
 
 /**
- * Makes sure that the requested event appears on the first page of the tree. If an ancestor has a large fan-out, its
- * thousands of children could push that event to a later page. For each such ancestor, this returns the child that
- * leads to the requested event, to be listed first.
+ * Makes sure that the requested event appears on the first page of the tree. An ancestor with thousands of children
+ * could push it to a later page. For each such ancestor, this returns the child that leads to the requested event, so
+ * that the child can be listed first.
  */
 async function linksAhead(path: readonly FoundEvent[], near: number): Promise<ReadonlyMap<string, Link>> {
   const links = new Map<string, Link>()

@@ -36,10 +36,9 @@ export async function readDeliveries(system: CheckedSystem, events: readonly Fou
   for (const item of items) {
     const event = byKey.get(keyText(keyOf(item) ?? { pk: '', sk: '' }))
     const mark = readSent(item)
-    // The relay records an event's destinations in the `sent` attribute. If it does so after `forget` has erased the
-    // row, it can only copy the partial list from `accepted`. So trust `sent` only if it was written before the
-    // erasure. Its timestamp has whole seconds. Within the second of the erasure, trust it only if it cannot be such a
-    // copy: it is not empty, and the row has no `accepted`.
+    // Trust the row's list of destinations (`sent`) only if the relay wrote it before `forget` erased the row. After
+    // that, the relay can only copy the partial list in `accepted`. The timestamp of `sent` has whole seconds, so the
+    // order can be unclear. In that case, a non-empty `sent` on a row without `accepted` must have come first.
     const isWhole = mark !== undefined && mark.to.length > 0 && item['accepted'] === undefined
     const latest = (event?.row.forgotten ?? clock.now()) - (isWhole ? 0 : 1000)
     if (event && mark && mark.at <= latest) sent.set(event.id, mark)
@@ -83,8 +82,8 @@ export function wasNotMeantFor(
 }
 
 /**
- * Whether the handler or consumer `name` might subscribe to the event's type. Returns true when in doubt. For false,
- * the subscribed types of all deployed versions must be known, and must exclude the event's type.
+ * Whether the handler or consumer `name` might subscribe to the event's type. Returns false only if the subscriptions
+ * of all its deployed versions are known, and none includes that type.
  */
 export function mayTake(
   { manifests = [], declared, hasUnknownTypes }: WiredConsumer,
@@ -101,8 +100,9 @@ export function mayTake(
 
 /**
  * Whether the consumer must have deleted the event's message by now, because it has no handler for the type. That
- * leaves no ledger row, so it is inferred: the consumer has been running since `after`, and no retry is blocking the
- * event's group. `after` is when the message's first visibility timeout ends, in epoch milliseconds.
+ * leaves no ledger row, so it is inferred from two facts: the consumer has run at some time later than `after`, and no
+ * retry is blocking the event's group. `after` is when the message's first visibility timeout ends, in epoch
+ * milliseconds.
  *
  * Call this only if the queue has no visible messages. Otherwise the event could still be in the backlog.
  */

@@ -114,9 +114,9 @@ function createTracer(
     let effect = first
     for (let steps = 0; steps < MAX_STEPS && effect.at >= since; steps++) {
       const cause = await causeAt(effect.cause)
-      // The parent event is in no known ledger. Warn if its ledger row may have expired, which we assume if the child
-      // is in this outbox or is older than the ledger's retention. Otherwise the child presumably came from another
-      // service, and the parent is in that service's ledger.
+      // The parent event is in no known ledger. If the child is in this outbox, or is older than the ledger's
+      // retention, the parent's ledger row may have expired, so warn. Any other child presumably came from another
+      // service, whose ledger has the parent.
       if (cause === undefined) return effect.isInOutbox === true || effect.at < expiredBefore
       // `forget` is erasing the parent, but did not find this child among its follow-up events, so warn about it. This
       // can happen if the parent's handler works in pages: each page has its own list of follow-up events, and the

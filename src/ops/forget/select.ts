@@ -158,9 +158,8 @@ export async function findRelated(
 }
 
 /**
- * Whether a parent event fanned out into many events. True if one of its handlers works in pages, or if it has a second
- * follow-up event of the same type as `effect`. Events in `own`, the operator's selection and its follow-up events, do
- * not count as a second one.
+ * Whether a parent event fanned out into many events. True if one of its handlers works in pages, or if it has another
+ * follow-up event of the same type as `effect`. The selected events and their follow-up events (`own`) do not count.
  */
 function fansOut({ ledgerEntries }: FoundEvent, effect: FoundEvent, own: ReadonlySet<string>): boolean {
   const isSibling = ({ id, type }: WrittenEvent): boolean =>

@@ -23,9 +23,9 @@ type Options = {
   readonly signal?: AbortSignal | undefined
   readonly unchecked: Unchecked
   /**
-   * The ledger rows of the events that the caller is looking for. They help to identify DLQ messages whose event id
-   * cannot be read, because an older release sent them and their body is in a custom format. Such a message is matched
-   * to a row by its SQS deduplication id.
+   * The ledger rows of the events that the caller is looking for. A DLQ message from an older release has no readable
+   * event id if its body is in a custom format. Such a message is matched to one of these rows by its SQS deduplication
+   * id.
    */
   readonly named?: readonly LedgerEntry[]
   /**

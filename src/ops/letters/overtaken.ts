@@ -96,9 +96,9 @@ export function createOrderCheck(
       taker ??= { isHeld: staysHeld(letter), types: letter && (await typesOf(letter)) }
       const isFirst = await comesFirst(item, row, taker)
       if (isFirst === true) return { handled: checked, checked, doubted }
-      // Warn that this later event might run first, unless the dead letter reached no handler (its name is
-      // `<consumer>/-`). Order is guaranteed only within a handler, so in that case an event of another type does not
-      // matter.
+      // This later event has a different type, and might run first. Warn about it, unless the dead letter reached no
+      // handler (its name is `<consumer>/-`). Order is guaranteed only within a handler, so such a dead letter has no
+      // order relative to other types.
       if (isFirst === 'unknown' && !item.handler.endsWith('/-')) doubted = Math.max(doubted, checked)
     }
     return { handled: -1, checked, doubted }

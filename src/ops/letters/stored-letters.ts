@@ -96,8 +96,8 @@ export type Stored = {
   /** All ledger entries of the events that were requested by id. */
   readonly named: readonly LedgerEntry[]
   /**
-   * True if all requested events were found by primary key, so that the ledger's GSI was not queried. `letters` then
-   * contains only those events.
+   * True if reading the requested events by primary key was enough, so that the ledger's GSI was not queried. `letters`
+   * then contains only those events.
    */
   readonly isExact: boolean
 }

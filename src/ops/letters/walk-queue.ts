@@ -9,15 +9,14 @@ type Visit = (messages: readonly Message[]) => Promise<readonly Message[]>
 /** SQS returns at most ten messages of a group at a time. */
 export const VISIBLE_PER_GROUP = 10
 /**
- * To find more messages of a FIFO group, the reader makes the group's messages visible and receives them again. It
- * gives up after this many such receives in a row come back empty, because another process is probably taking the
- * messages.
+ * To find more messages of a FIFO group, the search makes the group's messages visible and receives them again. It
+ * gives up after this many empty receives in a row, because another process is probably taking the messages.
  */
 const MAX_EMPTY_GROUPS = 3
 /**
  * Limits the cost of the second pass over a DLQ, which searches for messages that the first pass missed. It may make
- * this many unsuccessful requests per batch of the first pass. A batch costs the first pass 2 requests (receive and
- * release), so an unsuccessful search is always the cheaper pass.
+ * this many unsuccessful requests per batch of the first pass. That is fewer than the 2 requests (receive and release)
+ * that each batch cost in the first pass.
  */
 const EMPTY_REQUESTS_PER_PAGE = 1.6
 /**
@@ -50,12 +49,12 @@ type WalkOptions = {
  * end.
  *
  * A FIFO queue returns no more messages of a group while some are in flight, so the first pass may see only part of
- * each group. A second pass then makes each group visible and receives it again, which reveals up to ten messages per
- * group. `hidden` counts the messages beyond those ten, and any that another process is reading.
+ * each group. If messages are missing, a second pass makes groups visible and receives them again, which reveals up to
+ * ten messages per group. `hidden` counts the messages beyond those ten, and any that another process is reading.
  *
  * SQS's message count shows whether messages were missed, but it can be a minute old. So it is ignored if it is lower
  * than the number of messages that this call has in flight. Messages that the caller expects are searched for
- * regardless of the count. An unsuccessful second pass costs no more than the first.
+ * regardless of the count. For a large queue, an unsuccessful second pass costs no more than the first.
  *
  * An abort takes effect after the current batch. Errors from `visit` and the AWS SDK are thrown unchanged.
  */

@@ -31,7 +31,7 @@ export function* aboutLongQueues({ consumers }: Queues): Generator<Notice> {
 
 /**
  * Warns if `verify --repair` would bring the queue close to the SQS in-flight limit by sending `more` events. The
- * repair cannot tell which missing events are merely still queued, so they add to the messages that are already there.
+ * repair cannot tell which missing events are merely still queued, so it sends them all.
  */
 export function warnBeforeRepair(name: string, { visible, inFlight }: QueueDepth, more: number): string | undefined {
   if (visible + inFlight + more < IN_FLIGHT.warning) return undefined

@@ -15,9 +15,9 @@ import { warnBeforePause } from './in-flight.ts'
 export type PauseState = Pause & {
   readonly ledgerTable: string
   /**
-   * When SQS will delete the oldest message that is waiting for this pause, in epoch milliseconds. If the system has no
-   * `readOldestMessage` function, the message's age is estimated from the start of the pause or the oldest retrying
-   * event. An older message can then expire sooner. Absent for workers, which have no queue.
+   * When the oldest message that is waiting for this pause reaches the queue's retention period, in epoch milliseconds.
+   * If the system has no `readOldestMessage` function, the message's age is estimated from the start of the pause or
+   * the oldest retrying event. An older message can then expire sooner. Absent for workers, which have no queue.
    */
   readonly deadline?: number
 }

@@ -79,8 +79,8 @@ export async function beginReplay(
 
 /**
  * Reads a replay's checkpoint record in the legacy format of commit cf28da9. A replay that was interrupted before an
- * upgrade must resume with its original id (`round`). With a new id, handlers would run the events that it has already
- * sent a second time.
+ * upgrade must resume with its original id (`round`). With a new id, handlers would run the already replayed events a
+ * second time.
  */
 export async function findFormerReplay(
   { dynamo, outboxTable, clock }: CheckedSystem,

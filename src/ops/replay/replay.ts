@@ -56,8 +56,8 @@ export type ReplaySummary = MaybeUnchecked &
     /** The number of unsent events for each reason. Absent if `left` is 0. */
     readonly leftBecause?: Readonly<Partial<Record<LeftReason, number>>>
     /**
-     * For each handler, the number of events that it was not sent because an operator had discarded them. Absent if
-     * there are none. An event that was skipped for one handler but sent to another also counts in `replayed`.
+     * For each handler, the number of events that were skipped because an operator had discarded them. Absent if there
+     * are none. An event that was skipped for one handler but sent to another also counts in `replayed`.
      */
     readonly discarded?: Readonly<Record<string, number>>
     /**
@@ -82,9 +82,8 @@ export type ReplaySummary = MaybeUnchecked &
      */
     readonly mayBeLost?: true
     /**
-     * How many replayed events are older than the ledger's retention. Normally a handler does not write its follow-up
-     * events again in a replay, unless you set `withEvents`. For these events it does, because the ledger no longer
-     * shows that they were handled. Absent if there are none.
+     * How many replayed events are older than the ledger's retention. The ledger no longer shows that they were
+     * handled, so handlers write their follow-up events again, even without `withEvents`. Absent if there are none.
      */
     readonly mayRepeatEvents?: number
     /**

@@ -19,9 +19,9 @@ import type { MaybeUnchecked } from '../unchecked.ts'
 export type ListOptions = ProgressOptions &
   ScanConsent & {
     /**
-     * The state of the outbox rows to list. `worker` selects rows that a worker has yet to poll. Scheduled rows are
-     * selected with `scheduled` or its alias `waiting`, and are returned with `state: 'waiting'`. `pull` is a
-     * deprecated alias of `worker`.
+     * The state of the outbox rows to list. `worker` selects rows that are pending for a worker, a consumer that polls
+     * the outbox table. Scheduled rows are selected with `scheduled` or its alias `waiting`, and are returned with
+     * `state: 'waiting'`. `pull` is a deprecated alias of `worker`.
      */
     readonly state: RowState | 'scheduled' | 'pull'
     /** The maximum number of rows to return. Default: 1000. */

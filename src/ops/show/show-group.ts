@@ -101,8 +101,8 @@ type GroupQuery = {
 
 /**
  * Returns one page of a group's events in order, with the state of each handler. It lists the events that are still in
- * the outbox table. Events whose outbox rows have expired are listed only if they are retrying, dead, or waiting behind
- * a dead letter.
+ * the outbox table. It also lists events whose outbox rows have expired, if they are retrying, dead, or waiting behind
+ * a dead letter. Set `scanLedgers` to include the handled ones too.
  *
  * A page costs one query per event and ledger, plus a few more, regardless of the group's size. No queue is read.
  * Ledger reads that IAM denies are reported in `unchecked`.

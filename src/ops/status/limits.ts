@@ -231,9 +231,9 @@ async function countTooLate(system: CheckedSystem, line: Line, plan: Plan): Prom
   const { waiting, queued, lastAt, endAt, givenUpAfterMs } = plan
   const withTurn = waiting.filter((one) => lastDue(one.row) > sentAt(one) + givenUpAfterMs).length
   const now = system.clock.now()
-  // Checking the events that are still queued is costly, so skip it if the backlog ends within a twentieth of the time
-  // that an event may wait. Only messages that are already old could expire that soon, and `status` reports old
-  // messages separately.
+  // Checking the events that are still queued is costly, so skip it if the backlog ends soon: within 5% of the time
+  // that an event may wait. Only messages that are already old could expire by then, and `status` reports old messages
+  // separately.
   if (queued === 0 || !line.declared?.isForAll || endAt - now < givenUpAfterMs / 20) return withTurn
   const heads = isFifo(line.queue?.queueUrl ?? '') ? waiting : []
   const found = (await ifAllowed(readFollowers(system, line.declared, heads), '', new Set())) ?? []

@@ -50,8 +50,8 @@ export type PlannedWaits = {
 export type JudgedRetry = Retry & { readonly isOverdue: boolean }
 
 /**
- * Tells whether an outbox row that is overdue for a worker has a good reason to be late. It has one if its event, or
- * another event in its group, waits for a rate limit or for its next page of work.
+ * Tells whether an overdue outbox row of a worker is late for a harmless reason: its event, or another event in its
+ * group, waits for a rate limit or for its next page of work.
  */
 export type Explains = (source: string, row: IndexedRow) => boolean
 

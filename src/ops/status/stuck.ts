@@ -53,8 +53,8 @@ export async function findStuck(
 const isUnfinished = ({ isExcused, traces }: Loss): boolean => !isExcused && !traces.some(({ row }) => isDone(row))
 
 /**
- * Whether the event may have no ledger row simply because the consumer ignores its type. That is in doubt only for
- * consumers on older releases, which do not record their event types. If such a consumer's ledger has any rows, it can
+ * Whether the event may have no ledger row simply because the consumer ignores its type. Consumers on older releases do
+ * not record their event types, so for them this has to be guessed. If the ledger has any rows, the consumer can
  * evidently write there, so assume that it ignored the event.
  */
 async function mayIgnore({ recipient: { current, ledger } }: Loss): Promise<boolean> {

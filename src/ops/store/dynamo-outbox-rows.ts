@@ -18,7 +18,7 @@ import { readSent, type Sent } from '../../table/sent.ts'
 import { orderedNames, type RowSummary, SUMMARY_ATTRIBUTES, summarizeRow } from '../row-summary.ts'
 import type { CheckedSystem } from '../system.ts'
 
-/** An item of the outbox table's GSI `pending`, which contains all rows that are not relayed yet. */
+/** An item of the outbox table's GSI `pending`, which contains the pending, scheduled and dead rows. */
 export type IndexedRow = RowKey & {
   /**
    * The event id. Absent if the row has no `id` attribute or the GSI does not project it. In that case, read the full

@@ -16,9 +16,9 @@ import { addCount, type CountedLosses, isSameKind, type KeptLoss, type KeptLosse
  */
 
 /**
- * The lost events as the verifier's state item stores them. The first 1,000 are listed, and the rest are only counted.
- * `pages` has the keys of the overflow items that list the rest. In each count, `paged` says how many of the counted
- * events are listed in overflow items.
+ * The lost events as the verifier's state item stores them. The item lists the first 1,000, and has only counts for the
+ * rest. Their details are in overflow items, whose keys are in `pages`. In each count, `paged` says how many of the
+ * events those overflow items list.
  */
 type StoredLosses = KeptLosses & {
   readonly counted: readonly (CountedLosses & { readonly paged?: number })[]

@@ -26,9 +26,8 @@ export type OvertakenGroup = {
   readonly source: string
   readonly group: string
   /**
-   * The handlers whose work may be affected: those that get the resent event (`late`), plus those that handle only the
-   * group's later events. Handlers often write to the same item, so the resent event could overwrite what the second
-   * kind has written.
+   * The handlers that get the resent event (`late`), plus those that handle only the group's later events. Handlers
+   * often write to the same item, so the resent event could overwrite the work of any of them.
    */
   readonly handlers: readonly string[]
   /** The handlers that receive the resent event, possibly out of order. */

@@ -131,9 +131,9 @@ export function hasExpired({ expires }: Pick<KeptLoss, 'expires'>, now: number):
  * Some lost events from earlier runs were only counted, without their ids. Returns the counts that must be kept after a
  * complete scan.
  *
- * Normally the old counts are dropped, because the scan finds every event that is still lost. But it cannot find an
- * event if its outbox row has expired, if its consumer was not checked, or if IAM denied access to a ledger
- * (`wasDenied`).
+ * Normally the old counts are dropped, because the scan finds every event that is still lost. A count is kept if the
+ * scan could not have found its events: their outbox rows have expired, their consumer was not checked, or IAM denied
+ * access to a ledger (`wasDenied`).
  */
 export function unproven(check: Check, before: KeptLosses, found: KeptLosses, wasDenied: boolean): CountedLosses[] {
   const { now } = check.times()

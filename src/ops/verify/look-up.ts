@@ -107,8 +107,8 @@ export function createReader({ ledger, owns, queueUrls }: Recipient): Reader {
 
 /**
  * Whether an operator has accepted the loss of this event with `verify --accept`, and the acceptance still applies. It
- * no longer applies if the event was sent again afterward, because losing that message is a new loss. An event is sent
- * again when it is redriven, or when the dead letter that it was waiting behind is resolved.
+ * no longer applies if the event was sent again afterward, because losing that message is a new loss. A redrive sends
+ * an event again. So does reaching the front of the events that were waiting behind a dead letter.
  */
 export function isAccepted(
   { accepted }: EventRecords,

@@ -49,8 +49,8 @@ export type RepairCounts = {
    */
   readonly resent?: number
   /**
-   * The number of deliveries that seemed to be only waiting, and that the repair tried to resend as a precaution but
-   * could not, by reason. Absent if there are none.
+   * The number of deliveries that seemed to be only waiting, and that the repair failed to resend as a precaution.
+   * Counted by reason. Absent if there are none.
    */
   readonly notResent?: Reasons
 }

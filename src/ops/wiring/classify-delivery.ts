@@ -145,10 +145,9 @@ function owedWithoutVersion(
   if (stopped.length === 0) return current
   const { handlers } = historyOf(versions).ofType(type)
   const firstRun = (name: string): number => handlers.find((one) => one.name === name)?.from ?? 0
-  // Find the cutoff: handlers that first ran after it count as added after the discard. `discard` can also write a row
-  // for a handler that is deployed but has not run yet, so move the cutoff to that handler's first run. Another handler
-  // from the same deployment then counts as known. If it has no `discarded` row, the operator left it out on purpose,
-  // and it should still run.
+  // Handlers that first ran after `knownUntil` count as added after the discard. But a discarded handler may have been
+  // deployed without having run yet, so extend `knownUntil` to its first run. The other handlers of that deployment
+  // then count as known. If one has no `discarded` row, the operator left it out on purpose, and it should still run.
   const knownUntil = Math.max(first, lastChange(stopped), ...stopped.map(({ name }) => firstRun(name)))
   return current.filter((name) => firstRun(name) <= knownUntil)
 }

@@ -175,8 +175,8 @@ function missingHandlers({ subscriber, first }: ExpectedDelivery, facts: EventFa
   const { system, type, row, onDoubt } = facts
   const now = system.clock.now()
   const traces = ownLedgerEntries(subscriber, facts).map(handlerRecordOf)
-  // Take the handlers from the deployment's configuration if it lists them, rather than from the consumer's last run.
-  // The deployed version will receive the next message, even if it has not run yet.
+  // Prefer the handlers and event types in the deployment's configuration to those of the consumer's last run. The
+  // deployed version will receive the next message, even if it has not run yet.
   const versions = { ...subscriber, current: subscriber.declared ?? subscriber.current }
   const verdict = classifyDelivery({ type, first, expires: Number.POSITIVE_INFINITY }, traces, versions, {
     now,
