@@ -28,9 +28,9 @@ type Pace = { readonly unitsASecond: number; paidAt: number }
  */
 const ROWS_FOR_UNIT = 8
 /**
- * The maximum number of requests for one Scan of the outbox table. A low read rate limit shrinks the Scan's pages, so
- * this cap keeps them large enough for the Scan to finish. At 20 requests per second, 500,000 requests take about seven
- * hours, half of the verifier's daily run time.
+ * The verifier's Scan pages are made large enough to cover the outbox table in this many requests. Otherwise a low read
+ * rate limit could shrink the pages so much that the Scan never finishes. At 20 requests per second, 500,000 requests
+ * take about seven hours, half of the verifier's daily run time.
  */
 const MAX_PAGES = 500_000
 

@@ -10,8 +10,8 @@ import {
  * these clients, the emulator's syntax is tried first.
  *
  * A client is added when a statement fails with `ValidationError` in DynamoDB's syntax, and then works in the
- * emulator's. That guess can be wrong, because an oversized item causes the same error. So the client is removed again
- * if only DynamoDB's syntax works for a later statement.
+ * emulator's. That guess can be wrong, because the first error may have had another cause, such as an oversized item.
+ * So the client is removed again if a later statement works only in DynamoDB's syntax.
  */
 const localClients = new WeakSet<object>()
 

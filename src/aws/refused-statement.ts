@@ -8,8 +8,8 @@ const WORD = /[^\s!-/:-@[-`{-~]+/g
  */
 const QUOTED = /(?<!\w)'.*?'(?!\w)|".*?"|\{.*\}/gs
 /**
- * DynamoDB's error messages may quote customer data, so a word is redacted if it contains a statement's parameter value
- * or is part of one. Such a partial match needs at least this many characters. Otherwise a value such as "a" would
+ * DynamoDB's error messages may quote customer data, so words that match a statement's parameter values are redacted. A
+ * partial match counts too, if it has at least this many characters. Without a minimum, a value such as "a" would
  * redact most words.
  */
 const SHORTEST_PART = 4

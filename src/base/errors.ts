@@ -23,9 +23,9 @@ export const RETRYABLE = {
    */
   INVALID_TRANSACTION: false,
   /**
-   * The events conflict with stored events, so nothing was written. Either an event's `key` is already stored with
-   * different content, or its `sequence` number is taken, or only some events of the call are duplicates. Use another
-   * key or sequence number. To commit despite existing keys, set `onExisting` to `'commit'`.
+   * The events conflict with stored events, so nothing was written. If an event's `key` is stored with different
+   * content, or its `sequence` number is taken, use another key or number. If only some events of the call are
+   * duplicates, set `onExisting` to `'commit'` to write the others.
    */
   EVENT_CONFLICT: false,
   /**

@@ -50,8 +50,8 @@ export const METRICS = {
   /** Rows whose state could not be updated, for example to relayed. Their events are sent again. */
   markFailed: { name: 'MarkFailed', unit: 'Count' },
   /**
-   * Events that were delivered, but whose outbox row does not record to which destinations, because DynamoDB rejected
-   * the write of that list. Without the list, the `verify` command cannot check these events.
+   * Delivered events whose outbox row lacks the list of their destinations, because DynamoDB rejected that write.
+   * Without the list, the `verify` command cannot check these events.
    */
   untraced: { name: 'UntracedRows', unit: 'Count' },
   /** Outbox rows that became dead letters. */
@@ -91,15 +91,15 @@ export const METRICS = {
   /** Outbox rows that are not yet sent. The count stops at 500 for each partition of the `pending` GSI. */
   pendingRows: { name: 'PendingRows', unit: 'Count', gauge: true },
   /**
-   * The total number of dead letters in the outbox table. The sweeper counts them every 15 minutes, and stops counting
-   * at a fixed maximum.
+   * The total number of dead letters in the outbox table. The sweeper counts them every 15 minutes. It reads at most 1
+   * MB of each index shard, so a very large count is too low.
    */
   deadRowsTotal: { name: 'DeadRows', unit: 'Count', gauge: true },
   // Metrics of the verifier
   /**
-   * The number of problems that the daily check for lost events has found. It is the sum of the events that a handler
-   * should have finished but has not, and the checks that could not be performed. Not reported if the daily check has
-   * not completed for two days.
+   * The number of problems that the daily check for lost events has found: events that a handler should have finished
+   * but has not, plus checks that could not be performed. Not reported if the daily check has not completed for two
+   * days.
    */
   unverified: { name: 'Unverified', unit: 'Count', gauge: true },
   // Metrics of a consumer

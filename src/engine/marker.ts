@@ -56,7 +56,7 @@ export type MarkerOptions = {
   /** How long a relayed row is kept, in seconds. */
   readonly keepSeconds: number
   /**
-   * Returns the hashed names of the destinations that received a row's event. They are stored in the row's attribute
+   * Returns a hash for each destination that received a row's event. The hashes are stored in the row's attribute
    * `sent`, for the `verify` command. Default: none.
    */
   readonly sentTo?: (row: PendingRow) => readonly string[]

@@ -13,7 +13,7 @@ export const READ_AGE_MS = 60_000
 
 /**
  * A parsed outbox row that has a valid primary key. On a pending row, `ahead` lists the destinations that are up to
- * date: neither this event nor an earlier one of the group remains to be sent to them.
+ * date: they need neither this event nor an earlier one of its group.
  */
 export type KeyedReading = Exclude<RowReading, { kind: 'unreadable' }> & { readonly ahead?: ReadonlySet<string> }
 
@@ -46,8 +46,8 @@ const ROUTE_WAIT_MS = 3_600_000
 
 /**
  * An outbox row that is not yet relayed or dead. `answers` holds each destination's response. `destinations` is missing
- * if the row cannot be sent, for example because no route matches it. If the row is to become a dead letter without
- * being sent, `flaw` gives the reason.
+ * if the row cannot be sent, for example because no route matches it. `flaw` is set if the row can never be sent, and
+ * becomes the failure reason of its dead letter.
  */
 type OpenRow = {
   readonly reading: KeyedReading

@@ -11,8 +11,8 @@ const CONCURRENT_READS = 16
 /** Where rows go: a queue, an event bus, or the handlers in this process. */
 export type Destination = {
   /**
-   * Sends a row's event. Never throws. From the time `notAfter` (epoch milliseconds) on, it sends nothing: the row was
-   * read too long ago, and another process may have sent it since.
+   * Sends a row's event. Never throws. The event is not sent after the time `notAfter` (epoch milliseconds). By then
+   * the row was read too long ago, and another process may have sent it.
    */
   readonly send: (row: PendingRow, notAfter: number) => Promise<DeliveryResult>
   /**

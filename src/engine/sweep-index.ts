@@ -9,9 +9,9 @@ import type { Run } from './run.ts'
  */
 const ENTRIES_PER_QUERY = 500
 /**
- * The page size of the extra query that reads a shard of the GSI `pending` in descending order. The GSI is sorted by
- * `due`, the time from which the sweeper may send a row. If a producer's clock was far ahead, its rows sort last, and
- * the normal ascending query may not reach them.
+ * The page size of the extra query that finds rows from a producer whose clock was far ahead. The GSI `pending` is
+ * sorted by time, so such rows come last in their shard, and the normal query may not reach them. The extra query reads
+ * the shard in descending order.
  */
 const FAR_ENTRIES = 25
 
@@ -70,8 +70,9 @@ async function queryFarFuture(run: Run, shard: string): Promise<readonly IndexEn
 }
 
 /**
- * Returns how long the oldest of these pending rows has been waiting, in milliseconds, or 0 if there is none. A
- * redriven row's age starts at the redrive, so that an old event does not look as if it had been stuck for a long time.
+ * Returns how long the oldest of these pending rows has been waiting, in milliseconds, or 0 if there is none. A redrive
+ * resets a row's age to 2 minutes (`GRACE_MS`), so that an old event does not look as if it had been stuck for a long
+ * time.
  */
 export function oldestAge(entries: readonly IndexEntry[], now: number): number {
   return entries.reduce((age, { due }) => Math.max(age, now - (due - GRACE_MS)), 0)

@@ -172,9 +172,9 @@ export function decodeSource(text: string): string | undefined {
 }
 
 /**
- * The name of the only SQS message attribute that this package sets. Redriven and replayed messages have it, and so do
- * messages in a dead-letter queue. It names the handlers that the message is for, and holds a dead letter's failure
- * reason. It also holds a number (`round`) that tells a redrive or replay from a duplicate delivery.
+ * The name of the only SQS message attribute that this package sets. Redriven, replayed and dead-lettered messages have
+ * it. It holds the names of the target handlers, and a dead letter's failure reason. It also holds a number (`round`)
+ * that distinguishes a redrive or replay from a duplicate delivery.
  */
 export const RERUN_ATTRIBUTE = 'outbox'
 
@@ -184,8 +184,8 @@ const MAX_ID_BYTES = 2048
 /** The metadata of a dead-lettered, redriven or replayed message, including the handlers that it is meant for. */
 export type Rerun = {
   /**
-   * A number that tells a redrive or replay from a duplicate delivery. A handler runs again for an event only if this
-   * number is higher than when the handler last handled the event.
+   * A number that distinguishes a redrive or replay from a duplicate delivery. The ledger stores it when a handler
+   * finishes an event. That handler runs the event again only for a message with a higher number.
    *
    * The first delivery has 0, and each redrive adds 1. A replay uses its start time in epoch milliseconds. `replay
    * --missing` uses 0, so that handlers skip the events that they have already handled.
@@ -225,8 +225,8 @@ export function decodeRerun(text: string): Rerun | undefined {
   if (text === '') return undefined
   // A message for an event from this package's first release uses the field name `life` instead of `round`.
   const { life, round = life, handlers, attempts, reason, id, events } = membersOf(text)
-  // `MAX_SAFE_INTEGER` itself is rejected too. If the event becomes a dead letter, its message in the DLQ gets `round +
-  // 1`, which must still be a safe integer.
+  // Reject `MAX_SAFE_INTEGER` itself too. If the event becomes a dead letter, its DLQ message gets this number plus 1,
+  // which must still be a safe integer.
   if (!Number.isSafeInteger(round) || (round as number) < 0 || round === Number.MAX_SAFE_INTEGER) return undefined
   if (!Array.isArray(handlers) || handlers.length === 0 || !handlers.every((name) => typeof name === 'string'))
     return undefined

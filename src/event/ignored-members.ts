@@ -115,8 +115,8 @@ function* unreadMembers(
  * Returns the path to log for a property that the schema strips, such as `data[…].passwordHash`. Property names can be
  * customer data, for example in a map keyed by user name, so they are replaced with `[…]`.
  *
- * The stripped property's own name is kept if it looks like a fixed field name. That requires that it has only letters
- * and underscores, and that the schema read other properties of the same object.
+ * The last name in the path is kept if it looks like a fixed field name. It must have only letters and underscores, and
+ * the schema must have read other properties of the same object.
  */
 function loggedPath(parent: string, name: string, hasDeclaredSiblings: boolean): string {
   const isField = hasDeclaredSiblings && /^[A-Za-z_]{1,40}$/.test(name)

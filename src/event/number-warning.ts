@@ -27,8 +27,8 @@ export function watchNumbers(largeNumbers: LargeNumbers | undefined): { reading:
 /**
  * Warns that a handler received a large number as a string, so that `+` would concatenate instead of adding.
  *
- * The warning is written to `logger`, but only once for each `configured` logger. `configured` is the logger from the
- * user's options. It is used to remember the warning because it lives as long as the process.
+ * The warning is written to `logger`, and normally only once per process. `configured`, the logger from the user's
+ * options, serves as the key for remembering that, because it lives as long as the process.
  */
 export function warnOfText(logger: Logger, configured: Logger | undefined, content: DecodedBody): void {
   const key = configured ?? warned

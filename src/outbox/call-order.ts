@@ -35,8 +35,8 @@ type QueuedCall = {
 }
 
 /**
- * A call that has stopped waiting for the lock. `end` releases the lock. Calls normally start one at a time.
- * `isCrowded` means that all waiting calls started at once, because `MAX_HUNG` calls in a row hung.
+ * A call that has stopped waiting for the in-process lock. `end` releases the lock. Calls normally start one at a time.
+ * `isCrowded` is true if all waiting calls started at once, because several calls in a row had hung.
  */
 type Begun = { readonly isCrowded: boolean; readonly end: () => void }
 

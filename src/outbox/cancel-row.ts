@@ -18,9 +18,9 @@ export function cancelStateOf(row: Readonly<Record<string, unknown>> | undefined
 }
 
 /**
- * Builds the update that cancels the event with this key. A committed transaction does not reveal what the row
- * contained, so the update's condition checks the caller's assumption. If `expected` is `unknown`, the event must not
- * exist. Otherwise it must be scheduled or already canceled.
+ * Builds the update that cancels the event with this key. The caller must report whether the event existed, but a
+ * committed transaction does not return the old row. So the caller guesses (`expected`), and the update's condition
+ * checks the guess. For `unknown`, the event must not exist. Otherwise it must be scheduled or already canceled.
  *
  * Canceling an event that does not exist creates a row that is marked as canceled and has no `id`. That row stops a
  * delayed request from scheduling the event afterward.

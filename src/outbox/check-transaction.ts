@@ -11,8 +11,8 @@ const MAX_ACTIONS = 100
 export const MAX_ITEM_BYTES = 400 * 1024
 export const MAX_TRANSACTION_BYTES = 4 * 1024 * 1024
 /**
- * Headroom below DynamoDB's 400 KB item limit, in bytes. Later updates of an outbox row need it for `shard`, `due`,
- * `redrives`, `accepted`, `failure` and `expires`.
+ * The bytes that a new outbox row must leave free below DynamoDB's 400 KB item limit. Later updates add attributes,
+ * such as a failure reason and the history of operator actions.
  */
 export const ROW_RESERVE_BYTES = 2048
 
@@ -32,9 +32,9 @@ export type TransactionParts = {
    */
   readonly numbered: number
   /**
-   * The number of named timers in the call that currently have no scheduled event. Setting a timer takes one more
-   * action if it has a scheduled event, to cancel that event. That action is counted for these timers too, so that
-   * whether a transaction fits the 100-action limit does not depend on a timer's current state.
+   * The number of named timers in the call that have no scheduled event. If a timer has one, canceling that event takes
+   * an extra action. The extra action is counted for these timers too. Otherwise the same transaction could fit the
+   * 100-action limit at one time, and exceed it at another.
    */
   readonly idleTimers?: number
 }

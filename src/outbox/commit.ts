@@ -20,9 +20,9 @@ export type CommitRequest = {
    */
   readonly guards?: readonly InternalWrite[]
   /**
-   * Builds `guards`, the conditional actions on this package's tables, when they must record which events the
-   * transaction writes. It is called with those events, and its result replaces `guards`. `lastDeliverAt` is the
-   * events' latest scheduled delivery time, in epoch milliseconds.
+   * Use this if `guards`, the conditional actions on this package's tables, must record which events the transaction
+   * writes. It is called with those events, and its result replaces `guards`. `lastDeliverAt` is the events' latest
+   * scheduled delivery time, in epoch milliseconds.
    */
   readonly guardsFor?: (written: readonly WrittenEvent[], lastDeliverAt?: number) => readonly InternalWrite[]
   readonly events: readonly NewEvent[]
@@ -66,8 +66,8 @@ export type EnqueuedEvent = {
    *
    * - `stored`: the event belongs to a group and is a duplicate. The state of the original event was not read.
    * - `skipped`: the event was not written, because the call was a duplicate or a replay.
-   * - `superseded`: a handler tried to set the timer that triggered it again. The event was not written, because
-   *   another caller had already rescheduled or cleared that timer.
+   * - `superseded`: a timer's handler tried to restart that timer. The event was not written, because another caller
+   *   had already rescheduled or cleared the timer.
    */
   readonly state?: 'pending' | 'waiting' | 'relayed' | 'dead' | 'canceled' | 'stored' | 'skipped' | 'superseded'
   /**

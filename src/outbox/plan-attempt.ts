@@ -139,8 +139,8 @@ function eventActions(call: Call, findings: Findings, event: number, place: Plac
   }
   if (isCanceledBefore(call, findings, event)) return [put(asCanceled(row), 'key')]
   // This event's key was canceled before the event was written, and the cancellation left a row that this Put
-  // overwrites. DynamoDB Streams records that as a MODIFY, which does not invoke the relay as an INSERT would. So let
-  // the sweeper send the row without the usual delay (`due`).
+  // overwrites. DynamoDB Streams records that as a MODIFY, but only an INSERT invokes the relay. So only the sweeper
+  // will send this row. Set `due` so that it does so without its usual delay.
   if (replacesCancel && place === undefined) return [put({ ...row, due: call.created }, 'key')]
   if (place === undefined) return [put(row, content.key === undefined ? 'own' : 'key')]
   const own = put(row, content.sequence === 'auto' ? 'number' : 'own')

@@ -48,13 +48,13 @@ function eventOf({
 }
 
 /**
- * Returns whether to ignore a handler's request to set the timer that triggered it again. The request is ignored if
- * another caller has rescheduled or cleared the timer since it fired, because that change is newer. The timer's pointer
- * row then no longer refers to the handled event. It never goes back to an earlier event, so the transaction need not
- * recheck this.
+ * Returns whether to ignore a request from a timer's handler to restart that timer. The request is ignored if another
+ * caller has rescheduled or cleared the timer since it fired, because that change is newer. The timer's pointer row,
+ * which identifies its current event, then no longer refers to the handled event. A pointer never goes back to an
+ * earlier event, so the transaction need not recheck this.
  *
- * The pointer row may have expired, for example while the event was a dead letter. In that case no other caller has
- * changed the timer, because a change would have extended the row's TTL. So the result is false.
+ * Returns false if the pointer row has expired, for example while the event was a dead letter. No other caller can have
+ * changed the timer, because a change would have extended the row's TTL.
  */
 export function isSuperseded(call: Call, timer: StoredTimer): boolean {
   return isOwnTimer(call, timer) && timer.pointer !== undefined && timer.pointer.eventId !== call.request.handled?.id
@@ -100,10 +100,10 @@ function nextPointer({ id, created, drafts }: Call, timer: StoredTimer): TimerRo
   const { event, pointer, state } = timer
   const draft = event === undefined ? undefined : drafts[event]
   const now = Math.ceil(created / 1000)
-  // If the timer has already fired, the fired event's handler must still be able to see this change when it runs. So
-  // give the timer's pointer row a longer TTL.
-  // A timer that is cleared and has no pointer row may have fired too: its row may have expired while the fired event
-  // waits as a dead letter.
+  // If the timer has already fired, its handler may run much later, and must then see this change. So give the timer's
+  // pointer row a longer TTL.
+  // Do the same when clearing a timer that has no pointer row. That timer may have fired too, and its row may have
+  // expired while the fired event was a dead letter.
   const mayHaveFired = state === 'too-late' || (pointer === undefined && draft === undefined)
   const keepUntil = mayHaveFired ? now + KEEP_SUPERSEDED_SECONDS : pointer?.keepUntil
   const dataUntil = pointer === undefined ? 0 : (pointer.dataUntil ?? now + KEEP_CANCELED_SECONDS)

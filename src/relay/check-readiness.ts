@@ -77,7 +77,7 @@ export async function checkReadiness(
   const isThrottled = run.clock.now() < (run.hints.throttledAt ?? Number.NEGATIVE_INFINITY) + SLOW_MS
   // A group with a backlog is normally passed to another invocation through an SQS queue. If the table is throttled and
   // many groups have a backlog, that queue is probably slow. This invocation then sends the quietest groups itself.
-  // It does not do so while a destination is catching up after an outage. That destination may still hang, which would
+  // It does not do so while a destination is down or catching up. Requests to that destination may hang, which would
   // block the whole stream shard.
   if (!isThrottled || behind.length <= MAX_INLINE_GROUPS || isDestinationBehind) return readiness
   for (const rows of await findQuietest(run, behind)) readiness.delete(rows)

@@ -183,9 +183,9 @@ export function isRightIndex({ keys, includes }: IndexFacts, index: NonNullable<
 }
 
 /**
- * The DynamoDB operation that a consumer sends to its ledger table purely as a signal, to raise the dead-letter alarm
- * when it cannot send to the DLQ. The alarm watches DynamoDB's CloudWatch metric for this operation, and a single
- * request raises it. So never use `TransactGetItems` on the ledger table for anything else.
+ * When a consumer cannot send to its DLQ, it calls this DynamoDB operation on its ledger table, only to raise the
+ * dead-letter alarm. The alarm watches DynamoDB's CloudWatch metric for this operation, and a single request raises it.
+ * So never use `TransactGetItems` on the ledger table for anything else.
  */
 export const ALARM_OPERATION = 'TransactGetItems'
 

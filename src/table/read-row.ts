@@ -223,7 +223,8 @@ function faultOf(image: RowImage, names: RowNames | undefined, hasContent: boole
   if (textOf(region) === undefined) return '`region` is missing or not text'
   if (v !== undefined && !wholeNumber(v)) return '`v` is not a whole number'
   // A row that has a version `v` claims to be in this package's own format. Its primary key must then contain a valid
-  // source, and a valid event key or group. Rows from other programs have no `v`, and may use any primary key.
+  // source, and a valid event key or group. Otherwise two different rows could look like the same event. Rows without
+  // `v` come from other programs, and may use any primary key.
   const isOwn =
     names !== undefined && isName(names.source, 'source') && isName('key' in names ? names.key : names.group)
   if (v !== undefined && !isOwn) return 'the key is in neither of the two forms'

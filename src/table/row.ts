@@ -75,14 +75,14 @@ export type OutboxRow = RowKey & {
   readonly accepted?: ReadonlySet<string>
   /**
    * The destinations that have permanently rejected the event. A rejection normally makes the row a dead letter at
-   * once. This attribute is written only if the row must stay pending for now, because an earlier row of its group is
-   * pending or another destination has not responded.
+   * once. This attribute is written only if the row must stay pending for now, to wait for an earlier row of its group
+   * or for a destination that is down.
    */
   readonly refused?: ReadonlySet<string>
   /**
-   * For a pending row in a group: the destinations that are up to date, because neither this event nor an earlier one
-   * of the group remains to be sent to them. The relay can send them later events, while this row stays pending for a
-   * destination that is down.
+   * For a pending row in a group: the destinations that are up to date, because they need neither this event nor an
+   * earlier one of the group. The relay can send them later events, while this row stays pending for a destination that
+   * is down.
    */
   readonly ahead?: ReadonlySet<string>
   /** Why the row is dead, or was dead before a redrive. 1–512 bytes without control characters. */
@@ -150,11 +150,11 @@ export function storedSource(source: string): string {
 const VERSION_1_KEY = /^[KG]#[!-.0-~]{1,128}\/[!-~]{1,128}$/
 
 /**
- * Returns a row's format version `v`. It is 1 if the source and the key or group each have at most 128 visible ASCII
- * characters, and otherwise 2.
+ * Returns a row's format version `v`, normally 1. It is 2 if the source, key or group is longer than 128 characters, or
+ * has spaces or non-ASCII characters. It is also 2 if the source contains `/`.
  *
- * Older relays do not accept longer or non-ASCII names, and would dead-letter such a row as malformed. But they leave a
- * row with an unknown version pending, so that it is sent after an upgrade.
+ * Older relays do not accept such names, and would dead-letter the row as malformed. But they leave a row with an
+ * unknown version pending, so that it is sent after an upgrade.
  */
 export function rowVersion({ pk }: RowKey): number {
   return VERSION_1_KEY.test(pk) ? 1 : 2

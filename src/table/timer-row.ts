@@ -30,9 +30,9 @@ export type TimerRow = RowKey & {
    */
   readonly keepUntil?: number
   /**
-   * The time until which canceled events of this timer may still have their payload, in epoch seconds. Older releases
-   * did not remove the payload when they canceled an event, so it stays until the event's row expires. Missing if an
-   * older release wrote this timer row.
+   * Until this time, in epoch seconds, canceled events of this timer may still have their payload. Older releases did
+   * not remove the payload when they canceled an event, so it stays until the event's row expires. Missing if an older
+   * release wrote this timer row.
    */
   readonly dataUntil?: number
   /** The TTL, in epoch seconds. */
@@ -46,9 +46,9 @@ export type TimerRow = RowKey & {
 export const KEEP_TIMER_SECONDS = 30 * 86_400
 
 /**
- * How long the row that tracks a named timer is kept if a caller rescheduled or cleared the timer after it had fired,
- * in seconds. The fired event may be redriven much later. While this row exists, that event's handler cannot undo the
- * caller's change by setting the timer again.
+ * The retention of a named timer's row, in seconds, if a caller rescheduled or cleared the timer after it had fired. It
+ * is long because the fired event may be redriven much later. While the row exists, that event's handler cannot undo
+ * the caller's change by restarting the timer.
  */
 export const KEEP_SUPERSEDED_SECONDS = 365 * 86_400
 

@@ -29,8 +29,8 @@ export type DeadLetterChange = {
 
 /**
  * What to record on a row that stays pending after a partial delivery. `accepted` lists the destinations that took the
- * event, and `ahead` those that may receive the group's later events. `refused` is a destination that permanently
- * rejected it.
+ * event. `ahead` lists the destinations that may receive the group's later events. `refused` is a destination that
+ * permanently rejected the event.
  */
 export type DestinationProgress = {
   readonly accepted?: readonly string[]

@@ -46,9 +46,9 @@ type OpenEvent = {
   readonly id: string
   readonly event: Event | undefined
   /**
-   * For an event from this package's first release: its creation time. Such an event's id is a hash of its key, so a
-   * later event with the same key has the same id. The ledger uses this time to tell the two apart. Undefined for other
-   * events.
+   * For an event from this package's first release: its creation time. Such an event's id is a hash of its source and
+   * key, so reusing the key repeats the id. The ledger uses this time to distinguish events with the same id. Undefined
+   * for other events.
    */
   readonly life: number | undefined
   readonly jobs: readonly Job[]
@@ -158,8 +158,8 @@ async function runJob(
   })
   const outcome = await withinTime(clock, leaseMs + LEDGER_MS, running, giveUp).finally(end)
   if (outcome.status !== 'retry' || outcome.because === 'page') return outcome
-  // If the handler is paused, wait as long as the event is old before checking it again, but no longer than the pause.
-  // That is an exponential backoff: an event that is 10 s old is checked again in 10 s, then in 20 s, and so on.
+  // If the handler is paused, back off exponentially, by using the event's age as the delay. An event that is 10 s old
+  // is checked again in 10 s, then in 20 s, and so on, until the pause ends.
   const age = clock.now() - (row.created ?? 0)
   const pauseEnd = worker.ledger.pauses.until(job.name)
   return { ...outcome, due: Math.max(outcome.due, Math.min(clock.now() + age, pauseEnd)) }

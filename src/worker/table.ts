@@ -78,8 +78,8 @@ export const TABLE_OPTIONS = {
 export type WorkerTable = AttemptDependencies & {
   readonly leaseMs: number
   /**
-   * Logs a warning if the last worker that started on this source had a different name. Two names suggest that each
-   * worker is meant to get all events, but in fact they compete for them. Never rejects.
+   * Logs a warning if the last worker that started on this source had a different name. Users may expect each name to
+   * get all of the source's events, but the workers compete for them. Never rejects.
    */
   readonly checkName: (name: string) => Promise<void>
   /** Parses the event in an outbox row. */

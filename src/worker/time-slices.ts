@@ -72,8 +72,8 @@ const MAX_ROWS = 256
  *
  *     1 redriven ── 2 handled long ago ── 3 redriven
  *
- * So this reads the group backward. It stops early at a finished row that the same `redrive` command made pending,
- * because this search already ran for that row.
+ * So this reads the group backward. It stops early at a row that the same `redrive` command sent back and that has
+ * finished since. The rows before that one were already checked when it ran.
  */
 async function findEarlier(run: Run, { pk, sk }: PendingRow): Promise<number | undefined> {
   await run.marker.flush()

@@ -13,14 +13,15 @@ import {
 } from './read-group.ts'
 
 /**
- * The maximum number of a group's earlier rows that the relay reads to find the oldest pending row. `far` applies to
- * the long search (`looksFar`), and `near` otherwise. A longer backlog is left to the sweeper.
+ * How many rows the relay reads backward, at most, to find a group's oldest pending row. A longer backlog is left to
+ * the sweeper. `far` is for an invocation that received the group through SQS and has time for a long search
+ * (`looksFar`). `near` is the default.
  */
 const MAX_LOOKBACK_ROWS = { near: 100, far: 1000 }
 /**
  * After a destination's outage, the relay must read a group backward to find the first event that the destination
  * missed. Those reads are wasted while the destination is still down. So the relay normally searches only when a new
- * event's sequence number is a multiple of this value.
+ * event's sequence number is a multiple of this value. That is often enough for a busy group to recover quickly.
  *
  * The value is a prime because users often supply round sequence numbers, such as 100 and 200. With a value of 20, each
  * of those would start a search.
@@ -132,8 +133,8 @@ function isFarEnough(
 }
 
 /**
- * Finds a group's newest row whose event, along with all earlier events, has reached every destination in `names`.
- * Searches back as far as the sort key `from`, and returns undefined if there is no such row.
+ * Finds the newest row up to which the destinations in `names` have received all their events of a group. Searches back
+ * as far as the sort key `from`, and returns undefined if there is no such row.
  *
  * This lets the sweeper skip ahead while one destination is down. Otherwise it would keep rereading pending rows that
  * all healthy destinations have already received.

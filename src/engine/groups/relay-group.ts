@@ -146,10 +146,10 @@ function createReader(
 ): (from: string, before: OrderedReading | undefined) => Promise<GroupRows> {
   let droppedOut = 0
   return async (from, before) => {
-    // Normally, read the next rows. The exception is a read without an upper bound, as in the sweeper, right after a
-    // destination has failed. It skips the rows that all healthy destinations already have.
-    // Never skip right after a redriven row. More redriven rows may follow, and even a destination that has later
-    // events still needs them.
+    // Normally, read the next rows. But if a destination has just failed, skip the rows that all healthy destinations
+    // already have. Only a caller that sends the whole group (not `bounded`), such as the sweeper, skips rows.
+    // Never skip right after a redriven row. More redriven rows may follow, and a destination needs them even if it
+    // already has later events.
     if (group.bounded || lane.heldBack.size === droppedOut || !isFirstRound(before)) return readUpward(run, group, from)
     droppedOut = lane.heldBack.size
     const found = await findAhead(run, { pk: group.pk, from }, reachable(run, lane))

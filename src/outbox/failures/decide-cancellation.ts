@@ -93,8 +93,8 @@ export function decideCancellation({ writes, guards, rows, onExisting, maybeAppl
   const equal = keys.filter(({ found }) => found === 'equal')
   const mayCancel = equal.length > 0 && onExisting === 'cancel'
   if (mayCancel && equal.length === keys.length) {
-    // The call is a duplicate, but its result must still say which of its `cancels` came too late. That takes the rows
-    // of the events to cancel. If those rows are not known yet, return `look`, which asks the caller to read them.
+    // The call is a duplicate, but its result must still say which of its `cancels` came too late. Only the rows of the
+    // events to cancel show that. If those rows are not known yet, return `look`, which asks the caller to read them.
     const isSeen = rows.every(({ holds, found }) => holds !== 'cancel' || found !== undefined)
     return isSeen ? { kind: 'duplicate' } : { kind: 'look' }
   }
@@ -118,9 +118,9 @@ export function decideCancellation({ writes, guards, rows, onExisting, maybeAppl
   const isStored = ({ event }: Cancellation['rows'][number]) => equal.some((key) => key.event === event)
   const taken = rows.find((row) => row.holds === 'own' && row.found === 'other' && !isStored(row))
   if (taken !== undefined) return look ?? conflict(`The sequence of ${taken.path} is taken. Use the next one`)
-  // An earlier request of ours may have been committed. A named timer's row cannot rule that out, because another call
-  // may have overwritten the row since. So before retrying, read the transaction's other outbox rows, to see whether we
-  // wrote them.
+  // An earlier request of this call may have been committed. A named timer's row from another call does not disprove
+  // that, because it may have been written after our commit. So before retrying, read the transaction's other outbox
+  // rows, to see whether we wrote them.
   if (look && maybeApplied && rows.some(({ holds }) => holds === 'pointer')) return look
   const isTaken = equal.length > 0 || rows.some(({ found }) => found === 'other' || found === 'canceled')
   return isTaken ? { kind: 'change' } : { kind: 'again', code: 'TransactionCanceledException' }

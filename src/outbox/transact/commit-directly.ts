@@ -58,9 +58,9 @@ function customSend(send: SendTransaction, kind: ClientKind): CustomSend {
 }
 
 function checkWrites({ writes, guards, send }: CommitRequest, kind: ClientKind): void {
-  // Writes must normally be in the client's format: plain values or AttributeValues. `ctx.commit` accepts both formats,
-  // because a handler's types cannot know which client is used. Its requests are the ones that have `guards`. A custom
-  // `send` function gets the writes unconverted, so with one, the format must always match.
+  // Writes must normally be in the client's format: plain values or AttributeValues. A request with `guards` comes from
+  // `ctx.commit`, and may use either format, because a handler's types cannot know which client is used. That exception
+  // does not apply with a custom `send` function, which gets the writes unconverted.
   const takesBothForms = guards !== undefined && send === undefined
   for (const [n, write] of writes.entries()) checkForm(write, n, takesBothForms ? undefined : kind)
 }

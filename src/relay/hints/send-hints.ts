@@ -15,7 +15,7 @@ import type { Hint, Hints } from './hint.ts'
 export type HintingRun = Run & Pick<TimeBudget, 'call'> & { readonly hints: Hints; readonly timeIsUp: () => boolean }
 
 /**
- * Once a timer is due within this many milliseconds, a delayed SQS message is sent, which invokes the relay at the due
+ * A timer that is due within this many milliseconds gets a delayed SQS message, which invokes the relay at the due
  * time. The sweeper looks for such timers every 60 s, and the extra 10 s allow for a sweep that starts late.
  */
 export const NEAR_MS = 70_000

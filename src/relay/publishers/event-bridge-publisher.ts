@@ -153,8 +153,7 @@ function splitBody(body: string): Pick<Entry, 'Detail' | 'Resources'> {
 
 /**
  * Checks that an entry has a source and a type, and that its `Resources` are not too long. Returns the problem, or
- * undefined if there is none. Without this check, EventBridge would reject the whole request, and not say which entry
- * is bad.
+ * undefined if there is none. Without this check, EventBridge could reject the whole request because of one bad entry.
  */
 function faultOf({ Source, DetailType, Resources = [] }: Entry): string | undefined {
   if (!Source || !DetailType)

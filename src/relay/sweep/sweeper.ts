@@ -178,9 +178,9 @@ async function drain(
     result.stopped ||= run.clock.now() >= sendingEnd
     return result.stopped || run.over()
   }
-  // The groups that this sweep has started to send, so that each starts only once. A group that is skipped because its
-  // destinations are down is not added. The next index page may have a row of that group for a healthy destination, and
-  // the group starts then.
+  // The groups that this sweep has started to send, so that each starts only once. A group is not added if it is
+  // skipped because its destinations are down. It can then still start if the next index page has one of its rows for a
+  // healthy destination.
   const begun = new Set<string>()
   const startGroups = async (groups: SweepWork['groups']): Promise<void> => {
     for (const [pk, entries] of groups) {
