@@ -56,9 +56,8 @@ type Run<Options> = (
 
 type SystemUse<Options> = {
   /**
-   * Set if the command changes data, or previews a change in a dry run. An account can hold several outboxes, and it is
-   * not always clear which outbox a consumer belongs to. Such a command skips the doubtful consumers, unless the user
-   * names them with `--with-consumer`.
+   * Set if the command changes data, or previews a change in a dry run. The command then skips any consumer that might
+   * belong to another outbox in the same account, unless the user names that consumer with `--with-consumer`.
    */
   readonly changes?: true | ((options: Options) => boolean)
   /**

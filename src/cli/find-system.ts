@@ -68,7 +68,7 @@ export function declaredTypesOf({ consumers }: DeployedOutbox, kind: 'takes' | '
 type DeployedConsumer = DeployedOutbox['consumers'][number]
 
 /**
- * Finds the outbox and the consumers to work on. The first of these that is present decides:
+ * Finds the outbox and the consumers to work on. In order of precedence, it uses:
  * - flags that name tables or queues
  * - `--system`
  * - environment variables that name tables or queues
@@ -199,9 +199,9 @@ function consumerIn(env: Io['env']): readonly string[] {
 }
 
 /**
- * Selects a deployed outbox by `wanted`, the value of `--system`. The value can be the outbox's name, the name of its
- * SSM parameter, or the name of the SSM parameter of one of its consumers. Without a value, every outbox matches.
- * Throws a usage error unless exactly one outbox matches.
+ * Selects a deployed outbox by `wanted`, the value of `--system`. That value can be the outbox's name, or the name of
+ * an SSM parameter that describes the outbox or one of its consumers. Without a value, every outbox matches. Throws a
+ * usage error unless exactly one outbox matches.
  */
 function choose(parameters: Parameters<typeof readDeployedOutboxes>[0], wanted: string | undefined): DeployedOutbox {
   const entries = readDeployedOutboxes(parameters)

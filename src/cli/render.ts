@@ -87,8 +87,8 @@ const FRAME = 4
  * Renders a table in which each row is followed by a description that spans all columns. Consecutive rows with the same
  * description print it once.
  *
- * If the table is too wide for the terminal, the widest column after the first one is removed, and its value is printed
- * with the description. If the table still does not fit, the entries are printed without borders.
+ * If the table is too wide for the terminal, the widest column is removed, and its value is printed with the
+ * description. The first column always stays. If the table still does not fit, the entries are printed without borders.
  */
 export function renderEntries(head: Row, entries: readonly TextEntry[], width: number): string {
   const escaped = entries.map((entry) => ({ ...entry, cells: entry.cells.map(escapeBidi) }))

@@ -56,9 +56,9 @@ function commaHint(flag: string, value: string, lists: Lists): string {
 }
 
 /**
- * Returns the values of a filter flag that match none of the `items`, so that the CLI can warn about them. If the flag
- * has only one value, that value is not returned, because the empty result speaks for itself. A single value with a
- * comma, such as `a,b`, is still returned, because the user probably meant it as a list.
+ * Returns the values of a filter flag that match none of the `items`, so that the CLI can warn about them. A flag with
+ * a single value needs no warning, because the empty result speaks for itself. The exception is a value such as `a,b`,
+ * which the user probably meant as a list.
  */
 export function unmatchedIn<Item>(
   items: readonly Item[],

@@ -72,9 +72,10 @@ export function createGapWatch(tool: 'dev' | 'kit', say: (line: string) => void)
   }
 
   /**
-   * Lists the tables that a commit uses, for a warning about the IAM permissions that the consumer needs on AWS. All
-   * handlers of a consumer share one role, so each entry lists every action that the consumer has used on that table so
-   * far. That keeps the warning's text the same, and so prevents a repeat, until a new action appears.
+   * Lists the tables that a commit uses, for a warning about the IAM permissions that the consumer needs on AWS.
+   *
+   * All handlers of a consumer share one role, so each entry lists every action that the consumer has used on that
+   * table so far. An identical warning is printed only once, so the user sees another only when a new action appears.
    */
   const tablesOf = (consumer: string, user: string, { items }: Committed, variables: Variables): KnownTable[] => {
     const uses = items.flatMap((item) => Object.entries(item)).filter(([, action]) => action?.TableName)

@@ -88,8 +88,9 @@ function tallyOf({ events = [] }: ForgetReport): Tally {
 }
 
 /**
- * Returns true if the event is only sitting in an SQS queue: no handler is running it, retrying it or deferring it.
- * `forget` erases such an event without --undelivered, although it requires that flag for other unfinished events.
+ * Returns true if the event is only sitting in an SQS queue: it is not running, retrying, deferred or blocked behind a
+ * dead letter in any handler. `forget` erases such an event without --undelivered. Other unfinished events need that
+ * flag.
  */
 function isOnlyQueued({ queuedFor = [], handlers = [] }: NamedEvent): boolean {
   return queuedFor.length > 0 && !handlers.some(({ state }) => OPEN.includes(state))

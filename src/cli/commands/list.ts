@@ -66,8 +66,8 @@ export function listCommand(io: Io): Command {
       )
       if (options.state.includes('waiting')) printToStderr(io, ABOUT_WAITING)
       const lists: [RowState, RowList][] = []
-      // `--after` asks for a later page of `--state retrying`. The other states are outbox rows, which were printed
-      // with the first page, so do not list them again.
+      // Only `--state retrying` is paginated. With `--after`, the user asks for a later page, so skip the other states:
+      // their events were already printed with the first page.
       for (const state of after === undefined ? states : []) {
         const progress = showProgress(io, 'rows read')
         const consent = omitUndefined({ onEstimate: options.scan ? consentToScan(io) : undefined })

@@ -37,9 +37,8 @@ export function pauseCommand(io: Io): Command {
       const until = options.until === undefined ? undefined : timeOption(io, '--until', options.until, 'future')
       const request = { name, by: operatorName(options.by, io), ...omitUndefined({ reason, until }) }
       const isKnown = consumerOf(system, { name }) !== undefined
-      // The CLI skips consumers that might belong to another outbox, so refuse to pause one of them. Without this
-      // check, `pause` would not recognize the name. It stores the pause for an unrecognized name in all the ledger
-      // tables that it knows, which would be the wrong ones here.
+      // Refuse to pause a consumer that the CLI has skipped because it might belong to another outbox. `pause` does not
+      // know that consumer, so it would store the pause in the ledger tables of all the other consumers instead.
       if (!isKnown && isLeftAlone(target, name) && !(await pause(system, { ...request, dryRun: true })).confirmed)
         throw usageError(`${name} was not paused, because its consumer may belong to another outbox.`)
       const report = await pause(system, { ...request, dryRun: !yes })
@@ -50,8 +49,8 @@ export function pauseCommand(io: Io): Command {
         yes ? 'The pause takes effect within 10 seconds. To end it:' : 'Add --yes to do it.',
       ]
       const { tally, open } = await countOpen(system, name)
-      // Exit with 1 for an unknown handler name, which is probably a typo. A consumer that has not received an event
-      // yet has not recorded its handler names in the ledger, so accept any handler name for that consumer.
+      // Exit with 1 for an unknown handler name, which is probably a typo. But a consumer records its handler names in
+      // the ledger only when it gets its first event. Until then, accept any handler name for that consumer.
       const isPlausible = confirmed || (handlers.length === 0 && isKnown)
       return {
         json: withTarget({ ...report, ...open }, target, tally),
@@ -123,9 +122,11 @@ async function countOpen(
 }
 
 /**
- * Returns true if the handler or consumer `name` is paused in a consumer that the CLI skipped because it might belong
- * to another outbox. Reading the ledger tables of the skipped consumers can fail, for example if IAM denies it. The
- * result is then true if `name` belongs to a skipped consumer.
+ * Checks the consumers that the CLI skipped because they might belong to another outbox. Returns true if their ledger
+ * tables hold a pause for `name`.
+ *
+ * If those tables cannot be read, for example because IAM denies it, it assumes a pause whenever `name` belongs to a
+ * skipped consumer.
  */
 async function isPausedElsewhere(system: OutboxSystem, target: Target, name: string): Promise<boolean> {
   const ledgerTables = target.leftAlone.map(({ ledgerTable }) => ledgerTable)

@@ -84,7 +84,7 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
       if (yes) announce(io, target)
       // If the user typed id prefixes, print the full ids in case the command must be run again. An interrupted
       // `discard` may have discarded a dead letter without releasing the events that wait behind it. A second run
-      // finishes that, but a prefix may no longer find the discarded event.
+      // releases them, but it needs the full id, because a prefix may no longer find a discarded event.
       if (yes && name === 'discard' && ids?.some((id) => args.some((typed) => id !== typed && id.startsWith(typed))))
         io.err(`If it is interrupted, run it again with: ${ids.map(shellWord).join(' ')}\n`)
       const outcomes: RedriveOutcome[] = []
@@ -278,8 +278,8 @@ function describeOvertaken(outcomes: readonly RedriveOutcome[], repair: Repair):
 
 /**
  * Builds the `replay` command for the group of a redriven event. `replay` needs a handler name, so this returns
- * undefined if the dead letter has none. That is the case for an event that the relay could not send, and for a message
- * that SQS itself moved to the DLQ.
+ * undefined if the dead letter has none. Examples are an event that the relay could not send, and a message that SQS
+ * itself moved to the DLQ.
  */
 function replayOf(outcome: RedriveOutcome, { as, consumers }: Repair): string | undefined {
   const { source = '', group = '' } = outcome

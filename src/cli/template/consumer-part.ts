@@ -15,8 +15,8 @@ export type DeclaredConsumer = OwnParts & {
 export type TemplateConsumer = DeclaredConsumer & { readonly id: string; readonly archive: string }
 
 /**
- * The package ships a prebuilt CloudFormation template with one sample consumer, whose resources are copied for each of
- * the user's consumers. This is the construct id of that sample consumer.
+ * The construct id of the sample consumer in the prebuilt CloudFormation template that this package ships. That
+ * consumer's resources are copied for each of the user's consumers.
  */
 export const BUILT_ID = 'Consumer'
 /** Matches `BUILT_ID` in logical ids and in the titles of dashboard graphs. */
@@ -25,8 +25,9 @@ const BUILT_IDS = /\b(Outbox)?Consumer(?=[A-Z]\w*[0-9A-F]{8}\b|: )/g
 /**
  * Gives each consumer a zip file name, and an `id` for its CloudFormation logical ids: `send-mail` becomes `SendMail`.
  *
- * The consumer named by `--keep` gets the id `Consumer` instead. A template that was generated without consumer files
- * uses that id, so this consumer keeps the queue and ledger table of a stack that was deployed that way.
+ * The consumer named by `--keep` gets the id `Consumer` instead. That is the id in the default template, which
+ * `template` writes when it is given no files. So in a stack deployed from the default template, this consumer takes
+ * over the existing queue and ledger table.
  */
 export function nameConsumers(declared: readonly DeclaredConsumer[], keep: string | undefined): TemplateConsumer[] {
   const names = declared.map(({ outline }) => outline.name)
@@ -47,8 +48,9 @@ export function nameConsumers(declared: readonly DeclaredConsumer[], keep: strin
 
 /**
  * Returns a consumer's CloudFormation output key: for the consumer `shipping`, `ConsumerQueue` becomes `ShippingQueue`.
- * For a consumer named `writer` or `operator`, that rule would collide with the outbox's own outputs `WriterPolicy` and
- * `OperatorPolicy`. So its key is `WriterConsumerPolicy` or `OperatorConsumerPolicy`.
+ *
+ * The outbox already has the outputs `WriterPolicy` and `OperatorPolicy`. To avoid a collision, the policy of a
+ * consumer named `writer` or `operator` gets the key `WriterConsumerPolicy` or `OperatorConsumerPolicy`.
  */
 export function outputKey({ id }: Pick<TemplateConsumer, 'id'>, builtKey: string): string {
   const key = builtKey.replace(BUILT_ID, id)

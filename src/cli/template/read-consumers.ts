@@ -116,7 +116,8 @@ async function read(file: string, signal: AbortSignal, wanted: Exports): Promise
  */
 function describeLoadError(file: string, error: string, stderr = ''): string {
   const text = stderr === '' ? error : `${error}\nIt printed:\n${stderr}`
-  // Remove color codes, tabs and carriage returns. The CLI prints control characters as question marks.
+  // Remove color codes, and convert tabs and Windows line endings. The CLI would otherwise print these control
+  // characters as question marks.
   const cause = stripVTControlCharacters(text).replaceAll('\r\n', '\n').replaceAll('\t', '  ')
   const advice = [
     'If it has start-up code, set the variables that this needs, or export the options from a file of their own.',

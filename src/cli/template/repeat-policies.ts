@@ -5,8 +5,8 @@ export type PolicyDocument = { readonly Statement: readonly { readonly Resource:
 /** IAM's limit for a managed policy. */
 const MAX_POLICY_CHARACTERS = 6144
 /**
- * The assumed length of an ARN, for estimating a policy's size before deployment. It is the mean in the IAM policy for
- * operators, for a stack name of up to 30 characters.
+ * The assumed length of an ARN, for estimating a policy's size before deployment. It is the average length of the ARNs
+ * in the operators' IAM policy, if the stack name has up to 30 characters.
  */
 const ARN_CHARACTERS = 130
 

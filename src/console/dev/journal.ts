@@ -93,9 +93,9 @@ export function createJournal(
     const before = requestsOf(eventId).flatMap(({ rowVersions = [] }) => rowVersions)
     change(requestId, { rowVersions: rows.map(versionOf) })
     if (before.length > 0) return rows.filter((row) => !before.includes(versionOf(row)))
-    // The in-memory history has no earlier invocation of this event to compare with. But the history is limited, so
-    // there may have been one that was evicted. Skip ledger rows that have not changed since the last evicted
-    // invocation ended, because their results were already printed.
+    // No earlier invocation of this event is in memory to compare with, but one may have been evicted from the history.
+    // So skip the ledger rows that last changed before the newest evicted invocation ended. Their results were already
+    // printed.
     return rows.filter(({ changed }) => changed >= at || changed > droppedUntil)
   }
   const change = (requestId: string, changes: Partial<Request>): void => {

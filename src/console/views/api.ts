@@ -119,8 +119,8 @@ export type EventList = MaybeUnchecked & {
 export type ChainSummary = {
   readonly kinds: readonly EventKind[]
   /**
-   * How many follow-up events were found but not read, because the console limits its DynamoDB requests per event tree.
-   * Their states and their own follow-up events are unknown.
+   * How many follow-up events were found but not looked up individually, because the console limits its DynamoDB
+   * requests. Any events that they caused in turn may be missing from the counts.
    */
   readonly unread: number
   /** True if there are more related events than the console counts. */
@@ -180,10 +180,10 @@ export type EventStory = EventLine & {
 export type EventDetails = EventView & {
   readonly runs: readonly HandlerRun[]
   /**
-   * The events that the timeline shows in detail. There are three cases:
-   * - The event has no causes or follow-up events: only the event itself.
-   * - `chain` is set: the current page of its related events.
-   * - `summary` is set: the related events that are not merely counted in that summary.
+   * The events that the timeline shows in detail:
+   * - If the event has no causes or follow-up events, only the event itself.
+   * - If `chain` is set, the current page of its related events.
+   * - If `summary` is set, the event, its causes and related events of rare types. `summary` counts the rest.
    */
   readonly timeline: readonly EventStory[]
   readonly summary?: ChainSummary

@@ -178,9 +178,9 @@ type Failing = HandlerStatus & { readonly only?: 'letters' | 'retries' }
 function aboutFailures({ handlers, holds, pauses }: Status): readonly Ranked[] {
   const failing = handlers.flatMap((handler): readonly Failing[] => {
     const { name, failure, ofDead, dead, parked } = handler
-    // Pick the error to show for the handler's dead letters: `ofDead` if it is set, and otherwise the handler's general
-    // `failure`. But while events are retrying or waiting, `failure` is the error of those events, so show no error
-    // then.
+    // Pick the error to show for the handler's dead letters. Prefer their own error (`ofDead`), and fall back to the
+    // handler's general `failure`. Skip that fallback if events are retrying or waiting, because `failure` then
+    // describes those events and not the dead letters.
     const why = ofDead ?? { failure: openOf(handler) > 0 ? '' : failure }
     const letters: Failing = { ...handler, retrying: 0, waiting: 0, overdue: 0, ...why, only: 'letters' }
     // If an operator has paused the handler, report only its dead letters and the events that are blocked behind them

@@ -18,8 +18,8 @@ type Query = Readonly<Record<string, string | undefined>>
 
 /**
  * Reads an event, with a timeline of the events that caused it and of its follow-up events. By default the timeline is
- * paginated with `?page=`. With `?fold=yes` it covers all related events, but only counts those of frequent types.
- * Returns undefined if the event is not found.
+ * paginated with `?page=`. With `?fold=yes` it covers all related events at once, and collapses frequent event types
+ * into counts. Returns undefined if the event is not found.
  */
 export async function readEventDetails(
   system: CheckedSystem,

@@ -112,9 +112,8 @@ async function listOpenEvents(system: CheckedSystem): Promise<EventList> {
 }
 
 /**
- * A user can search for an event by typing its source, a space and its key. Both can contain spaces, so "a b c" is
- * tried with the source "a" and with the source "a b". This is the maximum number of words that are tried as the
- * source.
+ * The maximum number of words in the source, when a user searches for an event by typing its source, a space and its
+ * key. Both can contain spaces, so "a b c" is tried with the source "a" and with the source "a b".
  */
 const SOURCE_WORDS = 4
 

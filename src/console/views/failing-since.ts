@@ -5,9 +5,9 @@ import { type CheckedSystem, ledgers } from '../../ops/system.ts'
 import { ifAllowed } from '../../ops/unchecked.ts'
 
 /**
- * Corrects the time since which each handler has been failing (`since`) to the first failure of its `example` event.
- * The value from `status` can be too late: the time when the event became a dead letter. It can also be too early: the
- * time when the event began a routine wait, such as for a rate limit.
+ * Sets each handler's "failing since" time (`since`) to the first failure of its `example` event. The time that
+ * `status` reports can be too late, if it is when the event became a dead letter. It can also be too early, if it is
+ * when the event began a routine wait, such as for a rate limit.
  *
  * Reads at most two rows per failing handler from each ledger table.
  */

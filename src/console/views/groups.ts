@@ -22,9 +22,8 @@ export async function readGroup(
 }
 
 /**
- * A user can search for a group by typing its source, a space and its name. Both can contain spaces, so "a b c" is
- * tried with the source "a" and with the source "a b". This is the maximum number of words that are tried as the
- * source.
+ * The maximum number of words in the source, when a user searches for a group by typing its source, a space and its
+ * name. Both can contain spaces, so "a b c" is tried with the source "a" and with the source "a b".
  */
 const SOURCE_WORDS = 4
 const MAX_SOURCES = 20

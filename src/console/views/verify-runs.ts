@@ -8,7 +8,7 @@ import { checkVerify, type VerifyOptions, type VerifyResult, verify } from '../.
 export type VerifyRun = {
   readonly afterSeconds: number
   readonly began: number
-  /** How many outbox rows and dead letters this `verify` run has read so far. */
+  /** How many outbox rows and ledger GSI items this `verify` run has read so far. */
   readonly seen: number
   /** When the run ended. Once this is set, so is either `result` or `error`. */
   readonly ended?: number

@@ -139,8 +139,8 @@ async function walk(
 
   const unread = [...members.values()].filter(({ effects }) => effects === undefined)
   if (unread.length === 0 && !isCut) return { members: [...members.values()], unread: 0, isCut, mayHideFailures: false }
-  // The request limit was reached, so some related events were not read. Any of them may have failed. To find those
-  // cheaply, query each ledger's GSI of unfinished events.
+  // Some related events were not read, because the limit on DynamoDB requests or on counted events was reached. To find
+  // out cheaply whether any of them has failed, query each ledger's GSI of unfinished events.
   const { open, isWhole } = await readOpenEvents(system)
   for (const { id, names, ...state } of open) {
     const cause = members.get(names?.cause ?? '')

@@ -35,8 +35,9 @@ export type FakeDynamoOptions = {
    * Called for each statement or key of a batch request. Return an error to fail only that entry. `part` is the entry's
    * zero-based index, and `statement` is set for PartiQL.
    *
-   * In a PartiQL batch, real DynamoDB reports even these errors per statement, so the SDK does not throw: a missing
-   * permission (`AccessDenied`), bad syntax (`ValidationError`) and a missing table (`ResourceNotFound`).
+   * In a PartiQL batch, the SDK does not throw for a missing permission (`AccessDenied`), bad syntax
+   * (`ValidationError`) or a missing table (`ResourceNotFound`). Real DynamoDB reports these errors per statement, so
+   * simulate them here.
    */
   readonly failPart?: (action: string, part: number, statement?: BatchStatementRequest) => PartFault | undefined
 }

@@ -9,8 +9,8 @@ import type { Source } from '../wait.ts'
  * Sends overdue pending outbox rows while a test waits in `aws.idle()`. On AWS, the sweeper would send them within a
  * minute.
  *
- * The relay misses these rows because it reacts only to INSERT stream records. A row can also become pending through an
- * update: when it is redriven, or when a new event overwrites a canceled one.
+ * This is needed for rows that become pending through an update: by a redrive, or when a new event overwrites a
+ * canceled one. The relay misses those rows, because only INSERT stream records trigger it.
  */
 export function sendDueRows(
   options: RelayOptions & { readonly client: DynamoDBClient; readonly clock: Clock },

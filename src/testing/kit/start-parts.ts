@@ -242,8 +242,8 @@ export function createStarters(
     return stream
   }
   const buildSweeper = (options: RelayOptions): FunctionCode<ScheduledEvent> => {
-    // Create a sweeper now, so that invalid options throw immediately. Without the `hints` option, this instance serves
-    // only as that check, and each run creates a new one below.
+    // Create a sweeper now, so that invalid options throw immediately. This instance is used only if the caller has set
+    // the `hints` option. Otherwise each scheduled run creates a new sweeper below.
     const sweeper = createSweeper(options)
     if (options.hints !== undefined) return sweeper
     const hints = createSweeperHints(connection, () => hintUrls)

@@ -235,8 +235,8 @@ type NextStep =
 
 /**
  * Decides whether a stream batch is done, retried or discarded. A partially failed batch resumes at its first failed
- * record. With `bisect`, a completely failed batch is split in half. Also with `bisect`, a retry of a smaller batch
- * does not count toward `maxRetries`.
+ * record. With `bisect`, a completely failed batch is split in half, and any retry that makes the batch smaller does
+ * not count toward `maxRetries`.
  *
  * AWS does not document whether the smaller batch inherits the retries already used, or starts from zero. This
  * emulation assumes the stricter behavior, and lets it inherit them.

@@ -4,7 +4,9 @@
  */
 export type Line = { readonly from: number; readonly to: readonly number[]; readonly lane: number }
 
-/** The vertical positions at which a connector enters and leaves a row, as fractions of the row's height. */
+/**
+ * The vertical positions at which an arrow enters and leaves a row of the system map, as fractions of the row's height.
+ */
 const ENTERS = 0.3
 const LEAVES = 0.72
 const LANE_WIDTH = 12
@@ -18,8 +20,8 @@ function spanOf({ from, to }: Omit<Line, 'lane'>): readonly [top: number, bottom
 }
 
 /**
- * Assigns each connector the free vertical lane closest to the rows. Short connectors are placed first, to reduce
- * crossings.
+ * Assigns each arrow of the system map the free vertical track (lane) closest to the rows. Short arrows are placed
+ * first, to reduce crossings.
  */
 export function placeLines(wanted: readonly Omit<Line, 'lane'>[]): readonly Line[] {
   const length = (line: Omit<Line, 'lane'>): number => spanOf(line)[1] - spanOf(line)[0]
@@ -37,8 +39,8 @@ export function placeLines(wanted: readonly Omit<Line, 'lane'>[]): readonly Line
 }
 
 /**
- * Draws the connector segments next to one row. They are hidden from screen readers, because the row's text has the
- * same information.
+ * Draws the parts of the system map's arrows that lie next to one row. They are hidden from screen readers, because the
+ * row's text has the same information.
  */
 export function Lanes({ lines, row }: { readonly lines: readonly Line[]; readonly row: number }) {
   if (lines.length === 0) return null

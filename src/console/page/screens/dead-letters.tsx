@@ -22,8 +22,8 @@ import { useAnswer } from '../server.ts'
 import { StatusContext } from '../status.ts'
 
 /**
- * The screen that lists dead letters. It reloads only when the number of dead letters changes, and does not poll. The
- * reason is that loading the list receives messages from the DLQ. That briefly makes them invisible, so polling could
+ * The screen that lists dead letters. It does not poll, but reloads when the number of dead letters changes or the user
+ * clicks Refresh. Loading the list receives messages from the DLQ, which briefly makes them invisible. So polling could
  * hide them from the CloudWatch alarm on visible messages.
  */
 export function DeadLettersScreen() {
