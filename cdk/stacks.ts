@@ -23,9 +23,9 @@ export function usesStackOf(user: IConstruct, resource: IConstruct): boolean {
 }
 
 /**
- * Returns the pair of stacks between which a reference from `user` to `resource` creates a dependency, with the stack
- * of `user` first. Normally these are the top-level stacks of the two constructs. Within one top-level stack, they are
- * the (possibly nested) stacks that directly contain the constructs.
+ * Returns the two stacks that a reference from `user` to `resource` connects, with the stack of `user` first. Normally
+ * these are the constructs' top-level stacks. If both constructs are in the same top-level stack, returns the (possibly
+ * nested) stacks that directly contain them.
  */
 function sidesOf(user: IConstruct, resource: IConstruct): readonly [Stack, Stack] {
   const [from, to] = [Stack.of(user), Stack.of(resource)]

@@ -21,9 +21,9 @@ function isOwn(handler: IFunction): handler is OwnFunction {
 /** Lambda's default timeout. */
 const DEFAULT_TIMEOUT = Duration.seconds(3)
 /**
- * The function timeout to assume if the real value is unknown at synthesis. The queue's visibility timeout is six times
- * this value, or 5,400 s. That is enough for any function: the longest possible timeout is 1,800 s, or 5,400 s on
- * Lambda Managed Instances.
+ * The function timeout to assume if the real value is unknown at synthesis. It gives the queue a visibility timeout of
+ * 6 × 15 minutes, or 5,400 s. That covers any function: Lambda's longest timeout is 1,800 s, or 5,400 s on Managed
+ * Instances.
  */
 const ASSUMED_TIMEOUT = Duration.minutes(15)
 /**

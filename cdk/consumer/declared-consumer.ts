@@ -104,8 +104,8 @@ export function routesTo(
 ): readonly RouteSetting[] {
   const { queue } = consumer
   const isNear = deployedStack(Stack.of(consumer)) === deployedStack(Stack.of(outbox)) || usesStackOf(consumer, outbox)
-  // An imported queue in a stack that is unrelated to the outbox's stack matches no route. Even if its name or URL is
-  // the same as in a route, it may be the queue of another CDK stage.
+  // Match no route if the queue is imported and the consumer's stack is unrelated to the outbox's stack. A route with
+  // the same queue name or URL may mean the queue of another CDK stage.
   if (!isNear && !Resource.isOwnedResource(queue)) return []
   // Compare the queue's name as well as its URL. If the queue's stack depends on the outbox's stack, using
   // `queue.queueUrl` in the route would be a circular reference. The route then has a URL built from the queue's name.

@@ -247,8 +247,8 @@ export class OutboxConsumer extends Construct {
     const { alarms = {} } = props
     if (alarms === false) return
     // The `NewDeadLetters` alarm fires by mistake if other code calls `TransactGetItems` on the user's own ledger
-    // table. We cannot tell whether any code does, so add only an info message. A warning would fail `cdk synth
-    // --strict`.
+    // table. We cannot tell whether any code does. So add only an info message, because a warning would fail
+    // `cdk synth --strict`.
     if (props.ledgerTable !== undefined) Annotations.of(this).addInfo(SHARED_LEDGER)
     // Inherit the outbox's alarm topic only if referencing it cannot create a circular dependency between stacks.
     const inherits = outbox !== undefined && (Stack.of(outbox) === Stack.of(this) || usesStackOf(this, outbox))
@@ -258,8 +258,8 @@ export class OutboxConsumer extends Construct {
 
   /**
    * Returns the event types that the consumer handles, for use in your own route or EventBridge rule. Throws
-   * `INVALID_SETTING` if the `consumer` prop is missing. Also throws if the consumer has a custom message decoder
-   * (`decodeFirst`), because it may then accept messages of any type.
+   * `INVALID_SETTING` if the `consumer` prop is missing. Also throws if the consumer has the `decodeFirst` option,
+   * because its own `decode` function may then accept messages of any type.
    */
   handledTypes(): string[] {
     const types = this.outline && handledTypes(this.outline)

@@ -72,7 +72,8 @@ function connectByName(queue: IQueue, sender: IFunction): string {
  * Lets the sender (the relay or sweeper function) use the queue's KMS key, normally with `key.grant`.
  *
  * If the key's stack already depends on the sender's stack, `key.grant` would add a circular reference to the key's
- * ARN. In that case, this creates the IAM policy in the queue's stack instead, and attaches it to the sender's role.
+ * ARN. Unlike a queue's ARN, that ARN cannot be built from a name. So this creates the IAM policy in the queue's stack
+ * instead, and attaches it to the sender's role.
  */
 function grantKey(queue: IQueue, sender: IFunction): void {
   const key = queue.encryptionMasterKey

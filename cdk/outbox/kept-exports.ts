@@ -18,7 +18,8 @@ type Shared = {
 const REFERENCES = '@aws-cdk/core:defaultCrossStackReferences'
 
 /**
- * Always exports the outbox's table, topic, key and role from its stack, even if no other stack imports them.
+ * Exports the outbox's table, topic, key and role for the app's other stacks, even while none of them imports these
+ * values.
  *
  * Otherwise removing the last consumer in another stack would fail. The CDK would drop the unused export, and deploy
  * the outbox's stack first. CloudFormation would refuse, because the deployed consumer's stack still imports it.

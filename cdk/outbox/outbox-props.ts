@@ -134,8 +134,8 @@ export type AddConsumerProps = Omit<OutboxConsumerProps, 'outbox'> & {
   /**
    * Routes only events of these types to the consumer. If you set the `consumer` prop, the list must include every type
    * that has a handler.
-   * @default - the types that `consumer` handles. All types if `consumer` is not set, or has a custom message decoder
-   * (`decodeFirst`)
+   * @default - the types that `consumer` handles. All types if `consumer` is not set, or if it passes every message to
+   * its own `decode` function (`decodeFirst`)
    */
   readonly type?: string | readonly string[]
   /**

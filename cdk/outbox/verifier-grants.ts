@@ -44,8 +44,8 @@ export function createLedgerGrants(
     const earlier = newest.get(stack)
     if (earlier && policyLength(earlier, [...statementsOf(earlier.document), ...added]) <= MANAGED_CHARACTERS)
       return earlier
-    // Do not make the policy a child construct of the verifier's Lambda function. The function would then depend on the
-    // policy, and through it on the consumer's ledger table.
+    // Do not make the policy a child construct of the verifier's Lambda function. The verifier's schedule depends on
+    // that function and all its children, so it would also wait for the consumer's ledger table to be deployed.
     const [scope, id] = isApart ? [consumer, suffix] : [verifier.node.scope ?? stack, consumer.node.addr.slice(-8)]
     const policy = new ManagedPolicy(scope, `VerifierLedgers${id}`, { roles: [role] })
     newest.set(stack, policy)

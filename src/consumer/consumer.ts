@@ -63,8 +63,9 @@ export type ConsumerOptions = ReadingOptions & {
   /** The clock to use. Set it in tests. Default: the system clock. */
   readonly clock?: Clock
   /**
-   * The length of the lease on a running event. If this process crashes, another process can run the event once the
-   * lease has expired. 1–3,600 seconds. Default: until two seconds after the Lambda function's timeout.
+   * The minimum length of the lease on a running event, 1–3,600 seconds. If this process crashes, another process can
+   * run the event once the lease has expired. A lease always lasts at least as long as the default. Default: until two
+   * seconds after the Lambda function's timeout.
    */
   readonly leaseSeconds?: number
   /**
@@ -89,8 +90,8 @@ export type ConsumerOptions = ReadingOptions & {
 const RETENTION = { min: 60, max: 1_209_600, default: 1_209_600, unit: 'seconds' }
 
 /**
- * The maximum time that the first batch after a cold start waits for the DynamoDB request that stores the consumer's
- * list of handlers, in ms. The batch can then reuse that request's connection.
+ * After a cold start, the consumer stores its list of handlers in DynamoDB. The first batch waits up to this many ms
+ * for that request, so that it can reuse the connection.
  */
 const COLD_WAIT_MS = 250
 

@@ -163,9 +163,9 @@ function firstSent({ eventBridge, sns }: Omit<Envelope, 'sqs'>, sentAt: number):
 /**
  * Returns the id under which the ledger stores the event, normally `uniqueId(event)`.
  *
- * If events from two sources have the same id, the second is stored under a longer id that includes its source. A
- * redrive of the second event carries that longer id in `rerun.id`. It then finds its ledger row even if the first
- * event's row has expired, and the clash is no longer visible.
+ * If events from two sources have the same id, the second is stored under a longer id that includes its source. The
+ * ledger notices the clash only while the first event's row exists. So a redrive of the second event carries the longer
+ * id in `rerun.id`, to find its own row even after the first has expired.
  */
 function ledgerId(event: Event, rerun: Rerun | undefined): string {
   return rerun?.id !== undefined && rerun.id === sourcedId(event) ? rerun.id : uniqueId(event)

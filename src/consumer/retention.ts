@@ -86,9 +86,10 @@ export async function runBeforeRetention(
     runAttempt(dependencies, { ...task, job: earlyDeadLetterJob(task.job, EXPIRING) })
   const begun = clock.now()
   if (isExpiring(dependencies, message) && begun < (skipping.get(registry)?.get(name) ?? 0)) return giveUp()
-  // Record whether the message is still within its retention period before the handler runs. If so, and it expires
-  // during the call, this process has the last copy and must dead-letter it. If not, its timestamp or the retention
-  // setting must be wrong, because SQS delivers no expired messages. It is then retried as usual.
+  // Before the handler runs, check whether the message is still within its retention period:
+  // - If it is, and it expires during the call, this process has the last copy and must dead-letter it.
+  // - If it is not, its timestamp or the retention setting is wrong, because SQS delivers no expired messages. It is
+  //   retried as usual.
   const wasKept = timeLeft(dependencies, message) >= 0
   const outcome = await runAttempt(dependencies, task)
   const now = clock.now()

@@ -70,8 +70,8 @@ export function isLocal(env: Environment = process.env): boolean {
 }
 
 /**
- * The name of a global symbol that `createConsumer` sets. After loading a user's file, the `dev` command checks this
- * symbol, so that it does not invoke an exported function that is not a consumer.
+ * The name of a global symbol that `createConsumer` and `createLedger` set. The `dev` and `template` commands check it
+ * after loading a user's file, so that they do not invoke a Lambda handler that is not a consumer.
  */
 export const CONSUMER_MARK = 'dynamodb-outbox.consumer'
 

@@ -80,9 +80,9 @@ export async function callHandler(
     thrown,
     timeout,
     wasAlone,
-    // A timer sets `isOutOfTime` shortly before the Lambda timeout. A handler that blocks the event loop can return
-    // after that deadline, but before the timer has fired. So on Lambda (where `unwatch` is set), also check
-    // `isCutShort`, which says that the deadline came before the handler's own `timeoutSeconds`.
+    // A timer sets `isOutOfTime` shortly before the Lambda timeout, but a handler that blocks the event loop delays
+    // that timer. So on Lambda (where `unwatch` is set), also check whether the invocation's deadline has passed, and
+    // came before the handler's own `timeoutSeconds` (`isCutShort`).
     isOutOfTime: isOutOfTime || (unwatch !== undefined && timeout?.isCutShort === true),
     isPaging: cursor !== undefined || commits.hadNext(),
   }

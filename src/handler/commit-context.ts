@@ -17,7 +17,7 @@ import type { TimeLimit } from './time-limit.ts'
 export type CommitState =
   /**
    * Nothing was committed: the handler did not call `ctx.commit`, or one of its own condition expressions failed. The
-   * attempt still succeeds if the handler returns, and fails if it throws.
+   * attempt's result then depends on whether the handler returns or throws.
    */
   | { readonly status: 'open' }
   /** The commit was written, and the event is done. Nothing that the handler does now can change that. */
@@ -34,8 +34,8 @@ export type CommitState =
    */
   | { readonly status: 'undecided'; readonly error: OutboxError }
   /**
-   * The commit was invalid, for example because an item is malformed. The attempt fails, even if the handler catches
-   * the error and returns.
+   * The commit was invalid, for example because an item is malformed, or a new event conflicts with an existing one.
+   * The attempt fails, even if the handler catches the error and returns.
    */
   | { readonly status: 'refused'; readonly error: unknown }
 
@@ -196,7 +196,7 @@ export function createCommitContext(
     end: async () => {
       ended = true
       // Remember which commits have not failed yet. The handler has already returned, so if one of them fails now, the
-      // handler cannot have caught the error, and the attempt must fail.
+      // handler cannot have caught the error.
       const unfinished = answers.filter(({ failure }) => failure === undefined)
       await running
       const lost = unnoticed() ?? unfinished.find(({ failure }) => failure)?.failure

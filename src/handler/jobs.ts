@@ -126,9 +126,9 @@ function chooseJobs(message: Planned, registry: Registry): readonly Job[] {
   if (names.size === 0) return [withoutHandler(noHandler, 'no handler takes this type', 'unhandledType')]
   return [...names].map((name) => ({
     ...planJob(message, registry, name, names.size > 1),
-    // This is a redriven dead letter that had no handler when it failed, and now goes to all handlers of its type. One
-    // of them may have received the event through a replay since then. Reset the redrive counter (`round`), so that
-    // such a handler skips the event as a duplicate.
+    // This redriven dead letter had no handler when it failed, so it goes to all current handlers of its type. One of
+    // them may already have handled the event in a replay. Reset the redrive counter (`round`), so that such a handler
+    // skips the event as a duplicate.
     ...(!isReplay && !named.includes(name) && { round: roundFrom(event.life, 0) }),
   }))
 }

@@ -107,8 +107,8 @@ export type OnceOutcome<Result> =
    */
   | { readonly status: 'later'; readonly due: number; readonly error?: unknown }
   /**
-   * A process crashed while it was handling this event and others, so this event may be the cause. Deliver it again
-   * with `alone: true`, while no other event is running.
+   * A process crashed while it was handling this event, so this event may be the cause. Deliver it again with `alone:
+   * true`, while no other event is running.
    */
   | { readonly status: 'suspect' }
   /**

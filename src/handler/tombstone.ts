@@ -37,7 +37,10 @@ export async function readTombstoneBeforeRun(
   return hasWaited && parked === undefined && !isEarlyDeadLetterJob(job) ? ask(ledger.letters.isEnded(id)) : NONE
 }
 
-/** How long to keep retrying the check whether `forget` has erased the event, after the handler has run, in ms. */
+/**
+ * After a handler has run, we check whether `forget` has erased its event. This is how long to retry that check if it
+ * fails, in ms.
+ */
 const ASK_AGAIN_MS = 5000
 
 /**

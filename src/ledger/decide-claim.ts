@@ -35,7 +35,7 @@ export type ClaimRequest = LedgerKey & {
   readonly takes?: string | undefined
   /**
    * The consumer's version, a hash of its handler list. It is recorded in a new ledger row, so that `verify` knows
-   * which handlers should have run. Absent for a replay, which runs only the handlers that it targets.
+   * which handlers should have run. Absent if a redrive or replay targets only some handlers.
    */
   readonly version?: string | undefined
   /**

@@ -66,9 +66,8 @@ export const intervalOf = ({ runs, perSeconds }: Pace): number => (perSeconds * 
 const MICRO = 1000
 const KEEP_SECONDS = 2 * 86_400
 /**
- * If no handler has started under a rate limit for this many ms, plus twice the normal interval between calls, we
- * assume that the waiting events are gone, as after a queue purge. The counter that schedules the backlog is then
- * reset.
+ * The idle time after which a rate limit's backlog counter is reset, in ms. Twice the normal interval between calls is
+ * added to it. If no handler has started for that long, the waiting events are probably gone, as after a queue purge.
  */
 const IDLE_MS = 60_000
 /**

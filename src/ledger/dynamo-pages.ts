@@ -8,8 +8,8 @@ import { parseDetails, type WrittenEvent } from './ledger-row.ts'
 export type Effect = { readonly names: WrittenEvent; readonly writtenBy: string; readonly at: number }
 
 /**
- * A handler that works in pages stores one ledger item for each page, which lists the up to 100 follow-up events that
- * the page wrote. Each query reads only this many of those items, because most callers need just the first few events.
+ * How many page items to read per query. A handler that works in pages stores one such ledger item for each page, which
+ * lists up to 100 follow-up events. Most callers need only the first few events.
  */
 const PAGES_PER_QUERY = 25
 

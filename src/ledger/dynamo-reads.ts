@@ -94,8 +94,8 @@ export async function readPosition(table: LedgerTable, hold: string, position: n
 }
 
 /**
- * Returns the first unfinished event in the list of a group's events that wait behind a dead letter, or undefined if
- * there is none. The dead letter itself is at the front of that list.
+ * Returns the first unfinished event of a group that a dead letter has blocked, or undefined if there is none. Usually
+ * that is the dead letter itself, which is at the front of the group's waiting list.
  */
 export async function firstInHold(table: LedgerTable, hold: string): Promise<Held | undefined> {
   const { head, tail } = await readHold(table, hold)

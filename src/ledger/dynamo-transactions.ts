@@ -42,7 +42,7 @@ export function tombstone(id: string, now: number, undelivered = false): readonl
 }
 
 /**
- * Builds an update of the list of a group's events that wait behind a dead letter (a `Hold`). The update is conditional
+ * Builds an update of a `Hold`, the list in which a group's events wait behind a dead letter. The update is conditional
  * on the list being unchanged since it was read. An empty list gets a TTL.
  */
 export function changeHold(hold: Hold, change: Partial<Hold> & { readonly token: string }, now: number): ItemChange {
@@ -52,8 +52,8 @@ export function changeHold(hold: Hold, change: Partial<Hold> & { readonly token:
 }
 
 /**
- * Builds the write that puts an event at a position in the list of a group's events that wait behind a dead letter.
- * Without `event`, it clears the position.
+ * Builds the write that puts an event at a position in a group's waiting list (`onDeadLetter: 'hold'`). Without
+ * `event`, it clears the position.
  */
 export function setPosition(hold: Hold, position: number, event: LedgerKey | undefined, now: number): ItemChange {
   const expires = event === undefined ? seconds(now) : FOREVER

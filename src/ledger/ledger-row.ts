@@ -90,8 +90,8 @@ type RowDetails = {
    */
   readonly keep: number
   /**
-   * The row's minimum TTL, in epoch seconds. Set if the handler has scheduled a timer. The row must outlive that timer,
-   * because `forget --related` finds the timer through the row's list of follow-up events.
+   * The row's minimum TTL, in epoch seconds. Set if the handler has scheduled a follow-up event with `deliverAt`. The
+   * row must outlive that event, because `forget --related` finds follow-up events through this row.
    */
   readonly keepUntil: number
   /**
@@ -152,9 +152,8 @@ type RowDetails = {
    */
   readonly deferral: Deferral
   /**
-   * The handler's number of consecutive failed calls at the time of this event's last failure. Each process counts them
-   * across all its events. The `status` command uses the number to detect outages. Stored only for rate-limited
-   * handlers.
+   * How many calls of this handler had failed in a row when this event last failed. The count covers all events in one
+   * process. The `status` command uses it to detect outages. Stored only for rate-limited handlers.
    */
   readonly streak: Series
 }
@@ -192,8 +191,8 @@ export type Turn = Rate & {
 }
 
 /**
- * How far a handler has got that works in pages, with the `next` option of `ctx.commit`. `token`, `round` and `runs`
- * are the ledger row's values at the time of the latest page.
+ * The progress of a handler that works in pages, with the `next` option of `ctx.commit`. `token`, `round` and `runs`
+ * are the ledger row's values when the latest page was committed.
  */
 export type Paged = {
   readonly token: string
@@ -328,8 +327,8 @@ function withRound(row: Readonly<Record<string, unknown>>): Readonly<Record<stri
   // Estimate when the row was last changed: the end of its lease, minus the longest possible lease. The lease's end
   // alone would not do. It may be in the future, and a `changed` in the future would be mistaken for clock skew.
   const changed = Math.max(life, Number(lease) - LONGEST_LEASE_MS)
-  // The older release leaves the last retry time in a dead letter's `due`. Reset it, because `stateOf` takes a dead
-  // letter with a due time for one that has been redriven.
+  // An older release leaves the last retry time in a dead letter's `due`. Reset it, because `stateOf` would otherwise
+  // report the dead letter as redriven.
   const isOldDeath = status === 'dead' && row['changed'] === undefined
   return { runs, changed, ...row, ...(isOldDeath && { due: NEVER }), round: Math.max(life, round) }
 }

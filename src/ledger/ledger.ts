@@ -81,7 +81,7 @@ export type Ledger = {
   readonly markDead: (exhausted: Exhausted) => Promise<LedgerWriteOutcome>
   /**
    * Builds the transaction action with which `ctx.commit` marks the event as handled, on the condition that the caller
-   * still owns the claim. If the commit schedules timers, `lastDeliverAt` is the due time of the latest one, in epoch
+   * still owns the claim. If the commit schedules events, `lastDeliverAt` is their latest `deliverAt`, in epoch
    * milliseconds. The ledger row's TTL is then extended past that time.
    */
   readonly completion: (claim: Claim, wrote?: readonly WrittenEvent[], lastDeliverAt?: number) => InternalWrite
@@ -254,9 +254,8 @@ export function createClaims(options: ClaimsOptions): Claims {
     const beside = idAfterCollision(seen, request, now)
     if (seen !== undefined && beside !== undefined) {
       // An event from another source already has this id, so ours is stored under the id `beside`. A later delivery of
-      // our event looks under `beside` only if it finds the other event's row again, so that row must not disappear
-      // first. Extend its TTL. Also set `keep`, which prevents another consumer from expiring the row to undo an unused
-      // claim.
+      // our event looks under `beside` only if the other event's row still exists. So extend that row's TTL. Also set
+      // `keep`, so that a consumer that has claimed the row in advance cannot undo its claim by expiring the row.
       const set = { status: seen.status, expires: expiry(seen, times()), keep: keepSeconds }
       const kept = await write({ id, name, expect: seen, set })
       return kept.status === 'written' ? claim({ ...request, id: beside }) : kept

@@ -5,7 +5,7 @@ import type { ItemKey, LedgerTable } from './items.ts'
 
 /*
  * Tracks stale DLQ messages. SQS returns only the first ten messages of a FIFO group. So if an operator redrives or
- * discards the eleventh dead letter, the CLI cannot receive its DLQ message to delete it. The ledger records such
+ * discards a group's eleventh dead letter, the CLI cannot receive its DLQ message to delete it. The ledger records such
  * messages, so that later commands do not report them as unresolved dead letters.
  */
 

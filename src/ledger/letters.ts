@@ -50,12 +50,12 @@ export type Letters = {
   readonly park: (request: ClaimRequest, letter: Letter, isReplay?: boolean) => Promise<Parking>
   readonly holdOf: (request: Wanted, groupId: string) => Promise<Hold>
   /**
-   * Returns the first event in the list of a group's events that wait behind a dead letter. Returns undefined if the
+   * Returns the first event of the list in which a group's events wait behind a dead letter. Returns undefined if the
    * list is empty, or if an operator has removed that event.
    */
   readonly head: (hold: Hold) => Promise<Held | undefined>
   /**
-   * Removes the first event from the list of a group's events that wait behind a dead letter. Does nothing if another
+   * Removes the first event from the list in which a group's events wait behind a dead letter. Does nothing if another
    * process has changed the list. Returns the current list.
    */
   readonly advance: (hold: Hold) => Promise<Hold>
@@ -107,8 +107,8 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
     const row = parseLedgerRow(item)
     const id = idAfterCollision(row, wanted, clock.now())
     if (id !== undefined) return find({ ...wanted, id }, groupId)
-    // If the event is already in a list of events that wait behind a dead letter, use that list. Do so even if this
-    // message has a different `MessageGroupId`, so that the event is never in two lists.
+    // If the event is already waiting behind a dead letter, keep it in that waiting list, even if this message has a
+    // different `MessageGroupId`.
     const hold =
       row?.hold === undefined || row.hold === own ? parseHold(own, holdItem) : await readHold(table, row.hold)
     return { ...wanted, row, hold, forgotten: isTombstone(stone) }
@@ -162,9 +162,9 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
       // claim then fails.
       const set = { ...step.set, token: clock.id() }
       const position = isHead ? hold.head : positionOf(found)
-      // Suppose that event 2 is waiting behind a dead letter, and an operator replays events 1 and 2. Event 1 is
-      // appended, which gives [2, 1], so the handler would end with outdated data. Give event 2 a second position: [2,
-      // 1, 2]. The handler then sees the newest event last.
+      // Suppose that event 2 is waiting behind a dead letter, and an operator replays events 1 and 2. Appending event 1
+      // gives the list [2, 1], so the handler would end with outdated data.
+      // So event 2 gets a second position: [2, 1, 2]. The handler then sees the newest event last.
       const again = { position: hold.tail, openKey: row?.openKey ?? indexSortKey({ ...found, ...found.about }) }
       const [next, changes] =
         isReplay && position !== undefined && position < hold.tail - 1
@@ -223,9 +223,11 @@ function positionOf({ row, hold }: RowAndHold): number | undefined {
 }
 
 /**
- * Decides whether to add an event to the list of its group's events that wait behind a dead letter. Returns the ledger
- * row attributes to set if so. Returns a time to wait until if another process is running the event, and undefined if
- * there is nothing to do.
+ * Decides whether to add an event to its group's waiting list (`onDeadLetter: 'hold'`). Returns one of:
+ *
+ * - `set`: the ledger row attributes with which to add the event.
+ * - `until`: when to try again, because another process is running the event.
+ * - undefined: there is nothing to do.
  */
 function decideParking(
   found: RowAndHold,

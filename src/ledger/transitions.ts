@@ -308,8 +308,8 @@ export function toNextPage(claim: Claim, page: NextPage, lastDeliverAt: number |
 }
 
 /**
- * If a commit schedules a timer, returns the attributes that extend the ledger row's TTL past the timer's `deliverAt`
- * (epoch milliseconds). `forget --related` needs the row to find the timer.
+ * If a commit schedules an event, returns the attributes that extend the ledger row's TTL past that event's `deliverAt`
+ * (epoch milliseconds). `forget --related` needs the row to find the scheduled event.
  */
 function keptForTimer(row: LedgerRow | undefined, deliverAt: number | undefined, times: Times): Item {
   if (deliverAt === undefined) return {}
@@ -464,7 +464,7 @@ export type Unfinished = LedgerEntry & { readonly dueAt: number; readonly keepSe
 /**
  * Builds the writes that discard an event whose SQS message may still arrive, and records when the message is expected.
  * If the handler has no ledger row for the event yet, a discarded row is created, so that the consumer will skip the
- * message. That row's TTL starts at the expected delivery, which for a timer can be a year ahead.
+ * message. That row's retention starts at the expected delivery, which for a scheduled event can be a year ahead.
  */
 export function toStopped(found: Unfinished, act: HistoryEntry, now: number): readonly ItemChange[] {
   if (found.row !== undefined) return toDiscarded(found, act, now, { due: nextMessage(found.row, now) })
@@ -529,8 +529,8 @@ export function toRenamed(
  * For `redrive --as`, which sends a dead letter to a renamed handler: copies the pagination cursor from the old
  * handler's ledger row (`from`) to the new handler's (`to`), before the message is sent.
  *
- * Unless the new handler is already working on the event, its row is written as a dead letter, with the saved SQS
- * message. If the redrive is then interrupted, the cursor does not expire, and the CLI still lists the event.
+ * If the new handler has no unfinished row for the event, it gets a dead letter with the saved SQS message. So even if
+ * the redrive is interrupted, the cursor does not expire, and the CLI still lists the event.
  */
 export function toCursorMoved(from: LedgerEntry, to: LedgerEntry, letter: Letter | undefined): readonly ItemChange[] {
   const { row, id, name } = to
@@ -552,8 +552,8 @@ export function toCursorMoved(from: LedgerEntry, to: LedgerEntry, letter: Letter
   const set = {
     ...removed('closed', 'movedTo', 'waits'),
     // Carry over the old handler's redrive counter (`round`). For an event from this package's first release, the
-    // counter starts at the event's creation time. If it were lower, the consumer would take this row for that of an
-    // earlier event with the same id, and clear the cursor.
+    // counter starts at the event's creation time. A lower value would mean that this row belongs to an earlier event
+    // with the same id, and the consumer would clear the cursor.
     ...{ status: 'dead', round: Math.max(round, row?.round ?? 0), changed: now, due: NEVER, lease: 0, attempts, runs },
     ...{ ...place, keep, since: now, failure: `moved from ${from.name}`, ...omitUndefined({ event: from.event }) },
   }
