@@ -50,13 +50,13 @@ describeOnBoth('events scheduled with `deliverAt`', 'outboxTable', (open) => {
     return store.fire([{ ...key, shard: waitingShard(key) }], clock.now(), new AbortController().signal)
   }
 
-  it('are stored as `waiting` if their time is in the future, and as `pending` if they are already due', async () => {
+  it('are stored as `waiting`, or as `pending` if they are already due', async () => {
     await outbox.transact({ events: [timeout(), { ...order, deliverAt: new Date(clock.now()) }] })
     expect(await table.get(rowKey(ref))).toMatchObject({ due: { N: String(clock.now() + HOUR) } })
     expect([await stateAt(ref), await stateAt(order)]).toEqual(['waiting', 'pending'])
   })
 
-  it('stay canceled if the producer writes the same event again after canceling it', async () => {
+  it('stay canceled if the producer writes the same event again', async () => {
     const [first] = (await write('order', { events: [timeout()] })).events
     expect(await write('payment', { cancels: [ref, ref] })).toMatchObject({ isWritten: true, tooLate: [] })
     expect(await stateAt(ref)).toBe('canceled')
@@ -71,7 +71,7 @@ describeOnBoth('events scheduled with `deliverAt`', 'outboxTable', (open) => {
     expect(await fire()).toEqual(['stale'])
   })
 
-  it("are listed in the result's `tooLate` if they are canceled after they have fired", async () => {
+  it('are reported in `tooLate` if they are canceled after they have fired', async () => {
     await outbox.transact({ events: [timeout()] })
     expect(await fire()).toEqual(['written'])
     expect(await fire()).toEqual(['stale'])
@@ -94,7 +94,7 @@ describeOnBoth('events scheduled with `deliverAt`', 'outboxTable', (open) => {
     expect(await write('order', { events: [timeout()] })).toMatchObject({ duplicate: true })
   })
 
-  it('are the only kind that can be canceled: canceling the key of a grouped event has no effect', async () => {
+  it('are the only events that `cancels` can stop', async () => {
     await outbox.transact({ events: [{ ...order, group: 'g' }] })
     expect(await outbox.transact({ cancels: [order] })).toMatchObject({ tooLate: [{ source: 'shop', key: 'order/1' }] })
     await outbox.transact({ cancels: [ref] })
@@ -113,11 +113,11 @@ describeOnBoth('events scheduled with `deliverAt`', 'outboxTable', (open) => {
   })
 
   it.each<[string, object, string]>([
-    ['text that is not a date', { deliverAt: 'soon' }, 'events[0].deliverAt'],
-    ['an invalid date', { deliverAt: new Date(Number.NaN) }, 'events[0].deliverAt'],
-    ['a time more than a year ahead', { deliverAt: '2027-02-03T00:00:00Z' }, 'events[0].deliverAt'],
+    ['a `deliverAt` string that is not a date', { deliverAt: 'soon' }, 'events[0].deliverAt'],
+    ['an invalid Date as `deliverAt`', { deliverAt: new Date(Number.NaN) }, 'events[0].deliverAt'],
+    ['a `deliverAt` more than a year ahead', { deliverAt: '2027-02-03T00:00:00Z' }, 'events[0].deliverAt'],
     ['a `group`, because scheduled events cannot be ordered', { group: 'g' }, 'events[0].deliverAt'],
-  ])('are rejected with %s', async (_, wrong, path) => {
+  ])('are rejected as invalid if they have %s', async (_, wrong, path) => {
     const call = outbox.transact({ events: [{ ...timeout(), ...wrong }] })
     await expect(call).rejects.toMatchObject({ code: 'INVALID_EVENT', details: { path } })
     await expect(outbox.transact({ cancels: [{ source: 'größe', key: 'k' }] })).rejects.toMatchObject({

@@ -26,7 +26,7 @@ function start(time: string, message: string, denied = 'ConditionCheck') {
 }
 
 it.each([NAMED, 'Access denied'])(
-  'if IAM denies the extra ConditionCheck that a grouped event needs around midnight UTC, the error says what to allow (%s)',
+  "the error names the missing permission if IAM denies a grouped event's ConditionCheck near midnight UTC: %s",
   async (said) => {
     await start('2027-01-15T12:00Z', said).outbox.transact({ events })
     await expect(start('2027-01-15T23:58Z', said).outbox.transact({ events })).rejects.toMatchObject({
@@ -41,7 +41,7 @@ it('if IAM denies PutItem, the error asks only for that permission, even around 
   await expect(outbox.transact({ events })).rejects.toThrow(/outbox\. Allow dynamodb:PutItem\.$/)
 })
 
-it("the log names the missing IAM action if a handler's commit is denied the ConditionCheck needed around midnight UTC", async () => {
+it('the log names the missing permission if IAM denies the ConditionCheck of `ctx.commit` near midnight UTC', async () => {
   const { clock, outbox, ledger } = start('2027-01-15T23:58Z', NAMED)
   const lines: object[] = []
   const log = (_: string, fields: object) => void lines.push(fields)

@@ -32,7 +32,7 @@ describe.each<[string, Trouble]>([
   it.each([
     ['reschedules', (shop: Awaited<ReturnType<typeof withTimer>>) => shop.writer.transact(shop.at(2)), [2]],
     ['cancels', (shop: Awaited<ReturnType<typeof withTimer>>) => shop.writer.transact({ cancels: [TIMER] }), []],
-  ])('a call that %s a timer either succeeds completely, or throws and changes nothing', (_, call, waiting) =>
+  ])('a call that %s a timer either succeeds, or throws and changes nothing', (_, call, waiting) =>
     atEachRequest(
       withTimer,
       (shop) => shop.operator,
@@ -60,20 +60,17 @@ describe('a handler that reschedules its own timer', () => {
     ['none', undefined, [5]],
     ['canceled', { cancels: [TIMER] }, []],
     ['rescheduled', 3, [3]],
-  ])(
-    'does not overwrite a change that another caller has made to the timer since it fired (change: %s)',
-    async (_, meanwhile, waiting) => {
-      const shop = await withTimer()
-      const row = shop.outboxRows.items().find(({ shard }) => shard !== undefined)
-      shop.skip(HOUR)
-      shop.outboxRows.put({ ...row, shard: { S: 'p#00' } })
-      shop.handle = async ({ ctx }) => {
-        if (meanwhile !== undefined)
-          await shop.writer.transact(typeof meanwhile === 'number' ? shop.at(meanwhile) : meanwhile)
-        await ctx.commit([], shop.at(5))
-      }
-      await shop.run()
-      expect([shop.done.length, shop.waiting()]).toEqual([1, waiting])
-    },
-  )
+  ])("does not overwrite another caller's change made after the timer fired: %s", async (_, meanwhile, waiting) => {
+    const shop = await withTimer()
+    const row = shop.outboxRows.items().find(({ shard }) => shard !== undefined)
+    shop.skip(HOUR)
+    shop.outboxRows.put({ ...row, shard: { S: 'p#00' } })
+    shop.handle = async ({ ctx }) => {
+      if (meanwhile !== undefined)
+        await shop.writer.transact(typeof meanwhile === 'number' ? shop.at(meanwhile) : meanwhile)
+      await ctx.commit([], shop.at(5))
+    }
+    await shop.run()
+    expect([shop.done.length, shop.waiting()]).toEqual([1, waiting])
+  })
 })

@@ -16,7 +16,7 @@ const timeAt = (hours: number) => new Date(START + hours * HOUR).toISOString()
 const keyed = (hours: number, key?: string) => ({ source, type: 'unpaid', key, data: 1, deliverAt: timeAt(hours) })
 const timed = (hours: number, key?: string) => ({ ...keyed(hours, key), ...timer })
 
-describeOnBoth('when timers are set and canceled', 'outboxTable', (open) => {
+describeOnBoth('setting and canceling timers', 'outboxTable', (open) => {
   let table: OpenTable
   let outbox: Outbox
   const connect = (): Outbox =>
@@ -80,7 +80,7 @@ describeOnBoth('when timers are set and canceled', 'outboxTable', (open) => {
     expect(await waiting()).toEqual([])
   })
 
-  it('canceling a timer whose outbox row has expired does not cancel a newer event with the same key', async () => {
+  it('canceling an expired timer does not cancel a newer event with the same key', async () => {
     await set(1, 'a')
     await table.remove(rowKey({ source, key: 'a' }))
     await outbox.transact({ events: [keyed(3, 'a')] })
@@ -90,7 +90,7 @@ describeOnBoth('when timers are set and canceled', 'outboxTable', (open) => {
   })
 
   it.each(['cancel', 'commit'] as const)(
-    'setting a timer again with an event key that was already used does not reschedule it (onExisting: %s)',
+    "a timer is not rescheduled if the new event's key is a duplicate (onExisting: %s)",
     async (onExisting) => {
       const states = []
       for (const [n, key] of ['a', 'b', 'a', 'b'].entries())
@@ -100,14 +100,14 @@ describeOnBoth('when timers are set and canceled', 'outboxTable', (open) => {
     },
   )
 
-  it('`transact` retries if the timer fires, or another caller reschedules it, during the call', async () => {
+  it('`transact` retries if the timer fires or is rescheduled during the call', async () => {
     await outbox.transact({ events: [timed(3, 'a')], send: sendAfter(() => set(2)) })
     expect(await waiting()).toEqual([3])
     const { cancels } = await outbox.transact({ cancels: [timer], send: sendAfter(() => relay('a')) })
     expect(cancels).toEqual([{ ...timer, status: 'too-late' }])
   })
 
-  it("a `transact` call that is retried after a lost response does not undo another caller's reschedule", async () => {
+  it("a retry after a lost response does not undo another caller's reschedule", async () => {
     const losing = (hours: number) => {
       let done: Promise<unknown> | undefined
       return async (input: TransactionInput) => {
@@ -141,7 +141,7 @@ describeOnBoth('when timers are set and canceled', 'outboxTable', (open) => {
     expect([await cancel('b'), await cancel('b')]).toEqual(['unknown', 'unknown'])
   })
 
-  it('canceling a key before its event is written stops a scheduled event with that key, but not an immediate one', async () => {
+  it('canceling a key in advance stops a scheduled event, but not an immediate one', async () => {
     await set(1)
     for (const key of ['a', 'b']) await cancel(key)
     const { events } = await outbox.transact({ events: [timed(2, 'a'), { ...keyed(0, 'b'), deliverAt: undefined }] })

@@ -76,7 +76,7 @@ describe('`transact`', () => {
       2,
     ],
   ])(
-    'succeeds and stores its event once %s',
+    'succeeds and stores its event exactly once %s',
     proves('stored-by-retry', 'cancelled-retried'),
     async (_, faults, tokenCount = 1) => {
       shop.faults.next(WRITE, ...faults)
@@ -102,7 +102,7 @@ describe('`transact`', () => {
     await expect(place()).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN', retryable: true })
   })
 
-  it('looks for its outbox rows with one TransactGetItems call if none of its write attempts gets a response', async () => {
+  it('looks for its outbox rows with one TransactGetItems call if every write attempt goes unanswered', async () => {
     shop.faults.next(WRITE, ...UNANSWERED)
     await expect(shop.outbox.transact({ events: [auto] })).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
     expect(shop.faults.inputs(READ)).toHaveLength(1)
@@ -110,7 +110,7 @@ describe('`transact`', () => {
   })
 
   it(
-    'does not mistake its own earlier write for a duplicate when it retries after the ClientRequestToken has expired',
+    'does not mistake its own write for a duplicate after the ClientRequestToken expires',
     proves('token-expired'),
     async () => {
       const events = Array.from({ length: 20 }, (_, n) => ({ ...event, key: `k-${n}` }))
@@ -129,7 +129,7 @@ describe('`transact`', () => {
     expect(await shop.rows()).toHaveLength(1)
   })
 
-  it('returns `duplicate` if its requests get no response and another producer has stored the same event', async () => {
+  it('returns `duplicate` after unanswered requests if another producer has stored the same event', async () => {
     shop.faults.next(WRITE, otherWriter(event), ...UNANSWERED)
     expect(await place()).toMatchObject({ duplicate: true })
     shop.faults.reset()
@@ -137,7 +137,7 @@ describe('`transact`', () => {
     expect(await shop.outbox.transact({ events: [event] })).toMatchObject({ duplicate: true })
   })
 
-  it('reports a definite failure (UNAVAILABLE) after a lost request if another producer has since taken its sequence number', async () => {
+  it('throws UNAVAILABLE, not OUTCOME_UNKNOWN, if another producer took the sequence number of its lost request', async () => {
     shop.faults.next(WRITE, NEVER_ARRIVED, otherWriter(auto), DENIED)
     await expect(shop.outbox.transact({ events: [auto] })).rejects.toMatchObject({ code: 'UNAVAILABLE' })
   })
@@ -187,7 +187,7 @@ describe('a transaction that conflicts or is throttled', () => {
     expect(tokens()).toEqual(times(faults.length + 1, tokens()[0]))
   })
 
-  it('keeps its ClientRequestToken after a sequence number conflict if the SDK has already resent the request', async () => {
+  it('keeps its ClientRequestToken if an SDK retry ends in a sequence number conflict', async () => {
     const CancellationReasons = [{ Code: 'ConditionalCheckFailed', Item: { call: { S: 'another call' } } }]
     shop.faults.next(WRITE, { before: Object.assign(transactionCanceled(), { CancellationReasons, $metadata }) })
     await shop.outbox.transact({ events: [auto] })
@@ -203,7 +203,7 @@ describe('a transaction that conflicts or is throttled', () => {
     expect(tokens().length).toBeGreaterThan(100)
   })
 
-  it("stops retrying before midnight UTC, when groups switch to the next day's range of sequence numbers", async () => {
+  it('stops retrying before the daily sequence number rollover at midnight UTC', async () => {
     const now = shop.clock.now()
     shop.clock.advance(86_400_000 - (now % 86_400_000) - 360_000)
     await shop.other.transact({ events: [auto] })
@@ -214,7 +214,7 @@ describe('a transaction that conflicts or is throttled', () => {
   })
 })
 
-describe("when the condition on one of the caller's own items fails, `transact`", () => {
+describe("when a caller's condition fails, `transact`", () => {
   it.each<[title: string, fault: Fault]>([
     ['does not mention the event', CONDITION_FAILED],
     ['has no CancellationReasons', canceledWithout('any reason')],
@@ -238,7 +238,7 @@ describe("when the condition on one of the caller's own items fails, `transact`"
   })
 })
 
-describe('when it assigns a sequence number to a grouped event, `transact`', () => {
+describe("when assigning a group's next sequence number, `transact`", () => {
   it(
     'retries with the next free number if another producer takes the same number first',
     proves('interleaved-in-group'),
@@ -270,7 +270,7 @@ describe('when it assigns a sequence number to a grouped event, `transact`', () 
     expect(tokens()).toEqual([])
   })
 
-  it('still skips an already stored event when it retries because another producer took the number', async () => {
+  it('still skips a duplicate event when it retries with a new number', async () => {
     await shop.other.transact({ events: [event] })
     shop.faults.next(WRITE, otherWriter(auto))
     const call = { writes: [shop.newOrder('a')], events: [event, auto], onExisting: 'commit' } as const

@@ -104,7 +104,7 @@ describe.each(['client', 'documentClient'] as const)('`transact` on an outbox cr
     },
   )
 
-  it('throws EVENT_CONFLICT if only some of its events are already stored, unless `onExisting` is `commit`', async () => {
+  it('throws EVENT_CONFLICT if only some events are duplicates, unless `onExisting` is `commit`', async () => {
     const [old, fresh] = [
       { ...placed, key: 'mix-1' },
       { ...placed, key: 'mix-2' },
@@ -151,7 +151,7 @@ describe.each(['client', 'documentClient'] as const)('`transact` on an outbox cr
     },
   )
 
-  it('sends the writes and events that a `collect` callback gathers as one all-or-nothing transaction', async () => {
+  it('commits the writes and events of a `collect` callback in one transaction', async () => {
     shop.faults.reset()
     expect(await shop.outbox.collect(() => 7)).toEqual({ duplicate: false, tooLate: [], events: [], result: 7 })
     expect(shop.faults.calls).toEqual([])
@@ -269,7 +269,7 @@ describe('an event with both a group and a key', () => {
     await expect(call).rejects.toMatchObject({ code: 'EVENT_CONFLICT' })
   })
 
-  it('is skipped as a duplicate when written again, even if the caller sets its `sequence` number explicitly', async () => {
+  it('is skipped as a duplicate when written again with an explicit `sequence`', async () => {
     const version = { ...placed, key: 'version-1', group: 'versioned', sequence: 1 }
     await shop.outbox.transact({ events: [version] })
     const next = { ...version, key: 'version-2', sequence: 2 }

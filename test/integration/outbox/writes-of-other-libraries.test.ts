@@ -129,8 +129,8 @@ it('ElectroDB params type-check as writes for `transact`, `collect` and `commit`
   expect(seen).toHaveLength(23)
 })
 
-describe('an event is committed atomically with writes built by', () => {
-  it('ElectroDB', async () => {
+describe('`transact` with other DynamoDB libraries', () => {
+  it('commits an event atomically with ElectroDB writes', async () => {
     const Order = electroOrder()
     await provesOneTransaction((orderId, total, key = orderId) =>
       native().transact({ writes: [{ Put: Order.create({ orderId, total }).params() }], events: [placed(key)] }),
@@ -142,7 +142,7 @@ describe('an event is committed atomically with writes built by', () => {
     expect(await scan(orders)).toEqual([expect.objectContaining({ total: 50 })])
   })
 
-  it('dynamodb-toolbox', async () => {
+  it('commits an event atomically with dynamodb-toolbox writes', async () => {
     const table = new ToolboxTable({
       name: orders,
       partitionKey: { name: 'pk', type: 'string' },
@@ -164,7 +164,7 @@ describe('an event is committed atomically with writes built by', () => {
     expect(await scan(orders)).toEqual([expect.objectContaining({ total: 50 })])
   })
 
-  it('OneTable', async () => {
+  it('commits an event atomically with OneTable writes', async () => {
     const table = new OneTable({
       name: orders,
       client: new Dynamo({ client: dynamo.client }),

@@ -12,7 +12,7 @@ it('the sample consumer reserves stock once for a placed order', async () => {
   expect((await read('reservations')).map(({ orderId }) => orderId)).toEqual(['o-1'])
 })
 
-it("the migration guide's existing stream handler skips changes made through the outbox, and still handles all others", async () => {
+it('the sample stream handler skips only the changes made through the outbox', async () => {
   const { handler } = await import(join(await writePage(PAGE), 'on-change.ts'))
   const log = vi.spyOn(console, 'log').mockReturnValue()
   onTestFinished(() => log.mockRestore())

@@ -83,7 +83,7 @@ it('the sample SNS destination publishes only events that fit the SNS size limit
 
 const ARN = `arn:aws:events:eu-west-1:111111111111:event-busv2/shop/${'a'.repeat(25)}`
 
-it('with an EventBridge v2 destination, the relay is deployed with the code and IAM permission to call PutRawEvents', async () => {
+it('an EventBridge v2 destination gives the relay the code and IAM permission for PutRawEvents', async () => {
   const { addBus } = await import(join(await writePage(PAGE), 'bus.ts'))
   const template = synthesise((stack) => {
     stack.node.setContext('aws:cdk:enable-asset-metadata', true)

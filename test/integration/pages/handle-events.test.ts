@@ -51,7 +51,7 @@ it.each([
   [200, 1, 0],
   [500, 2, 1],
 ])(
-  'when the warehouse API returns HTTP %i, the saga sample calls it %i time(s) and emits %i `reservation.failed` event(s)',
+  'the saga sample emits `reservation.failed` only if the warehouse API keeps failing: HTTP %i, %i call(s), %i event(s)',
   async (status, calls, failed) => {
     const { open, warehouse } = await prepareWarehouse(status)
     const shop = await open()
@@ -133,7 +133,7 @@ it.each([
   ['hold', [1, 3]],
   ['continue', [3, 2]],
 ])(
-  'if the second of three price updates is dead-lettered under `onDeadLetter: %s`, the prices before and after the redrive are %j',
+  '`onDeadLetter` decides whether later price updates overtake a dead letter: %s gives the prices %j',
   async (onDeadLetter, expected) => {
     const { updatePrice } = await import(join(await writePage(PAGE), 'update-price.ts'))
     const kit = createConsumerKit({
@@ -151,7 +151,7 @@ it.each([
   },
 )
 
-it("with `onDeadLetter: hold`, a dead letter also blocks its group's events of other types if their handler has the same name", async () => {
+it('`onDeadLetter: hold` blocks a group across event types that share a handler name', async () => {
   const track = (status: string) =>
     on(
       `order.${status}`,

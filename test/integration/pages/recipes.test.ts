@@ -215,7 +215,7 @@ describe('the concurrency limit recipes', () => {
     return peaks
   }
 
-  it('limit the number of concurrent events with MaximumConcurrency, which works only with a batch size of 1', async () => {
+  it('cap concurrent events at MaximumConcurrency by using a batch size of 1', async () => {
     const { addReports } = await load('add-reports.ts')
     const template = synthesise((stack) => {
       const outbox = new TransactionalOutbox(stack, 'Outbox', { alarms: false, dashboard: false })
@@ -236,7 +236,7 @@ describe('the concurrency limit recipes', () => {
     expect(await findPeaks(10, batchSize, reportRequested)).toEqual({ all: 6, a: 3, b: 3 })
   })
 
-  it("still detect duplicate events when they spread a tenant's events over three groups", async () => {
+  it("still detect duplicates when a tenant's events are spread over three groups", async () => {
     const { reportRequested } = await load('request-report.ts')
     const { outbox } = openWiredShop()
     const request = () => outbox.transact({ events: upTo(9).map((n) => reportRequested('a', `r-${n}`)) })
@@ -313,19 +313,19 @@ describe('an event type that has no handler yet', () => {
     }
   }
 
-  it('does not delay the later events of its group if the consumer lists the type in `ignore`', async () => {
+  it('does not block its group if the type is listed in `ignore`', async () => {
     const stateAfter = await relayWith((await load('statistics.ts')).statistics)
     expect(await stateAfter(0)).toEqual({ sent: ['page.viewed'], dead: 0 })
     expect(await stateAfter(2 * HOUR)).toEqual({ sent: ['page.viewed'], dead: 0 })
   })
 
-  it('blocks the later events of its group for an hour, unless the consumer lists the type in `ignore`', async () => {
+  it('blocks its group for an hour if the type is not listed in `ignore`', async () => {
     const stateAfter = await relayWith({ ...(await load('statistics.ts')).statistics, ignore: [] })
     expect(await stateAfter(59 * MINUTE)).toEqual({ sent: [], dead: 0 })
     expect(await stateAfter(5 * MINUTE)).toEqual({ sent: ['page.viewed'], dead: 1 })
   })
 
-  it('causes a warning in the test kit, unless the consumer lists the type in `ignore`', async () => {
+  it('causes a test kit warning if the type is not listed in `ignore`', async () => {
     const { aws, open } = await openPage(PAGE, { counters: ['pk'] })
     await aws.deliverTo((await open('statistics.ts')).handler)
     const events = ['page.printed', ...TYPES].map((type) => ({ source: 'shop', type, group: 'visitor', data: {} }))

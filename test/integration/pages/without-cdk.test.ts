@@ -35,7 +35,7 @@ it.each([
   ['index.ts', "functionResponseTypes: ['ReportBatchItemFailures']"],
   ['sst.config.ts', 'batch: { partialResponses: true }'],
 ])(
-  'the sample %s uses the outputs of the generated CloudFormation template, and contains the required setting %j',
+  "each deployment sample uses the generated template's outputs and has a required setting: %s, %j",
   async (file, setting) => {
     const [text = ''] = (await readBlocks(PAGE)).flatMap((one) =>
       one.kind === 'file' && one.name === file ? one.text : [],

@@ -9,7 +9,7 @@ const placeOrder = (orderId: string) =>
     events: [{ source: 'shop', type: 'order.placed', key: `placed/${orderId}`, data: { orderId } }],
   })
 
-it("the guide's replay sample gives a new handler an event that the sample worker has already handled", async () => {
+it('the replay sample delivers an already handled event to a new handler', async () => {
   const { open, read } = await openPage(PAGE, { 'order-copies': ['id'] })
   const log = vi.spyOn(console, 'log').mockReturnValue()
   await placeOrder('o-1')

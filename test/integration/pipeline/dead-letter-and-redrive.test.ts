@@ -50,7 +50,7 @@ function startConsumer(source: string, maxAttempts: number) {
 }
 
 it(
-  'a redrive delivers an event unchanged after repeated failures moved it to the DLQ',
+  'a redrive delivers a dead-lettered event unchanged',
   proves('every-field-survives', 'ids-on-every-path', 'no-message-delay', 'two-handlers-one-fails'),
   async () => {
     const { aws, queue, write, row, entry, deadLetters } = pipeline
@@ -85,7 +85,7 @@ it(
 )
 
 it.each(['tool', 'console'])(
-  'redriving an event several times reruns only the handler that failed (redriven with the %s)',
+  'repeated redrives rerun only the handler that failed: redriven with the %s',
   proves('console-redrive', 'redrive-within-dedup'),
   async (source) => {
     const { aws, write, entry, deadLetters } = pipeline

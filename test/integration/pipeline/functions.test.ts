@@ -54,7 +54,7 @@ function sample(name: string, { url: queueUrl, deadLetterUrl: deadLetterQueueUrl
   return processFunction({ module, env: { ...settings, ...QUIET, SHOP_TABLE: 'shop' } })
 }
 
-describe('with the Lambda functions bundled as for a deployment,', () => {
+describe('with bundled Lambda functions,', () => {
   it('each bundle stays within its size budget', () => {
     expect(sizes).toMatch(
       /^relay\/index\.mjs: [\d.]+ kB \([+-][\d.]+ kB since the last release\), gzip [\d.]+ kB\nsweeper\/.*\nevent-bus-v2\/.*\nverifier\/.*\nrelay, gzip, above its AWS clients: [\d.]+ kB \([+-]/,

@@ -52,16 +52,13 @@ it.each<[string, () => () => Promise<unknown>]>([
   ['OUTBOX_TABLE', () => createClaimer({ source: 'shop', consumer: 'shop', handler: 'ship' }).claim],
   ['LEDGER_TABLE', () => createLedger().look.bind(undefined, [])],
   ['DEAD_LETTER_QUEUE_URL', () => createSqsQueue().setVisibility.bind(undefined, '', [])],
-])(
-  'a missing %s variable causes an error on first use, not when `createOutbox` or a similar function is called',
-  async (variable, create) => {
-    vi.stubEnv(variable, undefined)
-    const call = create()
-    await expect(call()).rejects.toThrow(
-      new RegExp(`is missing. Set it, or ${variable} in the environment.* start your code with .dynamodb-outbox dev`),
-    )
-  },
-)
+])('a missing environment variable causes an error on first use, not at creation: %s', async (variable, create) => {
+  vi.stubEnv(variable, undefined)
+  const call = create()
+  await expect(call()).rejects.toThrow(
+    new RegExp(`is missing. Set it, or ${variable} in the environment.* start your code with .dynamodb-outbox dev`),
+  )
+})
 
 it('`createOutbox`, `createLedger` and `createConsumer` reject invalid options even if environment variables are missing', () => {
   expect(() => createOutbox({ region: '' })).toThrow('region must be')

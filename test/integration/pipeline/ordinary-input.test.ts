@@ -78,7 +78,7 @@ it('sources, keys and groups with spaces, slashes or Unicode work in routes, han
   expect((await json('list', '--state', 'relayed', '--scan')).rows).toHaveLength(NAMES.length)
 })
 
-it('a polling worker handles events whose keys have special characters, and is not stopped by an undecodable event', async () => {
+it('a polling worker continues past an undecodable event and handles keys with special characters', async () => {
   const { aws, handled, consumer } = await open()
   const events = NAMES.map((event) => ({ ...event, source: 'https://example.org/my shop#1' }))
   const first = { source: events[0]?.source ?? '', type: 't', group: 'São Paulo', data: 0 }
@@ -103,7 +103,7 @@ it('a polling worker handles events whose keys have special characters, and is n
   expect(inOrder(handled)).toMatchObject(events)
 })
 
-it('a consumer treats the same event id from two sources as two distinct events', async () => {
+it('a consumer handles both events if two sources use the same event id', async () => {
   const seen = new Map<string, unknown>()
   const { aws, handled, consumer } = await open((_, ctx) =>
     seen.set(ctx.idempotencyKey, ctx.envelope?.eventBridge?.account),
@@ -133,7 +133,7 @@ it('a consumer treats the same event id from two sources as two distinct events'
   expect([...seen.values()]).toEqual(Array(4).fill('42'))
 })
 
-it('canceling a key in advance does not stop a later event with that key if the event has no `deliverAt`', async () => {
+it('canceling a key in advance does not stop an event without `deliverAt`', async () => {
   const Item = { pk: { S: 'a' }, total: { N: '9007199254740993' } }
   const items: TransactWriteItem[] = [{ Put: { TableName: 'shop', Item } }]
   const { aws, outbox, consumer } = await open((_, ctx) => ctx.commit(items))
@@ -145,7 +145,7 @@ it('canceling a key in advance does not stop a later event with that key if the 
   expect((await aws.dynamo.send(new GetItemCommand({ TableName: 'shop', Key: { pk: Item.pk } }))).Item).toEqual(Item)
 })
 
-it("the consumer warns if a handler schedules a follow-up event under the current event's key, which makes it a duplicate", async () => {
+it("the consumer warns if a scheduled follow-up event reuses the current event's key", async () => {
   const event = { source: 'shop', type: 't', key: 'k', data: 1 }
   const { aws, outbox, consumer, logger } = await open((_, ctx) =>
     ctx.commit([], { events: [{ ...event, deliverAt: Date.now() + HOUR }] }),

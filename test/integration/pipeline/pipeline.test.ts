@@ -54,7 +54,7 @@ const step = (source: string, sequence: number) => ({ source, type: 'step', grou
 
 describe('from producer to handler,', () => {
   it(
-    'an event that is written again with the same key is dropped as a duplicate until its outbox row expires',
+    "a repeated event is dropped as a duplicate until the original's outbox row expires",
     proves('key-again-after-expiry'),
     async () => {
       const { aws, write, row, entry, outbox } = pipeline
@@ -74,7 +74,7 @@ describe('from producer to handler,', () => {
     },
   )
 
-  it('the events of a group arrive in order, and so do the follow-up events that their handler writes', async () => {
+  it("a group's events and their follow-up events arrive in order", async () => {
     const seen: unknown[] = []
     const answer = { source: 'follow', type: 'answer', group: 'a', sequence: 'auto' } as const
     const respond = on('step', 'answer', ({ data }, ctx) => ctx.commit([], { events: [{ ...answer, data }] }))
@@ -119,7 +119,7 @@ describe('when a part of the pipeline fails,', () => {
   )
 
   it(
-    'an event is retried and committed once after its consumer process is killed',
+    "a handler's writes are committed exactly once after its process is killed mid-attempt",
     proves('timeout-mid-handler'),
     async () => {
       const { aws, queue, write, entry, deadLetters } = pipeline
@@ -141,7 +141,7 @@ describe('when a part of the pipeline fails,', () => {
   )
 
   it(
-    'malformed outbox rows and SQS messages become dead letters, while valid events are still handled in order',
+    'malformed outbox rows and SQS messages are dead-lettered without blocking valid events',
     proves('undecodable-row', 'poison-record'),
     async () => {
       const { aws, queue, write, deadLetters } = pipeline

@@ -12,7 +12,7 @@ beforeAll(async () => {
 })
 afterAll(() => Promise.all(services.map((aws) => aws.stop())))
 
-it('events from two outbox tables that share a queue are not deduplicated against each other, even with equal keys', async () => {
+it('events with the same key from two outbox tables are both delivered through a shared queue', async () => {
   const [first, second] = services as [LocalAws, LocalAws]
   const { sqs: client, clock } = first
   const queue = await first.createQueue('shared', { deadLetter: true })

@@ -150,7 +150,7 @@ it('a consumer that sets its own `ledger` option must also set `outbox` to write
   await expectShipped(await deploy((add) => add(fixed)))
 })
 
-it('in a deployed app, an event whose type has no handler blocks its group, unless the type is listed in `ignore`', async () => {
+it('an event type without a handler blocks its group after deployment, unless listed in `ignore`', async () => {
   const ran: string[] = []
   const orders =
     (ignore: string[]): Program =>
@@ -188,7 +188,7 @@ it('a group is not blocked when each of its event types has a handler', async ()
   expect([after.lines, ran]).toEqual([[], ['placed', 'paid', 'packed']])
 })
 
-it("a deployed handler that reads its table name from a variable fails unless the function's `environment` sets it", async () => {
+it("a deployed handler fails if the function's `environment` lacks the variable with its table name", async () => {
   const lend = on(
     'placed',
     'lend',
@@ -208,7 +208,7 @@ it("a deployed handler that reads its table name from a variable fails unless th
   expect(await run({ LOANS_TABLE: 'loans' })).toEqual({ saved: 1, dead: 0 })
 })
 
-it("a 4-second handler is aborted unless the function overrides Lambda's default 3-second timeout", async () => {
+it("a 4-second handler is aborted under Lambda's default 3-second timeout", async () => {
   const run = async (settings: Partial<FunctionProps>) => {
     let outcome: string | undefined
     const wait = on('placed', 'wait', async (_, { signal }) => {

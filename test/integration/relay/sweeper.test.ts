@@ -35,7 +35,7 @@ async function given(tableName: string, images: readonly RowImage[]) {
 const old = () => ({ region: LOCAL_REGION, created: Date.now() - 3_600_000 })
 const numbers = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, n) => from + n)
 
-it('the sweeper sends overdue pending events, dead-lettering any that SQS rejects', async () => {
+it('the sweeper sends overdue pending events, and dead-letters those that cannot be sent', async () => {
   const TableName = 'missed'
   const { sweep } = await given(TableName, [
     ...numbers(41, 43).map((n) => orderedRow('g', n, old())),

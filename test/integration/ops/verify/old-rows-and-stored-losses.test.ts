@@ -23,8 +23,8 @@ function update(world: World, TableName: string, [pk, sk]: [string, string], exp
   )
 }
 
-describe('`verify` reports an event as lost for a handler that is not deployed', () => {
-  it("if the event's dead letter was redriven and the queue was then purged", async () => {
+describe("when an event's handler is not deployed, `verify`", () => {
+  it('reports the event as lost if a queue purge deletes it after a redrive', async () => {
     const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
     const id = await world.deliver({})
     const request = { source: 'shop', handlers: ['shop/next'], by: 'ann', onEstimate: () => true }
@@ -36,7 +36,7 @@ describe('`verify` reports an event as lost for a handler that is not deployed',
     expect(await world.check()).toMatchObject({ checked: 1, unaccounted: 1, events: [lost(id, 'shop/next')] })
   })
 
-  it("even if the consumer has since put the event's type on its `ignore` list", async () => {
+  it('reports a redriven, then purged event as lost even if the consumer now ignores its type', async () => {
     const { handler } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay'), handler('track', 'parcel.lost')] } })
     world.deploy({ handlers: [handler('pay')] })
@@ -52,7 +52,7 @@ describe('`verify` reports an event as lost for a handler that is not deployed',
     expect((await listDeadLetters(world.system)).items).toEqual([])
   })
 
-  it('if a deployment removed the handler between two attempts', async () => {
+  it('reports the event as lost if the handler was removed between two attempts', async () => {
     const { handler, retrying } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay'), handler('mail')] } })
     retrying.add('mail 1')
@@ -68,7 +68,7 @@ describe('`verify` reports an event as lost for a handler that is not deployed',
   })
 })
 
-it('`verify --repair` turns a lost event into a dead letter if the event had already used up its attempts', async () => {
+it('`verify --repair` dead-letters a lost event that has no attempts left', async () => {
   const { handler, retrying, runs } = createRecorder()
   const world = await openVerified({ shop: { handlers: [handler('pay')] } })
   retrying.add('pay 1')
@@ -84,7 +84,7 @@ it('`verify --repair` turns a lost event into a dead letter if the event had alr
   expect(await world.check()).toMatchObject({ ok: true, waiting: 0 })
 })
 
-it('`verify` does not count the time that an event waited behind a dead letter when deciding that it is overdue', async () => {
+it("`verify` restarts an event's six-hour grace period when the previous event of its group finishes", async () => {
   const { handler, refusing, runs } = createRecorder()
   const world = await openVerified({ shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } })
   refusing.add('pay 1')
@@ -111,7 +111,7 @@ it('`verify` does not count the time that an event waited behind a dead letter w
   expect(await world.check()).toMatchObject({ events: [lost(ids[2] ?? '', 'shop/pay')] })
 })
 
-it("`verify` uses each outbox row's own TTL to report a paused consumer's events shortly before they expire", async () => {
+it('`verify` reports each event of a paused consumer as lost two days before its outbox row expires', async () => {
   const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
   await pause(world.system, { name: 'shop', ...ANN })
   const ids: string[] = []
@@ -127,8 +127,8 @@ it("`verify` uses each outbox row's own TTL to report a paused consumer's events
   expect(await world.check()).toMatchObject({ waiting: 1, unaccounted: 2 })
 })
 
-describe('an event that the scheduled `verify` Lambda has recorded as lost', () => {
-  it('is no longer reported once the consumer turns out to have received and ignored it', async () => {
+describe('an event that the scheduled `verify` Lambda reported as lost', () => {
+  it('is no longer reported once the consumer receives and ignores it', async () => {
     const world = await openWatched()
     const [pay, track] = [world.handler('pay'), world.handler('track', 'parcel.lost')]
     world.deployRoutes({ handlers: [pay, track] })
@@ -144,7 +144,7 @@ describe('an event that the scheduled `verify` Lambda has recorded as lost', () 
     expect(await world.invoke()).toMatchObject({ unaccounted: 0 })
   })
 
-  it("is still reported even if a later deployment ignores the event's type", async () => {
+  it("is still reported after a later deployment ignores the event's type", async () => {
     const world = await openWatched()
     world.skip(2 * HOUR)
     await world.lose({})
@@ -155,7 +155,7 @@ describe('an event that the scheduled `verify` Lambda has recorded as lost', () 
     expect(await world.invoke()).toMatchObject({ unaccounted: 1 })
   })
 
-  it('is mentioned by a manual `verify` run that excludes its consumer or cannot resend it', async () => {
+  it('appears in the notes of a manual `verify` run that cannot repair it', async () => {
     const world = await openWatched()
     const id = await world.lose({})
     world.skip(LATER)

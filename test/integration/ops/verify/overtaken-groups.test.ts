@@ -50,7 +50,7 @@ it("a dry run of `verify --repair` names the dead letter that blocks a lost even
   expect((await world.check(PLAN)).overtaken).toMatchObject([{ group: 'g', blockedBy }])
 })
 
-it('`verify --repair` warns that the resent event will be stuck behind an event of its group that `retryLater` has postponed', async () => {
+it('`verify --repair` warns if the resent event will wait behind an event postponed by `retryLater`', async () => {
   const ship = on('order.paid', 'ship', () => Promise.reject(retryLater({ seconds: 60 })))
   const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay'), ship] } })
   await world.lose({ group: 'g' })
@@ -62,7 +62,7 @@ it('`verify --repair` warns that the resent event will be stuck behind an event 
   }
 })
 
-it('`verify --repair` warns that a group may get out of order when its outbox rows have expired and it cannot check', async () => {
+it("`verify --repair` warns about ordering even if the group's outbox rows have expired", async () => {
   const world = await openWatched()
   world.refusing.add('pay 1')
   for (const key of ['1', '2']) await world.expire(await world.deliver({ key, group: 'g' }))
@@ -71,7 +71,7 @@ it('`verify --repair` warns that a group may get out of order when its outbox ro
   expect((await world.check(PLAN)).overtaken).toMatchObject([{ group: 'g', late: ['shop/pay'] }])
 })
 
-it('the output of `verify --repair` always names a blocked group, even when it shortens the list of affected groups', async () => {
+it('`verify --repair` still prints a blocked group when it truncates a long list of groups', async () => {
   const world = await openWatched()
   const group = { consumer: 'shop', source: 'shop', group: 'g', handlers: ['shop/pay'] }
   const blockedBy = { id: 'blocker', handler: 'shop/ship', state: 'waiting' } as const
@@ -79,7 +79,7 @@ it('the output of `verify --repair` always names a blocked group, even when it s
   expect(printed({ ...(await world.check(PLAN)), overtaken })).toContain('It queues behind blocker')
 })
 
-it('`verify --repair` returns all 150 groups that would get out of order, but prints only the first ten', async () => {
+it('`verify --repair` returns all 150 out-of-order groups, but prints only the first ten', async () => {
   const world = await openWatched()
   const ids = [await world.lose({ group: 'GROUP' }), await world.lose({ group: 'GROUP' })]
   const { dynamo, outboxTable: TableName } = world.system

@@ -12,7 +12,7 @@ import { ANN, createRecorder, HOUR, LATER, openVerified } from '../../../support
 const lost = (id: string, ...handlers: string[]) => ({ id, consumer: 'shop', handlers })
 const ALL = { select: { all: true }, by: 'ann' } as const
 
-it("a replay's per-handler counts include an event only for the handlers that subscribe to its type", async () => {
+it('`replay` lists an event as sent only for the handlers that subscribe to its type', async () => {
   const { handler } = createRecorder()
   const world = await openVerified({ shop: { handlers: [handler('lend', 'lent'), handler('take-back', 'returned')] } })
   for (const type of ['lent', 'returned']) await world.deliver({ type, group: 'g' })
@@ -28,25 +28,19 @@ it("a replay's per-handler counts include an event only for the handlers that su
 it.each([
   ['the operator selected that type explicitly', {}, { type: 'lent' }],
   ['a custom decoder may change the type', { decodeFirst: true, decode: () => undefined }, {}],
-])(
-  "a replay's per-handler counts include an event that the handler does not subscribe to if %s",
-  async (_, reading, selected) => {
-    const { handler } = createRecorder()
-    const handlers = [handler('lend', 'lent'), handler('take-back', 'returned')]
-    const world = await openVerified({ shop: { handlers, ...reading } })
-    await world.deliver({ type: 'lent', group: 'g' })
-    const sent: string[] = []
-    const selection = { source: 'shop', group: 'g', handlers: ['shop/take-back'], dryRun: true, ...selected, ...ANN }
-    await replay(
-      { ...world.system, clock: world.clock },
-      { ...selection, onSent: (one) => void sent.push(one.handler) },
-    )
-    expect(sent).toEqual(['shop/take-back'])
-  },
-)
+])('`replay` lists an event as sent to a handler of another event type if %s', async (_, reading, selected) => {
+  const { handler } = createRecorder()
+  const handlers = [handler('lend', 'lent'), handler('take-back', 'returned')]
+  const world = await openVerified({ shop: { handlers, ...reading } })
+  await world.deliver({ type: 'lent', group: 'g' })
+  const sent: string[] = []
+  const selection = { source: 'shop', group: 'g', handlers: ['shop/take-back'], dryRun: true, ...selected, ...ANN }
+  await replay({ ...world.system, clock: world.clock }, { ...selection, onSent: (one) => void sent.push(one.handler) })
+  expect(sent).toEqual(['shop/take-back'])
+})
 
 describe('`verify --repair`', () => {
-  it('warns about ordering if another handler of the same consumer has already handled a later event of the group', async () => {
+  it("warns about ordering if another of the consumer's handlers has already handled a later event", async () => {
     const { handler } = createRecorder()
     const world = await openVerified({
       shop: { handlers: [handler('lend', 'lent'), handler('take-back', 'returned')] },
@@ -69,7 +63,7 @@ describe('`verify --repair`', () => {
     expect((await world.check()).overtaken).toMatchObject(overtaken)
   })
 
-  it('leaves a handler out of its ordering warning if that handler has already handled the lost event', async () => {
+  it('omits a handler from the ordering warning if it has already handled the lost event', async () => {
     const { handler, refusing } = createRecorder()
     const lend = [handler('lend', 'lent'), handler('lend', 'renewed')]
     const takeBack = [handler('take-back', 'returned'), handler('take-back', 'renewed')]
@@ -86,7 +80,7 @@ describe('`verify --repair`', () => {
     ])
   })
 
-  it('sends a renamed handler only the lost events, not those handled under its old name', async () => {
+  it('sends lost events to a renamed handler, without repeating events handled before the rename', async () => {
     const { handler, runs } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay')] } })
     await world.deliver({ key: 'old' })
@@ -156,7 +150,7 @@ describe('`verify --repair`', () => {
     expect(world.queue.depth().visible).toBe(0)
   })
 
-  it('does not resend an event that `forget` erases while the command is running', async () => {
+  it('does not resend an event that `forget` erases during the repair', async () => {
     const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
     await world.deliver({})
     await world.lose({ key: '1' })
@@ -195,7 +189,7 @@ describe('`verify --repair`', () => {
   )
 })
 
-describe.for(['is kept', 'has expired'])('when a group has a dead letter (its outbox row %s),', (row) => {
+describe.for(['is kept', 'has expired'])("when a dead letter's outbox row %s,", (row) => {
   async function openHeld(onDeadLetter: 'hold' | 'continue') {
     const recorder = createRecorder()
     const handlers = ['pay', 'mail'].map((name) => recorder.handler(name, undefined, { onDeadLetter }))
@@ -211,7 +205,7 @@ describe.for(['is kept', 'has expired'])('when a group has a dead letter (its ou
     return { ...world, ...recorder, ids, paid }
   }
 
-  it('`verify --repair` resends the dead letter if its redrive was lost in a queue purge', async () => {
+  it('`verify --repair` resends the dead letter after a queue purge deletes its redrive message', async () => {
     const world = await openHeld('continue')
     expect(await world.check()).toMatchObject({ ok: true })
     await redrive(world.system, ALL)
@@ -233,7 +227,7 @@ describe.for(['is kept', 'has expired'])('when a group has a dead letter (its ou
     expect((await listDeadLetters(world.system)).items).toEqual([])
   })
 
-  it('`verify` reports a second lost redrive even though an operator acknowledged the first loss', async () => {
+  it('`verify` reports a second lost redrive after an operator has acknowledged the first', async () => {
     const world = await openHeld('hold')
     for (const round of [1, 2]) {
       await redrive(world.system, { ...ALL, select: { ids: world.ids.slice(0, 1) } })
@@ -249,7 +243,7 @@ describe.for(['is kept', 'has expired'])('when a group has a dead letter (its ou
     expect(await world.check()).toMatchObject({ ok: true })
   })
 
-  it('`verify --repair` unblocks the group if the message that was to unblock it was lost in a queue purge', async () => {
+  it('`verify --repair` unblocks the group if the queue is purged right after `discard`', async () => {
     const world = await openHeld('hold')
     if (row === 'has expired') await world.expire(world.ids[1] ?? '')
     expect(await world.check()).toMatchObject({ ok: true })
@@ -264,7 +258,7 @@ describe.for(['is kept', 'has expired'])('when a group has a dead letter (its ou
     expect(await world.check()).toMatchObject({ ok: true })
   })
 
-  it('`verify` reports the dead letter as lost if a queue purge removed it while it was retrying after a redrive', async () => {
+  it('`verify` reports the redriven event as lost if the queue is purged between retries', async () => {
     const world = await openHeld('continue')
     world.retrying.add('pay 1')
     await redrive(world.system, ALL)
@@ -278,7 +272,7 @@ describe.for(['is kept', 'has expired'])('when a group has a dead letter (its ou
   })
 })
 
-it('`verify` no longer reports an event as lost once it was resent and is waiting behind a dead letter', async () => {
+it('`verify` stops reporting a resent event as lost once it waits behind a dead letter', async () => {
   const { handler, retrying, refusing } = createRecorder()
   const world = await openVerified({ shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } })
   retrying.add('pay 1')
@@ -292,7 +286,7 @@ it('`verify` no longer reports an event as lost once it was resent and is waitin
   expect(await world.check()).toMatchObject({ ok: true, waiting: 0 })
 })
 
-it('`verify --repair` resends a dead letter from an older release whose redrive was lost in a queue purge', async () => {
+it('`verify --repair` repeats a lost redrive of a dead letter written by an older release', async () => {
   const { handler, runs, refusing } = createRecorder()
   const world = await openVerified({ shop: { handlers: [handler('pay')], withoutLetters: true } })
   refusing.add('pay 1')
@@ -306,7 +300,7 @@ it('`verify --repair` resends a dead letter from an older release whose redrive 
   expect(runs).toEqual(['pay 1'])
 })
 
-it('`verify` can resume its table scan from a JSON checkpoint that lies in the middle of a group', async () => {
+it('`verify` resumes its table scan from a checkpoint in the middle of a group', async () => {
   const world = await openVerified({
     shop: { handlers: [createRecorder().handler('pay'), createRecorder().handler('x', 'other')] },
   })

@@ -18,7 +18,7 @@ async function openLimited(...events: { readonly key: string; readonly group?: s
   return { ...world, ids, runs }
 }
 
-it('`verify` treats an event that is waiting for a rate limit as delayed, not lost, until two days before its outbox row expires', async () => {
+it('`verify` does not report a rate-limited event as lost until two days before its outbox row expires', async () => {
   const world = await openLimited(
     ...[1, 2, 3, 4, 5].map((n) => ({ key: `${n}` })),
     { key: '6', group: 'g' },
@@ -34,7 +34,7 @@ it('`verify` treats an event that is waiting for a rate limit as delayed, not lo
   expect(await reported()).toEqual(expect.arrayContaining(world.ids))
 })
 
-it('after a queue purge, `verify` reports a rate-limited event as lost only once the time reserved for it has passed', async () => {
+it('`verify` reports a purged, rate-limited event as lost only after the event was due to run', async () => {
   const world = await openLimited({ key: '1' }, { key: '2' })
   world.queue.purge()
   world.skip(25.2 * HOUR)
@@ -44,7 +44,7 @@ it('after a queue purge, `verify` reports a rate-limited event as lost only once
 })
 
 it.for(['is kept', 'has expired'])(
-  '`verify` does not report an event as lost while its retry after a crash is waiting for a rate limit (outbox row %s)',
+  '`verify` does not report a rate-limited retry after a crash as lost: the outbox row %s',
   async (row) => {
     const world = await openLimited({ key: '1', group: 'g' }, { key: '2', group: 'g' })
     const [id = ''] = world.ids
@@ -63,7 +63,7 @@ it.for(['is kept', 'has expired'])(
   },
 )
 
-it("`verify` does not report a group's queued events as lost while its earlier events are still being handled", async () => {
+it('`verify` does not report a queued event as lost while its group is still making progress', async () => {
   const world = await openWatched()
   await world.write({ key: '1', group: 'g' })
   await world.relayPending()

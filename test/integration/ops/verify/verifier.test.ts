@@ -106,7 +106,7 @@ describe('the scheduled `verify` Lambda', () => {
     await expectLost(world, ids)
   })
 
-  it('does not report lost events that an operator acknowledges while the scan is running', async () => {
+  it('does not report lost events that an operator acknowledges during the scan', async () => {
     const world = await openWatched()
     await loseSome(world, 2)
     await world.invoke()
@@ -147,7 +147,7 @@ describe('the scheduled `verify` Lambda', () => {
     expect((await runVerifier({ ...world.system, ...denied }, behindBus)).unchecked).toEqual([])
   })
 
-  it('does not overwrite the saved state of a newer package version that uses a different format', async () => {
+  it('refuses to overwrite state that was saved in a newer format', async () => {
     const world = await openWatched()
     await world.invoke()
     const { dynamo, outboxTable: TableName } = world.system
@@ -159,7 +159,7 @@ describe('the scheduled `verify` Lambda', () => {
   })
 })
 
-describe('the record that the scheduled `verify` Lambda keeps of a lost event', () => {
+describe('a lost-event record of the scheduled `verify` Lambda', () => {
   it('is never written by a manual `verify` run, even with --accept', async () => {
     const world = await openWatched()
     await loseSome(world, 1)
@@ -167,7 +167,7 @@ describe('the record that the scheduled `verify` Lambda keeps of a lost event', 
     expect(await world.status()).not.toHaveProperty('verified')
   })
 
-  it("outlives the event's outbox row, until an operator acknowledges the loss", async () => {
+  it("outlives the event's outbox row, until an operator acknowledges it", async () => {
     const world = await openWatched()
     const sentAt = world.clock.now()
     const [id = ''] = await loseSome(world, 1)
@@ -203,7 +203,7 @@ describe('the record that the scheduled `verify` Lambda keeps of a lost event', 
     expect(await world.invoke()).toMatchObject({ unaccounted: 0 })
   })
 
-  it('is filled in with the event type and send time if an older release stored it without them', async () => {
+  it('gains the event type and send time if an older release omitted them', async () => {
     const world = await openWatched()
     const [id = ''] = await loseSome(world, 1)
     await world.invoke()
@@ -251,7 +251,7 @@ describe('the record that the scheduled `verify` Lambda keeps of a lost event', 
     expect(world.runs).toEqual(['pay first', 'pay lost-0'])
   })
 
-  it('stays open if `verify --repair` can no longer tell which handlers need the event', async () => {
+  it('is still reported if `verify --repair` cannot tell which handlers need the event', async () => {
     const world = await openWatched()
     await loseSome(world, 1)
     await world.invoke()
@@ -278,7 +278,7 @@ describe('the record that the scheduled `verify` Lambda keeps of a lost event', 
     expect(await world.invoke()).toMatchObject({ unaccounted: 0 })
   })
 
-  it("is not cleared by a `verify --accept` that leaves out the event's consumer", async () => {
+  it("is not cleared by a `verify --accept` that excludes the event's consumer", async () => {
     const world = await openWatched()
     await loseSome(world, 1)
     await world.invoke()
@@ -293,7 +293,7 @@ describe('the record that the scheduled `verify` Lambda keeps of a lost event', 
   })
 })
 
-describe('when the scheduled `verify` Lambda finds more than 1,000 lost events, the additional ones', () => {
+describe('with over 1,000 lost events, the scheduled `verify` Lambda', () => {
   /** Simulates 1,002 lost events by copying one outbox row, which is faster than writing and relaying them. */
   async function loseMany(world: World) {
     const { dynamo, outboxTable } = world.system
@@ -331,7 +331,7 @@ describe('when the scheduled `verify` Lambda finds more than 1,000 lost events, 
       await dynamo.send(new DeleteItemCommand({ TableName, Key: { pk, sk } as never }))
   }
 
-  it('are tracked and cleared individually, even after their outbox rows have expired', async () => {
+  it('tracks each event individually, even after the outbox rows expire', async () => {
     const world = await openWatched()
     const { ids, table, system } = await loseMany(world)
     table.copies = []
@@ -348,7 +348,7 @@ describe('when the scheduled `verify` Lambda finds more than 1,000 lost events, 
     expect(expiries).toEqual([expect.closeTo(world.clock.now() + 60 * MINUTE, -5)])
   })
 
-  it('stay counted until an operator acknowledges them, even if an older release stored only their number', async () => {
+  it('keeps counting events that were stored without ids, until an operator acknowledges them', async () => {
     const world = await openWatched()
     const { table, system } = await loseMany(world)
     await deletePages(world)
@@ -365,7 +365,7 @@ describe('when the scheduled `verify` Lambda finds more than 1,000 lost events, 
     expect((await world.status()).concerns).toEqual([])
   })
 
-  it('stay counted while IAM denies reading their ledger rows', async () => {
+  it('keeps counting events while IAM denies access to their ledger rows', async () => {
     const world = await openWatched()
     const { ids, system } = await loseMany(world)
     await deletePages(world)
@@ -378,7 +378,7 @@ describe('when the scheduled `verify` Lambda finds more than 1,000 lost events, 
     expect(await world.invoke({ dynamo })).toMatchObject({ unaccounted: 1002, unchecked: [expect.any(String)] })
   })
 
-  it('are cleared once they are resolved, even if an older release stored only their number', async () => {
+  it('stops counting resolved events, even those that were stored without ids', async () => {
     const world = await openWatched()
     const { ids, table, system } = await loseMany(world)
     await deletePages(world)

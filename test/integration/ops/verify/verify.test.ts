@@ -37,7 +37,7 @@ describe('`verify`', () => {
     expect(await world.check()).toMatchObject({ checked: 11, unaccounted: 10, waiting: 1 })
   })
 
-  it('reports no loss after a canary deployment, a handler rename or a backfill', async () => {
+  it('reports no lost events after a canary deployment, a handler rename or a backfill', async () => {
     const { handler } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay')] } })
     await world.deliver({ key: '1' })
@@ -75,7 +75,7 @@ describe('`verify`', () => {
     expect(await world.check()).toMatchObject({ checked: 4, events: [lost(id, 'shop/track')] })
   })
 
-  it('reports the events that a handler had not finished when a rollback removed it, and no others', async () => {
+  it('reports only the unfinished events of a handler that a rollback removed', async () => {
     const { handler, retrying } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay'), handler('mail')] } })
     await world.deliver({ key: 'done' })
@@ -94,7 +94,7 @@ describe('`verify`', () => {
     expect(await world.check()).toMatchObject({ ok: false, events: [lost(id)], unchecked })
   })
 
-  it('reports an incomplete check if the ledger has no record of which handlers a consumer had', async () => {
+  it("reports an incomplete check if the ledger lacks the consumer's handler list", async () => {
     const { handler } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay')] } })
     await world.deliver({})
@@ -140,12 +140,12 @@ describe('`verify`', () => {
   })
 })
 
-describe('to tell delayed events from lost ones, `verify`', () => {
+describe('when an event is delayed, `verify`', () => {
   it.for([
     [true, 0],
     [false, 1],
   ] as const)(
-    'treats an event behind a retry in its group as delayed only on a FIFO queue (FIFO: %s)',
+    'reports an event behind a retry in its group as waiting only on a FIFO queue (FIFO: %s)',
     async ([fifo, unaccounted]) => {
       const { handler, retrying } = createRecorder()
       const world = await openVerified({ shop: { handlers: [handler('pay')] } }, { fifo })
@@ -161,7 +161,7 @@ describe('to tell delayed events from lost ones, `verify`', () => {
     },
   )
 
-  it("treats an event behind a retry in its group as delayed, even if the retrying event's outbox row has expired", async () => {
+  it("reports an event behind a retry as waiting, even if the retrying event's outbox row has expired", async () => {
     const { handler, retrying } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay')] } })
     const id = await world.lose({ key: '1', group: 'g' })
@@ -173,7 +173,7 @@ describe('to tell delayed events from lost ones, `verify`', () => {
     expect(await world.check()).toMatchObject({ events: [lost(id, 'shop/pay')], waiting: 1 })
   })
 
-  it("treats a paused handler's events as delayed until six hours after the pause ends", async () => {
+  it("reports a paused handler's events as waiting until six hours after the pause ends", async () => {
     const { handler } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay'), handler('track', 'parcel.lost')] } })
     await world.deliver({})
@@ -189,7 +189,7 @@ describe('to tell delayed events from lost ones, `verify`', () => {
     expect(await world.check()).toMatchObject({ waiting: 0, unaccounted: 3 })
   })
 
-  it('treats an event as lost if its paused handler is no longer deployed', async () => {
+  it('reports the event as lost if its paused handler is no longer deployed', async () => {
     const { handler } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay'), handler('mail')] } })
     await pause(world.system, { name: 'shop/mail', ...ANN })
@@ -199,7 +199,7 @@ describe('to tell delayed events from lost ones, `verify`', () => {
     expect(await world.check()).toMatchObject({ waiting: 0, events: [lost(id, 'shop/mail')] })
   })
 
-  it("treats a paused handler's event as lost two days before its outbox row expires, while it can still be resent", async () => {
+  it("reports a paused consumer's event as lost two days before its outbox row expires", async () => {
     const { handler, runs } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay')] } })
     await pause(world.system, { name: 'shop', ...ANN })
@@ -221,7 +221,7 @@ describe('to tell delayed events from lost ones, `verify`', () => {
 })
 
 describe('when an event is hard to trace, `verify`', () => {
-  it('counts the event as unknown if it was sent to an unrecognized, excluded or unrecorded destination', async () => {
+  it('reports the event as unknown if its destination is unrecognized, excluded or unrecorded', async () => {
     const { handler } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay')] }, stats: { handlers: [handler('count')] } })
     await world.lose({ key: '1' })
@@ -247,7 +247,7 @@ describe('when an event is hard to trace, `verify`', () => {
     })
   })
 
-  it('counts the event as unknown if it is so old that its ledger rows may have expired', async () => {
+  it('reports the event as unknown if its ledger rows may have expired', async () => {
     const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
     await world.deliver({})
     await world.write({ key: 'late' })
@@ -262,7 +262,7 @@ describe('when an event is hard to trace, `verify`', () => {
     expect(await world.check()).toMatchObject({ ok: true, checked: 2, unknownBecause: { 'too-old': 2 } })
   })
 
-  it("counts the event as unknown if the consumer's custom decoder may change its type (`decodeFirst`)", async () => {
+  it('reports the event as unknown if a custom decoder may change its type', async () => {
     const decoding = { decodeFirst: true, decode: () => undefined }
     const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')], ...decoding } })
     await world.deliver({})
@@ -301,7 +301,7 @@ describe('when an event is hard to trace, `verify`', () => {
       },
     ],
     ['BatchGetItem', { unaccounted: 1, unknown: 0, checked: 2 }],
-  ] as const)('does not report success for a lost event when IAM denies dynamodb:%s', async ([action, expected]) => {
+  ] as const)('does not report success when IAM denies dynamodb:%s', async ([action, expected]) => {
     const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
     await world.deliver({})
     await world.lose({})
@@ -336,7 +336,7 @@ it.for([
   [{ accept: { by: 'ann' } }, /accept.reason must be set/],
   [{ repair: ANN, accept: ANN }, /cannot be combined/],
   [{ after: 1 }, /"after" is not an option/],
-] as const)('`verify` rejects the invalid options %j', async ([options, message]) => {
+] as const)('`verify` rejects invalid options: %j', async ([options, message]) => {
   const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
   await expect(verify(world.system, options as never)).rejects.toThrow(message)
 })

@@ -15,8 +15,8 @@ import { ANN, createRecorder, HOUR, LATER, openVerified, openWatched } from '../
 const lost = (id: string, ...handlers: string[]) => ({ id, consumer: 'shop', handlers })
 const ALL = { select: { all: true }, ...ANN } as const
 
-describe('with the handler list that each consumer version writes to the ledger (its manifest),', () => {
-  it('an invocation does not return before that list is written', async () => {
+describe('consumer versions in the ledger', () => {
+  it("an invocation does not return until the consumer's handler list is saved", async () => {
     const kit = createFailureKit({ handlers: [createRecorder().handler('pay')] })
     const answer = Promise.withResolvers<void>()
     kit.wire.around = (action, send) => (action === 'UpdateItem' ? answer.promise.then(send) : send())
@@ -29,7 +29,7 @@ describe('with the handler list that each consumer version writes to the ledger 
     await invoking
   })
 
-  it('`verify` assumes the shortest ledger retention that any version has stored with its list', async () => {
+  it('`verify` uses the shortest ledger retention of all consumer versions', async () => {
     const handlers = [createRecorder().handler('pay')]
     const world = await openVerified({ shop: { handlers } })
     const running = { ...describeRunning({ name: 'shop', handlers }), queueUrl: world.queue.url }
@@ -42,7 +42,7 @@ describe('with the handler list that each consumer version writes to the ledger 
     for (const { expires } of stored) expect(Number(expires?.N) * 1000).toBeGreaterThan(world.clock.now() + 365 * DAY)
   })
 
-  it("an event's ledger row keeps naming the version that first received it, even if another version retries it", async () => {
+  it("an event's ledger row keeps its original consumer version when a newer version retries the event", async () => {
     const world = await openWatched()
     world.retrying.add('pay 1')
     const id = await world.deliver({ key: '1' })
@@ -54,7 +54,7 @@ describe('with the handler list that each consumer version writes to the ledger 
     expect(await rowOf()).toMatchObject({ status: { S: 'done' }, version: { S: version } })
   })
 
-  it("`verify` reports a lost event for the deployed version's handlers, not for those of a newer canary", async () => {
+  it('`verify` attributes a lost event to the deployed handlers, not to those of a newer canary', async () => {
     const { handler } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay')] } })
     await world.deliver({})
@@ -85,7 +85,7 @@ describe('`verify` still reports a lost event', () => {
     expect(await world.check()).toMatchObject({ events: [lost(id, 'shop/pay')] })
   })
 
-  it('if the event had earlier been a dead letter because no handler was deployed for it', async () => {
+  it('if the event was once dead-lettered for lack of a handler', async () => {
     const { handler, retrying } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay')] } })
     world.deploy({ handlers: [handler('track', 'parcel.lost')] })
@@ -113,7 +113,7 @@ describe('`verify` still reports a lost event', () => {
     expect(await world.check()).toMatchObject({ waiting: 1, events: [lost(id, 'shop/pay')] })
   })
 
-  it('if a paused handler is delaying only other events, such as those of another group', async () => {
+  it('if a pause delays only other events', async () => {
     const { handler } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay'), handler('track', 'parcel.lost')] } })
     await world.deliver({})
@@ -154,7 +154,7 @@ describe('`verify` does not report as lost', () => {
     expect(await world.check()).toMatchObject({ ok: true, waiting: 1 })
   })
 
-  it('a redriven event that is queued behind a retry in its group', async () => {
+  it('a redriven event while an earlier event of its group awaits a retry', async () => {
     const world = await openWatched()
     world.retrying.add('pay 1')
     await world.deliver({ key: '1', group: 'g' })
@@ -167,7 +167,7 @@ describe('`verify` does not report as lost', () => {
     expect(await world.check()).toMatchObject({ ok: true })
   })
 
-  it('an event whose group is held up by a newly added handler that is paused', async () => {
+  it('an event that waits in its group for a new, paused handler', async () => {
     const { handler, retrying } = createRecorder()
     const [pay, track] = [handler('pay'), handler('track', 'parcel.lost')]
     const world = await openVerified({ shop: { handlers: [pay, track] } })
@@ -181,7 +181,7 @@ describe('`verify` does not report as lost', () => {
     expect(await world.check()).toMatchObject({ ok: true, waiting: 1 })
   })
 
-  it('an event that `verify --repair` resent and that the handler then handled under a new name', async () => {
+  it('a resent event that was handled after a handler rename', async () => {
     const world = await openWatched()
     await world.lose({})
     world.skip(LATER)
@@ -194,7 +194,7 @@ describe('`verify` does not report as lost', () => {
 })
 
 describe('`verify`', () => {
-  it('cannot tell whether an event arrived if the relay has reached only some of its destinations so far', async () => {
+  it('reports an event as unknown if the relay has reached only some of its destinations', async () => {
     const world = await openWatched()
     await world.write({ key: 'half' })
     const { dynamo, outboxTable: TableName } = world.system
@@ -204,30 +204,27 @@ describe('`verify`', () => {
     expect(await world.check()).toMatchObject({ unknownBecause: { 'not-recorded': 1 } })
   })
 
-  it.for(['event', 'letter'])(
-    'reports an incomplete check if ledger access is denied partway through (while looking up the %s)',
-    async (kind) => {
-      const world = await openWatched()
-      world.refusing.add('pay 1')
-      const id = await (kind === 'event' ? world.lose({}) : world.deliver({ key: '1' }))
-      await redrive(world.system, ALL)
-      if (kind === 'letter') await world.expire(id)
-      world.skip(LATER)
-      const failing = (name: string) =>
-        through(world.system.dynamo, (request, send) =>
-          request.name === 'Query' && JSON.stringify(request.input).includes(id)
-            ? Promise.reject(awsError(name))
-            : send(),
-        )
-      expect(await world.check({}, { ...world.system, dynamo: failing('AccessDeniedException') })).toMatchObject({
-        ok: false,
-        unchecked: [expect.stringContaining('the events of shop')],
-      })
-      await expect(world.check({}, { ...world.system, dynamo: failing('TimeoutError') })).rejects.toThrow()
-    },
-  )
+  it.for(['event', 'letter'])('reports an incomplete check if IAM denies a single ledger lookup: %s', async (kind) => {
+    const world = await openWatched()
+    world.refusing.add('pay 1')
+    const id = await (kind === 'event' ? world.lose({}) : world.deliver({ key: '1' }))
+    await redrive(world.system, ALL)
+    if (kind === 'letter') await world.expire(id)
+    world.skip(LATER)
+    const failing = (name: string) =>
+      through(world.system.dynamo, (request, send) =>
+        request.name === 'Query' && JSON.stringify(request.input).includes(id)
+          ? Promise.reject(awsError(name))
+          : send(),
+      )
+    expect(await world.check({}, { ...world.system, dynamo: failing('AccessDeniedException') })).toMatchObject({
+      ok: false,
+      unchecked: [expect.stringContaining('the events of shop')],
+    })
+    await expect(world.check({}, { ...world.system, dynamo: failing('TimeoutError') })).rejects.toThrow()
+  })
 
-  it('reports a lost dead letter as not repaired if SQS rejects the message that --repair resends', async () => {
+  it('reports a lost redrive as unrepaired if SQS rejects the resent message', async () => {
     const world = await openWatched()
     world.refusing.add('pay 1')
     await world.deliver({ key: '1' })
@@ -241,7 +238,7 @@ describe('`verify`', () => {
     expect(result).toMatchObject({ repaired: 0, unrepaired: { refused: 1 } })
   })
 
-  it('with --accept does not acknowledge a new loss that the scheduled `verify` Lambda finds at the same time', async () => {
+  it('acknowledges with --accept only its own findings, not those of a concurrent scheduled run', async () => {
     const world = await openWatched()
     await world.lose({})
     world.skip(LATER)
@@ -260,7 +257,7 @@ describe('`verify`', () => {
   })
 })
 
-it("`verify --repair` does not resend a newer event that has meanwhile reused the lost event's idempotency key", async () => {
+it("`verify --repair` does not resend a newer event that reuses the lost event's key", async () => {
   const world = await openWatched()
   const id = await world.lose({ key: '1' })
   world.skip(LATER)

@@ -73,12 +73,12 @@ async function openCampaign(
   }
 }
 
-describe.each(CHANGES)('when a deployment adds %s that has not received any event yet,', (change) => {
+describe.each(CHANGES)('right after a deployment adds %s,', (change) => {
   it.each([
     ['scheduled events', { isScheduled: true }],
     ['scheduled events before the sweeper has saved the new routes', { isScheduled: true, hasOldRoutes: true }],
     ['queued events', {}],
-  ])("`discard --related` still stops a fan-out's %s", async (_, options) => {
+  ])("`discard --related` stops a fan-out's %s", async (_, options) => {
     for (const declares of ['types', 'hash', 'names'] as const) {
       const { system, id, finish } = await openCampaign(change, { ...options, declares })
       const result = await discardRelated(system, { id }, ANN)
@@ -91,7 +91,7 @@ describe.each(CHANGES)('when a deployment adds %s that has not received any even
   })
 
   it.each(['types', 'hash'] as const)(
-    "`discard --related` stops the new handler's events even if the outbox table still has the old routes (SSM parameter has: %s)",
+    "`discard --related` stops the new handler's events despite outdated stored routes (SSM parameter has: %s)",
     async (declares) => {
       const { system, id, finish } = await openCampaign(change, {
         declares,
@@ -114,7 +114,7 @@ describe.each(CHANGES)('when a deployment adds %s that has not received any even
   })
 
   it.each([true, false])(
-    '`discard --related` reports the events that it could not stop if the deployment does not list its handlers (scheduled: %s)',
+    '`discard --related` reports the events it cannot stop if the deployment lists no handlers (scheduled: %s)',
     async (isScheduled) => {
       const { system, id, finish } = await openCampaign(change, { declares: 'nothing', isScheduled })
       const stopped = change !== 'a new consumer'
@@ -123,12 +123,12 @@ describe.each(CHANGES)('when a deployment adds %s that has not received any even
     },
   )
 
-  it('`discard --related` reports that the fan-out may continue if a custom decoder may change event types (`decodeFirst`)', async () => {
+  it('`discard --related` reports the fan-out as not stopped if a custom decoder may change event types', async () => {
     const { system, id } = await openCampaign(change, { decodeFirst: true })
     expect(await discardRelated(system, { id }, ANN)).toMatchObject({ stopped: false, rows: 3 })
   })
 
-  it('`show`, `map`, `forget` and `pause` already know the new handler', async () => {
+  it('`show`, `map`, `forget` and `pause` recognize the new handler before its first event', async () => {
     const { system, id, finish } = await openCampaign(change)
     const { totals } = (await showEvent(system, { id }, { totals: true })) ?? {}
     expect(totals).toMatchObject({ unfinished: 3, handlers: { 'mail/send': { 'not started': 3 } } })
@@ -160,9 +160,9 @@ describe.each(CHANGES)('when a deployment adds %s that has not received any even
   })
 })
 
-describe("when a consumer's SSM parameter does not list its event types, `discard --related`", () => {
+describe("without event types in the consumer's SSM parameter, `discard --related`", () => {
   it.each(['hash', 'names'] as const)(
-    "also stops a handler that has only just subscribed to the fan-out's event type (the parameter has: %s)",
+    "also stops a handler that has just subscribed to the fan-out's event type (parameter has: %s)",
     async (declares) => {
       const world = openFanOut()
       const withLog = (...types: string[]) => [
@@ -180,7 +180,7 @@ describe("when a consumer's SSM parameter does not list its event types, `discar
     },
   )
 
-  it('avoids ledger writes for unrelated handlers by using the handler list that the running consumer recorded', async () => {
+  it('writes no ledger rows for handlers of unrelated event types', async () => {
     const world = openFanOut()
     const handlers = [...world.handlers, ...Array.from({ length: 100 }, (_, n) => on(`t${n}`, `h${n}`, () => {}))]
     world.shop.deploy({ handlers })

@@ -59,11 +59,11 @@ it.each([
   ['shpo', 'shop'],
   ['pay', 'shop/pay'],
   ['shop/audit', undefined],
-])('didYouMean for the mistyped handler name %s suggests %s', (name, meant) => {
+])('didYouMean suggests a similar handler name, if there is one: %s → %s', (name, meant) => {
   expect(didYouMean(name, ['shop/pay', 'shop/send-confirmation'])).toBe(meant ? ` Did you mean ${meant}?` : '')
 })
 
-describe('a handler name that does not exist, given to a command,', () => {
+describe('an unknown handler name', () => {
   const commands = (system: OutboxSystem, name: string, dryRun = false) => [
     () => replay(system, { ...REPLAY, handlers: [name], dryRun }),
     () => replay(system, { ...REPLAY, handlers: [name], onEstimate: () => false }),
@@ -71,7 +71,7 @@ describe('a handler name that does not exist, given to a command,', () => {
     () => pause(system, { ...ANN, name, dryRun }),
   ]
 
-  it('causes an error if the CLI knows which handlers are deployed, and only a warning otherwise', async () => {
+  it('causes an error if the deployed handlers are known, and a warning otherwise', async () => {
     const { order, changed, system, queue } = await open()
     await order('dead')
     const declared = changed({ handlers: ['shop/pay', 'shop/new'] })
@@ -104,7 +104,7 @@ describe('a handler name that does not exist, given to a command,', () => {
     expect(await runCommand(line)).toMatchObject({ code: 2, err: expect.stringContaining('Nothing was sent.') })
   })
 
-  it('is still accepted by `pause`, but not by `replay`, if an earlier deployment had that handler', async () => {
+  it('is accepted by `pause` but rejected by `replay` if the handler used to exist', async () => {
     const { order, changed } = await open()
     await order('1')
     const declared = changed({ handlers: ['shop/charge'] })
@@ -116,7 +116,7 @@ describe('a handler name that does not exist, given to a command,', () => {
   })
 })
 
-it('`replay` and `pause` find a consumer whose name in the deployment differs from the name in its code', async () => {
+it('`replay` and `pause` find a consumer that has different names in the deployment and the code', async () => {
   const { order, changed, run, runs, dropManifests, system, skip } = await open()
   await order('1')
   const named = changed({ name: 'Shop' })
@@ -147,7 +147,7 @@ it('`replay` and `pause` find a consumer whose name in the deployment differs fr
   expect(await pause(named, { ...ANN, name: 'shop/pay' })).toMatchObject({ confirmed: true, handlers: ['shop/pay'] })
 })
 
-it('`pause` recognizes a handler by its ledger rows when the consumer has not recorded its handlers', async () => {
+it("`pause` finds a handler by its ledger rows if the consumer's handler list is missing", async () => {
   const { order, deploy, handler, dropManifests, where } = await open()
   deploy({ handlers: [handler('pay'), handler('mail')] })
   await order('1')
@@ -163,7 +163,7 @@ it('`pause` recognizes a handler by its ledger rows when the consumer has not re
 })
 
 describe('`replay --missing`', () => {
-  it('skips events that are so old that the ledger no longer shows whether they were handled', async () => {
+  it("skips events that are older than the ledger's retention", async () => {
     const { order, scan, ledger, skip, system, write, relayPending, queue } = await open()
     await order('old')
     skip(31 * DAY)
@@ -176,7 +176,7 @@ describe('`replay --missing`', () => {
     expect(await replay(system, MISSING)).toMatchObject({ replayed: 1, tooOld: 1 })
   })
 
-  it('warns if the handler may have been renamed and may have handled the events under its old name', async () => {
+  it('warns if the handler may have handled the events under a previous name', async () => {
     const { order, deploy, handler, system, skip, clock } = await open()
     await order('1')
     const ask = (name: string, more = {}) => replay(system, { ...MISSING, handlers: [name], dryRun: true, ...more })
@@ -209,7 +209,7 @@ describe('`replay --missing`', () => {
   })
 
   it.each([0, 6])(
-    'warns of lost events that have already expired only if the consumer was far behind (%i days behind)',
+    'warns that expired events may be lost only if the consumer was far behind (%i days behind)',
     async (days) => {
       // Use a DynamoDB emulator, because the in-memory fake does not report a table's creation time.
       const dynamo = await openDynamo({ onEngine: true })
@@ -228,7 +228,7 @@ describe('`replay --missing`', () => {
   )
 })
 
-it('`redrive` warns about ordering only if the group has later events of a type that the handler subscribes to', async () => {
+it('`redrive` warns about ordering only if the group has later events for the same handler', async () => {
   const refuse = on(['order.placed', 'order.paid'], 'pay', () => Promise.reject(permanentError('refused')))
   const { order, write, relayPending, system, dropManifests } = await open({
     handlers: [refuse, on('parcel.lost', 'track', () => {})],
@@ -247,7 +247,7 @@ it('`redrive` warns about ordering only if the group has later events of a type 
   expect(await overtaken()).toEqual(['unknown'])
 })
 
-it('`status` mentions event types that are not routed to their consumer, and replays that were interrupted', async () => {
+it('`status` lists unrouted event types and interrupted replays', async () => {
   const { order, system, queue, clock, skip, where } = await open()
   const region = await engine.client.config.region()
   for (const key of ['1', '2']) await order(key, 'g')
@@ -281,7 +281,7 @@ it('`status` mentions event types that are not routed to their consumer, and rep
   }
 })
 
-it('`forget` reports no remaining data in an empty queue that the event was not routed to', async () => {
+it('`forget` does not warn about an empty queue that the event was not routed to', async () => {
   const { order, write, relayPending, system } = await open(
     {},
     { parcels: { handlers: [on('parcel.lost', 'track', () => {})] } },
@@ -302,7 +302,7 @@ it.each([
   ['after the erasure', -1, [], false],
   ['in the same second, from a partly sent event', 0, ['shop'], false],
 ])(
-  "`forget` trusts an outbox row's record of where the event was sent only if that record is complete (written %s)",
+  "`forget` ignores an event's recorded destinations if they may be incomplete: recorded %s",
   async (_, offset, accepted, isTrusted) => {
     const { order, scan, system } = await open()
     await order('1')
@@ -316,7 +316,7 @@ it.each([
   },
 )
 
-describe("when a just-sent event is erased and a consumer's queue looks empty, `forget`", () => {
+describe("when a consumer's queue looks empty, `forget`", () => {
   const queueUrl = 'http://127.0.0.1/1/mail.fifo'
   const taking = (type: string) => [{ name: 'mail', handlers: [{ name: 'send', types: [type] }], ignore: [] }]
   const direct = [{ to: [{ queueUrl }] }]
@@ -355,12 +355,12 @@ describe("when a just-sent event is erased and a consumer's queue looks empty, `
   })
 })
 
-describe('while an unrelated message is in flight in a queue, `forget`', () => {
+describe('with an unrelated message in flight, `forget`', () => {
   const slow = on('parcel.lost', 'track', () => Promise.reject(retryLater({ seconds: 3600 })))
   const queuesOf = async (system: OutboxSystem, key = '1') =>
     (await forget(system, { source: 'shop', key }, ANN)).remains?.map(({ name }) => name)
 
-  it('reports that data may remain in that queue only if the erased event was sent there', async () => {
+  it('warns about the queue only if the erased event may have been sent there', async () => {
     const { order, write, run, relayPending, skip, system } = await open({}, { parcels: { handlers: [slow] } })
     await order('1')
     skip(5 * DAY)

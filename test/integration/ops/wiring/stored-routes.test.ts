@@ -42,7 +42,7 @@ async function open() {
   return { ...world, fault, writes, sweep, to: queue(), queueTo: queue, wiring: () => readWiring(system, new Set()) }
 }
 
-it('the sweeper saves a copy of its routing rules in the outbox table only when they change', async () => {
+it('the sweeper saves its routes in the outbox table only when they change', async () => {
   const { sweep, queueTo, queue, writes, wiring, scan, system } = await open()
   const routes = Array.from({ length: 25 }, (_, n) => ({
     type: Array.from({ length: 10 }, (_, m) => `com.example.service${n}.something${m}.happened`),
@@ -59,7 +59,7 @@ it('the sweeper saves a copy of its routing rules in the outbox table only when 
   expect((await wiring()).routes).toHaveLength(24)
 })
 
-it("readWiring returns no routes if the sweeper's copy of them in the outbox table may be outdated", async () => {
+it('readWiring returns no routes if the stored routes may be outdated', async () => {
   const { sweep, to, wiring, fault, clock, system, scan, skip } = await open()
   expect((await wiring()).routes).toBeUndefined()
   await sweep([{ to }])

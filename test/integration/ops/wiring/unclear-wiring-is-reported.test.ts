@@ -54,7 +54,7 @@ const queries = (pk: string) => (request: Request) =>
 const isManifest = (pk: string): boolean => pk === 'manifests'
 
 describe('when IAM denies a read,', () => {
-  it('`replay` still works, with a warning, if it cannot look up which handlers the consumer has', async () => {
+  it("`replay` continues with a warning if it cannot read the consumer's handler list", async () => {
     const { order, denying } = await open()
     await order('1')
     expect(await replay(denying(queries('manifests')), { ...MISSING, missing: false })).toMatchObject({
@@ -70,14 +70,14 @@ describe('when IAM denies a read,', () => {
     expect(report).toEqual({ row: 'forgotten', entries: 1, messages: 0 })
   })
 
-  it('`status` says that it could not check for interrupted replays or for the last scheduled `verify` result', async () => {
+  it('`status` lists the checks that it had to skip', async () => {
     const { denying } = await open()
     const { unchecked } = await readStatus(denying((one) => queries('H#replay')(one) || queries('H#verifier')(one)))
     for (const what of ['unfinished replays', 'the last result of the verifier'])
       expect(unchecked).toContainEqual(expect.stringContaining(what))
   })
 
-  it("`replay --missing` warns that older events may have expired if it cannot read the outbox table's age with DescribeTable", async () => {
+  it('`replay --missing` warns that older events may have expired if it cannot call DescribeTable', async () => {
     const { order, denying, system } = await open()
     await order('1')
     const options = { ...MISSING, group: 'any' }
@@ -87,8 +87,8 @@ describe('when IAM denies a read,', () => {
   })
 })
 
-describe('when a command is given a handler name,', () => {
-  it('`pause` accepts an unknown consumer in that name, but `redrive --as` rejects it', async () => {
+describe('handler names in commands', () => {
+  it('`pause` accepts a handler of an unknown consumer, but `redrive --as` rejects one', async () => {
     const refuse = on('order.placed', 'pay', () => Promise.reject(permanentError('refused')))
     const { order, system, declaring } = await open({ handlers: [refuse] })
     await order('1')
@@ -98,7 +98,7 @@ describe('when a command is given a handler name,', () => {
     ).rejects.toThrow('Did you mean shop/charge? Nothing was sent.')
   })
 
-  it('`pause` pauses the handler in every ledger table that has rows for it', async () => {
+  it('`pause` applies to every ledger table that has rows for the handler', async () => {
     const { order, system, ledger, scan } = await open(undefined, { older: { handlers: [handler('pay', 'other')] } })
     await order('1')
     const TableName = system.consumers[1]?.ledgerTable
@@ -110,7 +110,7 @@ describe('when a command is given a handler name,', () => {
 })
 
 describe('`replay --missing`', () => {
-  it("sends events of any type if the consumer's `decode` function may change the type", async () => {
+  it('does not filter by event type if a custom decoder may change the type', async () => {
     const { order, write, relayPending, queue, system } = await open({
       handlers: [handler('pay')],
       decodeFirst: true,
@@ -122,7 +122,7 @@ describe('`replay --missing`', () => {
     expect(await replay(system, MISSING)).toMatchObject({ replayed: 1 })
   })
 
-  it('sends events of any type if the consumer has not recorded which types its handlers take', async () => {
+  it("does not filter by event type if the consumer's handler list is missing", async () => {
     const { order, write, relayPending, queue, system, dropFromLedger } = await open()
     await order('1')
     await dropFromLedger(isManifest)
@@ -131,7 +131,7 @@ describe('`replay --missing`', () => {
     expect(await replay(system, MISSING)).toMatchObject({ replayed: 1 })
   })
 
-  it('selects events by the types that the deployed version handles, even if a canary with other types ran more recently', async () => {
+  it('filters by the event types of the deployed version, not those of a newer canary', async () => {
     const { order, write, relayPending, queue, deploy, skip, declaring } = await open()
     await order('1')
     skip(MINUTE)
@@ -142,7 +142,7 @@ describe('`replay --missing`', () => {
     expect(await replay(declaring('shop/pay'), MISSING)).toMatchObject({ replayed: 2 })
   })
 
-  it('does not rerun events whose ledger rows expired under an earlier, shorter ledger retention (`keepDays`)', async () => {
+  it('skips events whose ledger rows expired under an earlier, shorter `keepDays` setting', async () => {
     const { order, system, ledger, queue, clock, skip, dropFromLedger } = await open()
     await order('1')
     const outline = { name: 'shop', handlers: [{ name: 'pay', types: ['order.placed'] }], ignore: [] }
@@ -154,7 +154,7 @@ describe('`replay --missing`', () => {
     expect(await replay(system, MISSING)).toMatchObject({ replayed: 0, tooOld: 1 })
   })
 
-  it("skips events that are older than the ledger's retention, which it estimates from row TTLs if an older release did not record it", async () => {
+  it("infers the ledger's retention from row TTLs if an older release did not record it", async () => {
     const { order, write, relayPending, queue, system, ledger, scan, skip, deploy, dropFromLedger } = await open()
     await order('1')
     await write({ key: 'handled or lost' }).then(relayPending)
@@ -179,7 +179,7 @@ describe('`replay --missing`', () => {
     })
   })
 
-  it('does not suspect a handler rename if the removed handler subscribed to a different event type', async () => {
+  it('does not warn of a handler rename if the old handler subscribed to a different event type', async () => {
     const { order, deploy, skip, system } = await open({ handlers: [handler('track', 'parcel.lost')] })
     await order('1', 'parcel.lost')
     skip(MINUTE)
@@ -198,7 +198,7 @@ describe('`replay --missing`', () => {
   })
 })
 
-describe('`forget` reports that data may remain in a queue that is not empty', () => {
+describe('`forget` warns that data may remain in a non-empty queue', () => {
   const slow = on('parcel.lost', 'track', () => Promise.reject(retryLater({ seconds: 3600 })))
   const queuesOf = async (system: OutboxSystem) =>
     (await forget(system, { source: 'shop', key: '1' }, ANN)).remains?.map(({ name }) => name)
@@ -241,14 +241,14 @@ describe('`forget` reports that data may remain in a queue that is not empty', (
     expect(await queuesOf(system)).toEqual(['shop.fifo'])
   })
 
-  it("if the consumer ignores the event's type but may not have received the message yet", async () => {
+  it("if the consumer ignores the event's type but may not have received the event yet", async () => {
     const { system, write, relayPending } = await openBusy({ ignore: ['order.placed'] })
     expect(await queuesOf(system)).toBeUndefined()
     await write({ type: 'parcel.lost' }).then(relayPending)
     expect(await queuesOf(system)).toEqual(['shop.fifo'])
   })
 
-  it('if IAM denies checking whether the event is queued behind a retry in its group', async () => {
+  it("if IAM denies the query for retries in the event's group", async () => {
     const { system, denying } = await openBusy({ ignore: ['order.placed'] }, 'g')
     expect(await queuesOf(system)).toBeUndefined()
     expect(await queuesOf(denying(({ input }) => input['IndexName'] === 'open'))).toEqual(['shop.fifo'])

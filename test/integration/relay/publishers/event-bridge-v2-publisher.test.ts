@@ -54,7 +54,7 @@ const EVENT = { specversion: '1.0', id: 'e-1', source: 'shop', type: 'order.plac
 const message = (groupId: string, body = JSON.stringify(EVENT)) => ({ groupId, deduplicationId: 'e-1', body })
 const ACCEPTED = { status: 'accepted' }
 
-it('the publisher counts an event as accepted if the bus dropped it as a duplicate', async () => {
+it('the publisher returns `accepted` if the bus drops an event as a duplicate', async () => {
   const { publish, stored, name } = await startBus()
   for (const _time of [1, 2]) expect(await publish([message('shop/ann')])).toEqual([ACCEPTED])
   const sent = Array.from(stored, ([key, { Data = [] }]) => [key, Buffer.from(Data).toString()])
@@ -84,7 +84,7 @@ it('the publisher sends an event of exactly `maxBytes`, and rejects one that is 
   expect(outcomes).toMatchObject([ACCEPTED, { status: 'refused' }])
 })
 
-it('the publisher fails if its ARN refers to a bus that does not exist, or to a classic bus instead of a v2 bus', async () => {
+it('the publisher fails for the ARN of a nonexistent or classic bus', async () => {
   await startBus()
   const { publish } = createEventBridgeV2Publisher({ busArn: busArn.replace('shop', 'gone') })
   expect(await publish([message('g')])).toEqual([{ status: 'failed', reason: 'ResourceNotFoundException' }])
@@ -96,7 +96,7 @@ it.each([
   ['PutRawEvents', EVENT],
   ['PutEvents with a CloudEvent', { id: 'other', source: 's', 'detail-type': 't', detail: EVENT }],
   ['PutEvents', { id: 'e-1', source: 'shop', 'detail-type': 'order.placed', detail: EVENT.data }],
-])('a consumer decodes an event sent by %s, with or without EventBridge metadata', (_, Data) => {
+])('a consumer decodes an event with or without EventBridge metadata: sent by %s', (_, Data) => {
   const { content } = unwrapBody(JSON.stringify(Data))
   expect(content).toMatchObject({ ok: true, event: { id: 'e-1', type: 'order.placed', data: EVENT.data } })
   const metadata = { Metadata: { tenant: 'a' }, SystemMetadata: { 'aws:EventId': '1', 'aws:DeliveryType': 'REPLAY' } }
