@@ -51,7 +51,7 @@ it.each<[string, readonly string[], Throw]>([
     (why, name) => wrapped(`update t set a = '${name}', ${'b = c, '.repeat(90)}`, why),
   ],
   ['long Japanese text', SQL, (why) => wrapped('注文'.repeat(200), why)],
-])('listDeadLetters groups dead letters by cause if the error message is %s', async (_, causes, errorOf) => {
+])('listDeadLetters groups dead letters by cause in various error message formats: %s', async (_, causes, errorOf) => {
   const { direct } = await openDead(causes, errorOf)
   const { groups, items } = await listDeadLetters(direct)
   expect(
@@ -62,14 +62,14 @@ it.each<[string, readonly string[], Throw]>([
     expect(await redrive(direct, { select: { failure }, ...ANN })).toMatchObject({ done: 3 })
 })
 
-it('`redrive` still accepts an error pattern as an earlier release printed it, to select dead letters', async () => {
+it('`redrive` still selects dead letters by an error pattern that an earlier release printed', async () => {
   const { direct } = await openDead(CARD, (code, name) => json({ code, name }))
   const failure = failureKind('Error: {"code":"card_expired","name":"ann"}')
   expect(failure).toBe('Error: {…:…,…:…}')
   expect(await redrive(direct, { select: { failure }, ...ANN })).toMatchObject({ done: 6 })
 })
 
-it("a worker that truncates a long error message keeps the text of the error's `cause`", () => {
+it("a worker keeps the error's `cause` when it truncates a long error message", () => {
   for (let length = 400; length < 600; length += 1) {
     const answer = gaveUp('accounting/store-invoice', thrownReason(wrapped('q'.repeat(length), 'deadlock detected')))
     expect('reason' in answer && failureReason(answer.reason)).toMatch(

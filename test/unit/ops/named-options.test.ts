@@ -4,7 +4,7 @@ import type * as ops from '../../../src/ops/index.ts'
 type Name = string | undefined
 type OptionsOf<Call extends (...args: never) => unknown> = NonNullable<Parameters<Call>[1]>
 
-it('the exported option types of `redrive`, `replay` and others declare filters such as `source` as a single string', () => {
+it('exported types such as ReplayOptions declare each filter as a string, not an array', () => {
   expectTypeOf<ops.Selection['handler' | 'failure' | 'source' | 'group']>().toEqualTypeOf<Name>()
   expectTypeOf<(ops.RedriveOptions | ops.ActOptions)['select']>().toEqualTypeOf<ops.Selection>()
   expectTypeOf<ops.DeadLetterOptions['select']>().toEqualTypeOf<ops.Selection | undefined>()
@@ -13,7 +13,7 @@ it('the exported option types of `redrive`, `replay` and others declare filters 
   expectTypeOf<ops.RetryOptions['handler']>().toEqualTypeOf<Name>()
 })
 
-it('`redrive`, `replay` and other operator functions accept a string or an array for filters such as `source`', () => {
+it('functions such as `redrive` and `replay` accept a string or an array as a filter', () => {
   type Lists = { handler: string[]; source: string[]; group: string[] }
   expectTypeOf<ops.RedriveOptions | { by: string; select: Lists }>().toExtend<OptionsOf<typeof ops.redrive>>()
   expectTypeOf<ops.DeadLetterOptions | { select: Lists }>().toExtend<OptionsOf<typeof ops.listDeadLetters>>()

@@ -37,7 +37,7 @@ describe('concurrent transact calls for the same group', () => {
     expect(results.map(({ events }) => (events[0]?.sequence ?? 0) % 1e9)).toEqual(results.map((_, n) => n + 1))
   })
 
-  it('run one at a time within a process, even if each uses its own createOutbox instance', async () => {
+  it('run one at a time, even across createOutbox instances in one process', async () => {
     const options = { client: createFakeDynamo().client, ...where, clock: createManualClock() }
     const results = await Promise.all(
       Array.from({ length: 100 }, () => createOutbox(options).transact({ events: [event] })),
@@ -56,7 +56,7 @@ describe('concurrent transact calls for the same group', () => {
   )
 
   it.each([{}, { deadline: NOON + 60_000 }])(
-    'all commit with few retries after DynamoDB was unresponsive for a few seconds (options: %o)',
+    'all commit with few retries after DynamoDB hangs for a few seconds: %o',
     async (more) => {
       const clock = { ...createManualClock(NOON), random: () => 0.5 }
       const dynamo = createFakeDynamo()
@@ -81,7 +81,7 @@ describe('concurrent transact calls for the same group', () => {
     },
   )
 
-  it('do not deadlock if each call also writes to a second group', async () => {
+  it('do not deadlock if they write to two groups in opposite order', async () => {
     expect(await starts([['a', 'b'], 200], [['c'], 200], [['b', 'a'], 200], [['a'], 200])).toEqual([0, 0, 200, 400])
   })
 
@@ -93,9 +93,9 @@ describe('concurrent transact calls for the same group', () => {
   })
 
   it.each([
-    ['read the next sequence number again after a conflict', [], [1, 2]],
-    ['keep their sequence number on a retry if an earlier request may have been applied', [networkError()], [1, 1, 1]],
-  ])('%s', async (_, before, expected) => {
+    ['a new one after a conflict', [], [1, 2]],
+    ['the same one if an earlier request may have been applied', [networkError()], [1, 1, 1]],
+  ])('choose a safe sequence number for a retry: %s', async (_, before, expected) => {
     const options = { client: createFakeDynamo().client, ...where, clock: testClock() }
     const errors = [...before, transactionCanceled('TransactionConflict')]
     const numbers: number[] = []

@@ -80,17 +80,14 @@ describe("the client-side check of DynamoDB's transaction limits", () => {
     expect(refusal({ writes: [{} as never] })).toBe('taken')
   })
 
-  it(
-    "requires an event's outbox row to stay 2 KiB below the item size limit, leaving room for later updates",
-    proves('transaction-limits'),
-    () => {
-      const most = MAX_ITEM_BYTES - ROW_RESERVE_BYTES
-      expect(refusal({ rows: [rowOf(itemOf(most))] })).toBe('taken')
-      expect(refusal({ rows: [rowOf(itemOf(20)), rowOf(itemOf(most + 1, 1), 1)] })).toContain(
-        'events[1] has 407553 bytes after compression, and 2048 must stay free',
-      )
-    },
-  )
+  it('requires an outbox row to stay 2 KiB below the item size limit', proves('transaction-limits'), () => {
+    // The 2 KiB leave room for later updates to the row.
+    const most = MAX_ITEM_BYTES - ROW_RESERVE_BYTES
+    expect(refusal({ rows: [rowOf(itemOf(most))] })).toBe('taken')
+    expect(refusal({ rows: [rowOf(itemOf(20)), rowOf(itemOf(most + 1, 1), 1)] })).toContain(
+      'events[1] has 407553 bytes after compression, and 2048 must stay free',
+    )
+  })
 
   it('accepts 4 MB in total, and rejects one byte more', proves('transaction-limits'), () => {
     const ten = Array.from({ length: 10 }, (_, n) => put(itemOf(MAX_ITEM_BYTES, n)))
@@ -124,7 +121,7 @@ describe('itemSize', () => {
   })
 })
 
-describe('the client-side check for two transaction actions on the same item', () => {
+describe('the client-side check for two actions on one item', () => {
   const key = { pk: { S: 'a' }, sk: { N: '1' } }
 
   const a = (text: string) => put({ ...key, a: { S: text } })

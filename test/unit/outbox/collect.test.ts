@@ -5,8 +5,8 @@ import { proves } from '../../support/cases.ts'
 
 const event = (key: string) => ({ source: 's', type: 't', key, data: null })
 
-describe('outbox.collect, which builds a transaction in a callback,', () => {
-  it('gathers writes, events and cancellations in call order', async () => {
+describe('outbox.collect', () => {
+  it("gathers the callback's writes, events and timer cancellations in call order", async () => {
     const gathered = await gather<number, string>(async (tx) => {
       tx.write(1, 2)
       tx.enqueue(event('a'))
@@ -23,7 +23,7 @@ describe('outbox.collect, which builds a transaction in a callback,', () => {
     expect(gathered).toEqual({ ...added, result: 'outer inner' })
   })
 
-  it('discards only the writes and events of a nested collect that throws', async () => {
+  it('drops the writes and events of a nested collect that throws, but keeps the rest', async () => {
     const gathered = await gather<number, void>(async (tx) => {
       tx.write(1)
       await tx
@@ -38,24 +38,20 @@ describe('outbox.collect, which builds a transaction in a callback,', () => {
     expect(gathered).toMatchObject({ writes: [1, 3], events: [] })
   })
 
-  it(
-    "throws if the callback's `tx` argument is used after the callback has finished",
-    proves('no-silent-exit'),
-    async () => {
-      const kept: Collector<number>[] = []
-      await gather<number, void>(async (tx) => {
-        await tx.collect((joined) => void kept.push(joined, tx))
-        expect(() => kept[0]?.write(1)).toThrow('Nothing can be added to this tx')
-      })
-      const message = 'Nothing can be added to this tx, because its collect has ended. Await all work inside collect.'
-      const refused = expect.objectContaining({ code: 'INVALID_USE', message })
-      for (const tx of kept) {
-        expect(() => tx.write(1)).toThrow(refused)
-        expect(() => tx.enqueue(event('a'))).toThrow(refused)
-        await expect(tx.collect(() => undefined)).rejects.toThrow(refused)
-      }
-    },
-  )
+  it('throws if `tx` is used after the callback has returned', proves('no-silent-exit'), async () => {
+    const kept: Collector<number>[] = []
+    await gather<number, void>(async (tx) => {
+      await tx.collect((joined) => void kept.push(joined, tx))
+      expect(() => kept[0]?.write(1)).toThrow('Nothing can be added to this tx')
+    })
+    const message = 'Nothing can be added to this tx, because its collect has ended. Await all work inside collect.'
+    const refused = expect.objectContaining({ code: 'INVALID_USE', message })
+    for (const tx of kept) {
+      expect(() => tx.write(1)).toThrow(refused)
+      expect(() => tx.enqueue(event('a'))).toThrow(refused)
+      await expect(tx.collect(() => undefined)).rejects.toThrow(refused)
+    }
+  })
 
   it('rejects if the callback returns while a nested collect is still running', proves('no-silent-exit'), async () => {
     const inner = Promise.withResolvers<void>()

@@ -77,20 +77,20 @@ describe('createOutbox', () => {
   })
 })
 
-describe('a transaction', () => {
+describe('outbox.transact', () => {
   it.each([
     [{ writes: {} }, 'writes must be an array of actions.'],
     [{ events: event }, 'events must be an array of events.'],
     [{ onExisting: 'skip' }, 'onExisting must be "cancel" or "commit".'],
     [{ event }, 'transact: "event" is not an option; allowed are writes,'],
-  ])('is rejected if it has the invalid options %j', async (options, message) => {
+  ])('rejects invalid options: %j', async (options, message) => {
     await expect(open().outbox.transact({ events: [event], ...options } as never)).rejects.toMatchObject({
       code: 'INVALID_SETTING',
       message: expect.stringContaining(message),
     })
   })
 
-  it('is rejected with a descriptive error if an item contains a Date', async () => {
+  it('throws a descriptive error if an item contains a Date', async () => {
     const documentClient = { send: () => {}, config: {} } as never
     const put = { Put: { TableName: 'orders', Item: { id: 'a', at: new Date(0) } } }
     const call = createOutbox({ documentClient, tableName: 'outbox' }).transact({ writes: [put] })
@@ -151,7 +151,7 @@ describe('a transaction', () => {
       'DynamoDB did not answer. It is not known whether the transaction was written. If an event of the call has a key, call again: nothing is written twice. Otherwise, read your data first.',
       {},
     ],
-  ])('maps the error "%s" to the code %s, with advice in the message', async (cause, code, message, details) => {
+  ])('maps a DynamoDB error to an error code with advice: "%s" to %s', async (cause, code, message, details) => {
     const call = open({ answers: always(cause) }).outbox.transact({ writes: [write], events: [event] })
     const error: unknown = await call.catch((thrown: unknown) => thrown)
     expect(error).toMatchObject({ code, message, cause })
@@ -162,7 +162,7 @@ describe('a transaction', () => {
   const unanswered = always(networkError())
   const [conflict, unknown] = [{ code: 'EVENT_CONFLICT' }, { code: 'OUTCOME_UNKNOWN' }]
   it.each<[what: string, found: Script['found'], outcome: object, OnExisting?]>([
-    ['succeeds if its own write is there', (row) => row, { duplicate: false }],
+    ['succeeds if the event was stored', (row) => row, { duplicate: false }],
     [
       'reports a duplicate if another call wrote the same event',
       another,
@@ -181,7 +181,7 @@ describe('a transaction', () => {
     ],
     ['reports an unknown outcome if that read fails too', () => expect.unreachable(), unknown],
   ])(
-    'whose response was lost reads its event back from the outbox table, and %s',
+    'reads its event from the outbox table after a lost response, and %s',
     async (_, found = () => undefined, outcome, onExisting = 'cancel') => {
       for (const answers of [unanswered, [awsError('IdempotentParameterMismatchException')]]) {
         const call = open({ answers, found }).outbox.transact({ events: [event], onExisting })
@@ -190,7 +190,7 @@ describe('a transaction', () => {
     },
   )
 
-  it('with onExisting: "commit" is retried without the events that already exist', async () => {
+  it('retries without the already stored events if onExisting is "commit"', async () => {
     const isStored = (key: string) => (rows: readonly Item[]) =>
       reasons(
         ...rows.map((row) =>
@@ -205,9 +205,9 @@ describe('a transaction', () => {
   })
 
   it.each([
-    ["keeps its event's sequence number if an earlier request may have been applied", [networkError()], 1],
-    ['picks a new sequence number if no earlier request can have been applied', [], 2],
-  ])('that is retried after a TransactionConflict %s', async (_, before, numbers) => {
+    ['keeps the sequence number if an earlier request may have been applied', [networkError()], 1],
+    ['picks a new sequence number if nothing was written', [], 2],
+  ])('retries after a TransactionConflict, and %s', async (_, before, numbers) => {
     const pages = [[], [{ sk: { S: '0099999999999999' } }]]
     const { outbox, sent } = open({ answers: [...before, transactionCanceled('TransactionConflict')], pages })
     await outbox.transact({ events: [auto] })
@@ -215,9 +215,9 @@ describe('a transaction', () => {
   })
 
   it.each([
-    ['reports an unknown outcome if an earlier response was lost', [networkError()], 'OUTCOME_UNKNOWN'],
-    ['reports that nothing was written if no response was lost', [], 'UNAVAILABLE'],
-  ])('that fails a condition and then cannot read the outbox table %s', async (_, before, code) => {
+    ['OUTCOME_UNKNOWN if an earlier response was lost', [networkError()], 'OUTCOME_UNKNOWN'],
+    ['UNAVAILABLE if no response was lost', [], 'UNAVAILABLE'],
+  ])('throws if it cannot read the outbox table after a failed condition: %s', async (_, before, code) => {
     const found = (): never => {
       throw awsError('AccessDeniedException')
     }
@@ -225,7 +225,7 @@ describe('a transaction', () => {
     await expect(outbox.transact({ events: [event] })).rejects.toMatchObject({ code })
   })
 
-  it('is retried for two minutes at most, even with a later `deadline`', async () => {
+  it('stops retrying after two minutes, even with a later `deadline`', async () => {
     const { outbox, clock } = open({ answers: Array(1000).fill(transactionCanceled('TransactionConflict')) })
     const begun = clock.now()
     const outcome = await outbox.commit({
@@ -310,7 +310,7 @@ describe('events in a transaction', () => {
   })
 })
 
-describe('the sequence numbers that the producer assigns within a group', () => {
+describe('automatic sequence numbers in a group', () => {
   const midnight = Date.UTC(2026, 10, 30)
   const firstToday = 20_787 * 1e9 + 1
   const firstYesterday = firstToday - 1e9
@@ -332,7 +332,7 @@ describe('the sequence numbers that the producer assigns within a group', () => 
     ])
   })
 
-  it("are not affected by a few items that another program wrote to the group's partition", async () => {
+  it("ignore a few unrelated items in the group's partition", async () => {
     expect(await numbersOf([[foreign], [foreign, foreign], [{}, row(9e15)]], auto)).toEqual([9e15 + 1])
     const { outbox, queries } = open({ pages: Array(30).fill([foreign]) })
     await expect(outbox.transact({ events: [auto] })).rejects.toMatchObject({
@@ -348,7 +348,7 @@ describe('the sequence numbers that the producer assigns within a group', () => 
     )
   })
 
-  it('cannot be used in a group whose earlier events were numbered by the caller', async () => {
+  it('are rejected if the group already has explicit sequence numbers', async () => {
     await expect(numbersOf([[row(41)]], auto)).rejects.toMatchObject({
       code: 'INVALID_EVENT',
       message: expect.stringContaining('numbers of your own'),
@@ -356,7 +356,7 @@ describe('the sequence numbers that the producer assigns within a group', () => 
   })
 
   it.each<[string, highest: number | undefined, now: number, next: number, others: number[]]>([
-    ["start at a number derived from today's date if the group is new", undefined, midnight + 300_000, firstToday, []],
+    ["start at today's first number if the group is new", undefined, midnight + 300_000, firstToday, []],
     [
       "continue from the group's highest number if that was assigned today",
       firstToday + 7,
@@ -364,23 +364,23 @@ describe('the sequence numbers that the producer assigns within a group', () => 
       firstToday + 8,
       [],
     ],
-    ['jump to a new, date-based range after midnight', firstYesterday + 57, midnight + 300_000, firstToday, []],
+    ['jump to a new range after midnight', firstYesterday + 57, midnight + 300_000, firstToday, []],
     ["never decrease, even if an earlier producer's clock was ahead", firstToday + 7, midnight - 1, firstToday + 8, []],
     [
-      "guard against a producer that is still using yesterday's date-based range just after midnight",
+      "check yesterday's range for a concurrent producer just after midnight",
       firstYesterday + 57,
       midnight,
       firstToday,
       [firstYesterday + 58],
     ],
     [
-      "guard against a producer that is already using tomorrow's date-based range just before midnight",
+      "check tomorrow's range for a concurrent producer just before midnight",
       firstYesterday + 57,
       midnight - 300_000,
       firstYesterday + 58,
       [firstToday],
     ],
-  ])('%s', (_, highest, now, next, others) => {
+  ])('are based on the current date, and %s', (_, highest, now, next, others) => {
     expect(numberingAfter(highest, now)).toEqual({ next, highest: highest ?? 0, others })
   })
 })

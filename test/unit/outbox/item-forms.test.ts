@@ -24,19 +24,15 @@ function refusal(write: unknown, kind: ClientKind): string {
 }
 
 describe('a transaction action', () => {
-  it(
-    'must use AttributeValues if createOutbox got a `client`, and native values if it got a `documentClient`',
-    proves('item-forms'),
-    () => {
-      expect([refusal(native, 'documentClient'), refusal(attributes, 'client')]).toEqual(['taken', 'taken'])
-      expect(refusal(native, 'client')).toBe(
-        'Not sent: writes[3].Put must have AttributeValues such as { S: "text" }, because the outbox was created with `client`. For native values, as ElectroDB makes them, create it with `documentClient`.',
-      )
-      expect(refusal(attributes, 'documentClient')).toBe(
-        'Not sent: writes[3].Put must have native values such as "text", not AttributeValues. To use those, create the outbox with `client`.',
-      )
-    },
-  )
+  it('must use AttributeValues with `client`, and native values with `documentClient`', proves('item-forms'), () => {
+    expect([refusal(native, 'documentClient'), refusal(attributes, 'client')]).toEqual(['taken', 'taken'])
+    expect(refusal(native, 'client')).toBe(
+      'Not sent: writes[3].Put must have AttributeValues such as { S: "text" }, because the outbox was created with `client`. For native values, as ElectroDB makes them, create it with `documentClient`.',
+    )
+    expect(refusal(attributes, 'documentClient')).toBe(
+      'Not sent: writes[3].Put must have native values such as "text", not AttributeValues. To use those, create the outbox with `client`.',
+    )
+  })
 
   const update = { TableName, UpdateExpression: 'SET a = :a' }
   it.each<[string, ClientKind, object]>([
@@ -47,9 +43,13 @@ describe('a transaction action', () => {
       'client',
       { Update: { ...update, Key: { pk: { S: 'a' } }, ExpressionAttributeValues: { ':a': 1 } } },
     ],
-  ])('is rejected if it has a %s although createOutbox got a `%s`', proves('item-forms'), (_, kind, write) => {
-    expect(refusal(write, kind)).toMatch(/^Not sent: writes\[3\]\.Update must have .*AttributeValues/)
-  })
+  ])(
+    'is rejected if its value format does not match the client: %s with `%s`',
+    proves('item-forms'),
+    (_, kind, write) => {
+      expect(refusal(write, kind)).toMatch(/^Not sent: writes\[3\]\.Update must have .*AttributeValues/)
+    },
+  )
 
   const ONE = 'writes[3] must have exactly one of Put, Update, Delete, ConditionCheck'
   it.each([
@@ -68,7 +68,7 @@ describe('a transaction action', () => {
     expect(refusal(write, 'documentClient')).toBe(`Not sent: ${says}.`)
   })
 
-  it('may include an unused operation, such as `Delete: undefined`', () => {
+  it('may have an undefined operation, such as `Delete: undefined`, next to a real one', () => {
     expect(refusal({ Delete: undefined, ...native }, 'documentClient')).toBe('taken')
     const check = { TableName, Key: { pk: 'a' }, ConditionExpression: 'x' }
     expect(refusal({ ConditionCheck: check }, 'documentClient')).toBe('taken')

@@ -10,7 +10,7 @@ test('an attribute named __proto__ is copied and stored like any other', () => {
   )
 })
 
-test('copying an item also copies a nested object that is referenced twice', () => {
+test('a deep copy of an item includes both references to a shared nested object', () => {
   const address = { city: 'Bern' }
   const copy = snapshot({ billing: address, shipping: [address] })
   address.city = 'Basel'

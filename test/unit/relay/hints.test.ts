@@ -20,7 +20,7 @@ function withHints(refuses = false) {
 }
 
 describe('a burst of events in one group', () => {
-  it('is passed to other relay invocations through an internal SQS queue until the backlog is cleared', async () => {
+  it('is handed off to other relay invocations through an internal SQS queue', async () => {
     const world = withHints()
     await world.relay(rows(1, 25))
     await world.relay([...rows(26, 51), unorderedRow('other')])
@@ -48,7 +48,7 @@ describe('a burst of events in one group', () => {
     expect(world.queue.accepted.map(({ body }) => body)).toEqual(range(1, 31).map((n) => row(n)['body']?.S))
   })
 
-  it('is sent by the sweeper if the SQS message that passes it to another relay invocation is lost', async () => {
+  it('is sent by the sweeper if the hand-off to another relay invocation is lost', async () => {
     const world = withHints()
     await world.relay(rows(1, 40))
     await world.clock.advance(121_000)
@@ -56,7 +56,7 @@ describe('a burst of events in one group', () => {
     expect(arrivals(world.queue, 'shop/g')).toEqual(range(1, 40))
   })
 
-  it('is sent by the stream-triggered relay itself if IAM denies passing it to another invocation', async () => {
+  it('is sent by the current relay invocation if IAM denies the hand-off to another', async () => {
     const world = withHints(true)
     await world.relay(rows(1, 40))
     await world.relay(rows(41, 80))
@@ -65,20 +65,21 @@ describe('a burst of events in one group', () => {
     expect(world.log.map(({ fields }) => fields)).toEqual([{ hint: 'hand-over', reason: 'AccessDenied' }])
   })
 
-  it('is still sent in order if IAM denies passing it to another relay invocation', async () => {
+  it('is sent after earlier unsent events if IAM denies the hand-off to another invocation', async () => {
     const world = withHints(true)
     for (const row of rows(1, 2)) world.store.put(row)
     await world.relay(rows(3, 4))
     expect([world.sent.length, arrivals(world.queue, 'shop/g')]).toEqual([1, range(1, 4)])
   })
 
-  it('is not passed to another relay invocation if the sweeper could not find its rows in the GSI as a fallback', async () => {
+  it('is not handed off to another relay invocation if its rows are missing from the GSI', async () => {
+    // The sweeper could not find these rows if the hand-off were lost.
     const world = withHints()
     await world.relay(rows(1, 40, { extra: { due: undefined, v: undefined } }))
     expect([world.queue.accepted.length, world.sent.length]).toEqual([40, 0])
   })
 
-  it('is left alone by the sweeper for five seconds after a relay invocation has sent part of it', async () => {
+  it('is skipped by the sweeper for five seconds after the relay sends part of it', async () => {
     const world = withHints()
     await world.relay(rows(1, 30, { due: 1 }))
     await world.relay(rows(31, 60, { due: 1 }))
@@ -101,7 +102,7 @@ describe('a burst of events in one group', () => {
 })
 
 describe('a timer', () => {
-  it('triggers the relay through one delayed SQS message, shared with other timers due in the same second', async () => {
+  it('shares one delayed SQS message with other timers due in the same second', async () => {
     const world = withHints()
     const { timer } = world
     await world.relay([
@@ -117,7 +118,7 @@ describe('a timer', () => {
     expect([world.counts.get('relayed'), world.sent.length]).toEqual([2, 1])
   })
 
-  it('that is due soon gets a delayed SQS message from the sweeper, which triggers the relay on time', async () => {
+  it('fires on time through a delayed SQS message that the sweeper sends', async () => {
     const world = withHints()
     for (const n of range(1, 250)) world.store.put(world.timer(`k${n}`, 40_000))
     const begun = world.clock.now()
@@ -129,7 +130,7 @@ describe('a timer', () => {
     expect(world.store.calls.get('fire')).toBeLessThanOrEqual(15)
   })
 
-  it('is fired by the sweeper itself if IAM denies the delayed SQS message that would trigger the relay', async () => {
+  it('is fired by the sweeper itself if IAM denies sending the delayed SQS message', async () => {
     const world = withHints(true)
     world.store.put(world.timer('a', 40_000))
     expect(await world.sweep()).toMatchObject({ relayed: 1 })
@@ -148,7 +149,7 @@ describe('a timer', () => {
   })
 
   it.each(['fire', 'readRows'] as const)(
-    "is reported as overdue by the sweeper while the outbox table's `%s` operation keeps failing",
+    'is reported as overdue by the sweeper while a table operation keeps failing: %s',
     async (method) => {
       const world = withHints()
       world.store.put(world.timer('a', -3_600_000))
@@ -163,7 +164,7 @@ describe('a timer', () => {
     },
   )
 
-  it('whose outbox row has no `region` attribute becomes a dead letter instead of staying scheduled forever', async () => {
+  it('becomes a dead letter if its outbox row has no `region` attribute', async () => {
     const world = withHints()
     const row = world.timer('a', -5000, { extra: { region: undefined } })
     world.store.put(row)
@@ -188,10 +189,7 @@ it.each([
   [{ handOverQueueUrl: 'http://127.0.0.1/0/q' }, /FIFO queue/],
   [{ wakeUpQueueUrl: 'http://127.0.0.1/0/q.fifo' }, /standard queue/],
   [{ queueUrl: 'http://127.0.0.1/0/q' }, /queueUrl/],
-])(
-  "the setup of the relay's internal SQS queues (createSqsHints) rejects the invalid options %j",
-  (options, message) => {
-    const client = { send: () => {}, config: { serviceId: 'SQS' } } as never
-    expect(() => createSqsHints({ client, ...options })).toThrow(message)
-  },
-)
+])("createSqsHints rejects invalid options for the relay's internal queues: %j", (options, message) => {
+  const client = { send: () => {}, config: { serviceId: 'SQS' } } as never
+  expect(() => createSqsHints({ client, ...options })).toThrow(message)
+})

@@ -17,7 +17,7 @@ const failing = (names: readonly ('readRows' | 'readGroup' | 'readIndex' | 'mark
 }
 
 describe("the relay's metrics and logs", () => {
-  it('count the events that were sent and marked as relayed, and log nothing on success', async () => {
+  it('count sent and relayed events, with no log entry on success', async () => {
     const world = createRelayWorld()
     await world.relay([unorderedRow('a'), orderedRow('g', 1)])
     expect(told(world)).toEqual({ counts: { sent: 2, relayed: 2 }, log: [] })
@@ -40,7 +40,7 @@ describe("the relay's metrics and logs", () => {
     expect(told(world)).toEqual({ counts: { unroutedRows: 2, leftToSweeper: 2 }, log: [] })
   })
 
-  it('count an outbox row that another program wrote without an event id', async () => {
+  it('count outbox rows from another program that have no event id', async () => {
     const world = createRelayWorld()
     await world.relay([unorderedRow('a', { extra: { v: undefined, id: undefined } })])
     expect(told(world)).toEqual({ counts: { sent: 1, relayed: 1, foreignRows: 1 }, log: [] })
@@ -114,7 +114,7 @@ describe("the relay's metrics and logs", () => {
     })
   })
 
-  it('report a failure to store which destinations accepted an event', async () => {
+  it("report a failure to save an event's delivery progress", async () => {
     const refusing = async (messages: readonly unknown[]) =>
       messages.map((): PublishOutcome => ({ status: 'failed', reason: 'InternalError' }))
     const world = createRelayWorld({
@@ -156,7 +156,7 @@ describe("the relay's metrics and logs", () => {
 })
 
 describe('the sweeper', () => {
-  it('throws, and does not write its heartbeat item, if it cannot read the unsent events', async () => {
+  it('throws without writing its heartbeat if it cannot read the unsent events', async () => {
     const world = failing(['readRows', 'readGroup'])
     world.store.put(unorderedRow('a', { created: 0 }))
     world.store.put(orderedRow('g', 1, { created: 0 }))
@@ -172,7 +172,7 @@ describe('the sweeper', () => {
     expect(world.store.calls.get('writeHeartbeat')).toBeUndefined()
   })
 
-  it('aggregates failed GSI queries in the log instead of logging each shard', async () => {
+  it('summarizes failed GSI queries instead of logging one line per shard', async () => {
     const world = failing(['readIndex'])
     await expect(world.sweep()).rejects.toThrow('The sweeper could not read 72 shards or groups')
     expect(told(world)).toEqual({

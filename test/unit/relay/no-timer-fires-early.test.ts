@@ -21,7 +21,7 @@ function withTimers(delays: readonly number[], hasQueue: boolean) {
 }
 
 describe.each([[[100, 500, 900]], [[900, 100]], [[-5000, 1, 999]]])('timers that are due in %j ms', (delays) => {
-  it('do not fire early if the delayed SQS message that triggers the relay arrives too soon', async () => {
+  it('do not fire early if their delayed SQS message arrives too soon', async () => {
     const world = withTimers(delays, true)
     await world.relay(world.timers)
     await world.relayRecords(world.sent)

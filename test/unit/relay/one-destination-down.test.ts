@@ -31,13 +31,13 @@ function oneDown(hints: HintQueues = {}) {
   }
 }
 
-describe("while one of the relay's destination queues is down,", () => {
+describe('while one destination queue is down,', () => {
   it.each([
     ['150 events', 150, () => 'both'],
     ['many events', volume(1500, 300), () => 'both'],
     ['every 130th event', 260, (n: number) => (n % 130 === 0 ? 'healthy' : 'down')],
     ['every other event', 150, (n: number) => (n % 2 === 0 ? 'healthy' : 'down')],
-  ])('a healthy queue still receives %s of a group', async (_, count, typeOf) => {
+  ])("a healthy queue still receives a group's events in order: %s", async (_, count, typeOf) => {
     const world = oneDown()
     for (const n of range(1, count)) await world.relay([world.row(n, typeOf(n))])
     const healthy = range(1, count).filter((n) => typeOf(n) !== 'down')
@@ -54,7 +54,7 @@ describe("while one of the relay's destination queues is down,", () => {
     expect(world.queue.accepted).toHaveLength(healthy.length)
   })
 
-  it('a second queue that fails only briefly gets its missed events without the sweeper', async () => {
+  it('another queue catches up after a brief failure, without the sweeper', async () => {
     const world = oneDown()
     await world.relay(range(1, 120).map((n) => world.row(n, 'all')))
     world.third.outage = 'InternalError'
@@ -64,7 +64,7 @@ describe("while one of the relay's destination queues is down,", () => {
     expect(arrivals(world.third, 'shop/g')).toEqual(range(1, 160))
   })
 
-  it('an event that is malformed or that SQS rejects does not block its group for the healthy queue', async () => {
+  it('a malformed or rejected event does not block its group for the healthy queue', async () => {
     const world = oneDown()
     world.queue.refuses = ({ body }) => (/000[14]"/.test(body) ? 'InvalidMessageContents' : undefined)
     const rows = range(1, 6).map((n) => world.row(n, 'both', n === 3 ? { body: '' } : {}))
@@ -83,7 +83,7 @@ describe("while one of the relay's destination queues is down,", () => {
     expect(stored[0]).not.toHaveProperty('refused')
   })
 
-  it('the relay stops sending a group if it fails to record that the healthy queue rejected one of its events', async () => {
+  it('the relay stops sending a group if it cannot record that an event was rejected', async () => {
     const world = oneDown()
     world.queue.refuses = ({ body }) => (body.includes('0001"') ? 'InvalidMessageContents' : undefined)
     world.store.fail('addProgress')
@@ -91,14 +91,14 @@ describe("while one of the relay's destination queues is down,", () => {
     expect(world.queue.accepted).toEqual([])
   })
 
-  it('the sweeper needs few reads to find 50 events for a healthy queue among 3,000 for the failed queue', async () => {
+  it('the sweeper needs few reads to find 50 deliverable events among 3,000 blocked ones', async () => {
     const world = oneDown()
     for (const n of range(1, 3050)) world.store.put(unorderedRow(`k${n}`, { type: n <= 50 ? 'healthy' : 'down' }))
     expect(await world.sweepLater()).toMatchObject({ relayed: 50, paused: ['down'] })
     expect(world.store.calls.get('readRows')).toBeLessThanOrEqual(6)
   })
 
-  it('the sweeper finds an event for a healthy queue behind 600 events of its group that wait for the failed queue', async () => {
+  it('the sweeper sends a deliverable event that is behind 600 blocked events of its group', async () => {
     const world = oneDown()
     for (const n of range(1, 601)) world.store.put(world.row(n, n === 601 ? 'healthy' : 'down', { due: n }))
     await world.relay(range(1, 30).map((n) => unorderedRow(`k${n}`, { type: 'down' })))
@@ -116,7 +116,7 @@ describe("while one of the relay's destination queues is down,", () => {
   })
 })
 
-describe('when a queue has missed events of a group during an outage, the relay', () => {
+describe('when a queue has missed events in an outage, the relay', () => {
   function receiving() {
     const sent: { body: string }[] = []
     const world = oneDown({ handOver: async (message) => sent.push(message) })
@@ -151,7 +151,7 @@ describe('when a queue has missed events of a group during an outage, the relay'
     expect(await world.sweepLater()).toMatchObject({ relayed: 1051 })
   })
 
-  it('does not reread the whole backlog for every new event while the queue is still down', async () => {
+  it('does not reread the backlog for each new event while the queue is still down', async () => {
     const world = receiving()
     await world.fallBehind(300)
     const before = world.reads()
@@ -164,7 +164,7 @@ describe('when a queue has missed events of a group during an outage, the relay'
     expect(arrivals(world.down, 'shop/g')).toEqual(range(1, 451))
   })
 
-  it('tries again to send the missed events after a failed attempt, even if new events keep arriving', async () => {
+  it('retries the missed events even under a steady flow of new events', async () => {
     const world = receiving()
     await world.fallBehind(150)
     await world.write(151)
@@ -186,7 +186,7 @@ describe('when a queue has missed events of a group during an outage, the relay'
     expect(arrivals(world.down, 'shop/g')).toEqual(range(1, 321))
   })
 
-  it('sends the missed events at once, even if it has just failed to send those of another group', async () => {
+  it('catches up on one group immediately, even if it has just failed on another', async () => {
     const world = receiving()
     const other = (...numbers: number[]) => world.writeRows(numbers.map((n) => orderedRow('h', n, { type: 'both' })))
     await other(...range(1, 40))
@@ -197,7 +197,7 @@ describe('when a queue has missed events of a group during an outage, the relay'
     expect(arrivals(world.down, 'shop/h')).toEqual(range(1, 41))
   })
 
-  it("tries again with the group's next event if the query for the missed events fails", async () => {
+  it("retries a failed query for the missed events when the group's next event arrives", async () => {
     const world = receiving()
     await world.fallBehind(50)
     world.down.outage = undefined
@@ -209,7 +209,7 @@ describe('when a queue has missed events of a group during an outage, the relay'
     expect(arrivals(world.down, 'shop/g')).toEqual(range(1, 52))
   })
 
-  it('sends the missed events to the recovered queue even though a second queue is still down', async () => {
+  it('sends the missed events to the recovered queue while another queue is still down', async () => {
     const world = receiving()
     world.third.outage = 'AccessDenied'
     await world.writeRows(range(1, 50).map((n) => world.row(n, 'all')))
@@ -220,7 +220,7 @@ describe('when a queue has missed events of a group during an outage, the relay'
     expect(arrivals(world.down, 'shop/g')).toEqual(range(1, 51))
   })
 
-  it('does not read the missed events while its circuit breaker for that queue is open', async () => {
+  it("does not read the missed events while the queue's circuit breaker is open", async () => {
     const world = receiving()
     await world.fallBehind(300)
     await world.relay(range(1, 30).map((n) => unorderedRow(`k${n}`, { type: 'down' })))

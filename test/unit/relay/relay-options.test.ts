@@ -13,7 +13,7 @@ const options: RelayOptions = {
 const wire = (more: object = {}) => wireRelay('createRelay', { ...options, ...more } as RelayOptions)
 
 describe('relay options', () => {
-  it("default to the DynamoDB client's Region, unless `region` replaces it or `takeOverRegions` adds others", async () => {
+  it("use the DynamoDB client's Region unless `region` is set", async () => {
     expect(await wire()()).toMatchObject({ region: 'eu-west-1', regions: new Set(['eu-west-1']) })
     expect(await wire({ region: 'us-east-1', takeOverRegions: ['eu-west-1'] })()).toMatchObject({
       region: 'us-east-1',

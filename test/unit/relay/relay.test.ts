@@ -13,7 +13,7 @@ const options: RelayOptions = {
 describe.each([
   ['createRelay', createRelay],
   ['createSweeper', createSweeper],
-])('%s', (name, create) => {
+])('the factory function %s', (name, create) => {
   it('throws immediately on an unknown option', () => {
     expect(() => create({ ...options, table: 'x' } as never)).toThrow(`${name}: "table" is not an option`)
     expect(typeof create(options)).toBe('function')

@@ -91,7 +91,7 @@ describe("the relay's batch sender", () => {
     )
   })
 
-  it('never throws, even if the SQS or EventBridge publisher throws or returns too few results', async () => {
+  it('returns a failure instead of throwing if the publisher throws or hangs', async () => {
     const { queue, sendAll } = setUp()
     const { publish } = queue
     const answers = [
@@ -147,7 +147,7 @@ describe("the relay's batch sender", () => {
     expect(pause.paused()).toBe(false)
   })
 
-  it('probes a hanging destination every 30 seconds, counted from the start of the previous probe', () => {
+  it('probes a hanging destination 30 seconds after the previous probe started', () => {
     let now = 0
     const pause = createPause({ now: () => now })
     const hang = (from: number) => {
@@ -173,7 +173,7 @@ describe("the relay's batch sender", () => {
     expect(await sendAll([message(1)])).toEqual([{ status: 'accepted' }])
   })
 
-  it('does not send a message if its outbox row was read too long ago, or the invocation is out of time', async () => {
+  it('does not send a message after its deadline or when the invocation runs out of time', async () => {
     const { queue, sendAll, clock } = setUp(10_000)
     expect(await sendAll([message(0)], clock.now() - 1)).toEqual([{ status: 'unsent', reason: 'stale' }])
     await clock.advance(8_000)

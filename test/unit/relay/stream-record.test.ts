@@ -9,7 +9,7 @@ const record = (newImage: object | undefined, options: object = {}) =>
   streamRecord({ newImage: newImage as never, sequence: 4, createdAt: NOW, ...options }) as never
 
 describe("the relay's parser for DynamoDB stream records", () => {
-  it('takes a new event without a group straight from the NewImage, with no table read', () => {
+  it('reads a new, ungrouped event directly from the NewImage', () => {
     const hint = readRecord(record(unorderedRow('k')), at)
     expect(hint).toMatchObject({
       kind: 'image',
@@ -20,13 +20,13 @@ describe("the relay's parser for DynamoDB stream records", () => {
     expect(hint).not.toHaveProperty('notInIndex')
   })
 
-  it('recognizes from the key that an event belongs to a group, even if the NewImage is malformed', () => {
+  it('recognizes a grouped event by its key, even if the NewImage is malformed', () => {
     expect(readRecord(record(orderedRow('g', 1)), at).kind).toBe('group')
     expect(readRecord(record(orderedRow('g', 1, { extra: { body: undefined } })), at).kind).toBe('group')
     expect(readRecord(record(orderedRow('g', 1, { extra: { v: { N: '9' } } })), at).kind).toBe('group')
   })
 
-  it('treats a record without a timestamp as recent', () => {
+  it('uses the NewImage if the record has no timestamp', () => {
     const ageless = unorderedRow('k', { extra: { created: undefined } })
     expect(readRecord(record(ageless, { createdAt: undefined }), at).kind).toBe('image')
     const { dynamodb, ...rest } = record(ageless) as { dynamodb: object }
@@ -49,19 +49,19 @@ describe("the relay's parser for DynamoDB stream records", () => {
     expect(readRecord(keyless as never, at)).toMatchObject({ kind: 'image', key: { pk: 'K#shop/k', sk: '-' } })
   })
 
-  it('recognizes from the key that an event belongs to a group, even if the record has no NewImage', () => {
+  it('recognizes a grouped event by its key, even without a NewImage', () => {
     const { dynamodb, ...rest } = record(orderedRow('g', 1)) as { dynamodb: object }
     expect(readRecord({ ...rest, dynamodb: { ...dynamodb, NewImage: undefined } } as never, at).kind).toBe('group')
   })
 
-  it('asks for a table read instead of trusting the NewImage if the event is over two minutes old', () => {
+  it('requests a table read if the event is over two minutes old', () => {
     const old = NOW - 121_000
     expect(readRecord(record(unorderedRow('k', { created: old })), at).kind).toBe('read-back')
     expect(readRecord(record(unorderedRow('k', { created: NOW + 9e9 }), { createdAt: old }), at).kind).toBe('read-back')
     expect(readRecord(record(unorderedRow('k', { created: NOW - 119_000 })), at).kind).toBe('image')
   })
 
-  it('asks for a table read if the record has no NewImage', () => {
+  it('requests a table read if the record has no NewImage', () => {
     const keys = { pk: { S: 'K#shop/k' }, sk: { S: '-' } }
     expect(readRecord(record(undefined, { keys }), at).kind).toBe('read-back')
     const nulled = { eventName: 'INSERT', dynamodb: { Keys: keys, NewImage: null } }
@@ -77,7 +77,7 @@ describe("the relay's parser for DynamoDB stream records", () => {
     ['an empty record', {} as never],
     ['null', null as never],
     ['a record whose `dynamodb` property is null', { eventName: 'INSERT', dynamodb: null } as never],
-  ])('skips %s', (_, odd) => {
+  ])('skips an irrelevant or empty record: %s', (_, odd) => {
     expect(readRecord(odd, at).kind).toBe('skip')
   })
 
@@ -86,7 +86,8 @@ describe("the relay's parser for DynamoDB stream records", () => {
     expect(readRecord({ eventName: 'INSERT', dynamodb: {} }, at).kind).toBe('unreadable')
   })
 
-  it("flags a row that lacks the GSI's sort key `due`, because the sweeper cannot find such a row", () => {
+  it('flags a row as missing from the GSI if it lacks the sort key `due`', () => {
+    // The sweeper cannot find such a row.
     expect(
       readRecord(record(unorderedRow('k', { shard: 'p#09', extra: { due: undefined, v: undefined } })), at),
     ).toMatchObject({ notInIndex: { shard: 'p#09' } })

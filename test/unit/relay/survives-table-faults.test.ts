@@ -37,14 +37,14 @@ const sweepLater = async (world: RelayWorld): Promise<void> => {
   await world.sweep()
 }
 
-describe("a timer's event is not sent if, just before the timer fires,", () => {
+describe('a timer', () => {
   it.each<[string, (row: RowImage) => RowImage]>([
-    ['the timer is canceled', (row) => ({ ...relayedRow(row), canceled: { S: 'call' } })],
+    ['canceled', (row) => ({ ...relayedRow(row), canceled: { S: 'call' } })],
     [
-      'it is replaced by a later event with the same key',
+      'replaced by a later event with the same key',
       (row) => ({ ...row, id: { S: 'another' }, due: { N: '1800000000000' } }),
     ],
-  ])('%s', async (_, change) => {
+  ])('sends no event if it changes just before firing: %s', async (_, change) => {
     const world = withHints()
     const timer = world.timer('a', 0)
     await world.relay([timer, world.timer('beside', 0)])
@@ -57,7 +57,7 @@ describe("a timer's event is not sent if, just before the timer fires,", () => {
   })
 })
 
-describe('the sweeper delivers a due timer exactly once after the relay', () => {
+describe('the sweeper', () => {
   const statements = (answer: 'failed' | 'busy') => (world: RelayWorld) =>
     around(world, 'fire', (call) => {
       world.store.disturbMarks(answer)
@@ -65,18 +65,15 @@ describe('the sweeper delivers a due timer exactly once after the relay', () => 
     })
 
   it.each<[string, (world: RelayWorld) => () => void]>([
-    ['failed to read the timer', (world) => around(world, 'readRows', () => Promise.reject(DOWN))],
+    ['reading the timer fails', (world) => around(world, 'readRows', () => Promise.reject(DOWN))],
+    ['the request that fires the timer fails', (world) => around(world, 'fire', () => Promise.reject(DOWN))],
+    ['the PartiQL statement that fires the timer fails', statements('failed')],
+    ['firing the timer keeps hitting transaction conflicts', statements('busy')],
     [
-      'got an error for the whole request that fires the timer',
-      (world) => around(world, 'fire', () => Promise.reject(DOWN)),
-    ],
-    ['got an error for the PartiQL statement that fires the timer', statements('failed')],
-    ['kept getting transaction conflicts when firing the timer', statements('busy')],
-    [
-      'lost the response to the write that fires the timer',
+      'the response is lost after the timer has fired',
       (world) => around(world, 'fire', (call) => call().then(() => Promise.reject(DOWN))),
     ],
-  ])('%s', async (_, disturb) => {
+  ])('delivers a due timer exactly once after a failure in the relay: %s', async (_, disturb) => {
     const world = withHints()
     await world.relay([world.timer('a', 0)])
     const end = disturb(world)
@@ -87,8 +84,8 @@ describe('the sweeper delivers a due timer exactly once after the relay', () => 
   })
 })
 
-describe('the SQS messages that the relay sends to itself, for timers and busy groups,', () => {
-  it('are suspended for 30 seconds after a send to their queue has failed', async () => {
+describe("the relay's SQS messages to itself", () => {
+  it('pause for 30 seconds after a failed send, separately for each queue', async () => {
     const world = withHints()
     world.hints.refuses = true
     await world.relay([world.timer('a', 60_000)])
@@ -114,7 +111,7 @@ describe('the SQS messages that the relay sends to itself, for timers and busy g
     expect([world.queue.accepted.length, world.hints.sent]).toEqual([27, []])
   })
 
-  it('are not retried if reading the outbox table fails, because the sweeper will send the events', async () => {
+  it('are not retried after a failed table read, which leaves the events to the sweeper', async () => {
     const world = withHints()
     await world.relay(rows(1, 26))
     world.store.fail('readGroup')
@@ -125,8 +122,8 @@ describe('the SQS messages that the relay sends to itself, for timers and busy g
   })
 })
 
-describe('the relay never sends an event before an earlier event of its group,', () => {
-  it('even if it cannot read whether the earlier event was sent', async () => {
+describe("the relay keeps a group's order", () => {
+  it('even if it cannot read whether an earlier event was sent', async () => {
     const world = createRelayWorld()
     world.store.put(orderedRow('g', 1))
     world.store.fail('readRows')
@@ -142,7 +139,7 @@ describe('the relay never sends an event before an earlier event of its group,',
     expect([await world.relayRecords(records(rows(2, 2))), world.queue.accepted]).toEqual([[numbered(1)], []])
   })
 
-  it("even if the query for the group's first unsent event fails", async () => {
+  it("even if the query for the group's earlier unsent events fails", async () => {
     const world = createRelayWorld()
     for (const row of rows(1, 4)) world.store.put(row)
     around(world, 'readGroup', (call, { descending }: { descending?: boolean }) =>
@@ -152,7 +149,7 @@ describe('the relay never sends an event before an earlier event of its group,',
   })
 })
 
-describe('when an event is routed to two queues and one rejects it,', () => {
+describe('when one of two destination queues rejects an event,', () => {
   function withTwo() {
     let other = undefined as unknown as FakeQueue
     const world = createRelayWorld({
@@ -164,7 +161,7 @@ describe('when an event is routed to two queues and one rejects it,', () => {
     return { ...world, other }
   }
 
-  it('the other queue gets no duplicate if the write that dead-letters the event fails', async () => {
+  it('the other queue gets no duplicate, even if dead-lettering the event fails', async () => {
     const world = withTwo()
     world.other.refuses = () => 'no'
     world.store.fail('deadLetter')
@@ -178,7 +175,7 @@ describe('when an event is routed to two queues and one rejects it,', () => {
     ['up', undefined],
     ['down', 'down'],
   ])(
-    'the rejection reason is not stored if `forget` has just erased the event (the other queue is %s)',
+    'the rejection reason is not stored if `forget` has just erased the event (other queue: %s)',
     async (_, outage) => {
       const world = withTwo()
       const { body: _body, ...erased } = orderedRow('g', 1)
@@ -195,7 +192,7 @@ describe('when an event is routed to two queues and one rejects it,', () => {
   )
 })
 
-describe('the sweeper sends what it can, and then throws, if it cannot read', () => {
+describe('the sweeper', () => {
   const shard = (start: string) => (call: () => Promise<unknown>, range: { shard: string }) =>
     range.shard.startsWith(start) ? Promise.reject(DOWN) : call()
 
@@ -204,7 +201,7 @@ describe('the sweeper sends what it can, and then throws, if it cannot read', ()
     ['the GSI shards of timers', 'readIndex', shard('t#'), 2],
     ["a group's outbox rows", 'readGroup', () => Promise.reject(DOWN), 1],
     ['a single outbox row', 'readRows', () => Promise.reject(DOWN), 1],
-  ])('%s', async (_, method, wrap, sent) => {
+  ])('sends what it can and then throws if a read fails: %s', async (_, method, wrap, sent) => {
     const world = createRelayWorld()
     for (const row of [orderedRow('g', 1, { due: 1 }), unorderedRow('k', { due: 1 })]) world.store.put(row)
     around(world, method, wrap)
@@ -220,14 +217,14 @@ describe('when global table replication overwrites an outbox row,', () => {
     { eventName: 'MODIFY', dynamodb: { OldImage, NewImage: theirs, SequenceNumber: '7' } },
   ]
 
-  it("the relay does not mark the other Region's event as relayed", async () => {
+  it('the relay does not mark the replicated row as relayed', async () => {
     const world = createRelayWorld()
     world.queue.before = async () => world.store.put(theirs)
     await world.relay([ours])
     expect(world.store.all()).toEqual([theirs])
   })
 
-  it('Lambda retries the stream record until the overwritten event is restored', async () => {
+  it('the relay reports a batch item failure until it can restore the overwritten event', async () => {
     const world = createRelayWorld()
     world.store.fail('restore')
     expect([await world.relayRecords(change(ours)), world.counts.get('replacedRows')]).toEqual([['7'], 1])

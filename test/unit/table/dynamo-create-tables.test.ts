@@ -59,7 +59,7 @@ describe('createTables', () => {
   })
 
   it.each(['ResourceNotFoundException', 'ResourceInUseException', 'ValidationException', 'LimitExceededException'])(
-    'retries %s up to eight times',
+    'retries a transient error up to eight times: %s',
     async (name) => {
       const passing = await create({
         DescribeTable: [table(described())],
@@ -103,7 +103,7 @@ describe('tableDifference', () => {
     [{ GlobalSecondaryIndexes: [{ IndexName: 'pending', KeySchema: keys('shard', 'id') }] }, 'the index pending'],
     [{ StreamSpecification: { StreamEnabled: false, StreamViewType: 'NEW_IMAGE' } }, 'a stream of NEW_IMAGE'],
     [{ StreamSpecification: { StreamEnabled: true, StreamViewType: 'KEYS_ONLY' } }, 'a stream of NEW_IMAGE'],
-  ])('checks the table description %j for the required keys, index and stream', (change, difference) => {
+  ])('reports a missing or wrong key, index or stream, if there is one: %j', (change, difference) => {
     expect(tableDifference(described(change), OUTBOX_TABLE)).toBe(difference)
   })
 })

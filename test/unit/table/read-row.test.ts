@@ -40,7 +40,7 @@ describe('parsing an outbox row', () => {
     })
   })
 
-  it('recognizes rows that the relay must not send, such as those already sent or from another Region', () => {
+  it('recognizes rows that the relay must not send, such as those from another Region', () => {
     expect(read(relayedRow(unorderedRow('k'))).kind).toBe('settled')
     expect(read(deadRow(unorderedRow('k'))).kind).toBe('settled')
     expect(read(unorderedRow('k', { shard: 'w#shop#0' })).kind).toBe('passed')

@@ -17,7 +17,7 @@ const unordered: Identity = { source: 'shop', key: 'a/bc' }
 const ordered: Identity = { source: 'shop', group: 'order/7', sequence: 42 }
 
 describe("an outbox row's primary key", () => {
-  it("reversibly encodes the event's key, or the group and sequence number", () => {
+  it("round-trips the event's key, or its group and sequence number", () => {
     expect(rowKey(unordered)).toEqual({ pk: 'K#shop/a/bc', sk: '-' })
     expect(rowKey(ordered)).toEqual({ pk: 'G#shop/order/7', sk: '0000000000000042' })
     for (const identity of [unordered, ordered]) expect(rowNames(rowKey(identity))).toEqual(identity)
@@ -85,8 +85,8 @@ describe("an outbox row's GSI partition key (`shard`)", () => {
   })
 })
 
-describe('the check whether a pending outbox row is due', () => {
-  it('treats a due time over 10 minutes ahead as clock skew, and the row as due now', () => {
+describe('a pending outbox row', () => {
+  it('is due immediately if its due time is over 10 minutes ahead, which indicates clock skew', () => {
     const now = 1_800_000_000_000
     expect([now, now + 1, now + 600_000, now + 600_001].map((due) => isDueAt(due, now))).toEqual([
       true,

@@ -44,7 +44,7 @@ describe('marking an outbox row as relayed', () => {
     expect([stateOf(row), readSent(row)?.to]).toEqual(['relayed', []])
   })
 
-  it('also lists a destination that got the event earlier and has since been removed from the routes', async () => {
+  it('also records an earlier delivery to a destination that is no longer in the routes', async () => {
     expect(readSent(await setUp().relay('placed', { accepted: ['bus'] }))?.to).toEqual([queue, bus])
   })
 
@@ -66,7 +66,7 @@ describe('marking an outbox row as relayed', () => {
     ['ValidationException', undefined],
     ['AccessDeniedException', undefined],
     ['TimeoutError', [queue]],
-  ])('is retried if the whole request fails with %s (stored list of destinations: %j)', async (name, to) => {
+  ])('is retried after a request-level error: %s (recorded destinations: %j)', async (name, to) => {
     const { relay, store } = setUp()
     vi.spyOn(store, 'markRelayed').mockRejectedValueOnce(awsError(name))
     const row = await relay('placed')
@@ -83,7 +83,7 @@ describe('marking an outbox row as relayed', () => {
     })
   })
 
-  it('costs no extra write unit for a row near 1 KB, because the producer leaves room for the added attributes', async () => {
+  it('costs no extra WCU, because the producer leaves room in rows near 1 KB', async () => {
     // A row's size also depends on its timestamp and id. The manual clock makes both deterministic.
     const clock = createManualClock()
     const fake = createFakeDynamo({ clock })
@@ -97,7 +97,7 @@ describe('marking an outbox row as relayed', () => {
     expect(Math.max(...sizes)).toBe(1024 - MARK_BYTES)
   })
 
-  it('with three destinations adds no more bytes than the producer left room for', () => {
+  it('fits three destinations into the bytes that the producer reserves', () => {
     const added =
       'expires'.length + 6 + 'sent'.length + encodeSent({ at: Date.UTC(2090, 0), to: [queue, queue, queue] }).length
     expect(added - 'shardp#00'.length).toBeLessThanOrEqual(MARK_BYTES)

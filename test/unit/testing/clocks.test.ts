@@ -48,7 +48,7 @@ describe('a sped-up test clock', () => {
     await expect(clock.sleep(60_000, AbortSignal.abort(new Error('enough')))).rejects.toThrow('enough')
   })
 
-  it('is the system clock at speed 1, and rejects an invalid speed', () => {
+  it('is the system clock at speed 1', () => {
     expect(scaledClock({ speed: 1, origin: 5 })).toBe(systemClock)
     for (const speed of [0, -1, Number.NaN, Number.POSITIVE_INFINITY])
       expect(() => scaledClock({ speed, origin: 0 })).toThrow(expect.objectContaining({ code: 'INVALID_SETTING' }))

@@ -30,8 +30,8 @@ function openLoop(more: Partial<ClaimerOptions> = {}) {
   return { ...kit, start, claim, claimOne, stored: () => JSON.stringify([kit.rows.items(), kit.entries.items()]) }
 }
 
-describe.each(Object.entries(ENDS))('calling `%s` on a claimed event returns false and changes nothing', (_, end) => {
-  it('after the lease has expired', async () => {
+describe.each(Object.entries(ENDS))('%s() on an event from createClaimer', (_, end) => {
+  it('returns false and changes nothing after the lease has expired', async () => {
     const kit = openLoop()
     await kit.write(inGroup('a'))
     const one = await kit.claimOne()
@@ -40,7 +40,7 @@ describe.each(Object.entries(ENDS))('calling `%s` on a claimed event returns fal
     expect([await kit.answered(end(one)), kit.stored()]).toEqual([false, before])
   })
 
-  it('while the ledger is down', async () => {
+  it('returns false and changes nothing while the ledger is down', async () => {
     const kit = openLoop({ backoff: { firstSeconds: 100 } })
     await kit.write(inGroup('a'))
     const one = await kit.claimOne()
@@ -51,7 +51,7 @@ describe.each(Object.entries(ENDS))('calling `%s` on a claimed event returns fal
     expect(kit.stored()).toBe(before)
   })
 
-  it('after `forget` has erased the event', async () => {
+  it('returns false and changes nothing after `forget` has erased the event', async () => {
     const kit = openLoop()
     await kit.write(inGroup('a'))
     const one = await kit.claimOne()
@@ -61,28 +61,25 @@ describe.each(Object.entries(ENDS))('calling `%s` on a claimed event returns fal
   })
 })
 
-describe.each(['acknowledge', 'fail', 'release'] as const)('after `%s` was called on a claimed event,', (first) => {
-  it.each(['acknowledge', 'fail', 'release'] as const)(
-    'a further call to `%s` causes no state change, metric or log entry',
-    async (second) => {
-      const kit = openLoop()
-      await kit.write(inGroup('a'))
-      const one = await kit.claimOne()
-      expect(await kit.answered(ENDS[first](one))).toBe(true)
-      await kit.pass(100)
-      const traces = () => [kit.stored(), [...kit.counts], [...kit.logs]]
-      const before = traces()
-      expect(await kit.answered(ENDS[second](one))).toBe(first === 'acknowledge' && second === first)
-      expect(traces()).toEqual(before)
-    },
-  )
+describe.each(['acknowledge', 'fail', 'release'] as const)('after %s() on an event from createClaimer,', (first) => {
+  it.each(['acknowledge', 'fail', 'release'] as const)('a further call has no effect: %s()', async (second) => {
+    const kit = openLoop()
+    await kit.write(inGroup('a'))
+    const one = await kit.claimOne()
+    expect(await kit.answered(ENDS[first](one))).toBe(true)
+    await kit.pass(100)
+    const traces = () => [kit.stored(), [...kit.counts], [...kit.logs]]
+    const before = traces()
+    expect(await kit.answered(ENDS[second](one))).toBe(first === 'acknowledge' && second === first)
+    expect(traces()).toEqual(before)
+  })
 })
 
-describe('a custom loop that polls the outbox table with createClaimer', () => {
+describe('a custom polling loop with createClaimer', () => {
   it.each([
     ['acknowledge', 'handled'],
     ['fail', 'failed'],
-  ] as const)('can retry `%s` after a ledger outage', async (name, metric) => {
+  ] as const)('can retry a call after a ledger outage: %s()', async (name, metric) => {
     const kit = openLoop()
     await kit.write(inGroup('a'))
     const one = await kit.claimOne()
@@ -92,7 +89,7 @@ describe('a custom loop that polls the outbox table with createClaimer', () => {
     expect([await kit.answered(ENDS[name](one)), kit.counts.get(metric)]).toEqual([true, 1])
   })
 
-  it('claims an event with an id from the first release, even if IAM denies reading the ledger', async () => {
+  it('claims an event with a legacy id even if IAM denies reading the ledger', async () => {
     const kit = openLoop()
     await kit.write({ key: 'a', data: 'a' })
     const id = hashedId('shop', 'a')
@@ -104,8 +101,8 @@ describe('a custom loop that polls the outbox table with createClaimer', () => {
 
   it.each([
     ['does not claim a redriven event that `forget` has erased', undefined, 0],
-    ['claims a redriven event if IAM denies checking whether `forget` erased it', 'AccessDeniedException', 1],
-    ['does not claim a redriven event while DynamoDB cannot tell whether `forget` erased it', 'InternalServerError', 0],
+    ['claims a redriven event if IAM denies the check for erased events', 'AccessDeniedException', 1],
+    ['does not claim a redriven event if the check for erased events gets a server error', 'InternalServerError', 0],
   ])('%s', async (_, error, length) => {
     const kit = openLoop({ maxAttempts: 1 })
     await kit.write(inGroup('a'))
@@ -127,7 +124,7 @@ describe('a custom loop that polls the outbox table with createClaimer', () => {
     expect(await kit.answered(one.acknowledge().then(kit.waiting))).toBe(0)
   })
 
-  it('does not claim an acknowledged event again if marking its outbox row as relayed fails', async () => {
+  it('does not claim an acknowledged event again, even if updating its outbox row fails', async () => {
     const kit = openLoop()
     await kit.write(inGroup('a'), inGroup('b'))
     const one = await kit.claimOne()
@@ -149,7 +146,7 @@ describe('a custom loop that polls the outbox table with createClaimer', () => {
     expect(await kit.answered(one.acknowledge())).toBe(true)
   })
 
-  it('claims an event from a crashed process only when it has no other event in progress', async () => {
+  it("waits until it is idle before claiming a crashed process's event", async () => {
     const kit = openLoop()
     await kit.write(inGroup('suspect'))
     await kit.start()()
@@ -169,7 +166,7 @@ describe('a custom loop that polls the outbox table with createClaimer', () => {
     expect([(await kit.claim(4)).length, (await kit.claim(4)).length]).toEqual([4, 2])
   })
 
-  it('gets the events claimed so far if a read fails midway, and an error only if there are none', async () => {
+  it('gets a partial batch if a read fails after the first event was claimed', async () => {
     const kit = openLoop()
     await kit.write({ data: 'a' }, { data: 'b' })
     let reads = 0
@@ -189,7 +186,7 @@ describe('a custom loop that polls the outbox table with createClaimer', () => {
     expect(await kit.claimOne()).toMatchObject({ event: { data: 'a' }, attempt: 1 })
   })
 
-  it("stores an event's failure reason even if IAM denies checking whether `forget` erased the event", async () => {
+  it('stores a failure reason even if IAM denies the check for erased events', async () => {
     const kit = openLoop()
     await kit.write(inGroup('a'))
     kit.wire.always(asks('BatchGetItem', '! forgotten'), refused('AccessDeniedException'))
@@ -197,7 +194,7 @@ describe('a custom loop that polls the outbox table with createClaimer', () => {
     expect(withoutManifests(kit.entries.items())).toMatchObject([{ failure: { S: 'no stock' }, attempts: { N: '1' } }])
   })
 
-  it('does not record a failure while DynamoDB cannot tell whether `forget` erased the event', async () => {
+  it('stores no failure reason if the check for erased events gets a server error', async () => {
     const kit = openLoop()
     await kit.write(inGroup('a'))
     kit.wire.always(asks('BatchGetItem', '! forgotten'), refused())
@@ -247,13 +244,10 @@ describe('a custom loop that polls the outbox table with createClaimer', () => {
     expect([(await kit.claimOne()).event.data, kit.isDead('a')]).toEqual(['b', true])
   })
 
-  it.each(['export', 'export/write'])(
-    'claims nothing while an operator has paused its consumer or handler ("%s")',
-    async (name) => {
-      const kit = openLoop()
-      await kit.write(inGroup('a'))
-      await pause(kit.system, { by: 'ann', name })
-      expect(await kit.claim()).toEqual([])
-    },
-  )
+  it.each(['export', 'export/write'])('claims nothing while its consumer or handler is paused: %s', async (name) => {
+    const kit = openLoop()
+    await kit.write(inGroup('a'))
+    await pause(kit.system, { by: 'ann', name })
+    expect(await kit.claim()).toEqual([])
+  })
 })

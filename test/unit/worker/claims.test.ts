@@ -8,7 +8,7 @@ const claimerOf = (kit: WiredWorkers, more: Partial<ClaimerOptions> = {}) =>
 const step = (sequence: number, group = 'g') => ({ group, sequence, data: sequence })
 const states = ({ rows }: WiredWorkers) => rows.items().map(({ shard }) => shard?.S?.slice(0, 1))
 
-describe('a custom loop that polls the outbox table with createClaimer', () => {
+describe('a custom polling loop with createClaimer', () => {
   it("claims a group's next event only after the previous one is acknowledged", async () => {
     const kit = openWiredWorkers()
     await kit.write(step(1), step(2), step(1, 'h'), { key: 'k', data: 'k' })

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { createManualClock } from '../../../src/testing/clocks.ts'
 import { createLock } from '../../../src/worker/lock.ts'
 
-it("a task that takes the worker's lock exclusively never overlaps another task, even if tasks throw", async () => {
+it("a task that holds the worker's exclusive lock never overlaps another task", async () => {
   const clock = createManualClock()
   const lock = createLock()
   const story: string[] = []

@@ -10,11 +10,11 @@ const event = (key: string) => ({ key, data: key })
 const inGroup = (count: number) => Array.from({ length: count }, (_, n) => ({ group: 'g', data: `g${n + 1}` }))
 const ledgerRequests = ({ wire }: WiredWorkers) => wire.requests.filter(asks('', 'shop/h')).length
 
-describe("a worker that is busy with one group's backlog gives other events a turn", () => {
+describe("a worker that is busy with one group's backlog", () => {
   it.each([
     ['after 25 events', 0, 25],
     ['after one second', 300, 4],
-  ])('%s', async (_, ms, share) => {
+  ])('interrupts the backlog to handle another event: %s', async (_, ms, share) => {
     const kit = openWiredWorkers()
     await kit.write(...inGroup(40))
     const handler = kit.handler('h', async ({ data }) => {
@@ -30,37 +30,40 @@ describe("a worker that is busy with one group's backlog gives other events a tu
   })
 })
 
-describe("when a lagging GSI shows only a group's last redriven event, a worker still runs the earlier ones first", () => {
+describe('when a lagging GSI shows only the last redriven event, a worker', () => {
   it.each([
     [1, true],
     [8, true],
     [8, false],
-  ])('with %i already handled events between them (redriven with one command: %s)', async (between, isOneCommand) => {
-    const kit = openWiredWorkers()
-    const all = inGroup(2 * between + 3)
-    const bad = [0, between + 1, 2 * between + 2].map((n) => all[n]?.data)
-    const { events } = await kit.write(...all)
-    const handler = kit.handler('h', ({ data }, { redriven }) => {
-      if (!redriven && bad.includes(String(data))) throw permanentError('no')
-    })
-    const first = kit.start([handler])
-    await kit.drain()
-    await first.stop()
-    for (const select of isOneCommand ? [ALL.select] : events.map(({ id = '' }) => ({ ids: [id] }))) {
-      await redrive(kit.system, { ...ALL, select })
-      await kit.clock.advance(1)
-    }
-    const last = kit.row(bad[2] ?? '')?.['sk']?.S
-    kit.wire.always(readsIndex, async (send) => {
-      const page = (await send()) as { Items: { sk: { S: string } }[] }
-      return { ...page, Items: page.Items.filter(({ sk }) => sk.S === last) }
-    })
-    kit.runs.length = 0
-    const second = kit.start([handler])
-    await kit.drain(MINUTE)
-    await second.stop()
-    expect(kit.runs).toEqual(bad.map((name) => `h ${name}`))
-  })
+  ])(
+    'keeps the order across gaps of %i already handled events (single redrive command: %s)',
+    async (between, isOneCommand) => {
+      const kit = openWiredWorkers()
+      const all = inGroup(2 * between + 3)
+      const bad = [0, between + 1, 2 * between + 2].map((n) => all[n]?.data)
+      const { events } = await kit.write(...all)
+      const handler = kit.handler('h', ({ data }, { redriven }) => {
+        if (!redriven && bad.includes(String(data))) throw permanentError('no')
+      })
+      const first = kit.start([handler])
+      await kit.drain()
+      await first.stop()
+      for (const select of isOneCommand ? [ALL.select] : events.map(({ id = '' }) => ({ ids: [id] }))) {
+        await redrive(kit.system, { ...ALL, select })
+        await kit.clock.advance(1)
+      }
+      const last = kit.row(bad[2] ?? '')?.['sk']?.S
+      kit.wire.always(readsIndex, async (send) => {
+        const page = (await send()) as { Items: { sk: { S: string } }[] }
+        return { ...page, Items: page.Items.filter(({ sk }) => sk.S === last) }
+      })
+      kit.runs.length = 0
+      const second = kit.start([handler])
+      await kit.drain(MINUTE)
+      await second.stop()
+      expect(kit.runs).toEqual(bad.map((name) => `h ${name}`))
+    },
+  )
 })
 
 describe('an event that was running when its worker crashed', () => {
@@ -98,13 +101,13 @@ describe('an event that was running when its worker crashed', () => {
   })
 })
 
-describe('in a worker, an event that has to wait', () => {
+describe('a worker with an event waiting for a retry', () => {
   const waiting = async (kit: WiredWorkers, seconds: number) => {
     await kit.write(event('a'))
     return kit.start([kit.handler('h', () => kit.runs.length > 1 || Promise.reject(retryLater({ seconds })))])
   }
 
-  it('after retryLater costs only one ledger request every five minutes', async () => {
+  it('makes only one ledger request every five minutes after retryLater()', async () => {
     const kit = openWiredWorkers()
     const worker = await waiting(kit, 900)
     await kit.pass(1000)
@@ -115,7 +118,7 @@ describe('in a worker, an event that has to wait', () => {
     await worker.stop()
   })
 
-  it('after retryLater does not run early, even if storing the retry time in its outbox row fails', async () => {
+  it('respects the retryLater() delay even if saving it to the outbox row fails', async () => {
     const kit = openWiredWorkers()
     kit.wire.always(asks('UpdateItem', 'K#shop/a'), refused())
     const worker = await waiting(kit, 60)
@@ -126,7 +129,7 @@ describe('in a worker, an event that has to wait', () => {
     await worker.stop()
   })
 
-  it('after several of its handlers failed is retried after the shortest of their backoffs', async () => {
+  it('uses the shortest backoff if several handlers have failed', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'))
     const failing = (name: string, firstSeconds: number) =>
@@ -137,7 +140,7 @@ describe('in a worker, an event that has to wait', () => {
     expect(kit.runs).toEqual(['late a', 'soon a', 'soon a'])
   })
 
-  it('for a paused handler is checked less and less often', async () => {
+  it('polls the ledger less and less often while the handler is paused', async () => {
     const kit = openWiredWorkers()
     await pause(kit.system, { by: 'ann', name: 'shop/h' })
     await kit.write(event('a'))
@@ -147,7 +150,7 @@ describe('in a worker, an event that has to wait', () => {
     expect(ledgerRequests(kit)).toBeLessThan(30)
   })
 
-  it('for a paused handler blocks its group until the handler is resumed', async () => {
+  it("blocks the event's group until the paused handler is resumed", async () => {
     const kit = openWiredWorkers()
     await pause(kit.system, { by: 'ann', name: 'shop/h' })
     await kit.write(...inGroup(2))
@@ -186,7 +189,7 @@ describe('a worker that polls the outbox table', () => {
       expect(Math.round((Number(expires?.N) - kit.clock.now() / 1000) / 86_400)).toBe(7)
   })
 
-  it('does not try to claim an event again while its own handler is still running that event', async () => {
+  it('does not try to lock an event again while still handling it', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'))
     const worker = kit.start([kit.handler('h', () => kit.clock.sleep(30_000))])
@@ -249,7 +252,7 @@ describe('a worker that polls the outbox table', () => {
   })
 })
 
-describe('an event that a worker has dead-lettered', () => {
+describe("a worker's dead letter", () => {
   const doomed = (kit: WiredWorkers) => kit.handler('doomed', () => Promise.reject(permanentError('no')))
   const runAll = async (kit: WiredWorkers, ...handlers: Parameters<WiredWorkers['start']>[0]) => {
     const worker = kit.start(handlers)
@@ -257,7 +260,7 @@ describe('an event that a worker has dead-lettered', () => {
     await worker.stop()
   }
 
-  it('is redriven to the handler that failed and to newly added handlers, but not to those that succeeded', async () => {
+  it('is redriven only to handlers that failed or were added since', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'))
     await runAll(kit, kit.handler('good'), doomed(kit))
@@ -268,7 +271,7 @@ describe('an event that a worker has dead-lettered', () => {
     expect([kit.runs, kit.isDead('a')]).toEqual([['good a', 'doomed a', 'doomed a', 'new a', 'doomed a'], true])
   })
 
-  it('under an older release is not redriven to handlers that already succeeded', async () => {
+  it('from an older release is not redriven to handlers that succeeded', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'))
     await runAll(kit, kit.handler('good'), doomed(kit))
@@ -279,7 +282,7 @@ describe('an event that a worker has dead-lettered', () => {
     expect(kit.runs).toEqual(['good a', 'doomed a', 'doomed a'])
   })
 
-  it('because it had no handler is shown as done once a handler is added and the event is redriven', async () => {
+  it('shows as done after its missing handler is added and it is redriven', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'))
     await kit.clock.advance(11 * MINUTE)
@@ -293,7 +296,7 @@ describe('an event that a worker has dead-lettered', () => {
     expect(handlers.map(({ status }) => status)).toEqual(['done', 'done'])
   })
 
-  it('is marked as discarded only for the handlers that failed when an operator runs `discard`', async () => {
+  it('is marked as discarded only for the handlers that failed', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'))
     await runAll(kit, doomed(kit), kit.handler('good'))

@@ -3,7 +3,7 @@ import { on } from '../../../src/consumer/index.ts'
 import { openWiredWorkers } from '../../support/wired-workers.ts'
 
 it.each([{}, { group: 'ann' }])(
-  "a worker that is stopped during an event's first handler leaves the other handlers to the next worker (%j)",
+  'a stopping worker finishes the running handler and leaves the rest to the next worker: %j',
   async (names) => {
     const kit = openWiredWorkers()
     const started: string[] = []
@@ -29,7 +29,7 @@ it.each([{}, { group: 'ann' }])(
   },
 )
 
-it('a worker that is stopped between two handlers of an event does not start the second', async () => {
+it("a worker does not start an event's second handler if it is stopped after the first", async () => {
   const kit = openWiredWorkers()
   const stop = new AbortController()
   const started: string[] = []

@@ -19,7 +19,7 @@ const expireLedger = ({ entries }: WiredWorkers): void => {
   for (const { pk, sk } of entries.items()) entries.delete(pk?.S ?? '', sk?.S)
 }
 
-describe('when `forget` erases an event that a worker has already fetched,', () => {
+describe('when `forget` erases an already fetched event,', () => {
   it('the worker does not start handling the event', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'), event('b'))
@@ -49,7 +49,7 @@ describe('when `forget` erases an event that a worker has already fetched,', () 
   )
 })
 
-it("a worker does not rerun an event's successful handlers on a redrive, even after their ledger rows have expired", async () => {
+it("a redrive skips an event's successful handlers, even after their ledger rows have expired", async () => {
   const kit = openWiredWorkers()
   await kit.write(event('a'))
   let isFixed = false
@@ -68,7 +68,7 @@ it("a worker does not rerun an event's successful handlers on a redrive, even af
   expect(kit.runs).toEqual(['good a', 'doomed a', 'doomed a'])
 })
 
-it("a worker does not rerun an event's successful handlers on a retry, even after their ledger rows have expired", async () => {
+it("a retry skips an event's successful handlers, even after their ledger rows have expired", async () => {
   const kit = openWiredWorkers()
   await kit.write(event('a'))
   const worker = kit.start([
@@ -82,14 +82,11 @@ it("a worker does not rerun an event's successful handlers on a retry, even afte
   expect(kit.runs).toEqual(['good a', 'flaky a', 'flaky a'])
 })
 
-describe("if an event's outbox row changes while a worker runs the first of its two handlers,", () => {
+describe("an event's second handler in a worker", () => {
   it.each([
-    [
-      'the second handler is skipped if the row was marked as relayed',
-      ({ shard: _, ...row }: Record<string, unknown>) => row,
-    ],
-    ['the second handler is skipped if the row was deleted', () => undefined],
-  ])('%s', async (_, change) => {
+    ['marked as relayed', ({ shard: _, ...row }: Record<string, unknown>) => row],
+    ['deleted', () => undefined],
+  ])('is skipped if the outbox row changes during the first handler: %s', async (_, change) => {
     const kit = openWiredWorkers()
     await kit.write(event('a'))
     const worker = kit.start([kit.handler('slow', () => kit.clock.sleep(2000)), kit.handler('next')])
@@ -102,7 +99,7 @@ describe("if an event's outbox row changes while a worker runs the first of its 
     expect(kit.runs).toEqual(['slow a'])
   })
 
-  it('the second handler gets ctx.redriven if the event was redriven', async () => {
+  it('sees ctx.redriven if the event is redriven during the first handler', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'))
     const seen: boolean[] = []
@@ -116,7 +113,7 @@ describe("if an event's outbox row changes while a worker runs the first of its 
   })
 })
 
-it("a worker still runs an event's second handler if rereading the outbox row between the handlers fails once", async () => {
+it("a worker still runs an event's second handler if rereading the outbox row fails once", async () => {
   const kit = openWiredWorkers()
   await kit.write(event('a'))
   const doomed = kit.handler('doomed', () => kit.clock.sleep(2000).then(() => Promise.reject(permanentError('no'))))
@@ -152,7 +149,7 @@ it('a worker stores no error message if `forget` erases the event just before it
   expect(JSON.stringify([kit.rows.items(), kit.entries.items(), kit.logs])).not.toContain('secret')
 })
 
-describe("a worker commits each handler's writes once and in order", () => {
+describe('a worker', () => {
   async function open() {
     const kit = openWiredWorkers()
     await kit.write(...['flaky', 'bad', 'last'].map((data) => ({ group: 'g', data })))
@@ -174,7 +171,7 @@ describe("a worker commits each handler's writes once and in order", () => {
     ['fails', () => refused()],
     ['loses its response', () => unanswered],
     ['is followed by a crash', followedBy],
-  ])('even if any one DynamoDB request %s', async (_, trouble) => {
+  ])("commits each handler's writes once and in order, even if any one DynamoDB request %s", async (_, trouble) => {
     await atEachRequest(
       open,
       (world) => world.wire,
@@ -211,7 +208,7 @@ it.each([
   ["a group's partition", asks('Query', 'G#shop/g')],
   ['an outbox row', asks('BatchGetItem', 'K#shop/a')],
   ['the ledger', asks('BatchGetItem', '"ledger"')],
-])('a worker recovers after %s was temporarily unreadable', async (_, match) => {
+])('a worker recovers from temporary read failures: %s', async (_, match) => {
   const kit = openWiredWorkers()
   await kit.write(event('a'), { group: 'g', data: 'b' })
   const end = kit.wire.always(match, refused())

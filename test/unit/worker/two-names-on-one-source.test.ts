@@ -8,7 +8,7 @@ const warningsOf = ({ logs }: WiredWorkers) => logs.filter(({ message }) => Stri
 describe('a second worker that polls the same outbox table', () => {
   it.each([
     [
-      "warns once if it competes for the same source's events under a different name",
+      'warns once if it has a different name but the same event source',
       { name: 'billing' },
       [{ worker: 'billing', otherWorker: 'mail' }],
     ],
@@ -34,7 +34,7 @@ describe('a second worker that polls the same outbox table', () => {
 })
 
 describe('createClaimer', () => {
-  it("warns once if two polling loops with different handler names compete for the same source's events", async () => {
+  it("warns once if two differently named polling loops compete for one source's events", async () => {
     const kit = openWiredWorkers()
     const claimers = ['csv', 'json'].map((handler) => createClaimer({ ...kit.shared, consumer: 'export', handler }))
     for (const { claim } of [...claimers, ...claimers]) await kit.answered(claim())
@@ -44,7 +44,7 @@ describe('createClaimer', () => {
   it.each([
     ['is denied', () => Promise.reject(new Error('denied'))],
     ['hangs', () => new Promise<never>(() => {})],
-  ])('still claims events if its check for a competing worker on the same source %s', async (_, swapWorkerName) => {
+  ])('still claims events if the check for competing workers %s', async (_, swapWorkerName) => {
     const kit = openWiredWorkers()
     await kit.write({ key: 'k' })
     const claimer = createClaimer({
@@ -57,7 +57,7 @@ describe('createClaimer', () => {
   })
 })
 
-it('workers with different names are not reported as competing if they share a ledger but poll different outbox tables', async () => {
+it('workers that share a ledger are not reported as competing if they poll different outbox tables', async () => {
   const { ledger } = openWiredWorkers()
   await ledger.swapWorkerName?.('blue', 'shop', 'mail')
   expect(await ledger.swapWorkerName?.('green', 'shop', 'billing')).toBeUndefined()

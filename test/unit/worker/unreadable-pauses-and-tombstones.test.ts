@@ -9,7 +9,7 @@ const TOMBSTONE: typeof PAUSES = (request) =>
   asks('BatchGetItem', '! forgotten')(request) && !request.text.includes('! hold')
 const EVENT = { key: 'a', data: 'a' }
 
-it('a worker starts no handler while it cannot read whether the handler is paused', async () => {
+it('a worker starts no handler while the pause state is unreadable', async () => {
   const kit = openWiredWorkers()
   await kit.write(EVENT)
   const attempts: number[] = []
@@ -39,7 +39,7 @@ it('a paused handler stays paused if a new worker fails to read the pause state'
   expect(kit.runs).toEqual(['h a'])
 })
 
-it("a worker does not store a handler's error while it cannot check whether `forget` erased the event", async () => {
+it('a worker stores no error message while the check for erased events fails', async () => {
   const kit = openWiredWorkers()
   await kit.write(EVENT)
   const end = kit.wire.always(TOMBSTONE, refused())

@@ -205,7 +205,7 @@ describe('a worker that polls the outbox table', () => {
     expect(handled).toBe(1)
   })
 
-  it('handles other groups even if the events of one blocked group fill a whole page of its GSI query', async () => {
+  it('handles other groups even if one blocked group fills a whole GSI page', async () => {
     const kit = openWiredWorkers()
     const shardOf = (group: string) => workerShard(rowKey({ source: 'shop', group, sequence: 1 }))
     const other = Array.from({ length: 100 }, (_, n) => `other${n}`).find((name) => shardOf(name) === shardOf('long'))
@@ -346,7 +346,7 @@ describe('a worker that polls the outbox table', () => {
     expect(runs).toEqual(['first', 'second'])
   })
 
-  it('leaves an event of an unknown type pending for a while, so that a newly deployed worker can handle it', async () => {
+  it('leaves an event of an unknown type pending for a newly deployed worker to handle', async () => {
     const kit = openWiredWorkers()
     await kit.write({ group: 'g', type: 'order.paid', data: 'paid' }, { group: 'g', data: 'placed' })
     const handled: string[] = []

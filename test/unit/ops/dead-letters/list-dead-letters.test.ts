@@ -12,12 +12,12 @@ describe('grouping dead letters by error message', () => {
     ['mailbox 450 is full', 'mailbox 7 is full'],
     ['Error: no stock for order 599', 'Error: no stock for order 600'],
     ['item 550e8400-e29b-41d4-a716-446655440000 gone', 'item 00000000-e29b-41d4-a716-446655440000 gone'],
-  ])('ignores ids, numbers, quoted names and addresses: %s', (one, other) => {
+  ])('ignores variable parts such as ids, numbers and addresses: %s', (one, other) => {
     expect(failureKind(one)).toBe(failureKind(other))
     expect(failureKind(one)).not.toBe('')
   })
 
-  it('distinguishes different errors, including those that differ only in HTTP status', () => {
+  it('keeps different errors apart, even if only the HTTP status differs', () => {
     const reasons = [
       'upstream answered 404',
       'upstream answered 503.',

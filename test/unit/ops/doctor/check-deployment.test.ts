@@ -214,7 +214,7 @@ describe('the `doctor` command', () => {
       /4 days, less than its function assumes/,
     ],
     ['a missing alarm', { alarms: sound.alarms.toSpliced(3, 1) }, /MessagesVisible of shop-dead.fifo does not exist/],
-  ])('reports %s, without an automatic fix', (_, drift, wrong) => {
+  ])('reports a problem that it cannot fix automatically: %s', (_, drift, wrong) => {
     expect(findingOf(drift)).toEqual({ text: expect.stringMatching(wrong), fix: undefined })
   })
 
@@ -242,7 +242,7 @@ describe('the `doctor` command', () => {
   it.each([
     ['--bisect-batch-on-function-error', { bisects: false }],
     ['--enabled', { state: 'Disabled' }],
-  ])('suggests an AWS CLI command with the boolean flag %s, and no value after it', (flag, facts) => {
+  ])('suggests an AWS CLI command that passes a boolean flag without a value: %s', (flag, facts) => {
     expect(checkDeployment({ ...sound, ...withMapping(facts) }).map(({ shell }) => shell?.split(' ').at(-1))).toEqual([
       flag,
     ])
@@ -334,7 +334,7 @@ describe('the `doctor` command', () => {
       'a standard queue that has an alarm on NumberOfMessagesDeleted',
       { ...standard, alarms: [...sound.alarms, alarm('NumberOfMessagesDeleted', 'shop.fifo')] },
     ],
-  ])('accepts %s', (_, drift) => expect(checkDeployment({ ...sound, ...drift })).toEqual([]))
+  ])('reports nothing for a valid setup: %s', (_, drift) => expect(checkDeployment({ ...sound, ...drift })).toEqual([]))
 
   it.each<['error' | 'advice', RegExp, Partial<Deployment>]>([
     ['error', /batch failures: Events are lost/, withShop({ mappings: [mapped({ reportsFailures: false })] })],
@@ -370,7 +370,7 @@ describe('the `doctor` command', () => {
       /ledger has 5 read units/,
       verified(0.5, withShop({ ledger: table('ledger', { indexes: [OPEN], ...load(1e6, 5) }) })),
     ],
-  ])('reports a misconfiguration as one %s whose text matches %s', (kind, text, drift) => {
+  ])('reports exactly one finding for a misconfiguration: %s matching %s', (kind, text, drift) => {
     const findings = checkDeployment({ ...sound, ...drift })
     const said = findings.map((one) => [
       one.advice ? 'advice' : one.severity,
@@ -384,16 +384,13 @@ describe('the `doctor` command', () => {
     [/^change it in your own tool.* next deployment: aws /, own(TRUSTS, { state: 'Disabled' })],
     [/^deploy the function again with your own tool/, own({ ...TRUSTS, LEDGER_TABLE: 'other' }, {})],
     [/^deploy the function again with your own tool/, withShop({ ownFunction: true, handler: undefined })],
-  ])(
-    'tells users to fix a consumer function in their own IaC tool if they deployed it themselves: %s',
-    (command, drift) => {
-      expect(checkDeployment({ ...sound, ...drift })).toMatchObject([
-        { ownFunction: true, command: expect.stringMatching(command) },
-      ])
-    },
-  )
+  ])('tells users to fix a self-deployed consumer function in their own IaC tool: %s', (command, drift) => {
+    expect(checkDeployment({ ...sound, ...drift })).toMatchObject([
+      { ownFunction: true, command: expect.stringMatching(command) },
+    ])
+  })
 
-  it('tells users to set the variable OUTBOX_BATCH_ITEM_FAILURES only together with ReportBatchItemFailures', () => {
+  it('advises setting OUTBOX_BATCH_ITEM_FAILURES together with ReportBatchItemFailures', () => {
     const [finding] = checkDeployment({ ...sound, ...own(NET, {}) })
     expect(finding?.command).toContain('set both ReportBatchItemFailures and OUTBOX_BATCH_ITEM_FAILURES=true')
   })
@@ -407,7 +404,7 @@ describe('the `doctor` command', () => {
   })
 })
 
-describe('for a global table whose relay has its own internal SQS queues, `doctor`', () => {
+describe('with a global table and internal relay queues, `doctor`', () => {
   const filtersOf = (wakeUps: boolean, globalTable: boolean) =>
     streamFilters({ regions: ['eu-west-1', 'us-east-1'], wakeUps, globalTable }).map((one) => JSON.stringify(one))
   const variables = { OUTBOX_HAND_OVER_QUEUE_URL: urlOf('over.fifo'), OUTBOX_WAKE_UP_QUEUE_URL: urlOf('wake') }
@@ -428,10 +425,13 @@ describe('for a global table whose relay has its own internal SQS queues, `docto
 
   it('reports nothing for a correct deployment', () => expect(checkDeployment(whole)).toEqual([]))
 
-  it.each([1, 10])('accepts batch size %i for the internal FIFO queue if maximum concurrency is set', (batchSize) => {
-    const relayMappings = [{ ...over, batchSize, maxConcurrency: 2 }, wake, stream]
-    expect(checkDeployment({ ...whole, relayMappings })).toEqual([])
-  })
+  it.each([1, 10])(
+    'accepts any batch size for the internal FIFO queue if maximum concurrency is set: %i',
+    (batchSize) => {
+      const relayMappings = [{ ...over, batchSize, maxConcurrency: 2 }, wake, stream]
+      expect(checkDeployment({ ...whole, relayMappings })).toEqual([])
+    },
+  )
 
   it.each<[string, Partial<Deployment>, object?]>([
     ['queue for wake-ups is not set', { relay: fn('relay', { ...variables, OUTBOX_WAKE_UP_QUEUE_URL: '' }) }],
@@ -446,7 +446,7 @@ describe('for a global table whose relay has its own internal SQS queues, `docto
     ['no filter for rows that another Region replaces', filtered(filtersOf(true, false)), ALL],
     ['a stream without old images', withTable({ hasReplicas: true })],
     ['alarm on ReplacedRows', { alarms: whole.alarms.slice(0, -1) }],
-  ])('reports the misconfiguration whose message contains "%s"', (text, drift, change) => {
+  ])('reports exactly one finding for a misconfiguration: "%s"', (text, drift, change) => {
     const findings = checkDeployment({ ...whole, ...drift })
     expect(findings.map(({ resource, wrong }) => `${resource} ${wrong}`)).toEqual([expect.stringContaining(text)])
     expect(findings[0]?.fix).toEqual(change && expect.objectContaining({ change }))

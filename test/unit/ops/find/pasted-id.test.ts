@@ -23,13 +23,13 @@ it.each([
   `urn:uuid:${ID}`,
   `{${ID.toUpperCase()}}`,
   ID.replaceAll('-', '\u2011'),
-])('the event id is extracted from the pasted text %j', (text) => {
+])('extracts the event id from pasted text: %j', (text) => {
   const spellings = spellingsOf(text)
   expect([spellings[0], spellings.at(-1)]).toEqual([text, ID])
 })
 
 it.each([ID, '3fa9c1', 'billing/Order 17.', `billing/${ID}`, `${ID}@0123456789abcdef`, `${ID},${OTHER}`])(
-  'the pasted event id %j is used unchanged',
+  'leaves a pasted event id unchanged if it needs no cleanup: %j',
   (text) => expect(spellingsOf(text)).toEqual([text]),
 )
 
@@ -43,12 +43,12 @@ it.each([
   ['a/order 1\r\na/order 2', ['a/order 1', 'a/order 2']],
   [`${ID},${OTHER}`, [`${ID},${OTHER}`]],
   ['\uFEFF\r', []],
-])('splits the pasted text %j into event ids', (text, ids) => expect(splitIds(text)).toEqual(ids))
+])('splits pasted text into event ids: %j', (text, ids) => expect(splitIds(text)).toEqual(ids))
 
 it.each([
   [ID, OTHER],
   ['a/order 1', 'a/order 2'],
-])('extracts the ids %s and %s from a UTF-16 file', (...ids) => {
+])('extracts event ids from a UTF-16 file: %s and %s', (...ids) => {
   const little = Buffer.from(`\uFEFF${ids.join('\r\n')}\r\n`, 'utf16le')
   // Test with and without UTF-16's NUL bytes, because a shell drops them and `readFile` keeps them.
   for (const text of [little.toString(), Buffer.from(little).swap16().toString()])

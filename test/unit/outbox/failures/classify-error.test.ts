@@ -35,7 +35,7 @@ describe('classifyError', () => {
     expect(classifyError({ ...error, $retryable: { throttling: false } }, 1).kind).toBe(kind)
   })
 
-  it('treats a request that was sent but got no response as an unknown outcome', () => {
+  it('returns "unanswered" for a network error or an unrecognized thrown value', () => {
     for (const error of [networkError(), networkError('AbortError'), new TypeError('x'), 'text', null])
       expect(classifyError(error, 1).kind).toBe('unanswered')
     expect(classifyError(Object.assign(new Error(), { name: 'CredentialsProviderError' }), 1).kind).toBe('unavailable')

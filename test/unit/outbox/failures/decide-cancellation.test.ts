@@ -33,15 +33,15 @@ const again = (code: string) => ({ kind: 'again', code })
 const conflict = (text: string) => ({ kind: 'conflict', reason: expect.stringContaining(text) })
 const conditionFailed = (index: number) => ({ kind: 'condition-failed', index })
 
-describe("after a TransactionCanceledException, a producer's transaction", () => {
+describe('after a TransactionCanceledException, the transaction', () => {
   it.each<[string, Partial<Cancellation>, object]>([
     [
-      "counts as committed if an earlier attempt stored its event, even though a write's condition failed on the retry",
+      'succeeds despite a failed write condition if an earlier attempt stored its event',
       { writes: [FAILED], rows: [own] },
       { kind: 'committed' },
     ],
     [
-      'counts as committed if an earlier attempt stored its event, even though a ledger condition failed on the retry',
+      'succeeds despite a failed ledger condition if an earlier attempt stored its event',
       { guards: [FAILED], rows: [own] },
       { kind: 'committed' },
     ],
@@ -61,15 +61,11 @@ describe("after a TransactionCanceledException, a producer's transaction", () =>
       { kind: 'duplicate' },
     ],
     [
-      "is a duplicate if its event is already stored, even if a write's condition failed",
+      'reports a duplicate event rather than a failed write condition',
       { writes: [FAILED], rows: [equal] },
       { kind: 'duplicate' },
     ],
-    [
-      'is a duplicate if its event is already stored, even if its sequence number is taken',
-      { rows: [taken, equal] },
-      { kind: 'duplicate' },
-    ],
+    ['reports a duplicate event rather than a taken sequence number', { rows: [taken, equal] }, { kind: 'duplicate' }],
     ['is a conflict if it contains both stored and new events', { rows: [equal, absent] }, conflict('stored already')],
     [
       'is retried if one event is stored and another conflicts with a concurrent transaction',
@@ -97,17 +93,17 @@ describe("after a TransactionCanceledException, a producer's transaction", () =>
       { kind: 'change' },
     ],
     [
-      'reports a failed condition, even if it also tried to cancel a timer too late',
+      'reports a failed condition rather than a late timer cancellation',
       { writes: [FAILED], rows: [tooLate] },
       conditionFailed(0),
     ],
     [
-      'is a duplicate if its event is already stored, even if it also tried to cancel a timer too late',
+      'reports a duplicate event rather than a late timer cancellation',
       { rows: [equal, tooLate] },
       { kind: 'duplicate' },
     ],
     [
-      'counts as committed if an earlier attempt has already canceled its timers',
+      'succeeds if an earlier attempt has already canceled its timers',
       { writes: [FAILED], rows: [done] },
       { kind: 'committed' },
     ],
@@ -169,7 +165,7 @@ describe("after a TransactionCanceledException, a producer's transaction", () =>
       { rows: [equal, row('None', undefined, 'cancel')] },
     ],
     ['the error omits the existing item', { rows: [row(FAILED)] }],
-  ])('needs a read of the outbox table to determine its outcome if %s', (_, given) => {
+  ])('needs a read of the outbox table if the outcome is unclear: %s', (_, given) => {
     expect(decideCancellation(cancellation(given))).toEqual({ kind: 'look' })
   })
 })

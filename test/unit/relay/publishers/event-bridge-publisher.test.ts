@@ -70,7 +70,7 @@ describe('createEventBridgePublisher', () => {
   })
 })
 
-describe('with the option detail: "data", the EventBridge publisher', () => {
+describe('the EventBridge publisher with `detail: "data"`', () => {
   const event = {
     specversion: '1.0',
     id: 'e-1',
@@ -102,22 +102,18 @@ describe('with the option detail: "data", the EventBridge publisher', () => {
     expect(bridge.delivered).toMatchObject([{ detail: { n: 1 }, resources: [] }])
   })
 
-  it(
-    'rejects a payload that is not an object, and headers that are too long',
-    proves('refused-for-content'),
-    async () => {
-      const { publisher } = given({}, { detail: 'data' })
-      const bodies = [bodyOf('text'), bodyOf({}, { tenant: 'x'.repeat(2048) }), bodyOf({})]
-      expect(await publisher.publish(bodies.map((body, n) => message(n, { body })))).toEqual([
-        { status: 'refused', reason: expect.stringContaining('must be a JSON object') },
-        { status: 'refused', reason: expect.stringContaining('use shorter headers') },
-        { status: 'accepted' },
-      ])
-    },
-  )
+  it('rejects a non-object payload or oversized headers', proves('refused-for-content'), async () => {
+    const { publisher } = given({}, { detail: 'data' })
+    const bodies = [bodyOf('text'), bodyOf({}, { tenant: 'x'.repeat(2048) }), bodyOf({})]
+    expect(await publisher.publish(bodies.map((body, n) => message(n, { body })))).toEqual([
+      { status: 'refused', reason: expect.stringContaining('must be a JSON object') },
+      { status: 'refused', reason: expect.stringContaining('use shorter headers') },
+      { status: 'accepted' },
+    ])
+  })
 })
 
-describe('when sent to EventBridge, an outbox row that another program wrote', () => {
+describe('publishing an outbox row written by another program', () => {
   const foreign = (body: string, more: Partial<OutgoingMessage> = {}): OutgoingMessage => ({
     deduplicationId: 'd',
     groupId: 'g',
@@ -125,7 +121,7 @@ describe('when sent to EventBridge, an outbox row that another program wrote', (
     ...more,
   })
 
-  it('takes a missing source or type from its CloudEvents body', async () => {
+  it('reads a missing source or type from the CloudEvents body', async () => {
     const { bridge, publisher } = given()
     const body = JSON.stringify({ specversion: '1.0', id: '1', source: 'https://crm/x', type: 'lead', data: {} })
     expect(
@@ -139,38 +135,46 @@ describe('when sent to EventBridge, an outbox row that another program wrote', (
     expect(publisher.sizeOf(foreign(body))).toBe(body.length + 'https://crm/x'.length + 'lead'.length)
   })
 
-  it('without a source or type is rejected without failing the batch', proves('refused-for-content'), async () => {
-    const { bridge, publisher } = given()
-    const outcomes = await publisher.publish([message(1), foreign('{}'), foreign('text'), message(2)])
-    expect(outcomes.map(({ status }) => status)).toEqual(['accepted', 'refused', 'refused', 'accepted'])
-    expect(bridge.delivered.map(({ detail }) => detail)).toEqual([{ n: 1 }, { n: 2 }])
-    expect(await publisher.publish([foreign('{}'), message(1, { type: '', body: '{}' })])).toEqual(
-      Array(2).fill({
-        status: 'refused',
-        reason: expect.stringContaining('needs a source and a type'),
-      }),
-    )
-  })
+  it(
+    'rejects a row that has no source or type, but sends the rest of the batch',
+    proves('refused-for-content'),
+    async () => {
+      const { bridge, publisher } = given()
+      const outcomes = await publisher.publish([message(1), foreign('{}'), foreign('text'), message(2)])
+      expect(outcomes.map(({ status }) => status)).toEqual(['accepted', 'refused', 'refused', 'accepted'])
+      expect(bridge.delivered.map(({ detail }) => detail)).toEqual([{ n: 1 }, { n: 2 }])
+      expect(await publisher.publish([foreign('{}'), message(1, { type: '', body: '{}' })])).toEqual(
+        Array(2).fill({
+          status: 'refused',
+          reason: expect.stringContaining('needs a source and a type'),
+        }),
+      )
+    },
+  )
 })
 
 describe('PutEvents error handling', () => {
-  it('treats a response entry without an EventId as failed', proves('entry-refused-in-200'), async () => {
-    const { publisher } = given({
-      refuseEntry: ({ Detail }) => (Detail === '{"n":2}' ? { code: 'ThrottlingException' } : undefined),
-    })
-    const outcomes = await publisher.publish([message(1), message(2), message(3)])
-    expect(outcomes).toEqual([
-      { status: 'accepted' },
-      { status: 'failed', reason: 'ThrottlingException' },
-      { status: 'accepted' },
-    ])
-    const cut = createEventBridgePublisher({
-      client: { send: async () => ({ FailedEntryCount: 0, Entries: [{ EventId: 'a' }, {}] }) } as never,
-      busName: 'orders',
-    })
-    const three = await cut.publish([message(1), message(2), message(3)])
-    expect(three.map(({ status }) => status)).toEqual(['accepted', 'failed', 'failed'])
-  })
+  it(
+    'reports a retryable failure for a response entry without an EventId',
+    proves('entry-refused-in-200'),
+    async () => {
+      const { publisher } = given({
+        refuseEntry: ({ Detail }) => (Detail === '{"n":2}' ? { code: 'ThrottlingException' } : undefined),
+      })
+      const outcomes = await publisher.publish([message(1), message(2), message(3)])
+      expect(outcomes).toEqual([
+        { status: 'accepted' },
+        { status: 'failed', reason: 'ThrottlingException' },
+        { status: 'accepted' },
+      ])
+      const cut = createEventBridgePublisher({
+        client: { send: async () => ({ FailedEntryCount: 0, Entries: [{ EventId: 'a' }, {}] }) } as never,
+        busName: 'orders',
+      })
+      const three = await cut.publish([message(1), message(2), message(3)])
+      expect(three.map(({ status }) => status)).toEqual(['accepted', 'failed', 'failed'])
+    },
+  )
 
   it.each<[string, string, string]>([
     ['MalformedDetail', 'Detail is malformed.', 'refused'],
@@ -187,10 +191,14 @@ describe('PutEvents error handling', () => {
     ['InternalFailure', 'again', 'failed'],
     ['ThrottlingException', 'slow', 'failed'],
     ['SomethingNew', 'Parameter Detail', 'failed'],
-  ])('classifies the entry error %s (%s) as "%s"', proves('outage-of-permission'), async (code, text, status) => {
-    const { publisher } = given({ refuseEntry: () => ({ code, message: text }) })
-    expect(await publisher.publish([message(1)])).toMatchObject([{ status }])
-  })
+  ])(
+    'classifies an entry\'s error as permanent ("refused") or retryable ("failed"): %s (%s) is "%s"',
+    proves('outage-of-permission'),
+    async (code, text, status) => {
+      const { publisher } = given({ refuseEntry: () => ({ code, message: text }) })
+      expect(await publisher.publish([message(1)])).toMatchObject([{ status }])
+    },
+  )
 
   it.each<[string, string]>([
     ['text', 'no JSON'],
@@ -205,7 +213,7 @@ describe('PutEvents error handling', () => {
     ])
   })
 
-  it('treats a reserved aws.* source as a retryable failure, not as a dead letter', async () => {
+  it('reports a retryable failure for a reserved aws.* source', async () => {
     const { publisher } = given()
     expect(await publisher.publish([message(1, { source: 'aws.shop' })])).toEqual([
       { status: 'failed', reason: 'NotAuthorizedForSourceException' },
@@ -218,7 +226,7 @@ describe('PutEvents error handling', () => {
     [{ code: 'ThrottlingException' }, 'ThrottlingException'],
     [{ code: 'ValidationException', message: "Value 'x' at 'entries.1.member.eventBusName'" }, 'ValidationException'],
   ])(
-    'treats the request-level error %j as a retryable failure of all entries',
+    'reports a retryable failure for all entries after a request-level error: %j',
     proves('outage-of-permission'),
     async (fault, reason) => {
       const { publisher } = given({ failRequest: (action) => (action === 'PutEvents' ? fault : undefined) })
@@ -259,14 +267,14 @@ describe('PutEvents error handling', () => {
     expect(await publisher.publish([message(1)])).toEqual([{ status: 'refused', reason }])
   })
 
-  it('treats HTTP 413 for a single entry as a permanent rejection', async () => {
+  it('permanently rejects a single entry that gets HTTP 413', async () => {
     const { publisher } = given({
       failRequest: (action) => (action === 'PutEvents' ? { code: 'Unknown', status: 413 } : undefined),
     })
     expect(await publisher.publish([message(1)])).toMatchObject([{ status: 'refused' }])
   })
 
-  it('treats an aborted request as a retryable failure', async () => {
+  it('reports a retryable failure for an aborted request', async () => {
     const { publisher } = given()
     expect(await publisher.publish([message(1)], AbortSignal.abort())).toMatchObject([{ status: 'failed' }])
   })
@@ -274,7 +282,7 @@ describe('PutEvents error handling', () => {
 
 describe("the relay's check that the event bus exists", () => {
   it(
-    'prevents sending to a missing bus, because EventBridge would silently drop the events',
+    'prevents sending to a missing bus, where events would be silently dropped',
     proves('outage-of-permission'),
     async () => {
       const { bridge, publisher, actions } = given()

@@ -75,10 +75,14 @@ describe('createSqsPublisher', () => {
     ['MissingParameter', 'no', 'failed'],
     ['RequestThrottled', 'slow', 'failed'],
     ['SomethingNew', '', 'failed'],
-  ])('classifies the entry error %s (%s) as "%s"', proves('outage-of-permission'), async (code, text, status) => {
-    const { publisher } = publisherWith(() => ({ Failed: [failed('0', code, text)] }))
-    expect(await publisher.publish([message(0)])).toMatchObject([{ status }])
-  })
+  ])(
+    'classifies an entry\'s error as permanent ("refused") or retryable ("failed"): %s (%s) is "%s"',
+    proves('outage-of-permission'),
+    async (code, text, status) => {
+      const { publisher } = publisherWith(() => ({ Failed: [failed('0', code, text)] }))
+      expect(await publisher.publish([message(0)])).toMatchObject([{ status }])
+    },
+  )
 
   it.each([
     'QueueDoesNotExist',
@@ -89,7 +93,7 @@ describe('createSqsPublisher', () => {
     'InvalidAddress',
     'ServiceUnavailable',
   ])(
-    'treats a request-level %s as a retryable failure of all entries',
+    'reports a retryable failure for all entries after a request-level error: %s',
     proves('outage-of-permission'),
     async (name) => {
       const { publisher, inputs } = publisherWith(() => awsError(name))

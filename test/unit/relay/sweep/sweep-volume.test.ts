@@ -14,19 +14,15 @@ const range = (from: number, to: number) => Array.from({ length: to - from + 1 }
 const pending = (world: RelayWorld) => world.store.all().filter((row) => stateOf(row) === 'pending')
 
 describe('with a very large outbox table, the sweeper', () => {
-  it(
-    'reads only the ten unsent events, and none of those already sent',
-    proves('sweep-reads-pending-only'),
-    async () => {
-      const world = createRelayWorld()
-      for (const n of range(1, runs(100_000).numRuns)) world.store.put(relayedRow(unorderedRow(`relayed${n}`)))
-      for (const n of range(1, 10)) world.store.put(unorderedRow(`k${n}`, { created: dayAgo }))
-      expect(await world.sweep()).toMatchObject({ pending: 10, relayed: 10 })
-      expect(Object.fromEntries(world.store.rowsRead)).toEqual({ readIndex: 10, readRows: 10 })
-      expect(world.store.calls.get('readIndex')).toBe(64 + 8)
-      expect(world.store.calls.get('readRows')).toBe(1)
-    },
-  )
+  it('reads only the unsent events', proves('sweep-reads-pending-only'), async () => {
+    const world = createRelayWorld()
+    for (const n of range(1, runs(100_000).numRuns)) world.store.put(relayedRow(unorderedRow(`relayed${n}`)))
+    for (const n of range(1, 10)) world.store.put(unorderedRow(`k${n}`, { created: dayAgo }))
+    expect(await world.sweep()).toMatchObject({ pending: 10, relayed: 10 })
+    expect(Object.fromEntries(world.store.rowsRead)).toEqual({ readIndex: 10, readRows: 10 })
+    expect(world.store.calls.get('readIndex')).toBe(64 + 8)
+    expect(world.store.calls.get('readRows')).toBe(1)
+  })
 
   it('sends a long group in order, reading at most 500 rows at a time', proves('long-group'), async () => {
     const world = createRelayWorld()

@@ -23,7 +23,7 @@ const pending = (world: RelayWorld) => events(world).filter((row) => stateOf(row
 const dayAgo = 1_700_000_000_000 - 24 * HOUR
 
 describe('the sweeper', () => {
-  it('leaves a new event to the relay for two minutes before sending it', proves('grace-period'), async () => {
+  it('leaves a new event to the relay for the first two minutes', proves('grace-period'), async () => {
     const world = createRelayWorld()
     world.store.put(unorderedRow('a'))
     world.store.put(orderedRow('g', 1))
@@ -52,7 +52,7 @@ describe('the sweeper', () => {
     },
   )
 
-  it("does not wait hours to send an event whose producer's clock was hours ahead", async () => {
+  it("sends an event immediately if the producer's clock was hours ahead", async () => {
     const world = createRelayWorld()
     const far = world.clock.now() + 9 * HOUR
     const one = unorderedRow('far', { due: far, shard: 'p#07' })
@@ -64,7 +64,7 @@ describe('the sweeper', () => {
     expect(world.queue.accepted).toHaveLength(1)
   })
 
-  it('keeps an event that matches no route pending until a deployment adds a route', async () => {
+  it('leaves an event pending until a route matches it', async () => {
     const world = createRelayWorld({ routes: (queue) => [{ source: 'other', to: queue }] })
     world.store.put(unorderedRow('a', { created: world.clock.now() - 10 * MINUTE }))
     await world.sweep()
@@ -261,7 +261,7 @@ describe("the sweeper's report", () => {
     expect(world.counts.get('oldestPendingMs')).toBeLessThan(5 * MINUTE + 1000)
   })
 
-  it('includes the number of dead letters in the outbox table on the first run, and then every 15 minutes', async () => {
+  it('includes the number of dead letters only every 15 minutes', async () => {
     const world = createRelayWorld()
     for (const n of range(1, 3)) world.store.put(deadRow(unorderedRow(`k${n}`)))
     expect(await world.sweep()).toMatchObject({ deadTotal: 3 })

@@ -14,7 +14,7 @@ describe('a partial batch response', () => {
   })
 
   it.each([undefined, null, '', {}, { batchItemFailures: null }, { batchItemFailures: [] }])(
-    'of %j means success',
+    'means success if it is empty: %j',
     (response) => {
       expect(judgeStreamResponse(batch, response)).toEqual({ status: 'success' })
       expect(judgeQueueResponse(['a', 'b'], response)).toEqual(['a', 'b'])
@@ -30,19 +30,19 @@ describe('a partial batch response', () => {
     { batchItemFailures: 'all' },
     'text',
     5,
-  ])('of %j fails the whole batch', (response) => {
+  ])('fails the whole batch if it is malformed: %j', (response) => {
     expect(judgeStreamResponse(batch, response)).toEqual({ status: 'failure' })
     expect(judgeQueueResponse(['a', 'b'], response)).toEqual([])
   })
 })
 
-describe('in the Lambda emulator, a stream batch with a limit of two retries', () => {
+describe('an emulated stream batch with `maxRetries: 2`', () => {
   const failure = { status: 'failure' } as const
   const partial = (from: bigint) => ({ status: 'partial', from }) as const
   const again = (from: number, retries: number) => [{ records: batch.slice(from), retries }]
 
   it.each([
-    ['that fails is retried', 0, failure, false, { step: 'retry', attempts: again(0, 1), split: false }],
+    ['is retried if it fails', 0, failure, false, { step: 'retry', attempts: again(0, 1), split: false }],
     [
       'is retried from the failed record after a partial failure',
       1,

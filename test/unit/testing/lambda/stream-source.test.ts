@@ -174,7 +174,7 @@ describe('an emulated DynamoDB Streams event source mapping', () => {
     expect(run.batches.length).toBeGreaterThan(1)
   })
 
-  it('processes all records in concurrent batches with a parallelization factor', async () => {
+  it('runs batches concurrently if the parallelization factor is above 1', async () => {
     let most = 0
     const run = start({ parallelization: 4, batchSize: 5 }, async () => {
       most = Math.max(most, run.source.function.running())
@@ -186,7 +186,7 @@ describe('an emulated DynamoDB Streams event source mapping', () => {
     expect(most).toBeGreaterThan(1)
   })
 
-  it('reports a failed stream read as unfinished work until a read succeeds again', async () => {
+  it('is not idle while reading the stream fails', async () => {
     let broken = true
     const read = async (): Promise<RawStreamRecord[]> => {
       if (broken) throw new Error('stream is away')

@@ -35,7 +35,7 @@ describe('the approximate message counts of a fake SQS queue', () => {
     expect(await counts()).toEqual([0, 1])
   })
 
-  it('stay stale after a purge, until the lag is set to 0', async () => {
+  it('lag behind a purge too', async () => {
     const { queue, counts, send } = setUp()
     send('a')
     queue.setCountLag(60_000)
@@ -45,7 +45,7 @@ describe('the approximate message counts of a fake SQS queue', () => {
     expect(await counts()).toEqual([0, 0])
   })
 
-  it.each([-1, Number.NaN])('cannot be configured with the invalid lag %d', (ms) => {
+  it.each([-1, Number.NaN])('reject an invalid lag: %d', (ms) => {
     expect(() => setUp().queue.setCountLag(ms)).toThrow('0 or more')
   })
 })

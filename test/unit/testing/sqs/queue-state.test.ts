@@ -29,7 +29,7 @@ it('in the fake SQS queue, an in-flight message blocks only the later messages o
   expect(bodies()).toEqual(['a1', 'a2', 'a3'])
 })
 
-it('a fake FIFO queue delivers message groups that were never received before it redelivers other groups', async () => {
+it('a fake FIFO queue delivers new message groups ahead of redeliveries', async () => {
   const { clock, queue, bodies } = start()
   queue.receive(1)
   await clock.advance(30_000)
@@ -63,7 +63,7 @@ it('a fake FIFO queue rejects a receipt handle once its visibility timeout has e
   isExpired()
 })
 
-it('the fake SQS queue rejects a visibility timeout that ends over twelve hours after the receive', async () => {
+it("the fake SQS queue limits a message's total visibility timeout to twelve hours", async () => {
   const { clock, queue } = start()
   const handle = queue.receive(1)[0]?.handle ?? ''
   await clock.advance(1)
@@ -108,7 +108,7 @@ it('messages in the fake SQS queue do not expire unless MessageRetentionPeriod i
   expect(bodies()).toEqual(['a1', 'a2', 'b1'])
 })
 
-it('pollers of the fake SQS queue still notice a newly visible message after its messages were counted', async () => {
+it("counting the fake SQS queue's messages does not hide a newly visible message from pollers", async () => {
   const { clock, queue } = start()
   queue.receive(3)
   const since = clock.now()
