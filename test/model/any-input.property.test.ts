@@ -33,7 +33,7 @@ const name = fc
   .oneof(textOf([...SEPARATORS, '¦', 'é', 'e\u0301'], 3), fc.string({ unit: 'binary', maxLength: 128, size: 'max' }))
   .filter((text) => isName(text))
 
-it('two different event keys, groups or sources never map to the same partition key in the outbox table', () => {
+it('different event keys, groups or sources never collide on an outbox partition key', () => {
   const owners = new Map<string, string>()
   fc.assert(
     fc.property(source, name, (source, key) => {
@@ -93,7 +93,7 @@ it('any source, key, group and JSON payload passes through SQS and EventBridge u
   )
 })
 
-it('memberTexts splits any JSON object into the unparsed text of each property', () => {
+it('memberTexts returns the raw JSON text of each property of an object', () => {
   fc.assert(
     fc.property(fc.dictionary(anyText, json), fc.nat(2), (value, indent) => {
       const text = JSON.stringify(value, undefined, indent)

@@ -120,7 +120,7 @@ describe('a consumer', () => {
   )
 
   it(
-    'counts a process crash as a failed attempt only for the event that caused it, not for its whole batch',
+    'counts a failed attempt only for the event that crashed the process, not for its whole batch',
     proves('crashing-neighbor'),
     async () => {
       const GOOD = volume(1000, 200)

@@ -56,7 +56,7 @@ const NOTICE_MS = { closed: 400, paused: 11_000 }
 const by = 'me'
 const seen = new Set<string>()
 
-it('running `discard`, `forget` or `pause` on a busy consumer never loses, duplicates or reorders unrelated events', {
+it("the discard, forget and pause commands never lose, duplicate or reorder a busy consumer's other events", {
   timeout: 600_000,
 }, async () => {
   await holds(plans, 200, play)

@@ -92,7 +92,7 @@ const ours = orderedRow('g', 7, { extra: { id: { S: 'ours' } } })
 const theirs = orderedRow('g', 7, { region: 'eu-west-1', extra: { id: { S: 'theirs' } } })
 const restored = { pk: 'K#shop/ours', sk: '-' }
 
-it('the relay retries restoring an unsent event that global table replication has overwritten', async () => {
+it('the relay restores an event overwritten by global table replication, even if the first try fails', async () => {
   const world = createRelayWorld()
   const record = replacing({ ...ours, body: { B: gzipSync('{"large":1}').toString('base64') } }, theirs)
   world.store.fail('restore')

@@ -28,11 +28,11 @@ const fail = (error: Error): never => {
   throw error
 }
 
-describe("when an SQS message is close to the queue's maxReceiveCount,", () => {
+describe('a consumer whose messages approach the SQS maxReceiveCount', () => {
   it.for([
     ['a rate limit', { rateLimit: { runs: 1, perSeconds: 3 } }, 0],
     ['a slow handler', {}, 16_000],
-  ] as const)('a redriven group stays in order even if %s delays its events', async ([, options, ms]) => {
+  ] as const)('keeps a redriven group in order when %s delays the events', async ([, options, ms]) => {
     const parked = volume(70, 40)
     let isBroken = true
     const site = open((_, { clock }) => (isBroken ? fail(permanentError('no')) : clock.sleep(ms)), {
@@ -55,7 +55,7 @@ describe("when an SQS message is close to the queue's maxReceiveCount,", () => {
     expect([site.effects, site.breaches]).toEqual([upTo(parked).map((n) => `h g${n}`), []])
   })
 
-  it.runIf(TRIES_ALL)('no event is lost from a rate-limited group of 1,300 redriven events', async () => {
+  it.runIf(TRIES_ALL)('loses none of 1,300 redriven events in one rate-limited group', async () => {
     let isBroken = true
     const options = { rateLimit: { runs: 1, perSeconds: 3 }, onDeadLetter: 'hold' } as const
     const site = open(() => isBroken && fail(permanentError('no')), options)
@@ -71,7 +71,7 @@ describe("when an SQS message is close to the queue's maxReceiveCount,", () => {
   })
 
   it.for([{}, { isStandard: true }])(
-    'only the failing event becomes a dead letter, not the rest of its group (queue settings: %j)',
+    'dead-letters only the failing event, not the rest of its group (queue settings: %j)',
     async (queue) => {
       const site = open((name) => name === 'g1' && fail(new Error('broken')), {}, queue)
       for (const _ of upTo(10)) site.write('g')
@@ -82,7 +82,7 @@ describe("when an SQS message is close to the queue's maxReceiveCount,", () => {
     },
   )
 
-  it("an event that fails once is still retried, in its group's order", async () => {
+  it('still retries a failed event before the next event of its group', async () => {
     const failing = new Set(['g2'])
     const site = open((name) => failing.delete(name) && fail(new Error('once')))
     for (const _ of upTo(3)) site.write('g')
@@ -94,19 +94,16 @@ describe("when an SQS message is close to the queue's maxReceiveCount,", () => {
   it.for([
     ['repeated retryLater calls', 0, {}],
     ['one retryLater call', 949, { seconds: 12.9 * 86_400 }],
-  ] as const)(
-    'its event is still handled after the handler postpones it for almost 13 days with %s',
-    async ([, receives, wait]) => {
-      const site = open((_, { clock }) => clock.now() < end && fail(retryLater(wait)))
-      const end = site.scheduler.now() + 12.7 * DAY
-      site.write('g')
-      if (receives > 0) await site.useUpReceives(receives)
-      await site.pass(14 * DAY)
-      expect(site.effects).toEqual(['h g1'])
-    },
-  )
+  ] as const)('still handles an event that was postponed for almost 13 days by %s', async ([, receives, wait]) => {
+    const site = open((_, { clock }) => clock.now() < end && fail(retryLater(wait)))
+    const end = site.scheduler.now() + 12.7 * DAY
+    site.write('g')
+    if (receives > 0) await site.useUpReceives(receives)
+    await site.pass(14 * DAY)
+    expect(site.effects).toEqual(['h g1'])
+  })
 
-  it('a handler that always throws retryLater gets a dead letter at the 1,000th receive', async () => {
+  it('dead-letters an event at the 1,000th receive if the handler always throws retryLater', async () => {
     const site = open(() => fail(retryLater()))
     site.write('g')
     await site.useUpReceives(990)
@@ -114,7 +111,7 @@ describe("when an SQS message is close to the queue's maxReceiveCount,", () => {
     expect(site.dead()).toMatchObject([{ failure: expect.stringContaining('received 1000 times') }])
   })
 
-  it('its event is still handled after an operator pauses the handler for almost 13 days', async () => {
+  it('still handles an event after the handler was paused for almost 13 days', async () => {
     const site = open(() => {})
     await site.operate((system) => ops.pause(system, { name: 'c/h', by }))
     site.write('g')
@@ -125,7 +122,7 @@ describe("when an SQS message is close to the queue's maxReceiveCount,", () => {
     expect(site.effects).toEqual(['h g1'])
   })
 
-  it('its event is still handled after an operator pauses the handler for ten minutes', async () => {
+  it('still handles an event after a ten-minute pause of the handler expires', async () => {
     const site = open(() => {})
     const until = site.scheduler.now() + 10 * MINUTE
     await site.operate((system) => ops.pause(system, { name: 'c/h', by, until }))
@@ -135,7 +132,7 @@ describe("when an SQS message is close to the queue's maxReceiveCount,", () => {
     expect([site.effects, site.dead()]).toEqual([['h g1'], []])
   })
 
-  it('its event is still handled after a rate-limited handler pauses itself with retryLater', async () => {
+  it('still handles events after a rate-limited handler pauses itself with retryLater', async () => {
     let runs = 0
     const site = open(() => ++runs === 1 && fail(retryLater({ seconds: 60, all: true })), {
       rateLimit: { runs: 3, perSeconds: 1 },
@@ -146,7 +143,7 @@ describe("when an SQS message is close to the queue's maxReceiveCount,", () => {
     expect([site.effects.toSorted(), site.dead()]).toEqual([['h a1', 'h b1'], []])
   })
 
-  it('its event is not dead-lettered while the handler is still running past its timeout', async () => {
+  it('does not dead-letter an event while a timed-out handler is still running', async () => {
     const site = open((name) => name === 'g1' && new Promise(() => {}), { timeoutSeconds: 3 })
     for (const _ of upTo(2)) site.write('g')
     await site.useUpReceives(949)
@@ -154,7 +151,7 @@ describe("when an SQS message is close to the queue's maxReceiveCount,", () => {
     expect([site.rows().map(({ attempts }) => attempts), site.dead()]).toEqual([[1], []])
   })
 
-  it('retryLater can still postpone a redriven event for 13 days', async () => {
+  it('still handles a redriven event that retryLater postponed for 13 days', async () => {
     let isBroken = true
     const site = open(
       (_, { clock }) => (isBroken ? fail(permanentError('no')) : clock.now() < end && fail(retryLater())),

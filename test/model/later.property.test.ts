@@ -38,7 +38,7 @@ function spread(seed: number, role: Role, op: string, kinds: readonly FaultKind[
 }
 
 it.each(sweep(HINT_PLANS))(
-  'scheduled events are handled once and never early, despite crashes (delayed SQS messages that trigger the relay: %s)',
+  'scheduled events are handled once and never early, despite crashes (SQS wake-up messages for the relay: %s)',
   {
     timeout: 300_000,
   },

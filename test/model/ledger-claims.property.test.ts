@@ -25,8 +25,8 @@ const step = fc.record({
   later: fc.integer({ min: 0, max: 5 }).map((n) => n === 0),
 })
 
-describe('when several processes race to claim an event in the ledger,', () => {
-  it('only one process owns the event at a time', proves('late-worker'), async () => {
+describe("an event's lease in the ledger", () => {
+  it('is held by only one process at a time when several compete for it', proves('late-worker'), async () => {
     await fc.assert(
       fc.asyncProperty(fc.array(step, { maxLength: 60, size: 'max' }), async (steps) => {
         const clock = testClock(1_800_000_000_000)

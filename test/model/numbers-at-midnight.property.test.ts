@@ -12,7 +12,7 @@ const WRITERS = TRIES_ALL ? 100 : 15
 const FOUR_MINUTES = 240_000
 const event = { source: 'shop', type: 'order.placed', group: 'customer-1', data: 1 }
 
-it("a new group's clock-based sequence numbers increase in commit order, even with skewed clocks around midnight", async () => {
+it("a group's sequence numbers increase in commit order despite producer clock skew around midnight", async () => {
   const plan = fc.record({
     seed: fc.integer({ min: 1 }),
     midnight: fc.integer({ min: 20_000, max: 30_000 }).map((day) => day * 86_400_000),

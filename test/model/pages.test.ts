@@ -75,7 +75,7 @@ const commitFault = (kind: Fault['kind'], nth: number, seconds = 0): Fault => ({
   seconds,
 })
 
-describe.for(RUNNERS)('in a %s, a fan-out handler that works in checkpointed pages', (runner) => {
+describe.for(RUNNERS)('a paginated fan-out handler in a %s', (runner) => {
   it('gets a distinct idempotency key for each page', async () => {
     const site = open(undefined, { runner })
     await site.settle()
@@ -87,7 +87,7 @@ describe.for(RUNNERS)('in a %s, a fan-out handler that works in checkpointed pag
   })
 
   it.for(['lost', 'retried', 'cut-off', 'crash-before', 'crash-after', 'crash-answered', 'freeze', 'slow'] as const)(
-    'writes each page exactly once despite the injected fault "%s" in ctx.commit',
+    'writes each page exactly once despite a fault during ctx.commit: %s',
     async (kind) => {
       for (const nth of [0, 2, 4]) {
         const site = open(undefined, { runner, workers: 2, faults: [commitFault(kind, nth, 70)] })
@@ -106,7 +106,7 @@ describe.for(RUNNERS)('in a %s, a fan-out handler that works in checkpointed pag
     expect(site.effects).toEqual(upTo(5))
   })
 
-  it.for([1, 3])('fails if it catches and ignores the error from ctx.commit on page %d', async (bad) => {
+  it.for([1, 3])('fails if it swallows an error from ctx.commit on page %d', async (bad) => {
     const refused = [
       {
         Put: {
@@ -128,13 +128,13 @@ describe.for(RUNNERS)('in a %s, a fan-out handler that works in checkpointed pag
     ])
   })
 
-  it('fails if it commits the first page, but returns from the second without calling ctx.commit', async () => {
+  it('fails if it returns from the second page without calling ctx.commit', async () => {
     const site = open(({ page, commit }) => page === 1 && commit(), { runner })
     await site.settle()
     expect(stateOf(site.row())).toBe('dead')
   })
 
-  it('fails if it commits the same cursor twice in a row, even with the properties reordered', async () => {
+  it('fails if it commits the same cursor twice in a row', async () => {
     const site = open(({ page, commit }) => commit(page === 1 ? { page: 2, of: 'a' } : { of: 'a', page: 2 }), {
       runner,
     })
@@ -142,7 +142,7 @@ describe.for(RUNNERS)('in a %s, a fan-out handler that works in checkpointed pag
     expect([site.effects, site.row()?.failure]).toEqual([upTo(1), expect.stringContaining('equals ctx.cursor')])
   })
 
-  it('fails with a suggested fix when a pagination token repeats', async () => {
+  it('fails with an error that suggests a fix if a pagination token repeats', async () => {
     const site = open(({ commit }) => commit({ page: 2 }), { runner })
     await site.settle()
     expect(site.row()?.failure).toMatch(/token === ctx.cursor \? undefined : token.*page: page \+ 1 \}`\.$/)
@@ -151,7 +151,7 @@ describe.for(RUNNERS)('in a %s, a fan-out handler that works in checkpointed pag
     expect([cured.effects.length, stateOf(cured.row()), cured.logs]).toEqual([2, 'handled', []])
   })
 
-  it('gets a Date in the cursor back as an ISO string', async () => {
+  it('receives an ISO string in ctx.cursor where it committed a Date', async () => {
     const cursors = new Set<unknown>()
     const handle = ({ page, commit, context }: Page) => {
       cursors.add(context.cursor?.at)
@@ -164,7 +164,7 @@ describe.for(RUNNERS)('in a %s, a fan-out handler that works in checkpointed pag
     expect(site.logs).toEqual([expect.stringMatching(/toJSON.*"class":"Date","place":"next\[…\]"/)])
   })
 
-  it.each(['15555550123', 'alice'])("does not leak the cursor's property name %s into the log", async (name) => {
+  it.each(['15555550123', 'alice'])("does not leak the cursor's property names into the log: %s", async (name) => {
     const site = open(
       ({ page, commit }: Page) => commit(page < 2 && { page: page + 1, seen: { [name]: new Date(0) } }),
       { runner },
@@ -187,7 +187,7 @@ describe.for(RUNNERS)('in a %s, a fan-out handler that works in checkpointed pag
     expect([keys, site.effects, site.logs]).toEqual([[undefined, { N: digits }], upTo(2), []])
   })
 
-  it('gets one logged warning about a possible endless loop if its cursor returns to the first page', async () => {
+  it('triggers one endless-loop warning if its cursor returns to the first page', async () => {
     const site = open(
       ({ page, commit }) => commit(site.runs.length < 10 && { page: page < 3 ? page + 1 : undefined }),
       {
@@ -201,7 +201,7 @@ describe.for(RUNNERS)('in a %s, a fan-out handler that works in checkpointed pag
     expect(JSON.stringify(site.ledger.items())).not.toContain('firstCursor')
   })
 
-  it('has even the hash of its cursor erased from the ledger by `forget`', async () => {
+  it('leaves no hash of its cursor in the ledger after the forget command', async () => {
     const site = open(({ page, commit }) => (page === 3 ? Promise.reject(permanentError('no')) : commit()), { runner })
     await site.settle()
     expect(site.row()?.firstCursor).toHaveLength(12)
@@ -209,13 +209,13 @@ describe.for(RUNNERS)('in a %s, a fan-out handler that works in checkpointed pag
     expect(JSON.stringify(site.ledger.items())).not.toContain('firstCursor')
   })
 
-  it('finishes all pages of an event, even if its `when` filter stops matching after the first page', async () => {
+  it('finishes all pages even if the `when` filter stops matching after the first page', async () => {
     const site = open(undefined, { runner, options: { when: (): boolean => site.effects.length === 0 } })
     await site.settle()
     expect(site.effects).toEqual(upTo(5))
   })
 
-  it('gets a fresh copy of the event for each page, even if an earlier page mutated the event', async () => {
+  it('gets a fresh copy of the event for each page', async () => {
     const seen: unknown[] = []
     const fan = ({ data }: Event, { cursor = 0, commit }: HandlerContext) => {
       seen.push(...(data as string[]).splice(cursor, 2))
@@ -240,7 +240,7 @@ describe.for(RUNNERS)('in a %s, a fan-out handler that works in checkpointed pag
     expect([site.effects, Math.max(...site.runs.map(({ attempt }) => attempt))]).toEqual([upTo(6), 2])
   })
 
-  it('resumes from its cursor when it is redriven after 40 days', async () => {
+  it('resumes from its checkpoint when the event is redriven after 40 days', async () => {
     let isBroken = true
     const site = open(
       ({ page, commit }) => (page === 3 && isBroken ? Promise.reject(permanentError('no')) : commit()),
@@ -278,7 +278,7 @@ describe.for(RUNNERS)('in a %s, a fan-out handler that works in checkpointed pag
     expect(site.effects).toEqual(upTo(10))
   })
 
-  it('does not make other handlers of the same event wait until its last page', async () => {
+  it('lets other handlers of the same event run between its pages', async () => {
     const pagesAt: number[] = []
     const other = ({ attempt }: HandlerContext) =>
       pagesAt.push(site.effects.length) && attempt === 1 && Promise.reject(new Error('once'))
@@ -322,7 +322,7 @@ it('a worker handles a new event promptly while long fan-outs are in progress', 
   expect([site.effects.length, site.runs.length]).toEqual([401, 401])
 })
 
-it('a worker runs the pages of a rate-limited fan-out in order, one event of the group after another', async () => {
+it("a worker finishes all pages of a rate-limited fan-out before the group's next event", async () => {
   const [events, pages] = [volume(10, 3), volume(60, 10)]
   const site = open(undefined, { runner: 'worker', pages, options: { rateLimit: { runs: 6, perSeconds: 60 } } })
   for (let n = 1; n < events; n += 1) site.write('g')
@@ -331,7 +331,7 @@ it('a worker runs the pages of a rate-limited fan-out in order, one event of the
   expect([site.effects, site.rows().map(stateOf)]).toEqual([inOrder, Array(events).fill('handled')])
 })
 
-describe('in an SQS consumer, a fan-out handler that works in checkpointed pages', () => {
+describe('a paginated fan-out handler on an SQS queue', () => {
   const replay = (site: ReturnType<typeof open>, more = {}) =>
     site.operate((system) =>
       ops.replay(system, {
@@ -367,7 +367,7 @@ describe('in an SQS consumer, a fan-out handler that works in checkpointed pages
     expect(site.effects).toEqual(upTo(5))
   })
 
-  it('finishes ten rate-limited fan-outs in one group before their messages reach maxReceiveCount', async () => {
+  it('finishes ten rate-limited events of one group without reaching maxReceiveCount', async () => {
     const pages = volume(60, 6)
     const site = open(undefined, { pages, options: { rateLimit: { runs: 6, perSeconds: 60 } } })
     for (let n = 1; n < 10; n += 1) site.write('g')
@@ -393,7 +393,7 @@ describe('in an SQS consumer, a fan-out handler that works in checkpointed pages
     expect(site.effects).toEqual(upTo(5))
   })
 
-  it('has its ledger rows retained until after the follow-up events that it scheduled are due', async () => {
+  it('keeps its ledger rows until after its scheduled follow-up events are due', async () => {
     const site = open(({ page, commit, context, process }) => {
       const events = [{ source: 'mail', type: 'later', data: null, deliverAt: process.clock.now() + 90 * DAY }]
       return page === 1 ? context.commit([], { events, next: { page: 2 } }) : commit()
@@ -404,7 +404,7 @@ describe('in an SQS consumer, a fan-out handler that works in checkpointed pages
     expect([stateOf(site.row()), days]).toEqual(['handled', [120, 120]])
   })
 
-  it("can commit 98 events in one page, but 99 exceed DynamoDB's transaction limit", async () => {
+  it('can commit 98 follow-up events in one page, but not 99', async () => {
     const site = open(({ page, context }) => {
       const events = Array.from({ length: 97 + page }, () => ({ source: 'mail', type: 'one', data: null }))
       return context.commit([], { events, next: { page: page + 1 } })
@@ -440,7 +440,7 @@ describe('in an SQS consumer, a fan-out handler that works in checkpointed pages
     expect(site.logs.join()).not.toContain('go round')
   })
 
-  it('starts a replay at the first page, even if the ledger still has a cursor from the earlier run', async () => {
+  it('ignores a leftover cursor in the ledger when a handled event is replayed', async () => {
     const site = open()
     await site.settle()
     const item = site.ledger.items().find(({ sk }) => sk?.S === 'c/fan')
@@ -453,7 +453,7 @@ describe('in an SQS consumer, a fan-out handler that works in checkpointed pages
     expect(site.effects).toEqual([...upTo(5), ...upTo(5)])
   })
 
-  it('starts a second replay at the first page if the first replay failed halfway and was discarded', async () => {
+  it('restarts at the first page when replayed again after a failed, discarded replay', async () => {
     let isBroken = false
     const site = open(({ page, commit }) => (page === 3 && isBroken ? Promise.reject(permanentError('no')) : commit()))
     await site.settle()
@@ -468,7 +468,7 @@ describe('in an SQS consumer, a fan-out handler that works in checkpointed pages
     expect([site.effects, site.events()]).toEqual([[...upTo(5), ...upTo(2), ...upTo(5)], 5])
   })
 
-  it('resumes from its checkpoint if its event failed halfway, was discarded, and is then replayed', async () => {
+  it('resumes from its checkpoint when a half-finished, discarded event is replayed', async () => {
     let isBroken = true
     const site = open(({ page, commit }) => (page === 3 && isBroken ? Promise.reject(permanentError('no')) : commit()))
     await site.settle()
@@ -481,7 +481,7 @@ describe('in an SQS consumer, a fan-out handler that works in checkpointed pages
     expect([site.effects, site.events(), site.row()?.expires === FOREVER]).toEqual([upTo(5), 5, false])
   })
 
-  it('keeps pages and events in order when the dead letter that blocks their group is redriven', async () => {
+  it('keeps pages and events in order when a blocked group is redriven', async () => {
     let isBroken = true
     const handle = ({ name, page, commit }: Page) =>
       name === 'g1' && page === 2 && isBroken ? Promise.reject(permanentError('no')) : commit()

@@ -37,7 +37,7 @@ describe('planRequests', () => {
     },
   )
 
-  it('puts every event in a batch over repeated calls, keeping each group in order', () => {
+  it('eventually batches every event, keeping each group in order', () => {
     fc.assert(
       fc.property(entries, limits, (ready, limit) => {
         const sent: (typeof ready)[number][] = []

@@ -59,7 +59,7 @@ const gate = (kind: Fault['kind'], nth: number, times: number, seconds = 0): Fau
   seconds,
 })
 
-describe.for(RUNNERS)("in a %s, a handler's rate limit", (runner) => {
+describe.for(RUNNERS)('a rate-limited handler in a %s', (runner) => {
   it.for([
     { runs: 5, perSeconds: 1 },
     { runs: 10, perSeconds: 60 },
@@ -74,7 +74,7 @@ describe.for(RUNNERS)("in a %s, a handler's rate limit", (runner) => {
     expect(site.counts.get('deferred')).toBeLessThan(100)
   })
 
-  it('is not exceeded when a backlog resumes after a pause or a DynamoDB outage', async () => {
+  it('stays within the limit when a backlog resumes after a pause or a DynamoDB outage', async () => {
     const site = open({ runs: 2, perSeconds: 1 }, 50, { runner, workers: 2 })
     await site.pass(3000)
     await site.operate((system) => ops.pause(system, { name: 'c/mail', by: 'me' }))
@@ -85,14 +85,14 @@ describe.for(RUNNERS)("in a %s, a handler's rate limit", (runner) => {
     expect(peakOf(site.starts(), 1000)).toBe(2)
   })
 
-  it('admits no further events after the handler pauses itself with `retryLater({ all: true })`', async () => {
+  it('starts no more events after pausing itself with `retryLater({ all: true })`', async () => {
     const handle = (name: string) => name && Promise.reject(retryLater({ seconds: 600, all: true }))
     const site = open({ runs: 3, perSeconds: 1 }, 3, { runner, handle })
     await site.pass(MINUTE)
     expect(site.runs).toHaveLength(1)
   })
 
-  it('does not let a new event overtake the events that are already waiting', async () => {
+  it('runs the waiting events before a newly arrived event', async () => {
     const site = open({ runs: 1, perSeconds: 10 }, 5, { runner })
     await site.pass(15_000)
     site.writeMany(1)
@@ -100,7 +100,7 @@ describe.for(RUNNERS)("in a %s, a handler's rate limit", (runner) => {
     expect(site.runs.at(-1)?.name).toBe('k6')
   })
 
-  it('applies separately to each value of `rateLimit.key`, such as each recipient', async () => {
+  it('has a separate limit for each value of `rateLimit.key`', async () => {
     const site = open({ runs: 1, perSeconds: 60, key: ({ data }) => data as string }, 0, { runner })
     site.writeMany(5, 'ann@example.com')
     await site.pass(10_000)
@@ -122,7 +122,7 @@ describe.for(RUNNERS)("in a %s, a handler's rate limit", (runner) => {
   it.for([
     ['throws', () => assertNever()],
     ['returns an object', () => ({}) as never],
-  ] as const)('causes a failed attempt if its `rateLimit.key` function %s', async ([, key]) => {
+  ] as const)('fails the attempt if the `rateLimit.key` function %s', async ([, key]) => {
     const site = open({ runs: 1, perSeconds: 1, key }, 1, { runner })
     await site.pass(MINUTE)
     expect([site.runs, site.rows().map(stateOf), site.rows()[0]?.attempts]).toEqual([[], ['dead'], 2])
@@ -130,7 +130,7 @@ describe.for(RUNNERS)("in a %s, a handler's rate limit", (runner) => {
   })
 
   it.for([{ runs: 20, perSeconds: 1 }, undefined])(
-    'can be raised or removed to speed up an existing backlog (new limit: %j)',
+    'drains an existing backlog faster after the limit is raised or removed (new limit: %j)',
     async (higher) => {
       const site = open({ runs: 1, perSeconds: 600 }, 20, { runner })
       await site.pass(higher ? 7 * MINUTE : MINUTE)
@@ -140,7 +140,7 @@ describe.for(RUNNERS)("in a %s, a handler's rate limit", (runner) => {
     },
   )
 
-  it('does not cause rapid redeliveries of an event that is waiting to be retried after a crash', async () => {
+  it('causes no rapid redeliveries while waiting to retry after a crash', async () => {
     const handle = (_: string, __: HandlerContext, process: Process) =>
       site.runs.length === 1 && (process.kill('once') ?? new Promise(() => {}))
     const site = open({ runs: 1, perSeconds: 540 }, 1, { runner, handle })
@@ -156,7 +156,7 @@ describe.for(RUNNERS)("in a %s, a handler's rate limit", (runner) => {
     expect([site.runs.length, site.rows().map(stateOf)]).toEqual([2, ['handled']])
   })
 
-  it('does not stall a backlog that was postponed by a process whose clock was a day ahead', async () => {
+  it('drains a backlog that was postponed by a process with its clock a day ahead', async () => {
     let skew = 86_400_000
     const site = open({ runs: 1, perSeconds: 5 }, 10, { runner, skewOf: () => skew })
     await site.until(() => site.rows().filter(turnOf).length === 9, MINUTE)
@@ -166,7 +166,7 @@ describe.for(RUNNERS)("in a %s, a handler's rate limit", (runner) => {
     await site.drain(13, 2 * MINUTE)
   })
 
-  it('causes a warning if another handler configures a higher rate under the same `rateLimit.name`', async () => {
+  it('logs a warning if another handler uses the same `rateLimit.name` with a higher rate', async () => {
     const site = open({ name: 'provider', runs: 10, perSeconds: 1 }, 1, { runner })
     await site.drain()
     site.limit.now = { name: 'provider', runs: 1, perSeconds: 10 }
@@ -188,7 +188,7 @@ describe.for(RUNNERS)("in a %s, a handler's rate limit", (runner) => {
     await site.drain(2, MINUTE)
   })
 
-  it('can be lowered with immediate effect on an existing backlog', async () => {
+  it('applies a lowered limit to an existing backlog immediately', async () => {
     const site = open({ runs: 5, perSeconds: 1 }, 30, { runner })
     await site.pass(2000)
     site.limit.now = { runs: 1, perSeconds: 5 }
@@ -203,9 +203,9 @@ function assertNever(): never {
   throw new Error('no tenant')
 }
 
-describe("a handler's rate limit", () => {
+describe('a rate-limited handler', () => {
   it.for([{ isStandard: true, batch: 30 }, { isStandard: true }, { batch: 1, atOnce: 12 }])(
-    'is not exceeded with the queue settings %j',
+    'stays within the limit under different queue settings: %j',
     async (mapping) => {
       const limit = { runs: 1, perSeconds: 1 }
       const site = open(limit, 30, mapping)
@@ -217,7 +217,7 @@ describe("a handler's rate limit", () => {
     },
   )
 
-  it('is shared by handlers with the same `rateLimit.name`', async () => {
+  it('shares the limit with handlers that have the same `rateLimit.name`', async () => {
     const starts: number[] = []
     const rateLimit = { name: 'provider', runs: 2, perSeconds: 1 }
     const handlers = ({ clock }: Process) =>
@@ -228,7 +228,7 @@ describe("a handler's rate limit", () => {
     expect([starts.length, peakOf(starts, 1000)]).toEqual([20, 2])
   })
 
-  it('is not exceeded when DynamoDB responses are slow or lost', async () => {
+  it('stays within the limit when DynamoDB responses are slow or lost', async () => {
     const faults = [
       gate('slow-answer', 2, 3, 0.9),
       gate('lost', 9, 2),
@@ -240,20 +240,20 @@ describe("a handler's rate limit", () => {
     expect([site.runs.length, peakOf(site.starts(), 1000)]).toEqual([150, 14])
   })
 
-  it.for([5, 100])('of %d per second still lets events run when DynamoDB has 150 ms of latency', async (runs) => {
+  it.for([5, 100])('still runs events when DynamoDB has 150 ms of latency (limit: %d per second)', async (runs) => {
     const site = open({ runs, perSeconds: 1 }, 20, { faults: [gate('slow-answer', 0, 1e6, 0.15)] })
     await site.drain(20, MINUTE)
     expect(peakOf(site.starts(), 1000)).toBeLessThanOrEqual(runs)
   })
 
-  it("is not exceeded when the consumers' clocks differ by 2 percent of the rate limit's window", async () => {
+  it("stays within the limit when clocks differ by 2 percent of the limit's time window", async () => {
     let n = 0
     const site = open({ runs: 20, perSeconds: 10 }, 80, { atOnce: 4, batch: 3, skewOf: () => (n++ % 2) * 200 })
     await site.drain()
     expect(peakOf(site.starts(), 10_000)).toBeLessThanOrEqual(20)
   })
 
-  it('keeps admitting events after it was used by a process whose clock was a day ahead', async () => {
+  it('keeps running events after a process used the limit with its clock a day ahead', async () => {
     let n = 0
     const site = open({ runs: 1, perSeconds: 1 }, 1, { skewOf: () => (n++ === 0 ? 86_400_000 : 0) })
     await site.drain()
@@ -261,7 +261,7 @@ describe("a handler's rate limit", () => {
     await site.drain(4, 20_000)
   })
 
-  it('postpones events while IAM denies updates to its counter in DynamoDB', async () => {
+  it('postpones events while IAM denies updates to the rate limit counter in DynamoDB', async () => {
     const site = open({ runs: 5, perSeconds: 1 }, 1, { faults: [gate('denied', 0, 1e6)] })
     await site.pass(MINUTE)
     expect([site.runs, site.rows()]).toMatchObject([
@@ -272,17 +272,14 @@ describe("a handler's rate limit", () => {
     await site.drain()
   })
 
-  it.for([3, 4, 5])(
-    'does not cause a duplicate run if DynamoDB answers its UpdateItem call number %d only after 150 seconds',
-    async (nth) => {
-      const faults = [gate('slow-answer', nth, 1, 150)]
-      const site = open({ runs: 86_400, perSeconds: 86_400 }, 1, { runner: 'worker', workers: 2, faults })
-      await site.pass(5 * MINUTE)
-      expect([site.runs.length, site.rows().map(stateOf)]).toEqual([1, ['handled']])
-    },
-  )
+  it.for([3, 4, 5])('runs only once when a DynamoDB response is 150 seconds late (UpdateItem call %d)', async (nth) => {
+    const faults = [gate('slow-answer', nth, 1, 150)]
+    const site = open({ runs: 86_400, perSeconds: 86_400 }, 1, { runner: 'worker', workers: 2, faults })
+    await site.pass(5 * MINUTE)
+    expect([site.runs.length, site.rows().map(stateOf)]).toEqual([1, ['handled']])
+  })
 
-  it('is not exceeded if a process that is waiting for capacity wakes up too early', async () => {
+  it('stays within the limit if its sleep ends too early', async () => {
     const starts: number[] = []
     const handlers = ({ clock }: Process) => {
       const { sleep } = clock
@@ -295,7 +292,7 @@ describe("a handler's rate limit", () => {
     expect([starts.length, peakOf(starts, 1000)]).toEqual([10, 2])
   })
 
-  it('returns an event to the queue instead of sleeping in Lambda if the wait is 15 seconds', async () => {
+  it('returns an event to the queue instead of sleeping 15 seconds in Lambda', async () => {
     const slept: number[] = []
     let gateMoves = true
     const handle = (_: string, __: HandlerContext, { born, clock }: Process) => {
@@ -310,7 +307,7 @@ describe("a handler's rate limit", () => {
     expect(Math.max(...slept)).toBeLessThan(3000)
   })
 
-  it('does not make a redriven event start too close to the Lambda timeout', async () => {
+  it('does not start a redriven event close to the Lambda timeout', async () => {
     const starts: number[] = []
     let isBroken = true
     const options = { rateLimit: { runs: 50, perSeconds: 10 }, onDeadLetter: 'hold' } as const
@@ -327,7 +324,7 @@ describe("a handler's rate limit", () => {
     expect([starts.length, Math.max(...starts) < 4600]).toEqual([30, true])
   })
 
-  it('admits no waiting events after the worker is told to stop', async () => {
+  it('starts no waiting events after the worker is told to stop', async () => {
     const stop = new AbortController()
     const site = open({ runs: 5, perSeconds: 1 }, 3, {
       runner: 'worker',
@@ -345,21 +342,18 @@ describe("a handler's rate limit", () => {
       { runs: 5, perSeconds: 1 },
       [gate('slow-answer', 0, 1e6, 6)],
     ],
-  ] as const)(
-    'spaces out redeliveries, to stay below maxReceiveCount, of a message that %s',
-    async ([, limit, faults]) => {
-      const site = open(limit, 0, { faults, batch: 1 })
-      if (faults.length === 0) site.writeMany(1)
-      await site.pass(5000)
-      site.writeMany(1)
-      await site.until(() => site.queue.depth().visible > 0, MINUTE)
-      for (let receives = 0; receives < 400; receives += 1) site.queue.receive(1, 0)
-      await site.pass(60 * MINUTE)
-      expect(site.counts.get('deferred')).toBe(1)
-    },
-  )
+  ] as const)('avoids maxReceiveCount by spacing out redeliveries when a message %s', async ([, limit, faults]) => {
+    const site = open(limit, 0, { faults, batch: 1 })
+    if (faults.length === 0) site.writeMany(1)
+    await site.pass(5000)
+    site.writeMany(1)
+    await site.until(() => site.queue.depth().visible > 0, MINUTE)
+    for (let receives = 0; receives < 400; receives += 1) site.queue.receive(1, 0)
+    await site.pass(60 * MINUTE)
+    expect(site.counts.get('deferred')).toBe(1)
+  })
 
-  it('causes no timeouts in a Lambda function limited to 3 seconds', async () => {
+  it('does not time out in a Lambda function with a 3-second timeout', async () => {
     const site = open({ runs: 2, perSeconds: 1 }, 20, { functionMs: 3000 })
     await site.drain()
     expect([site.counts.get('takenOver'), site.logs]).toEqual([undefined, []])
@@ -369,7 +363,7 @@ describe("a handler's rate limit", () => {
     ['at once', 5000, 7 * MINUTE],
     ['later', 2 * MINUTE, 30_000],
   ] as const)(
-    'does not make new events wait behind a backlog that was purged from the queue (new events arrive %s)',
+    'does not make new events wait behind a purged backlog (new events arrive %s)',
     async ([, afterMs, withinMs]) => {
       const site = open({ runs: 1, perSeconds: 5 }, 300)
       for (let ms = 0; ms < MINUTE && site.rows().filter(turnOf).length <= 280; ms += 250) await site.pass(250)
@@ -383,7 +377,7 @@ describe("a handler's rate limit", () => {
     },
   )
 
-  it('does not count its waiting time toward the backoff of a later retryLater call', async () => {
+  it('gets the shortest retryLater backoff even after a long wait for the rate limit', async () => {
     const site = open({ runs: 1, perSeconds: 2400 }, 2, {
       handle: (name) => site.runs.length === 2 && name && Promise.reject(retryLater()),
     })
@@ -393,7 +387,7 @@ describe("a handler's rate limit", () => {
     expect((waiting?.due ?? 0) - (waiting?.changed ?? 0)).toSatisfy((ms) => ms > 4000 && ms <= 6000)
   })
 
-  it('does not prevent a repeatedly crashing event from becoming a dead letter', async () => {
+  it('still dead-letters an event that keeps crashing the process', async () => {
     const handle = (name: string, _: HandlerContext, process: Process) =>
       name === 'k1' && (process.kill('by k1') ?? new Promise(() => {}))
     const site = open({ runs: 1, perSeconds: 7200 }, 1, { handle })
@@ -404,14 +398,14 @@ describe("a handler's rate limit", () => {
     expect([site.rows().map(stateOf), site.runs.length, site.breaches]).toEqual([['dead'], 3, []])
   })
 
-  it("dead-letters the waiting events before the queue's retention period would delete them", async () => {
+  it("dead-letters waiting events before the queue's retention period would delete them", async () => {
     const site = open({ runs: 1, perSeconds: 100 }, 20, { retentionSeconds: 600 })
     await site.pass(11 * MINUTE)
     const states = site.rows().map(stateOf)
     expect([site.runs.length, states.filter((state) => state === 'dead').length]).toEqual([6, 14])
   })
 
-  it('does not admit an event that `forget` erased while the event was waiting', async () => {
+  it('skips a waiting event that the forget command has erased', async () => {
     const site = open({ runs: 1, perSeconds: 100 }, 2)
     await site.pass(10_000)
     const { id = '' } = site.rows().find(turnOf) ?? {}

@@ -24,54 +24,50 @@ const plans = fc.record({
   redrives: fc.array(fc.nat(120_000), { maxLength: 4 }),
 })
 
-it(
-  'a replay never leaves an old event as the last one handled in its group, even if replayed events are dead-lettered',
-  { timeout: 600_000 },
-  () =>
-    holds(plans, 120, async ({ old, fresh, replays, redrives, ...troubles }) => {
-      const scripts = new Map<number | undefined, string[]>()
-      const handleIn =
-        (process: Process): HandleFunction =>
-        async (event, context) => {
-          const run = site.isCalm() ? undefined : scripts.get(event.sequence)?.shift()
-          site.story.tell(process.name, `runs ${event.sequence}: ${run ?? 'ok'}`)
-          await process.clock.sleep(2000)
-          if (run === 'permanent') throw permanentError('no')
-          if (run !== 'die') await count('h', event, context)
-          if (run?.endsWith('die')) await new Promise(() => process.kill('by its handler'))
-        }
-      const site: Site = openSite({
-        ...troubles,
-        runner: 'Lambda consumer',
-        handlers: (process) => [on('t', 'h', handleIn(process), { onDeadLetter: 'hold' })],
-      })
-      const { scheduler, breach, operate, pass } = site
-      const write = (runs: readonly string[]) => void scripts.set(site.write('g').sequence, [...runs])
-      const redriveAll = (system: OutboxSystem) => redrive(system, { select: { all: true }, by: 'me' })
+it("a group's newest event is always handled last, even if a replay causes dead letters", { timeout: 600_000 }, () =>
+  holds(plans, 120, async ({ old, fresh, replays, redrives, ...troubles }) => {
+    const scripts = new Map<number | undefined, string[]>()
+    const handleIn =
+      (process: Process): HandleFunction =>
+      async (event, context) => {
+        const run = site.isCalm() ? undefined : scripts.get(event.sequence)?.shift()
+        site.story.tell(process.name, `runs ${event.sequence}: ${run ?? 'ok'}`)
+        await process.clock.sleep(2000)
+        if (run === 'permanent') throw permanentError('no')
+        if (run !== 'die') await count('h', event, context)
+        if (run?.endsWith('die')) await new Promise(() => process.kill('by its handler'))
+      }
+    const site: Site = openSite({
+      ...troubles,
+      runner: 'Lambda consumer',
+      handlers: (process) => [on('t', 'h', handleIn(process), { onDeadLetter: 'hold' })],
+    })
+    const { scheduler, breach, operate, pass } = site
+    const write = (runs: readonly string[]) => void scripts.set(site.write('g').sequence, [...runs])
+    const redriveAll = (system: OutboxSystem) => redrive(system, { select: { all: true }, by: 'me' })
 
-      for (const runs of old) scheduler.in(0, () => write(['ok', ...runs]))
-      await pass(MINUTE)
-      for (const { ms, script } of fresh) scheduler.in(ms, () => write(script))
-      for (const ms of redrives)
-        scheduler.in(ms, () => redriveAll(site.systemOf(site.spawn('operator'))).catch(() => {}))
-      await pass(1500)
-      for (let n = 0; n < replays; n++)
-        await operate((system) =>
-          replay(system, { source: 'shop', group: 'g', handlers: ['c/h'], by: 'me', again: true }),
-        ).catch((error) => /holds group/.test(error.message) || breach(`replay threw ${error}`))
-      await pass(5 * MINUTE)
-      await site.calm()
-      await pass(10 * MINUTE)
-      await operate(redriveAll)
-      await pass(10 * MINUTE)
+    for (const runs of old) scheduler.in(0, () => write(['ok', ...runs]))
+    await pass(MINUTE)
+    for (const { ms, script } of fresh) scheduler.in(ms, () => write(script))
+    for (const ms of redrives) scheduler.in(ms, () => redriveAll(site.systemOf(site.spawn('operator'))).catch(() => {}))
+    await pass(1500)
+    for (let n = 0; n < replays; n++)
+      await operate((system) =>
+        replay(system, { source: 'shop', group: 'g', handlers: ['c/h'], by: 'me', again: true }),
+      ).catch((error) => /holds group/.test(error.message) || breach(`replay threw ${error}`))
+    await pass(5 * MINUTE)
+    await site.calm()
+    await pass(10 * MINUTE)
+    await operate(redriveAll)
+    await pass(10 * MINUTE)
 
-      const order = site.effects.map((effect) => Number(effect.slice('h g'.length)))
-      if ([...new Set(order)].join() !== [...scripts.keys()].join()) breach(`reordered: the first runs of ${order}`)
-      if (order.at(-1) !== scripts.size) breach(`reordered: ${order} ends with an old event`)
-      for (const [sequence, { length }] of Map.groupBy(order, (one) => one))
-        if (length > 1 + replays) breach(`doubled: ${sequence} in ${order}`)
-      for (const { state } of (await operate(listDeadLetters)).items) breach(`stuck: an event is listed as ${state}`)
-      for (const { sk, data } of site.ledger.items()) if (data !== undefined) breach(`stuck: ${sk?.S} is still stored`)
-      return site
-    }),
+    const order = site.effects.map((effect) => Number(effect.slice('h g'.length)))
+    if ([...new Set(order)].join() !== [...scripts.keys()].join()) breach(`reordered: the first runs of ${order}`)
+    if (order.at(-1) !== scripts.size) breach(`reordered: ${order} ends with an old event`)
+    for (const [sequence, { length }] of Map.groupBy(order, (one) => one))
+      if (length > 1 + replays) breach(`doubled: ${sequence} in ${order}`)
+    for (const { state } of (await operate(listDeadLetters)).items) breach(`stuck: an event is listed as ${state}`)
+    for (const { sk, data } of site.ledger.items()) if (data !== undefined) breach(`stuck: ${sk?.S} is still stored`)
+    return site
+  }),
 )

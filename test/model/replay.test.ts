@@ -28,7 +28,7 @@ function open(...handlers: Handler[]) {
 }
 
 describe('a replay', () => {
-  it("does not publish a handler's follow-up events a second time unless `withEvents` is set", async () => {
+  it("publishes a handler's follow-up events again only if `withEvents` is set", async () => {
     const events = [{ source: 'billing', type: 'charged', data: {} }]
     const site = open(on('t', 'h', (event, context) => count('h', event, context, { events })))
     const written = () => site.outbox.items().filter(({ type }) => type?.S === 'charged').length
@@ -43,7 +43,7 @@ describe('a replay', () => {
   })
 
   it.each([1, 7, 200])(
-    'into a local callback resumes at the event where the callback threw (200 events in %i groups)',
+    'resumes at the event where its `handle` callback threw (200 events in %i groups)',
     async (groups) => {
       const site = open(on('t', 'h', () => {}))
       for (let n = 0; n < 200; n += 1) site.write(groups === 200 ? undefined : `g${n % groups}-`)
@@ -59,7 +59,7 @@ describe('a replay', () => {
     },
   )
 
-  it('of one event source does not query the groups of other sources', async () => {
+  it('does not query the groups of other event sources', async () => {
     const site = open(counting('t', 'h'))
     for (let n = 0; n < 100; n += 1) site.outbox.put(relayedRow(orderedRow(`g${n}`, 1, { source: 'other' })) as never)
     for (const group of ['a b/ü', 'a b/ü', 'b'])
@@ -95,8 +95,8 @@ describe('a replay', () => {
   })
 })
 
-describe('a replay of only the events that a handler has missed (`missing: true`)', () => {
-  it('leaves an event to `redrive` if it was dead-lettered before the handler was deployed', async () => {
+describe('a replay of missed events (`missing: true`)', () => {
+  it('skips a dead letter, which is left for the redrive command', async () => {
     const site = open(counting('other', 'old'))
     site.write()
     await site.pass(20 * MINUTE)
@@ -111,7 +111,7 @@ describe('a replay of only the events that a handler has missed (`missing: true`
     expect(site.effects).toEqual(['h k1'])
   })
 
-  it('covers every event type that the handler subscribes to, even a type that it has never received', async () => {
+  it("covers all of the handler's event types, even one that it has never received", async () => {
     const site = open(counting(['t', 'rare'], 'h'), counting('other', 'else'))
     for (const type of ['t', 'other']) site.write(undefined, { type })
     await site.pass(MINUTE)
@@ -124,7 +124,7 @@ describe('a replay of only the events that a handler has missed (`missing: true`
     expect(site.effects.toSorted()).toEqual(['else k2', 'h k1', 'h k3', 'h k4'])
   })
 
-  it('decides whether an event is too old to check by when it was first delivered, not created', async () => {
+  it("measures an event's age from its first delivery, not its creation, when skipping old events", async () => {
     const site = open(counting('order.placed', 'h'))
     site.write(undefined, { type: 'order.placed' })
     await site.pass(MINUTE)

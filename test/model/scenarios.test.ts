@@ -133,7 +133,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       expect(await site.dead()).toMatchObject([{ id }])
     },
   },
-  'redrives an event only to the handler that failed, even after the record of the successful handler has expired': {
+  'redrives an event only to the failed handler, even after the idempotency records have expired': {
     not: { ...NO_CONTEXT, ...NO_LETTERS },
     trouble: throwing(refused),
     play: async (site) => {
@@ -177,7 +177,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       if (!hasQueue) expect(site.mails().length).toBeLessThan(250)
     },
   },
-  'keeps a group in order and uses up no attempt while its handler throws retryLater': {
+  'counts no failed attempt while a handler throws retryLater': {
     not: NO_CONTEXT,
     trouble: throwing(() => retryLater({ seconds: 60, all: true })),
     play: async (site) => {
@@ -194,7 +194,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   'doubles the retry delay each time the handler throws an UNAVAILABLE error': doubling(
     () => new OutboxError('UNAVAILABLE', 'no answer'),
   ),
-  'shortens the delay of a retry at random with `jitter`': {
+  'randomly shortens retry delays when `jitter` is set': {
     options: { maxAttempts: 9, backoff: { firstSeconds: 100, capSeconds: 100, jitter: true } },
     trouble: throwing(broken),
     play: async (site) => {
@@ -204,7 +204,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       expect(Math.max(...site.gaps())).toBeLessThan(106)
     },
   },
-  'counts handled events and failed attempts, and logs each failure': {
+  'reports handled events and failed attempts in metrics, and failures in the log': {
     trouble: throwing(broken, /g1/),
     play: async (site) => {
       for (const group of ['g', 'g']) site.write(group)
@@ -246,7 +246,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       expect(await site.dead()).toMatchObject([{ reason: expect.stringMatching(/TimeoutError.*timeoutSeconds/) }])
     },
   },
-  'keeps first attempts and retries within the rate limit, and keeps a group in order': {
+  'applies the rate limit to retries as well as first attempts': {
     not: NO_OPTIONS,
     workers: 3,
     options: { rateLimit: { runs: 2, perSeconds: 3 } },
@@ -258,7 +258,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       expect(site.mails().filter((name) => name.startsWith('g7'))).toEqual(['g7-1', 'g7-2', 'g7-3'])
     },
   },
-  'marks an event as handled if the `when` filter excludes it, without using up the rate limit': {
+  'does not use up the rate limit for events that the `when` filter excludes': {
     not: NO_OPTIONS,
     options: { when: ({ data }) => data === 'critical', rateLimit: { runs: 1, perSeconds: 600 } },
     play: async (site) => {
@@ -270,7 +270,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       expect([await site.dead(), await site.retrying()]).toEqual([[], []])
     },
   },
-  "dead-letters an event if the handler's `when` filter returns undefined, but not while the handler is paused": {
+  "dead-letters an event if the handler's `when` filter returns undefined": {
     not: NO_OPTIONS,
     options: { when: (() => {}) as never },
     play: async (site) => {
@@ -298,7 +298,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       expect([await site.retrying(), site.counts.get('handled')]).toEqual([[], 4])
     },
   },
-  'runs no paused handler until it is resumed': {
+  'does not run a paused handler until it is resumed': {
     play: async (site) => {
       await site.operate((system) => ops.pause(system, { name: 'c/mail', by }))
       // The polling claimer has already cached the pause state for ten seconds, so the test waits for that cache to
@@ -336,7 +336,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       expect([await site.dead(), site.mails()]).toEqual([[], ['g2']])
     },
   },
-  'stores the reason that a handler gives for pausing itself, until `forget` erases the event': {
+  'erases the reason that a handler gave for pausing itself when `forget` erases the event': {
     not: NO_CONTEXT,
     trouble: throwing(() => retryLater({ seconds: 600, all: true, reason: SECRET })),
     play: async (site) => {
@@ -401,7 +401,7 @@ it.each([
   ['logErrorMessages', { logErrorMessages: 'false' }],
   ['ignore', { ignore: 't' }],
   ['maxDepth', { maxDepth: 0 }],
-])('createConsumer and runWorker reject an invalid %s option at startup', async (path, wrong) => {
+])('createConsumer and runWorker reject an invalid option at startup: %s', async (path, wrong) => {
   const options = { name: 'c', handlers: [on('t', 'mail', () => {})], ...(wrong as object) }
   const refusal = expect.objectContaining({ code: 'INVALID_SETTING', details: { path } })
   expect(() => createConsumer(options)).toThrow(refusal)

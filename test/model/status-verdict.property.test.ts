@@ -177,7 +177,7 @@ function check(n: number, option: Option, play: (plan: Plan) => Promise<void>): 
 }
 
 it.each(crossed(FAILURES))(
-  'after ten minutes, `status` reports a handler that always %s (handler options: %s)',
+  '`status` reports a handler that has been failing for ten minutes: it %s (handler options: %s)',
   (name, option, n) =>
     check(n, option, async (plan) => {
       const [behave, expected] = FAILURES[name]
@@ -194,7 +194,7 @@ it.each(crossed(FAILURES))(
 )
 
 it.each(crossed(SOUND))(
-  '`status` reports no problem for a healthy handler that %s (handler options: %s)',
+  '`status` reports no problem for a healthy handler: it %s (handler options: %s)',
   (name, option, n) =>
     check(n, option, async (plan) => {
       for await (const { read } of observe(SOUND[name], option, plan)) expect((await read()).concerns).toEqual([])

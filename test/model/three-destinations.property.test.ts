@@ -18,7 +18,7 @@ const step = fc.record({
   sweeps: fc.boolean(),
 })
 
-it('a sweep delivers every event to the healthy queues while other queues are down', async () => {
+it('the sweeper delivers every event to the healthy queues while other queues are down', async () => {
   const property = fc.asyncProperty(
     fc.array(step, { minLength: 3, maxLength: 7 }),
     fc.constantFrom(1, 1, 10),

@@ -50,7 +50,7 @@ function open(first: First, options: HandlerOptions, more: SiteOptions = {}, oth
   }
 }
 
-describe.for(RUNNERS)('when a handler in a %s runs longer than its timeoutSeconds,', (runner) => {
+describe.for(RUNNERS)('when a handler in a %s exceeds timeoutSeconds,', (runner) => {
   const limited = (first: First, more: SiteOptions = {}) => {
     const site = open(first, { timeoutSeconds: 3, maxAttempts: 1 }, { runner, ...more })
     site.write('g')
@@ -74,7 +74,7 @@ describe.for(RUNNERS)('when a handler in a %s runs longer than its timeoutSecond
     expect(site.row()?.failure).toMatch(/^TimeoutError: the handler has not ended after 3 s \(timeoutSeconds\)/)
   })
 
-  it('ctx.commit is rejected, even if the abort signal is late to fire', async () => {
+  it('ctx.commit fails even if the abort signal has not fired yet', async () => {
     const site = limited((context, event, { clock }) => {
       const { now } = clock
       Object.assign(clock, { now: () => now() + 3001 })
@@ -115,10 +115,10 @@ describe.for(RUNNERS)('when a handler in a %s runs longer than its timeoutSecond
   })
 })
 
-describe('a handler that ignores its abort signal and keeps running past timeoutSeconds', () => {
+describe('a timed-out handler that ignores its abort signal', () => {
   const options = { timeoutSeconds: 3, maxAttempts: 2, backoff: { firstSeconds: 0 } }
 
-  it('is stopped two seconds later by exiting the Lambda process', async () => {
+  it('makes the Lambda process exit two seconds after the timeout', async () => {
     const site = open(never, options)
     for (const group of ['g', 'g']) site.write(group)
     await site.pass(MINUTE)
@@ -135,7 +135,7 @@ describe('a handler that ignores its abort signal and keeps running past timeout
     expect(site.deadLetters.depth().visible).toBe(1)
   })
 
-  it('blocks the next event of its group until the process exits, even if the handler has already committed', async () => {
+  it('blocks its group until the process exits, even after it has committed', async () => {
     const site = open((context, event) => count('h', event, context).then(never), options)
     for (const group of ['g', 'g']) site.write(group)
     await site.pass(MINUTE)
@@ -143,7 +143,7 @@ describe('a handler that ignores its abort signal and keeps running past timeout
     expect((site.ends[0] ?? 0) - (site.run('g1')?.at ?? 0)).toBeLessThan(5500)
   })
 
-  it('causes the process to exit only after the other running handlers have finished', async () => {
+  it('makes the process exit only after the other running handlers have finished', async () => {
     const site = open((context, event) => count('h', event, context).then(never), options, { atOnce: 1 }, 2700)
     site.calm()
     site.write('g')
@@ -193,7 +193,7 @@ describe('a handler that ignores its abort signal and keeps running past timeout
   })
 
   it.for([{ runner: 'worker' }, { canExit: false }] as const)(
-    'blocks the next event of its group until it returns, if its process cannot be exited (%j)',
+    'blocks its group until the handler returns, if the process cannot exit: %j',
     async (more) => {
       const site = open(
         (_, __, { clock }) => clock.sleep(20_000),
@@ -212,34 +212,31 @@ describe('a handler that ignores its abort signal and keeps running past timeout
   )
 })
 
-describe.for([{}, { timeoutSeconds: 60 }])(
-  'when a handler with the options %j is still running at the Lambda timeout,',
-  (limit) => {
-    it.each<[string, First]>([
-      ['ignores its abort signal', never],
-      [
-        'throws when it is aborted',
-        ({ signal }) => once(signal, 'abort').then(() => Promise.reject(new Error('aborted'))),
-      ],
-    ])('the recorded failure names the Lambda timeout if the handler %s', async (_, first) => {
-      const site = open(first, { maxAttempts: 1, ...limit })
-      site.write('g')
-      await site.pass(3 * MINUTE)
-      expect([stateOf(site.row()), site.row()?.failure]).toEqual([
-        'dead',
-        expect.stringContaining("the function's time ran out"),
-      ])
-      expect(site.logged('time is running out')).toHaveLength(site.runs.length)
-    })
-  },
-)
+describe.for([{}, { timeoutSeconds: 60 }])('a handler that hits the Lambda timeout (options: %j)', (limit) => {
+  it.each<[string, First]>([
+    ['ignores its abort signal', never],
+    [
+      'throws when it is aborted',
+      ({ signal }) => once(signal, 'abort').then(() => Promise.reject(new Error('aborted'))),
+    ],
+  ])('has the Lambda timeout recorded as its failure reason if it %s', async (_, first) => {
+    const site = open(first, { maxAttempts: 1, ...limit })
+    site.write('g')
+    await site.pass(3 * MINUTE)
+    expect([stateOf(site.row()), site.row()?.failure]).toEqual([
+      'dead',
+      expect.stringContaining("the function's time ran out"),
+    ])
+    expect(site.logged('time is running out')).toHaveLength(site.runs.length)
+  })
+})
 
-describe.for(RUNNERS)('when a %s aborts a handler because its own time is up, before timeoutSeconds,', (runner) => {
+describe.for(RUNNERS)('when a %s runs out of time before timeoutSeconds,', (runner) => {
   it.each<[string, First]>([
     ['returns', ({ signal }) => once(signal, 'abort')],
     ['commits', (context, event) => once(context.signal, 'abort').then(() => count('h', event, context))],
     ['returns a permanentError', ({ signal }) => once(signal, 'abort').then(() => permanentError('no answer'))],
-  ])('the attempt counts as an ordinary failure even if the handler then %s', async (_, first) => {
+  ])('the attempt fails and is retried, even if the aborted handler then %s', async (_, first) => {
     const site = open(first, { timeoutSeconds: 60, maxAttempts: 2 }, { runner })
     site.write('g')
     await site.pass(3 * MINUTE)
@@ -249,7 +246,7 @@ describe.for(RUNNERS)('when a %s aborts a handler because its own time is up, be
   })
 })
 
-it('no failed attempt is counted if a handler hits the Lambda timeout only because it started late in the batch', async () => {
+it('no failed attempt is counted if a late start in the batch causes a Lambda timeout', async () => {
   const attempts: number[] = []
   const handlers = ({ clock }: Process) => {
     const handle = async (event: Event, context: HandlerContext) => {
@@ -265,11 +262,11 @@ it('no failed attempt is counted if a handler hits the Lambda timeout only becau
   expect([attempts, site.effects]).toEqual([[1, 1], [1, 2, 3, 4, 5, 6, 7, 8, 9].map((n) => `h g${n}`)])
 })
 
-describe.for(RUNNERS)('in a %s, a handler that blocks the event loop until timeoutSeconds has passed', (runner) => {
+describe.for(RUNNERS)('when a handler in a %s times out,', (runner) => {
   const blocks: First = (_, __, process) => process.clock.sleep(100).then(() => blockEventLoop(process, 6000))
   const options = { timeoutSeconds: 5, maxAttempts: 2 }
 
-  it("uses up only its own event's attempts, although concurrent events time out too", async () => {
+  it('only the event that blocked the event loop loses attempts, not concurrent events', async () => {
     const site = open(blocks, options, { runner }, 1000)
     for (const group of 'abcdgefhij') site.write(group)
     await site.pass(5 * MINUTE)
@@ -281,14 +278,14 @@ describe.for(RUNNERS)('in a %s, a handler that blocks the event loop until timeo
     expect(site.logged('the event loop was blocked').length).toBeGreaterThan(8)
   })
 
-  it('fails with an ordinary timeout if no other event is running', async () => {
+  it('the log does not mention a blocked event loop if no other event was running', async () => {
     const site = open(blocks, options, { runner })
     site.write('g')
     await site.pass(MINUTE)
     expect([stateOf(site.row()), site.runs.length, site.logged('blocked')]).toEqual(['dead', 2, []])
   })
 
-  it('is distinguished in the logs from a handler that only waits for a promise', async () => {
+  it('the log does not mention a blocked event loop if the handler was only awaiting a promise', async () => {
     const site = open(({ signal }) => once(signal, 'abort'), options, { runner }, 1000)
     for (const group of 'agb') site.write(group)
     await site.pass(MINUTE)
@@ -296,7 +293,7 @@ describe.for(RUNNERS)('in a %s, a handler that blocks the event loop until timeo
   })
 })
 
-it("an event's failure reason names the crash of its latest attempt, not the Lambda timeout of an earlier attempt", async () => {
+it("a dead letter's failure reason names the latest attempt's crash, not an earlier Lambda timeout", async () => {
   const site = open(({ attempt }, _, process) => (attempt === 2 && process.kill('out of memory')) || never(), {
     maxAttempts: 2,
   })

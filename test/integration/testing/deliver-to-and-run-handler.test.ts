@@ -44,7 +44,7 @@ it("the test kit's `deliverTo` routes each event to the consumer that handles th
   expect(warn).toHaveBeenCalledWith('No handler takes the type shipped. Your handlers take: paid, placed.')
 })
 
-it("the test kit's `deliverTo` sends every event to a plain SQS Lambda handler, whose event types it cannot know", async () => {
+it("the test kit's `deliverTo` sends events of every type to a plain SQS Lambda handler", async () => {
   const { aws, outbox } = await start()
   const types: string[] = []
   await aws.deliverTo(async ({ Records }) => void types.push(...Records.map(({ body }) => JSON.parse(body).type)))
@@ -88,11 +88,11 @@ it.each([
   [[], 'one or two keys'],
   [{ keys: ['id:N'], indexes: { other: ['id:S'] } }, 'two different types'],
   [{ keys: ['id'], index: {} }, 'index'],
-])('startLocalAws rejects the invalid table definition %j', async (shop, message) => {
+])('startLocalAws rejects an invalid table definition: %j', async (shop, message) => {
   await expect(startLocalAws({ tables: { shop } })).rejects.toThrow(message)
 })
 
-it("the test kit's `speed` option also shortens the retry delays of a consumer that `deliverTo` creates from options", async () => {
+it("the test kit's `speed` option shortens retry delays when `deliverTo` creates the consumer", async () => {
   const { aws, outbox } = await start({ speed: 30 })
   const fail = vi.fn(() => Promise.reject(new Error('no')))
   const handlers = [on('placed', 'ship', fail, { maxAttempts: 2, backoff: { firstSeconds: 20 } })]
@@ -102,7 +102,7 @@ it("the test kit's `speed` option also shortens the retry delays of a consumer t
   expect([fail.mock.calls.length, aws.queue('dead-letters.fifo').depth().visible]).toEqual([2, 1])
 })
 
-it("the test kit's `deliverTo` throws a usage error if it is given an array, or consumer options without `handlers`", async () => {
+it("the test kit's `deliverTo` throws if its argument is neither a consumer nor consumer options", async () => {
   const { aws } = await start()
   const handlers = [on('placed', 'ship', () => {})]
   for (const wrong of [[{ name: 'shipping', handlers }], { name: 'shipping', handler: handlers }, undefined])

@@ -20,7 +20,7 @@ const order = (data: unknown, more: object = {}) => ({ source: 'shop', type: 'or
 const outboxOf = (aws: LocalAws) => createOutbox({ client: aws.dynamo, tableName: aws.outboxTable })
 
 describe('the test kit under fake timers', () => {
-  it('lets a handler see the fake time when it is called through `runHandler`', async () => {
+  it('shows the fake time to a handler that `runHandler` calls', async () => {
     vi.useFakeTimers({ now: Date.UTC(2031, 0) })
     await using aws = await startLocalAws({ tables: { days: ['day'] } })
     const ship = on('order.placed', 'ship', async (_, { commit }) => {
@@ -99,7 +99,7 @@ it('startLocalAws creates local secondary indexes that support consistent reads'
   await expect(create(['a', 'b'], ['b', 'day'])).rejects.toThrow('must have the same partition key')
 })
 
-it("the test kit's `aws.events()` returns each written event once and in order, whether or not a relay is running", async () => {
+it("the test kit's `aws.events()` lists each written event once, in write order", async () => {
   await using aws = await startLocalAws()
   expect(await aws.events()).toEqual([])
   const { transact } = outboxOf(aws)
@@ -120,7 +120,7 @@ it("the test kit's `aws.events()` returns each written event once and in order, 
 })
 
 it.each(['client', 'documentClient'] as const)(
-  "a user who mocks the outbox's `%s` sees a QueryCommand and then a TransactWriteItemsCommand, as documented",
+  'a mocked SDK client sees a Query and then a TransactWriteItems for a grouped event: %s',
   async (kind) => {
     await using aws = await startLocalAws()
     // Stub `send` on the prototype, as aws-sdk-client-mock does.
@@ -173,7 +173,7 @@ describe('the test kit with an external DynamoDB emulator', () => {
     expect(await aws.events()).toMatchObject([{ data: 1 }])
   })
 
-  it('logs missing PartiQL support as the likely cause of an HTML error response', async () => {
+  it('suggests missing PartiQL support in the log when a ledger request gets an HTML error page', async () => {
     const { aws, warn } = await startBehind([500, '<!doctype html>'])
     const ledger = createLedger({ client: aws.dynamo, tableName: aws.ledgerTable })
     await processOnce(ledger, { consumer: 'shop', handler: 'ship', eventId: 'e-1' }, () => {})

@@ -4,7 +4,7 @@ import { createOutbox } from '../../../src/index.ts'
 import { startLocalAws, waitFor } from '../../../src/testing/index.ts'
 import { silent } from '../../support/pipeline.ts'
 
-it("when the test kit's `aws.idle()` times out, its error shows which handler failed, why and where", async () => {
+it("the timeout error of the test kit's `aws.idle()` shows the failing handler and its stack trace", async () => {
   const aws = await startLocalAws()
   onTestFinished(() => aws.stop())
   const ship = on('order.placed', 'ship', ({ data }) => Object(data).address.zip, { backoff: { firstSeconds: 3600 } })
@@ -23,7 +23,7 @@ it("when the test kit's `aws.idle()` times out, its error shows which handler fa
   expect(JSON.stringify(warn.mock.calls)).toContain("'zip'")
 })
 
-it('when `aws.idle()` times out, its error explains that the `speed` option does not accelerate plain Lambda handlers', async () => {
+it('the timeout error of `aws.idle()` explains that the `speed` option does not affect plain Lambda handlers', async () => {
   const aws = await startLocalAws({ speed: 2 })
   onTestFinished(() => aws.stop())
   const ship = on('order.placed', 'ship', () => Promise.reject(new Error('no')), { backoff: { firstSeconds: 3600 } })

@@ -24,7 +24,7 @@ describe('the fake SQS', () => {
     expect(fake.queue.depth().visible).toBe(2)
   })
 
-  it('lists a request in `requests` even if the test made it fail with `failRequest`', async () => {
+  it('records a request even if the test makes the request fail', async () => {
     const fake = createFakeSqs({ failRequest: () => fault('KmsAccessDenied', 'no key') })
     await expect(sendBatch(fake, entry('0'), entry('1'))).rejects.toMatchObject({ name: 'KmsAccessDenied' })
     expect(fake.requests).toEqual([{ action: 'SendMessageBatch', entries: 2 }])
@@ -80,7 +80,7 @@ describe('SendMessageBatch validation in the fake SQS', () => {
     ['an entry id of 81 characters', 'InvalidBatchEntryId', [entry('x'.repeat(81))]],
     ['a body of 1 MiB plus 2 bytes', 'BatchRequestTooLong', [{ ...large, MessageBody: 'é'.repeat(oneMiB / 2 + 1) }]],
     ['a 1 MiB body plus an attribute', 'BatchRequestTooLong', [{ ...large, MessageAttributes: { a: text('x') } }]],
-  ])('rejects a whole batch with %s', async (_, name, entries) => {
+  ])('rejects the whole batch if it has %s', async (_, name, entries) => {
     await expect(sendBatch(createFakeSqs(), ...(entries as never[]))).rejects.toMatchObject({ name })
   })
 
@@ -112,7 +112,7 @@ describe('SendMessageBatch validation in the fake SQS', () => {
       { MessageGroupId: undefined },
       { queueName: 'standard' },
     ],
-  ])('rejects an entry with %s, and accepts the valid entry', async (_, Code, bad, options) => {
+  ])('rejects only the invalid entry of a batch: %s', async (_, Code, bad, options) => {
     const fake = createFakeSqs(options)
     const good = fake.queue.fifo ? entry('9') : { Id: '9', MessageBody: 'x' }
     const { Successful, Failed } = await sendBatch(fake, { ...entry('0'), ...bad }, good as never)
@@ -128,7 +128,7 @@ describe('SendMessageBatch validation in the fake SQS', () => {
   })
 
   it.each(['\t\n\r \uD7FF\uE000\uFFFD\u{10000}\u{10FFFF}😀', large.MessageBody])(
-    'accepts a body that has the boundary values of the allowed characters, or the maximum size (%.20s)',
+    'accepts a message body at the limits of the allowed characters or size: %.20s',
     async (MessageBody) => {
       expect((await sendBatch(createFakeSqs(), { ...entry('0'), MessageBody })).Successful).toHaveLength(1)
     },

@@ -72,7 +72,7 @@ it("runHandler warns about a missing `emits` option even if the handler's commit
   expect(said()).toEqual([expect.stringMatching(/^lend commits 'lent' /)])
 })
 
-it('deliverTo warns that consumers with the same rate limit name may exceed the rate together once deployed', async () => {
+it('deliverTo warns that separate consumers may together exceed a rate limit with the same name', async () => {
   const { aws, said } = await start()
   const send = (name: string, limit: string) =>
     on('a', name, () => {}, { rateLimit: { name: limit, runs: 1, perSeconds: 1 } })
@@ -93,7 +93,7 @@ it('deliverTo warns if handlers use the same rate limit name with different rate
   )
 })
 
-it('deliverTo gives no warning for a consumer that sets its own `ledger` together with the required `outbox`', async () => {
+it('deliverTo does not warn about a consumer that sets both the `ledger` and `outbox` options', async () => {
   const { aws, said, write } = await start()
   const client = aws.dynamo
   const ship = on('placed', 'ship', (_, ctx) => ctx.commit([], { events: [event('b')] }), { emits: ['b'] })

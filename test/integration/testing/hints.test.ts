@@ -3,7 +3,7 @@ import { on } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { startLocalAws, waitFor } from '../../../src/testing/index.ts'
 
-it("the test kit's relay delivers a burst of events in one group, and scheduled events, without a sweeper", async () => {
+it("the test kit's relay needs no sweeper to deliver a backlog or scheduled events", async () => {
   await using aws = await startLocalAws()
   const { transact } = createOutbox({ client: aws.dynamo, tableName: aws.outboxTable, clock: aws.clock })
   const event = (data: number, more: object) => ({ source: 'shop', type: 'tick', data, ...more })

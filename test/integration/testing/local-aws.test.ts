@@ -31,7 +31,7 @@ const failing = () => {
 }
 
 describe('the local AWS emulation', () => {
-  it('resolves `idle()` only after the outbox rows that handlers write have been delivered too', async () => {
+  it('waits in `idle()` until the outbox rows written by handlers are delivered too', async () => {
     const queue = await aws.createQueue('flow')
     const received: string[] = []
     await aws.connectStream({
@@ -124,8 +124,8 @@ describe('the local AWS emulation', () => {
   })
 })
 
-describe('the relay and a consumer on the local AWS emulation', () => {
-  it('let handlers commit plain JavaScript values and cancel scheduled events', async () => {
+describe('the relay and consumer pipeline on the local AWS emulation', () => {
+  it('lets a handler commit a plain JavaScript item and cancel a scheduled event', async () => {
     await using aws = await startLocalAws()
     const documentClient = DynamoDBDocumentClient.from(aws.dynamo)
     const queue = await aws.createQueue('orders', { deadLetter: true })
@@ -153,7 +153,7 @@ describe('the relay and a consumer on the local AWS emulation', () => {
   })
 
   it(
-    'deliver all events in order when stream records are dropped, duplicated and reordered',
+    'delivers all events in order when stream records are dropped, duplicated and reordered',
     proves('records-dropped-or-doubled'),
     async () => {
       await using aws = await startLocalAws({ speed: 30, onFunctionError: () => {} })

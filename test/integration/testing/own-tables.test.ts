@@ -20,7 +20,7 @@ beforeAll(async () => {
 afterEach(() => vi.unstubAllEnvs())
 afterAll(() => database.stop())
 
-it('the `dev` command fails if a table that it should create already exists in the database at DYNAMODB_ENDPOINT', async () => {
+it('the `dev` command fails if a `--table` already exists at DYNAMODB_ENDPOINT', async () => {
   vi.stubEnv('DYNAMODB_ENDPOINT', dynamoEndpoint)
   const { code, err } = await runCommand(['dev', 'src/base/pool.ts', '--table', 'fresh=pk', 'shop=pk'])
   expect([code, err]).toEqual([EXIT.refused, expect.stringContaining('DYNAMODB_ENDPOINT already has the table shop.')])
@@ -35,13 +35,10 @@ it.each([
   ],
   ['a table has no key', { fresh: ['pk'], shop: [] }, 'must have one or two keys'],
   ['DynamoDB rejects a table name', { fresh: ['pk'], 'a b': ['pk'] }, /tableName/i],
-])(
-  "startLocalAws leaves no new tables in the user's own database if it fails because %s",
-  async (_, tables, message) => {
-    await expect(startLocalAws({ dynamoEndpoint, tables })).rejects.toThrow(message)
-    expect(await listTables()).toEqual(before)
-  },
-)
+])('startLocalAws leaves no new tables in an external database when startup fails: %s', async (_, tables, message) => {
+  await expect(startLocalAws({ dynamoEndpoint, tables })).rejects.toThrow(message)
+  expect(await listTables()).toEqual(before)
+})
 
 it('startLocalAws throws ResourceInUseException if a table that it should create already exists', async () => {
   const error = await startLocalAws({ dynamoEndpoint, tables: { shop: ['pk'] } }).catch((thrown) => thrown)

@@ -48,7 +48,7 @@ function isAlive(pid: number): boolean {
 }
 
 describe("the test kit's Lambda emulation (`processFunction`)", () => {
-  it('runs the handler in a child process, with its own environment variables and remaining time', async () => {
+  it('runs the handler in a child process with the configured environment and timeout', async () => {
     const { pid, left, ...rest } = await ask(start('whoami', 60_000).target)
     expect(rest).toEqual({ name: 'whoami', rerun: 'added' })
     expect(pid).not.toBe(process.pid)
@@ -101,7 +101,7 @@ describe("the test kit's Lambda emulation (`processFunction`)", () => {
     await waitFor(() => !isAlive(pid))
   })
 
-  it('leaves no process behind, even if its parent is killed', async () => {
+  it('ends the child process when the parent process is killed', async () => {
     const rerun = join(folder, 'orphan')
     const script = `
       const { processFunction } = await import(${JSON.stringify(new URL('../../../src/testing/lambda/process-function.ts', import.meta.url).href)})

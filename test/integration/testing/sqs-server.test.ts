@@ -36,7 +36,7 @@ const create = async (QueueName: string, Attributes: Record<string, string> = {}
   (await client.send(new CreateQueueCommand({ QueueName, Attributes }))).QueueUrl ?? ''
 
 describe("the test kit's SQS emulator", () => {
-  it('returns the attributes of a queue, with the defaults of SQS', async () => {
+  it("returns a queue's attributes, with SQS defaults for those not set", async () => {
     const QueueUrl = await create('made.fifo', { FifoQueue: 'true', VisibilityTimeout: '60' })
     await client.send(new SetQueueAttributesCommand({ QueueUrl, Attributes: { DelaySeconds: '5' } }))
     const read = async (...AttributeNames: ('All' | 'DelaySeconds')[]) =>
@@ -123,7 +123,7 @@ describe("the test kit's SQS emulator", () => {
     expect((await client.send(new ListQueuesCommand({ QueueNamePrefix: 'list' }))).QueueUrls).toEqual([QueueUrl])
   })
 
-  it('names the action in the error for an unsupported action', async () => {
+  it('rejects an unsupported API action with an error that names the action', async () => {
     await expect(client.send(new ListQueueTagsCommand({ QueueUrl: undefined }))).rejects.toThrow(
       'does not support ListQueueTags',
     )

@@ -26,7 +26,7 @@ afterEach(async () => {
   await aws.stop()
 })
 
-it("a timer that its handler reschedules fires once for each call of the test kit's `skipToNextEvent`", async () => {
+it("the test kit's `skipToNextEvent` fires a recurring timer once per call", async () => {
   await createOutbox().transact({ events: [inAnHour(1)] })
   for (const expected of [[1], [1, 2], [1, 2, 3]]) {
     await aws.skipToNextEvent()
@@ -36,14 +36,14 @@ it("a timer that its handler reschedules fires once for each call of the test ki
   expect((await createOutbox().transact({ cancels: [timer] })).cancels).toMatchObject([{ status: 'canceled' }])
 })
 
-it('a named timer still has only one scheduled event after two `runHandler` calls have each set it', async () => {
+it('setting the same timer in two `runHandler` calls leaves only one scheduled event', async () => {
   await createOutbox().transact({ events: [inAnHour(1)] })
   for (const data of [1, 2]) await aws.runHandler(check, { ...timer, data })
   expect((await createOutbox().transact({ cancels: [timer] })).cancels).toMatchObject([{ status: 'canceled' }])
   expect(await aws.skipToNextEvent()).toBe(false)
 })
 
-it('the test kit delivers an event without `deliverAt` even if its key was canceled beforehand', async () => {
+it('canceling an event key in advance does not stop an event that has no `deliverAt`', async () => {
   const names = { source: 'shop', key: 'k' }
   await createOutbox().transact({ cancels: [names] })
   await createOutbox().transact({ events: [Check.create({ ...names, data: 1 })] })

@@ -5,7 +5,7 @@ import { createOutbox } from '../../../src/index.ts'
 import { verify } from '../../../src/ops/index.ts'
 import { startLocalAws } from '../../../src/testing/index.ts'
 
-it('`verify` expects each consumer to have handled only the events routed to that consumer', async () => {
+it('`verify` checks each consumer only for the events that were routed to it', async () => {
   await using aws = await startLocalAws()
   for (const [name, value] of Object.entries(aws.env)) vi.stubEnv(name, value)
   const warn = vi.spyOn(console, 'warn').mockImplementation(() => {})

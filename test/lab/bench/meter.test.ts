@@ -39,15 +39,15 @@ const claim = (pk: string) => ({
   Parameters: [{ S: pk }, { S: 'consumer/handler' }],
 })
 
-describe('The DynamoDB emulator counts', () => {
-  it('two write units per KB of a transactional write, plus one for each GSI entry', async () => {
+describe("The benchmarks' DynamoDB capacity meter", () => {
+  it('counts 2 WCU per KB of a transactional write, plus 1 per GSI entry', async () => {
     await transact(put('a'))
     expect(used()).toEqual({ requests: 1, writeUnits: 3, readUnits: 0 })
     await transact(put('b', 1500), put('c'))
     expect(used()).toEqual({ requests: 1, writeUnits: 5 + 3, readUnits: 0 })
   })
 
-  it('two write units for an update that removes a row from a GSI', async () => {
+  it('counts 2 WCU for an update that removes a row from a GSI', async () => {
     await transact(put('d'), put('e'))
     used()
     const Statement = `UPDATE "${outbox}" SET "expires" = 1 REMOVE "shard" WHERE "pk" = ? AND "sk" = ?`
@@ -55,7 +55,7 @@ describe('The DynamoDB emulator counts', () => {
     expect(used()).toEqual({ requests: 1, writeUnits: 4, readUnits: 0 })
   })
 
-  it('one write unit for each ledger insert, even if the item already exists', async () => {
+  it('counts 1 WCU per ledger insert, even if the item already exists', async () => {
     const units: number[] = []
     for (const claims of [['f'], ['f'], ['f', 'g', 'h'], ['f', 'g', 'h', 'i']]) {
       await execute(claims.map(claim))
@@ -64,7 +64,7 @@ describe('The DynamoDB emulator counts', () => {
     expect(units).toEqual([1, 1, 3, 4])
   })
 
-  it('reads as 0.5 units if eventually consistent, 1 if strongly consistent, and 2 if transactional', async () => {
+  it('counts 0.5, 1 and 2 RCU for eventually consistent, strongly consistent and transactional reads', async () => {
     await transact(put('j', 3000), put('k', 3000))
     used()
     const keys = ['j', 'k'].map((pk) => ({ pk: { S: pk }, sk: { S: '-' } }))
@@ -80,7 +80,7 @@ describe('The DynamoDB emulator counts', () => {
     expect(used().readUnits).toBe(4)
   })
 
-  it('half a read unit for a query of an empty GSI partition', async () => {
+  it('counts 0.5 RCU for a query of an empty GSI partition', async () => {
     const query = {
       TableName: outbox,
       IndexName: 'pending',

@@ -12,7 +12,7 @@ beforeAll(async () => {
 })
 afterAll(() => aws.stop())
 
-it("the benchmarks' baseline, an outbox written with the plain AWS SDK, delivers every event", async () => {
+it("the benchmarks' baseline outbox (plain AWS SDK) delivers every event", async () => {
   const { dynamo, sqs, outboxTable } = aws
   const { url: queueUrl } = await aws.createQueue('by-hand')
   for (let n = 0; n < 12; n += 1) await transactByHand(dynamo, outboxTable, `order-${n}`)

@@ -16,7 +16,7 @@ describe('A benchmark that compares two implementations', () => {
     await expect(interleave([lazy], { rounds: 1, warmUp: 0 })).rejects.toThrow('not done')
   })
 
-  it('computes their ratio in each repetition, and reports the median', () => {
+  it("reports the median ratio between the two implementations' measurements", () => {
     expect([median([3, 1, 2]), median([4, 1, 3, 2])]).toEqual([2, 2.5])
     const samples = (...values: number[]) => values.map((cpu) => ({ cpu, time: 0 }))
     const compared = compare({ unit: 's', of: ({ cpu }) => cpu }, samples(1, 10, 2), samples(2, 20, 4))
@@ -27,13 +27,13 @@ describe('A benchmark that compares two implementations', () => {
 describe('A benchmark result', () => {
   const figure = { key: 'x', label: 'x', value: 0.6 }
 
-  it('fails the benchmark if it is NaN or outside its allowed range', () => {
+  it('counts as failed if it is NaN or outside its allowed range', () => {
     const bounds = [{ atLeast: 0.6 }, { atMost: 0.6 }, { atLeast: 0.61 }, { atMost: 0.59 }]
     expect(bounds.map((bound) => holds({ ...figure, bound }))).toEqual([true, true, false, false])
     expect([holds(figure), holds({ ...figure, value: Number.NaN })]).toEqual([true, false])
   })
 
-  it('is printed with the measurements of both implementations, and flagged if it is out of range', () => {
+  it("is printed with both implementations' measurements and any failed limit", () => {
     const figures = [
       { ...figure, sides: { unit: 'ms', ours: 3, peer: 48_213.4 }, spread: 0.1 },
       { key: 'y', label: 'why', value: 7.1264, bound: { atMost: 2 } },

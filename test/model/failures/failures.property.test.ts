@@ -7,10 +7,8 @@ import { type Plan, plansFor } from './plan.ts'
 import { checkEnd, checkListing, watch } from './rules.ts'
 import { openWorld, type World } from './world.ts'
 
-it.for(RUNNERS)(
-  'a %s never loses or duplicates an event while operators run random commands',
-  { timeout: 600_000 },
-  (runner) => holds(plansFor(runner), runner === 'worker' ? 40 : 160, play),
+it.for(RUNNERS)('random operator commands never cause a lost or duplicated event: %s', { timeout: 600_000 }, (runner) =>
+  holds(plansFor(runner), runner === 'worker' ? 40 : 160, play),
 )
 
 it('a group blocked by a dead letter keeps its order under random operator commands', {

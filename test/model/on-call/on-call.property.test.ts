@@ -26,18 +26,18 @@ it.for<[string, readonly Step[], Command]>([
   ['redrive --as', [...HELD, { do: 'rename' }], { do: 'redrive --as' }],
   ['discard --all', HELD, { do: 'discard', target: { all: true } }],
   ['discard --all --parked', HELD, { do: 'discard', target: { all: true }, parked: true }],
-  ['discard, for a dead letter that blocks its group,', HELD, { do: 'discard', target: { event: 0 } }],
+  ['discard of a dead letter that blocks its group', HELD, { do: 'discard', target: { event: 0 } }],
   [
-    'discard, for an event that is dead for one handler and blocked for another,',
+    'discard of an event that is dead-lettered for one handler and blocked for another',
     HELD,
     { do: 'discard', target: { event: 1 } },
   ],
-  ['forget, for a dead letter that blocks its group,', HELD, { do: 'forget', event: 0 }],
+  ['forget of a dead letter that blocks its group', HELD, { do: 'forget', event: 0 }],
   ['replay', HANDLED, { do: 'replay', lane: 'strict', group: 'g' }],
   ['pause', HELD, { do: 'pause', lane: 'strict' }],
   ['resume', [...HELD, { do: 'pause', lane: 'strict' }], { do: 'resume', lane: 'strict' }],
 ])(
-  'the command %s can safely be rerun after it was interrupted at any AWS request',
+  'an operator command can safely be rerun after an interruption at any AWS request: %s',
   { timeout: 600_000 },
   async ([, before, command]) => {
     for (const [how, againAfterSeconds] of sweep([

@@ -5,12 +5,11 @@ import { planOf } from './arbitraries.ts'
 import { FOCI } from './foci.ts'
 import { play } from './play.ts'
 
-describe('in a simulation of the whole pipeline with random faults,', { timeout: 600_000 }, () => {
-  it('the outcome that a producer is told matches what its transaction actually wrote', () =>
-    holds(planOf(FOCI.writers), 120, play))
+describe('in a pipeline simulation with random faults,', { timeout: 600_000 }, () => {
+  it('a producer is never told a wrong outcome for its transaction', () => holds(planOf(FOCI.writers), 120, play))
 
   it(
-    'relay and sweepers keep each group in order if a queue fails',
+    'the relay and the sweeper keep each group in order during a queue outage',
     proves('many-relays-at-once', 'crossed-destinations', 'one-destination-down'),
     () => holds(planOf(FOCI.order), 100, play),
   )
@@ -29,18 +28,18 @@ describe('in a simulation of the whole pipeline with random faults,', { timeout:
   it('a group is sent in order despite clock skew', () => holds(planOf(FOCI.clocks), 50, play))
 
   it(
-    'an event that SQS rejects is dead-lettered only after the earlier events of its group are sent',
+    "the relay sends a group's earlier events before it dead-letters an event that SQS rejects",
     proves('refused-for-content'),
     () => holds(planOf(FOCI.graves), 170, play),
   )
 
-  it("an event for two queues is marked as relayed only once both have accepted it and its group's earlier events", () =>
+  it('an event routed to two queues is marked as relayed only after both have accepted it', () =>
     holds(planOf(FOCI.wide), 16, play))
 
   it('an outage of one queue does not delay the events for a healthy queue', () =>
     holds(planOf(FOCI.oneDown), 24, play))
 
-  it('a group with many pending rows keeps its order', () => holds(planOf(FOCI.backlog), 6, play))
+  it('a group with a large backlog of unsent events is sent in order', () => holds(planOf(FOCI.backlog), 6, play))
 
   it('a relay invocation finishes even if a producer writes faster than the relay can send', () =>
     holds(planOf(FOCI.pace), 10, play))
@@ -54,10 +53,10 @@ describe('in a simulation of the whole pipeline with random faults,', { timeout:
     () => holds(planOf(FOCI.crashes), 150, play),
   )
 
-  it('a consumer still uses the successful writes of a ledger batch if reading back a failed write also fails', () =>
+  it('a consumer keeps the successful writes of a ledger batch when a later read fails', () =>
     holds(planOf(FOCI.rereads), 60, play))
 
-  it('a consumer does not change the visibility timeout of a message that SQS has redelivered to another process', () =>
+  it("a consumer does not change a message's visibility timeout after SQS has redelivered the message elsewhere", () =>
     holds(planOf(FOCI.hidden), 70, play))
 
   it('dead letters are neither lost nor duplicated if a process crashes', () => holds(planOf(FOCI.letters), 100, play))
@@ -85,7 +84,7 @@ describe('in a simulation of the whole pipeline with random faults,', { timeout:
     expect(breaches).toEqual([])
   })
 
-  it('an event that is written again after TTL has deleted its outbox row is delivered as a new event', () =>
+  it('an event is delivered again if it is rewritten after TTL deleted its outbox row', () =>
     holds(planOf(FOCI.expiry), 90, play))
 
   it('delivery finishes and every guarantee holds when all kinds of fault are combined', () =>

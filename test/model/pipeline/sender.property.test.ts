@@ -19,7 +19,7 @@ const entries = fc.array(fc.record({ group: fc.constantFrom('g', 'h', 'i'), at: 
   maxLength: 15,
 })
 
-describe("the relay's sender with random faults", () => {
+describe("the relay's message sender", () => {
   it('never sends two events of a group concurrently, even if requests fail', async () => {
     const property = fc.asyncProperty(
       entries,

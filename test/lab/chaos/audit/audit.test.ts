@@ -114,7 +114,7 @@ const findings = (changes: Partial<Books>): string =>
     .map(({ kind, what }) => `${kind}: ${what}`)
     .join('; ')
 
-describe('The audit after a chaos test reports no violation', () => {
+describe('The audit of a correct chaos run', () => {
   const spare = { tx: 'w#1.8', events: 0, shared: { ...shared, mode: 'commit' } } as const
   it.each<[title: string, changes: Partial<Books>]>([
     ['if all went well', {}],
@@ -138,7 +138,7 @@ describe('The audit after a chaos test reports no violation', () => {
     ],
     ['if the ledger counts an attempt for a handler that crashed', { ...spent, ...withLines(death) }],
     [
-      'if an event that waited behind a dead letter loses an attempt to a crash of the invocation that ran it',
+      'if an event behind a dead letter loses an attempt when its invocation crashes',
       { ...spent, ...withLines(head('i1'), deathBehind) },
     ],
     [
@@ -150,12 +150,12 @@ describe('The audit after a chaos test reports no violation', () => {
       'if a dead letter was caused by a permanent error',
       withLines(failure(step, 'main/apply', true), letter(step, 'main/apply', 1)),
     ],
-  ])('%s', (_, changes) => {
+  ])('reports no violation %s', (_, changes) => {
     expect(findings(changes)).toBe('')
   })
 })
 
-describe('The audit after a chaos test detects a planted violation, and reports it as', () => {
+describe('The audit of a faulty chaos run', () => {
   const twice = {
     rows: [...rows, second],
     entries: [...entries, entryOf(second, 'side/echo')],
@@ -277,12 +277,12 @@ describe('The audit after a chaos test detects a planted violation, and reports 
       'stuck: main/apply has an entry in the ledger, and it is not stored',
       { entries: [...entries, entryOf(stranger, 'main/apply')] },
     ],
-  ])('"%s"', (finding, changes) => {
+  ])('reports a planted violation: "%s"', (finding, changes) => {
     expect(findings(changes)).toBe(finding)
   })
 })
 
-it('the audit after a chaos test reports a fan-out handler that repeats or skips a page', () => {
+it("the chaos test's audit reports a fan-out handler that repeats or skips a page", () => {
   const paged = { ...effectOf(follow, 'side/mirror'), id: '0' }
   const about = (books: Partial<Books>) =>
     audit({ ...whole, ...books }).flatMap(({ kind, what }) => (what.includes('page') ? kind : []))
@@ -293,7 +293,7 @@ it('the audit after a chaos test reports a fan-out handler that repeats or skips
   ]).toEqual([['doubled'], ['lost'], []])
 })
 
-it('the audit after a chaos test reports a handler that ran for an event that its `when` filter excludes', () => {
+it("the chaos test's audit reports a handler run that the `when` filter should have prevented", () => {
   const effects = [{ ...effectOf(note, 'desk/file'), id: '4' }]
   expect(audit({ ...whole, effects }).filter(({ what }) => what.includes('`when`'))).toMatchObject([{ id: '4' }])
 })

@@ -13,7 +13,7 @@ const requestOf = (operation: string, input: object = {}): AwsRequest => {
   return toRequest({ process: 'relay#1', n: 1, headers, body: Buffer.from(JSON.stringify(input)) })
 }
 
-describe('The fault injected into a request', () => {
+describe('Random fault selection', () => {
   const draw = (operation: string, rates: FaultRates, seed = 1) =>
     Array.from({ length: 4000 }, (_, n) => decideFault(requestOf(operation), rates, randomFor(seed, 'relay#1', n)))
 
@@ -22,13 +22,13 @@ describe('The fault injected into a request', () => {
     expect(draw('UpdateItem', STORMY, 2)).not.toEqual(draw('UpdateItem', STORMY))
   })
 
-  it('occurs at its configured rate, and never if all rates are 0', () => {
+  it('picks a fault at its configured rate', () => {
     const dropped = draw('UpdateItem', { ...CALM, dropped: 0.1, late: 0.2 }).filter((fault) => fault === 'dropped')
     expect(dropped.length / 4000).toBeCloseTo(0.1, 1)
     expect(new Set(draw('TransactWriteItems', CALM))).toEqual(new Set([undefined]))
   })
 
-  it('is always one that the API operation can really have', () => {
+  it("picks only faults that are possible for the request's API operation", () => {
     const [transaction, update, get, receive] = ['TransactWriteItems', 'UpdateItem', 'GetItem', 'ReceiveMessage'].map(
       (operation) => new Set(draw(operation, STORMY)),
     )
@@ -52,7 +52,7 @@ describe('Injected process kills', () => {
     return (label: string, rate = 1) => momentOfDeath({ role: 'relay', label }, rate)
   }
 
-  it('are spread evenly over the API operations, and over the moments before, during and after a request', () => {
+  it('are spread evenly over the API operations and the phases of a request', () => {
     const counts = newCounts()
     const die = strike(counts)
     for (const label of ['Query', 'GetItem', 'PutItem']) die(label, 0)

@@ -71,19 +71,19 @@ function counter(process = 'relay-1') {
   }
 }
 
-describe('A request through the fault injection proxy', () => {
+describe('The fault injection proxy', () => {
   it.each<[what: string, rates: Partial<FaultRates>, isAnswered: boolean, applied: number]>([
-    ['without a fault is applied and answered', {}, true, 1],
-    ['that is dropped is not applied', { dropped: 1 }, false, 0],
-    ['is applied even if its response is lost', { answerLost: 1 }, false, 1],
-    ['that is duplicated is applied twice', { duplicated: 1 }, true, 2],
+    ['applies and answers a request that has no fault', {}, true, 1],
+    ['does not apply a dropped request', { dropped: 1 }, false, 0],
+    ['applies a request whose response is lost', { answerLost: 1 }, false, 1],
+    ['applies a duplicated request twice', { duplicated: 1 }, true, 2],
   ])('%s', async (_, rates, isAnswered, applied) => {
     only(rates)
     const { add, value } = counter()
     expect([(await add()) === 'answered', await value()]).toEqual([isAnswered, applied])
   })
 
-  it('with the `late` fault is applied after the client has seen an error', async () => {
+  it('applies a request after the client has seen an error (fault `late`)', async () => {
     only({ late: 1 })
     const { add, value } = counter()
     expect([(await add()) === 'answered', await value()]).toEqual([false, 0])
@@ -91,7 +91,7 @@ describe('A request through the fault injection proxy', () => {
     expect(await value()).toBe(1)
   })
 
-  it('with the `delayed` fault is applied only after the delay', async () => {
+  it('applies a request only after a delay (fault `delayed`)', async () => {
     only({ delayed: 1 })
     const { add, value } = counter()
     const added = add()
@@ -101,7 +101,7 @@ describe('A request through the fault injection proxy', () => {
     expect([await added, await value()]).toEqual(['answered', 1])
   })
 
-  it("with the `throttled` fault gets the service's throttling error", async () => {
+  it("returns each AWS service's own throttling errors (fault `throttled`)", async () => {
     only({ throttled: 1 })
     const { add, value } = counter()
     const errors = new Set(await Promise.all(Array.from({ length: 20 }, add)))
@@ -111,7 +111,7 @@ describe('A request through the fault injection proxy', () => {
     expect(await nameOf(clientsOf('relay-1').sqs.send(send))).toBe('RequestThrottled')
   })
 
-  it('that gets a server error is sometimes applied anyway', async () => {
+  it('sometimes applies a request although it returns a server error', async () => {
     only({ serverError: 1 })
     const { add, value } = counter()
     const errors = new Set(await Promise.all(Array.from({ length: 20 }, add)))
@@ -120,7 +120,7 @@ describe('A request through the fault injection proxy', () => {
     expect(await value()).toBeLessThan(20)
   })
 
-  it('that fails during a simulated outage is not applied', async () => {
+  it('does not apply the requests that fail during a simulated outage', async () => {
     only({ outage: 1 })
     const { add, value } = counter()
     const calls: Promise<string>[] = []
@@ -135,14 +135,14 @@ describe('A request through the fault injection proxy', () => {
     expect(answers.filter((answer) => answer === 'answered')).toHaveLength(await value())
   })
 
-  it('gets AccessDeniedException during a simulated IAM denial, while other roles keep their access', async () => {
+  it('returns AccessDeniedException to only one role during a simulated IAM denial', async () => {
     only({ denial: 1 })
     const [relay, writer] = [counter('relay-1'), counter('writer-1')]
     while ((await relay.add()) === 'answered') await clock.advance(5000)
     expect([await relay.add(), await writer.add()]).toEqual(['AccessDeniedException', 'answered'])
   })
 
-  it('gets a stale GSI query result, with the `staleIndex` fault', async () => {
+  it('returns an outdated GSI query result (fault `staleIndex`)', async () => {
     const shard = 'p#07'
     const { dynamo } = clientsOf('sweeper-1')
     const query = async () => {
@@ -161,11 +161,11 @@ describe('A request through the fault injection proxy', () => {
   })
 })
 
-describe('A partially failed batch request', () => {
+describe('A batch request with an injected partial failure', () => {
   it.each([
     ['partial failure', { partial: 1 }],
     ['overloaded queue', { congestion: 1 }],
-  ])('to SQS reports which messages were sent, under the fault "%s"', async (_, rates) => {
+  ])('reports SQS messages as successful only if they reached the queue: %s', async (_, rates) => {
     only(rates)
     const { url: QueueUrl } = await aws.createQueue(`parts-${++names}.fifo`)
     const { sqs } = clientsOf('relay-1')
@@ -185,7 +185,7 @@ describe('A partially failed batch request', () => {
     expect(aws.queue(QueueUrl).depth().visible).toBeLessThan(120)
   })
 
-  it('to DynamoDB lists the unread keys in UnprocessedKeys', async () => {
+  it('lists the unread DynamoDB keys in UnprocessedKeys', async () => {
     const { dynamo } = clientsOf('relay-1')
     const Keys = Array.from({ length: 6 }, (_, n) => ({ pk: `part-${n}`, sk: '-' }))
     for (const Item of Keys) await dynamo.send(new PutCommand({ TableName, Item }))
@@ -198,7 +198,7 @@ describe('A partially failed batch request', () => {
   })
 })
 
-describe('A DynamoDB transaction that the fault injection proxy keeps in progress', () => {
+describe('A DynamoDB transaction that the proxy keeps open', () => {
   const ROWS = 8
 
   /** Inserts eight rows of one group in a transaction that stays in progress until `end`. */
@@ -309,7 +309,7 @@ describe('A process under fault injection', () => {
     expect([(await asked).answer, child.exitCode ?? child.signalCode]).toEqual(['answered', null])
   })
 
-  it('is named in the debug trace of the DynamoDB item that it tried to update', async () => {
+  it('appears in the debug trace of an item that it tried to update', async () => {
     only({ killed: 1 })
     const { name } = await ask()
     const row = `counter-${names} -`
