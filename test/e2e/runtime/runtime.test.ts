@@ -36,7 +36,7 @@ async function lineWith({ logs }: RuntimeFunction, text: string): Promise<string
 
 describe.concurrent.for(VARIANTS)('in the Lambda runtime (Node $node, $format, $logFormat logs)', (variant) => {
   it.for(['hangsInHandler', 'hangsBehindMiddy5', 'hangsInAround', 'hangsInSchema'])(
-    'only the event that hangs becomes a dead letter, not its whole batch (%s)',
+    'an event that hangs goes to the DLQ, and the rest of its batch is handled: %s',
     async (name, test) => {
       const { aws, queue, names, deploy, consume, write } = await openDeployment(variant, test)
       await write(1, 2, 3, 4, 5, 6, 7, 8, 9, 10)
@@ -57,14 +57,14 @@ describe.concurrent.for(VARIANTS)('in the Lambda runtime (Node $node, $format, $
   )
 
   it.for(['hangsInProcessOnce', 'hangsInSend', 'hangsInCollect'])(
-    'awaiting a promise that never resolves ends in a Lambda timeout (%s)',
+    'a user callback that never settles ends in a Lambda timeout: %s',
     async (name, test) => {
       const { deploy } = await openDeployment(variant, test)
       await expect(deploy(`faulty.${name}`, { timeoutSeconds: 3 }).invoke({})).rejects.toThrow('{"status":"timeout"}')
     },
   )
 
-  it('the relay stops waiting for a send that hangs, and leaves the event pending in the outbox', async (test) => {
+  it('the relay leaves an event pending and returns in time if sending the event hangs', async (test) => {
     const { aws, deploy, write } = await openDeployment(variant, test)
     await write(1)
     const relay = deploy('faulty.hangsInPublisher', { timeoutSeconds: 20 })

@@ -32,7 +32,7 @@ function fieldsOf(value: unknown, path = ''): string[] {
   )
 }
 
-it.each(RELEASES)('--json still prints every field that release %s printed', async (release) => {
+it.each(RELEASES)("the CLI's --json output still has every field that release %s printed", async (release) => {
   const isSince = (first: Release): boolean => since(first).includes(release)
   await using aws = await startLocalAws()
   const { dynamo, sqs, outboxTable, ledgerTable } = aws
@@ -82,7 +82,7 @@ it.each(RELEASES)('--json still prints every field that release %s printed', asy
   }
 })
 
-it.each(since('a141603'))('the console still has every HTTP route of release %s', async (release) => {
+it.each(since('a141603'))('the web console still has every HTTP route of release %s', async (release) => {
   const routesOf = async (version: Release | 'main'): Promise<string[]> => {
     const { createConsoleApp } = await load(version, 'src/console/app.ts')
     const system = { dynamo: createFakeDynamo().client, sqs: createFakeSqs().client, consumers: [] }

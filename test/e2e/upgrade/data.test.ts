@@ -45,7 +45,7 @@ describe.each([...UPGRADES, ...ROLLBACKS])('data written by version %s and read 
     expect(sqs.queue.depth()).toMatchObject({ visible: 0, invisible: 0 })
   })
 
-  it('writing an event with an already used idempotency key is still detected as a duplicate', async () => {
+  it('a repeated write with the same idempotency key is detected as a duplicate', async () => {
     const { old, now } = await start()
     const events = [order('a'), order('b', { key: 'b', data: { name: 'b', list: [1, { z: 1, a: 2 }] } })]
     const first = await old.write(...events)
@@ -78,7 +78,7 @@ describe.each([...UPGRADES, ...ROLLBACKS])('data written by version %s and read 
     expect(await now.deadLetters()).toEqual([])
   })
 
-  it.runIf(to === 'main')('`discard --all` leaves alone a dead letter that was just redriven', async () => {
+  it.runIf(to === 'main')('`discard --all` skips a dead letter that was just redriven', async () => {
     const { old, now, troubles, system, finished } = await start()
     troubles.set('good', 'dead').set('bad', 'dead')
     const [good] = (await old.write(order('good'), order('bad'))).events
@@ -103,7 +103,7 @@ describe.each([...UPGRADES, ...ROLLBACKS])('data written by version %s and read 
     expect([finished('ship'), finished('mail')]).toEqual([['a'], ['a']])
   })
 
-  it("`processOnce` retries the work of a crashed process only after that process's lease expires", async () => {
+  it('`processOnce` retries a crashed attempt only after its lease expires', async () => {
     const { old, now, clock } = await start()
     const options = { consumer: 'shop', handler: 'own', eventId: 'e-1', clock, logger: old.app.logger }
     await old.api.processOnce(old.ledger, options, () => Promise.reject(new Error('no answer')))
@@ -116,7 +116,7 @@ describe.each([...UPGRADES, ...ROLLBACKS])('data written by version %s and read 
     expect(await run()).toEqual({ status: 'duplicate' })
   })
 
-  it('polling workers handle the events and redriven dead letters that the first version left behind', async () => {
+  it('polling workers handle the events and dead letters left over from before the version change', async () => {
     const { old, now, troubles, finished, sqs } = await start()
     troubles.set('dead', 'dead')
     await old.forWorkers.transact({ events: [order('dead'), inGroup('g1')] })
@@ -162,7 +162,7 @@ describe.each([...UPGRADES, ...ROLLBACKS])('data written by version %s and read 
     expect(finished('ship').sort()).toEqual(['done', 'g', 'new', 'old'])
   })
 
-  it('a replay sent by the first version is handled once by the second', async () => {
+  it('a replay sent before the version change is handled once', async () => {
     const { old, now, system, finished } = await start()
     await old.write(order('a'))
     await old.deliver()
@@ -182,7 +182,7 @@ describe.each([...UPGRADES, ...ROLLBACKS])('data written by version %s and read 
     ])
   })
 
-  it('an event that reuses the idempotency key of an expired event is handled as a new event', async () => {
+  it('an event is handled as new if it reuses an expired idempotency key', async () => {
     const { old, now, system, finished } = await start()
     await old.write(order('first', { key: 'a' }))
     await old.deliver()
@@ -194,29 +194,26 @@ describe.each([...UPGRADES, ...ROLLBACKS])('data written by version %s and read 
     expect(finished('mail')).toEqual(['first', 'second'])
   })
 
-  it.runIf(from !== 'cf28da9')(
-    'scheduled events are delivered when due, unless either version has canceled them',
-    async () => {
-      const { old, now, clock, finished } = await start()
-      const later = (key: string) => order(key, { key, deliverAt: new Date(clock.now() + 60 * MINUTE) })
-      const cancel = (...keys: string[]) => ({ cancels: keys.map((key) => ({ source: 'shop', key })) })
-      const keyed = order('keyed', { key: 'keyed', group: 'ann' })
-      await old.write(later('kept'), later('a'), later('b'), keyed)
-      await old.outbox.transact(cancel('a', 'unwritten'))
-      expect(await now.outbox.transact(cancel('a', 'b'))).toMatchObject({ tooLate: [] })
-      await now.write(later('unwritten'))
-      expect(await now.write(keyed)).toMatchObject({ duplicate: true })
-      await now.deliver()
-      expect(finished('mail')).toEqual(['keyed'])
-      clock.skip(60 * MINUTE)
-      await now.deliver()
-      expect(finished('mail')).toEqual(['keyed', 'kept'])
-    },
-  )
+  it.runIf(from !== 'cf28da9')('scheduled events are delivered when due, unless they were canceled', async () => {
+    const { old, now, clock, finished } = await start()
+    const later = (key: string) => order(key, { key, deliverAt: new Date(clock.now() + 60 * MINUTE) })
+    const cancel = (...keys: string[]) => ({ cancels: keys.map((key) => ({ source: 'shop', key })) })
+    const keyed = order('keyed', { key: 'keyed', group: 'ann' })
+    await old.write(later('kept'), later('a'), later('b'), keyed)
+    await old.outbox.transact(cancel('a', 'unwritten'))
+    expect(await now.outbox.transact(cancel('a', 'b'))).toMatchObject({ tooLate: [] })
+    await now.write(later('unwritten'))
+    expect(await now.write(keyed)).toMatchObject({ duplicate: true })
+    await now.deliver()
+    expect(finished('mail')).toEqual(['keyed'])
+    clock.skip(60 * MINUTE)
+    await now.deliver()
+    expect(finished('mail')).toEqual(['keyed', 'kept'])
+  })
 })
 
 describe('events written by the old release cf28da9', () => {
-  it('are still detected as duplicates when the current version writes the same group and sequence number', async () => {
+  it('are detected as duplicates when written again with the same group and sequence number', async () => {
     const { deploy } = await createWorld('cf28da9')
     const [old, now] = [await deploy('cf28da9'), await deploy('main')]
     const version = (sequence: number, name = 'a') => order(name, { group: 'ann', sequence })
@@ -226,7 +223,7 @@ describe('events written by the old release cf28da9', () => {
     await expect(now.write(version(1), version(2))).rejects.toMatchObject({ code: 'EVENT_CONFLICT' })
   })
 
-  it('can be replayed to a single handler of a current-version polling worker', async () => {
+  it('can be replayed to a single handler in a current-version polling worker', async () => {
     const { deploy, system, clock, finished } = await createWorld('cf28da9')
     const [old, now] = [await deploy('cf28da9'), await deploy('main')]
     await old.forWorkers.transact({ events: [order('a')] })
@@ -237,7 +234,7 @@ describe('events written by the old release cf28da9', () => {
     expect([finished('ship'), finished('mail')]).toEqual([['a'], ['a', 'a']])
   })
 
-  it('are not handled twice after an upgrade to release a141603 and then to the current version', async () => {
+  it('are not handled twice across two successive upgrades', async () => {
     const { deploy, troubles, finished, runs } = await createWorld('cf28da9')
     const [first, second, now] = [await deploy('cf28da9'), await deploy('a141603'), await deploy('main')]
     troubles.set('failed', 'retry').set('dead', 'dead').set('twice', 'dead')

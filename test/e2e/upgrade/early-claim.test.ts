@@ -4,7 +4,7 @@ import { load, since } from '../../support/released.ts'
 import { HOUR } from '../../support/wired-shop.ts'
 
 it.for(since('a141603'))(
-  'when a current-version consumer is killed mid-batch, a consumer of release %s finishes the events',
+  'a consumer of release %s finishes a batch after a current-version consumer is killed midway',
   async (release) => {
     const api = await load(release, 'src/index.ts', 'src/consumer/index.ts')
     await killAtEachRequest((shop) => {

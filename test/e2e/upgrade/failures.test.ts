@@ -49,7 +49,7 @@ describe.each(bothWaysSince('1dce0ea'))('ledger data written by version %s and r
   })
 
   it.each(['first', 'next'] as const)(
-    'a dead letter can be redriven again after a queue purge lost the first redrive (the consumer runs the %s version)',
+    'a dead letter can be redriven again after a queue purge (consumer version: %s)',
     async (which) => {
       const world = await start()
       const { first, next, troubles, sqs, finished } = world
@@ -68,7 +68,7 @@ describe.each(bothWaysSince('1dce0ea'))('ledger data written by version %s and r
   )
 
   it.each(['first', 'next'] as const)(
-    'a dead letter that the %s version discarded does not run when its DLQ message is moved back to the queue',
+    'a discarded dead letter is skipped if its DLQ message is requeued (discarding version: %s)',
     async (which) => {
       const world = await start()
       const { first, troubles, sqs, system, finished } = world
@@ -100,7 +100,7 @@ describe.each(bothWaysSince('1dce0ea'))('ledger data written by version %s and r
   })
 
   it.each(['first', 'next'] as const)(
-    'discarding a dead letter unblocks the rest of its group (the consumer runs the %s version)',
+    'discarding a dead letter unblocks the rest of its group (consumer version: %s)',
     async (which) => {
       const world = await startHeld()
       const { next, system, ids, finished } = world
@@ -111,7 +111,7 @@ describe.each(bothWaysSince('1dce0ea'))('ledger data written by version %s and r
   )
 
   it.each(['first', 'next'] as const)(
-    'a group blocked by a dead letter stays in order after the %s version erases a waiting event with `forget`',
+    'a blocked group resumes in order after `forget` erases a waiting event (erasing version: %s)',
     async (which) => {
       const world = await startHeld()
       const { next, system, ids, finished } = world
@@ -123,7 +123,7 @@ describe.each(bothWaysSince('1dce0ea'))('ledger data written by version %s and r
   )
 
   it.each(['first', 'next'] as const)(
-    'a dead letter can be redriven to a renamed handler (redriven by the %s version)',
+    'a dead letter can be redriven to a renamed handler (redriving version: %s)',
     async (which) => {
       const world = await start()
       const { first, next, troubles, system } = world
@@ -140,7 +140,7 @@ describe.each(bothWaysSince('1dce0ea'))('ledger data written by version %s and r
     },
   )
 
-  it('a handler that an operator has paused stays paused until it is resumed', async () => {
+  it('a handler paused by an operator stays paused until it is resumed', async () => {
     const { first, next, system, finished } = await start()
     await first.api.pause(system, { name: 'shop/mail', ...BY })
     await first.write(order('a'))
@@ -152,7 +152,7 @@ describe.each(bothWaysSince('1dce0ea'))('ledger data written by version %s and r
     expect([finished('ship'), finished('mail')]).toEqual([['a'], ['a']])
   })
 
-  it('a handler that paused itself with `retryLater({ all: true })` stays paused for the requested time', async () => {
+  it('`retryLater({ all: true })` keeps a handler paused for the requested time', async () => {
     const { first, next, troubles, system, clock, finished } = await start({ maxAttempts: 1 })
     troubles.set('a', first.api.retryLater({ seconds: 3600, all: true, reason: 'no provider' }))
     await first.write(order('a'))
@@ -172,7 +172,7 @@ describe.each(bothWaysSince('1dce0ea'))('ledger data written by version %s and r
 
 describe.each(since('1dce0ea'))('the current version together with release %s', (release) => {
   it.each([release, 'main'] as const)(
-    "version %s can repeat a group's redrive to a renamed handler after a queue purge lost the messages",
+    'a redrive to a renamed handler can be repeated after a queue purge (redriving version: %s)',
     async (version) => {
       const { deploy, troubles, system, sqs, clock } = await createWorld(release)
       const [old, now, last] = [await deploy(release, HOLD), await deploy('main', HOLD), await deploy(version, HOLD)]
@@ -216,7 +216,7 @@ describe.each(since('1dce0ea'))('the current version together with release %s', 
   })
 
   it.each([release, 'main'] as const)(
-    'a consumer of version %s handles a group in order after the group is redriven to a renamed handler',
+    'a group stays in order when redriven to a renamed handler (consumer version: %s)',
     async (version) => {
       const { deploy, troubles, system } = await createWorld(release)
       const [old, now] = [await deploy(release, HOLD), await deploy('main', HOLD)]

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import type { Untyped } from '../../support/released.ts'
 import { createWorld, order } from './world.ts'
 
-it('a consumer of release fdd27bdf skips the follow-up events that the current `discard --related` discarded', async () => {
+it('the current `discard --related` stops a fan-out in a consumer of release fdd27bdf', async () => {
   const world = await createWorld('main')
   const [old, now] = [await world.deploy('fdd27bdf'), await world.deploy('main')]
   const { clock } = world.system

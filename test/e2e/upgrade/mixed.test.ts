@@ -39,7 +39,7 @@ it.each(BESIDE)('delivery and redrive work while some components still run relea
 })
 
 it.each(BESIDE)(
-  'polling workers of the current version and of release %s together keep a group in order',
+  'a group stays in order when polling workers run both the current version and release %s',
   async (release) => {
     const { old, now, finished } = await start({}, release)
     const names = Array.from({ length: 12 }, (_, n) => `g${n}`)
@@ -50,7 +50,7 @@ it.each(BESIDE)(
 )
 
 describe('a dead letter stored by the current version', () => {
-  it('can still be redriven after it fails a second time in a consumer of the old release a141603', async () => {
+  it('can be redriven after failing again in a consumer of release a141603', async () => {
     const { old, now, troubles, sqs, finished } = await start()
     troubles.set('a', 'dead')
     await now.write(order('a'))
@@ -64,7 +64,7 @@ describe('a dead letter stored by the current version', () => {
     expect([finished('ship'), finished('mail'), await now.deadLetters()]).toEqual([['a'], ['a'], []])
   })
 
-  it('does not run after a discard, even if a consumer of the old release a141603 receives its DLQ message', async () => {
+  it('is skipped by a consumer of release a141603 once it has been discarded', async () => {
     const { old, now, troubles, sqs, system, finished } = await start()
     troubles.set('a', 'dead')
     await now.write(order('a'))
@@ -79,7 +79,7 @@ describe('a dead letter stored by the current version', () => {
     expect(finished('mail')).toEqual([])
   })
 
-  it('survives `forget` of the old release a141603, but is erased by the current `forget`', async () => {
+  it('is erased by the current `forget`, but not by the `forget` of release a141603', async () => {
     const { old, now, troubles, system } = await start()
     troubles.set('a', 'dead')
     await now.write(order('a'))
@@ -94,7 +94,7 @@ describe('a dead letter stored by the current version', () => {
 })
 
 describe('after a rollback to the old release a141603', () => {
-  it('events postponed by `pause` or retryLater are handled once', async () => {
+  it('events postponed by `pause` or `retryLater()` are handled once', async () => {
     const { old, now, troubles, system, finished } = await start()
     troubles.set('waits', now.api.retryLater({ seconds: 600 }))
     await now.write(order('waits'))
@@ -109,7 +109,7 @@ describe('after a rollback to the old release a141603', () => {
   })
 
   it.each(['old', 'now'] as const)(
-    'a redrive delivers the events that were waiting behind a dead letter (the consumer runs the %s version)',
+    'a redrive delivers the events that were waiting behind a dead letter (consumer version: %s)',
     async (which) => {
       const world = await start({ onDeadLetter: 'hold' })
       const { old, now, troubles, finished } = world
@@ -128,7 +128,7 @@ describe('after a rollback to the old release a141603', () => {
     },
   )
 
-  it('an event with a key such as "Müller & Söhne", which that release does not support, stays in the outbox until the next upgrade', async () => {
+  it('an event with an unsupported key, such as "Müller & Söhne", stays pending until the next upgrade', async () => {
     const { old, now, finished } = await start()
     await now.write(
       order('key', { key: 'Müller & Söhne' }),
@@ -143,7 +143,7 @@ describe('after a rollback to the old release a141603', () => {
     expect(finished('mail').sort()).toEqual(['group', 'key', 'plain', 'source'])
   })
 
-  it('a timer that was rescheduled or canceled before the rollback stays rescheduled or canceled', async () => {
+  it('a rescheduled or canceled timer does not fire its original event', async () => {
     const { old, now, clock, finished } = await start()
     const timer = (name: string, timer: string) => order(name, { timer, deliverAt: new Date(clock.now() + 3 * MINUTE) })
     await now.write(timer('replaced', 'unpaid/1'), timer('cleared', 'unpaid/2'))

@@ -31,7 +31,7 @@ it('the current version writes the same outbox rows as release a141603', async (
   )
 })
 
-it('the current sweeper sends the events that release a141603 skipped because of unsupported names, such as the key "zoë"', async () => {
+it('the current sweeper sends events that release a141603 skipped for an unsupported key, group or source', async () => {
   const dynamo = createFakeDynamo()
   const names = [{ key: 'zoë' }, { key: 'a b' }, { group: 'g'.repeat(129) }, { source: '/billing' }, { source: 'A B' }]
   const events = [{ key: 'zoë 2', group: 'plain' }, ...names].map((more, data) => ({

@@ -29,8 +29,8 @@ it.each(['cf28da9', 'main'] as const)(
   },
 )
 
-describe.each(['a141603', 'main'] as const)('in version %s, an unknown property in an options object', (version) => {
-  it('is ignored by harmless functions such as listDeadLetters, but rejected by redrive', async () => {
+describe.each(['a141603', 'main'] as const)('an unknown option in version %s', (version) => {
+  it('is rejected by `redrive`, but ignored by harmless functions such as listDeadLetters', async () => {
     const { deploy, system } = await createWorld(version)
     const { api } = await deploy(version)
     const { waitFor, sqsRecord } = await load(version, 'src/testing/index.ts')
@@ -42,7 +42,7 @@ describe.each(['a141603', 'main'] as const)('in version %s, an unknown property 
 })
 
 it.each(['4fcef0a', 'main'] as const)(
-  'boolean options treat a non-empty string or an object as true, in version %s',
+  'a truthy string or object turns on a boolean option in version %s',
   async (version) => {
     const { deploy, system, troubles } = await createWorld(version)
     const { api, write, deliver, deadLetters } = await deploy(version)

@@ -45,7 +45,7 @@ describe.each(['cf28da9', 'main'] as const)('code written for release cf28da9, r
     expect(await one.claim()).toEqual([])
   })
 
-  it('can lease an event with `outbox.pull`, and then release, retry or dead-letter that event', async () => {
+  it('can release, retry or dead-letter an event leased with `outbox.pull`', async () => {
     const { api, table, system, pulled, pull, clock, redrive } = await start()
     const [{ id }] = (await pulled.transact({ events: [order('a')] })).events
     const puller = pull({ maxClaims: 2 })
@@ -66,7 +66,7 @@ describe.each(['cf28da9', 'main'] as const)('code written for release cf28da9, r
     expect(await next()).toMatchObject({ claims: 1, note })
   })
 
-  it("can list the events written with `delivery: 'pull'`, and handle them with runPullWorker", async () => {
+  it("can handle `delivery: 'pull'` events with runPullWorker", async () => {
     const { api, system, engine, pulled, pull, work, finished } = await start()
     await pulled.transact({ events: [inGroup('g1'), inGroup('g2')] })
     const named = { ...system, pullSources: ['shop'] }
@@ -178,24 +178,21 @@ describe.each(['cf28da9', 'main'] as const)('code written for release cf28da9, r
   })
 })
 
-it.each(since('a141603'))(
-  'the current consumer works with a ledger object created by release %s, which lacks the newer methods',
-  async (release) => {
-    const { deploy, troubles, finished } = await createWorld(release)
-    const [old, now] = [await deploy(release), await deploy('main')]
-    const consumer = now.api.createConsumer({
-      ...now.app,
-      queue: old.queue,
-      ledger: old.ledger,
-      handlers: old.app.handlers,
-    })
-    troubles.set('a', 'dead')
-    await now.write(order('a'))
-    await now.sweep()
-    await now.consume(consumer)
-    troubles.clear()
-    expect(await now.redrive()).toMatchObject({ done: 1 })
-    await now.consume(consumer)
-    expect([finished('ship'), finished('mail'), await now.deadLetters()]).toEqual([['a'], ['a'], []])
-  },
-)
+it.each(since('a141603'))('the current consumer accepts a ledger object created by release %s', async (release) => {
+  const { deploy, troubles, finished } = await createWorld(release)
+  const [old, now] = [await deploy(release), await deploy('main')]
+  const consumer = now.api.createConsumer({
+    ...now.app,
+    queue: old.queue,
+    ledger: old.ledger,
+    handlers: old.app.handlers,
+  })
+  troubles.set('a', 'dead')
+  await now.write(order('a'))
+  await now.sweep()
+  await now.consume(consumer)
+  troubles.clear()
+  expect(await now.redrive()).toMatchObject({ done: 1 })
+  await now.consume(consumer)
+  expect([finished('ship'), finished('mail'), await now.deadLetters()]).toEqual([['a'], ['a'], []])
+})

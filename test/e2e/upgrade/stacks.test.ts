@@ -68,7 +68,7 @@ it.each(since('1dce0ea'))('every resource keeps its logical id in an upgrade fro
 })
 
 it.each(since('4fcef0a'))(
-  'the scheduled `verify` Lambda and its alarms keep their logical ids in an upgrade from release %s',
+  'the scheduled `verify` Lambda keeps its logical ids in an upgrade from release %s',
   async (release) => {
     const idsOf = async (version: Release | 'main'): Promise<string[]> => {
       const stack = new Stack(createApp(), 'Stack')
@@ -102,7 +102,7 @@ it.each([
 )
 
 it.each(WATCHED_ALARMS)(
-  'a CDK app with %s synthesizes without an error, as it did in release 4fcef0a',
+  'a CDK app that synthesized in release 4fcef0a still synthesizes: %s',
   async (_, synthesize) => {
     for (const version of ['4fcef0a', 'main'] as const) {
       const { TransactionalOutbox } = await load(version, 'cdk/index.ts')

@@ -5,7 +5,7 @@ import { context, createWorld, logger, MINUTE, order } from './world.ts'
 
 /** Tests named timers and the SQS messages that the relay sends to itself. Release 1dce0ea introduced both. */
 
-describe.each(bothWaysSince('1dce0ea'))('after a change from version %s to version %s,', (from, to) => {
+describe.each(bothWaysSince('1dce0ea'))('after a change from version %s to version %s', (from, to) => {
   const start = async () => {
     const world = await createWorld(from)
     const { clock, system } = world
@@ -40,7 +40,7 @@ describe.each(bothWaysSince('1dce0ea'))('after a change from version %s to versi
     expect(finished('mail').sort()).toEqual(['kept', 'moved', 'moved before'])
   })
 
-  it('a canceled scheduled event stays canceled when a producer writes it again with the same key', async () => {
+  it('writing a canceled scheduled event again does not revive it', async () => {
     const { first, next, clock, system, finished } = await start()
     const later = order('a', { key: 'a', deliverAt: clock.now() + MINUTE })
     await first.write(later)
@@ -67,7 +67,7 @@ describe.each(bothWaysSince('1dce0ea'))('after a change from version %s to versi
     expect([ticks, sqs.deadLetters.depth().visible]).toEqual([['0', '1', '2', '3'], 0])
   })
 
-  it('the relay fires a timer when it receives the delayed SQS message that was queued for that timer', async () => {
+  it('a timer fires from a delayed SQS message queued by the previous version', async () => {
     const { first, next, timer, sent, relay, inserts, clock, finished } = await start()
     await first.write(timer('near', 'a', 20_000))
     await relay(first, await inserts())
@@ -78,7 +78,7 @@ describe.each(bothWaysSince('1dce0ea'))('after a change from version %s to versi
     expect(finished('mail')).toEqual(['near'])
   })
 
-  it("a group is sent in order when one version's relay passes the group on to the other version's relay", async () => {
+  it("a group stays in order when one version's relay hands it to the other through SQS", async () => {
     const { first, next, sent, relay, inserts, finished } = await start()
     for (const name of ['g1', 'g2', 'g3']) await first.write(order(name, { group: 'Zürich 7' }))
     await relay(first, (await inserts()).slice(-1))

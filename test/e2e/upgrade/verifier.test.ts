@@ -28,7 +28,7 @@ async function open() {
 }
 
 it.for(bothWaysSince('4fcef0a'))(
-  "the scheduled `verify` Lambdas of versions %s and %s can resume a table scan from each other's checkpoints",
+  "the scheduled `verify` Lambda resumes a scan from another version's checkpoint (versions %s and %s)",
   async (versions) => {
     const { invoke } = await open()
     let [report, turns] = [await invoke(versions[0], MINUTE), 1]
@@ -37,7 +37,7 @@ it.for(bothWaysSince('4fcef0a'))(
   },
 )
 
-it('the scheduled `verify` Lambda of release 4fcef0a reads all 1,043 lost events that the current version recorded', async () => {
+it('the scheduled `verify` Lambda of release 4fcef0a counts all lost events recorded by the current version', async () => {
   const { invoke, system, clock } = await open()
   await invoke('main')
   const checked = checkSystem('test', system)

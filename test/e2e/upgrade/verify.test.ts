@@ -20,14 +20,14 @@ async function open() {
   return { ...world, old, now, check }
 }
 
-it('`verify` cannot check events sent by release 1dce0ea, which did not record where it sent them', async () => {
+it('`verify` reports events sent by release 1dce0ea as unknown, because their destinations were not recorded', async () => {
   const { old, check } = await open()
   await old.write(order('a'), order('b', { group: 'g' }))
   await old.deliver()
   expect(await check()).toMatchObject({ checked: 0, unaccounted: 0, unknownBecause: { 'not-recorded': 2 } })
 })
 
-it('verify can resend a lost event to a consumer of release 1dce0ea', async () => {
+it('`verify` can resend a lost event to a consumer of release 1dce0ea', async () => {
   const { old, now, check, sqs, finished } = await open()
   await old.write(order('a'))
   await now.sweep()
@@ -50,7 +50,7 @@ it('verify can resend a lost event to a consumer of release 1dce0ea', async () =
   expect(await check()).toMatchObject({ ok: true, checked: 3 })
 })
 
-it('`verify` names the ledger table that it could not check because access was denied', async () => {
+it('`verify` reports a ledger table as unchecked if access to it is denied', async () => {
   const { now, check, system, ledgerTable } = await open()
   await now.write(order('a'))
   await now.deliver()
@@ -65,7 +65,7 @@ it('`verify` names the ledger table that it could not check because access was d
   })
 })
 
-it('the IAM policies of release 1dce0ea are enough for `verify` to find, resend and acknowledge lost events', async () => {
+it('`verify` works with the IAM policies that release 1dce0ea deployed', async () => {
   const { now, check, system, sqs, ledgerTable, finished } = await open()
   const stack = new Stack(createApp(), 'Stack')
   const outbox = new (await load('1dce0ea', 'cdk/index.ts')).TransactionalOutbox(stack, 'Outbox')
@@ -134,7 +134,7 @@ describe.each(bothWaysSince('4fcef0a'))('data written by version %s and verified
     return { ...world, first, next, check }
   }
 
-  it('a lost event is found and resent, after which both versions report no loss', async () => {
+  it('neither version reports a lost event after `verify --repair` has resent it', async () => {
     const { first, next, check, finished } = await start()
     expect(await check(next, { repair: { by: 'bob' } })).toMatchObject({
       checked: 2,
@@ -147,7 +147,7 @@ describe.each(bothWaysSince('4fcef0a'))('data written by version %s and verified
     for (const version of [first, next]) expect(await check(version)).toMatchObject({ ok: true, checked: 2 })
   })
 
-  it('a lost event that an operator acknowledged with `verify --accept` is not reported again', async () => {
+  it('a lost event is not reported again after `verify --accept`', async () => {
     const { first, next, check } = await start()
     expect(await check(first, { accept: { by: 'bob', reason: 'a test order' } })).toMatchObject({ accepted: 1 })
     expect(await check(next)).toMatchObject({ ok: true, unaccounted: 0 })

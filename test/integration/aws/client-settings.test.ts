@@ -55,23 +55,20 @@ const CLIENTS = [
   ['your own client', () => ({ client: new DynamoDBClient({ maxAttempts: 2 }) })],
 ] as const
 
-it.each(CLIENTS)(
-  'with %s, `transact` still succeeds after idle TCP connections were silently dropped',
-  async (_, own) => {
-    const { answer, drop, seen } = await startEndpoint()
-    const outbox = createOutbox({ tableName: 'outbox', ...own() })
-    await Promise.all([times(4, () => outbox.transact({ events: [EVENT] })), answer(4)])
-    drop()
-    await Promise.all([outbox.transact({ events: [{ ...EVENT, group: 'g' }] }), answer().then(() => answer())])
-    expect(seen.resets).toBeGreaterThan(0)
-  },
-)
+it.each(CLIENTS)('`transact` succeeds after idle TCP connections were silently dropped, using %s', async (_, own) => {
+  const { answer, drop, seen } = await startEndpoint()
+  const outbox = createOutbox({ tableName: 'outbox', ...own() })
+  await Promise.all([times(4, () => outbox.transact({ events: [EVENT] })), answer(4)])
+  drop()
+  await Promise.all([outbox.transact({ events: [{ ...EVENT, group: 'g' }] }), answer().then(() => answer())])
+  expect(seen.resets).toBeGreaterThan(0)
+})
 
 it.each([
   [1, 1],
   [60, 0],
 ])(
-  'the SQS publisher still sends a message after its connections were dropped while idle for %i s',
+  'the SQS publisher still sends after its connections were silently dropped (idle for %i s)',
   async (seconds, resets) => {
     const { url, answer, drop, seen } = await startEndpoint()
     const { publish } = createSqsPublisher({ client: createSqsClient(), queueUrl: `${url}/1/q.fifo` })
@@ -86,25 +83,22 @@ it.each([
   },
 )
 
-it.each(CLIENTS)(
-  'with %s, time spent waiting for a free socket does not count toward the request timeout',
-  async (_, own) => {
-    const { answer, arrived } = await startEndpoint()
-    const outbox = createOutbox({ tableName: 'outbox', ...own() })
-    const calls = times(250, () => outbox.transact({ events: [EVENT] }))
-    const requests = []
-    for (let round = 0; round < 5; round++) {
-      await arrived(50)
-      vi.advanceTimersByTime(1500)
-      requests.push(...(await answer(50)))
-    }
-    await calls
-    expect(new Set(requests.map(({ body }) => body)).size).toBe(250)
-    expect(new Set(requests.map(({ response }) => response.req.socket)).size).toBe(50)
-  },
-)
+it.each(CLIENTS)('waiting for a free socket does not count toward the request timeout, using %s', async (_, own) => {
+  const { answer, arrived } = await startEndpoint()
+  const outbox = createOutbox({ tableName: 'outbox', ...own() })
+  const calls = times(250, () => outbox.transact({ events: [EVENT] }))
+  const requests = []
+  for (let round = 0; round < 5; round++) {
+    await arrived(50)
+    vi.advanceTimersByTime(1500)
+    requests.push(...(await answer(50)))
+  }
+  await calls
+  expect(new Set(requests.map(({ body }) => body)).size).toBe(250)
+  expect(new Set(requests.map(({ response }) => response.req.socket)).size).toBe(50)
+})
 
-it.each(CLIENTS)('with %s, a hung request is retried even while other requests succeed', async (_, own) => {
+it.each(CLIENTS)('a hung request is retried even while other requests succeed, using %s', async (_, own) => {
   const { answer, take } = await startEndpoint()
   const outbox = createOutbox({ tableName: 'outbox', ...own() })
   const call = outbox.transact({ events: [EVENT] })

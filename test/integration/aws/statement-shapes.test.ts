@@ -134,7 +134,7 @@ async function handleEvents(): Promise<void> {
   for (const { input } of [...shop.relay.requests, ...shop.consumer.requests]) record(input)
 }
 
-describe('the PartiQL compatibility check that the deployment test runs on AWS', () => {
+describe("the deployment test's PartiQL compatibility check", () => {
   it('covers every form of statement that the library sends', async () => {
     const results = await check(createFakeDynamo())
     expect(results.filter(({ problem }) => problem !== undefined)).toEqual([])
@@ -147,7 +147,7 @@ describe('the PartiQL compatibility check that the deployment test runs on AWS',
     expect(hasNullParameter).toBe(false)
   })
 
-  it('is up to date with the list of source files that send PartiQL', () => {
+  it('lists every source file that sends PartiQL', () => {
     const sends = /\b(executeStatements|guardedStatement)\(|new \w*Execute(Statement|Transaction)Command/g
     const places = globSync('{src,functions}/**/*.ts', { exclude: ['src/testing/**'] }).flatMap((file) =>
       Array.from(readFileSync(file, 'utf8').matchAll(sends), () => file),
@@ -173,7 +173,7 @@ describe('the PartiQL compatibility check that the deployment test runs on AWS',
       expect(problem).toMatch(/^UPDATE "ledger" SET .*"finished" = \?.*\nValidationError: not today$/)
   })
 
-  it('reports a rejected statement even if the library could fall back to a syntax for local emulators', async () => {
+  it('reports a rejected statement instead of falling back to the syntax for emulators', async () => {
     const [first] = await problemsWith({
       failPart: (_action, _part, statement) =>
         statement?.Statement?.includes('attribute_not_exists') ? { code: 'ValidationError' } : undefined,

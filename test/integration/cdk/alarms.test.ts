@@ -54,15 +54,19 @@ const conditions = (of: Readonly<Record<string, Resource>>) =>
   Object.entries(of).map(([id, alarm]) => `${id.replace('Alarms', ' ')}: ${conditionOf(alarm)}\n`)
 
 describe('the CloudWatch alarms', () => {
-  it('cover only late events and dead letters by default', proves('oldest-pending-age'), async () => {
-    const effects = conditions(byDefault)
-    const causes = conditions(alarms).filter((condition) => !effects.includes(condition))
-    expect(effects.length + causes.length).toBe(Object.keys(alarms).length)
-    const text = `By default:\n\n${effects.join('')}\nOnly with \`causes\`:\n\n${causes.join('')}`
-    await expect(text).toMatchFileSnapshot('alarms.txt')
-  })
+  it(
+    'have the conditions in alarms.txt, with and without the `causes` option',
+    proves('oldest-pending-age'),
+    async () => {
+      const effects = conditions(byDefault)
+      const causes = conditions(alarms).filter((condition) => !effects.includes(condition))
+      expect(effects.length + causes.length).toBe(Object.keys(alarms).length)
+      const text = `By default:\n\n${effects.join('')}\nOnly with \`causes\`:\n\n${causes.join('')}`
+      await expect(text).toMatchFileSnapshot('alarms.txt')
+    },
+  )
 
-  it.each(WATCHED_ALARMS)('synthesize without a dependency cycle or other error in %s', (_, synthesize) => {
+  it.each(WATCHED_ALARMS)('cause no dependency cycle or other synthesis error in an app with %s', (_, synthesize) => {
     expect(() => synthesize(TransactionalOutbox)).not.toThrow()
   })
 
@@ -91,7 +95,7 @@ describe('the CloudWatch alarms', () => {
         )
   })
 
-  it("of a consumer notify the outbox's SNS topic, unless the consumer has its own topic", () => {
+  it("use the outbox's SNS topic unless a consumer sets its own topic", () => {
     const other = synthesise((stack) => {
       const outbox = new TransactionalOutbox(stack, 'Outbox', { alarms: { topic: new Topic(stack, 'Pager') } })
       const consumer = (id: string, own: OutboxConsumerProps['alarms'] & {}) =>

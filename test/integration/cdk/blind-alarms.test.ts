@@ -29,7 +29,7 @@ describe('on a standard SQS queue', () => {
   const alarm = consumerAlarm('MessagesStuck', { fifo: false })
 
   it.each(CASES)(
-    'the MessagesStuck alarm and the `status` command agree on whether messages are stuck, given %s',
+    'the MessagesStuck alarm and the `status` command agree on whether messages are stuck: %s',
     async (_, periods, isStuck) => {
       expect(goesOff(alarm, periods)).toBe(isStuck)
       let now = Math.floor(Date.now() / 1000)
@@ -76,13 +76,13 @@ describe('on a standard SQS queue', () => {
   })
 })
 
-describe('a queue that approaches the SQS limit of in-flight messages', () => {
+describe('a queue nearing the SQS in-flight message limit', () => {
   it.each([true, false])('raises the QueueFilling alarm at 60,000 messages, half of the limit (FIFO: %s)', (fifo) => {
     const alarm = consumerAlarm('QueueFilling', { fifo })
     expect([59_999, 60_000].map((held) => goesOff(alarm, series([held], [held])))).toEqual([false, true])
   })
 
-  it('triggers a warning from `status` and `pause` at 60,000 messages', async () => {
+  it('makes the `status` and `pause` commands warn at 60,000 messages', async () => {
     const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
     await world.deliver({})
     const counting = (visible: number, inFlight: number) => {

@@ -132,7 +132,7 @@ describe('addConsumer with the `consumer` prop', () => {
     expect(() => openStack().add('Shipping', props)).toThrow(refusal)
   })
 
-  it("rejects a standard queue if a handler keeps order behind dead letters (`onDeadLetter: 'hold'`)", () => {
+  it("rejects a standard queue if a handler sets `onDeadLetter: 'hold'`", () => {
     const { stack, add } = openStack()
     const queues = (id: string, fifo: boolean) => ({
       queue: new Queue(stack, id, { fifo }),
@@ -181,7 +181,7 @@ describe('addConsumer with the `consumer` prop', () => {
   })
 })
 
-describe('CDK synthesis warns about', () => {
+describe('CDK synthesis', () => {
   const star = { name: 'star', handlers: [on('parcel.*', 'track', handle)], ignore: ['order.#'] }
   it.each<[string, object, readonly string[]]>([
     ['a wildcard pattern in `type`', { type: 'parcel.*' }, ['"parcel.*" looks like a pattern']],
@@ -206,25 +206,25 @@ describe('CDK synthesis warns about', () => {
       { type: 'order.paid', source: 'https://example.org/a?b=c#d' },
       [],
     ],
-  ])('%s', (_, props, expected) => {
+  ])('warns about %s', (_, props, expected) => {
     const { stack, add } = openStack()
     add('Shipping', props)
     expect(warningsOf(stack)).toEqual(expected.map((text) => expect.stringContaining(text)))
   })
 
-  it('event types that look like wildcard patterns, such as `parcel.*`, in a standalone OutboxConsumer', () => {
+  it('warns about wildcard event types, such as `parcel.*`, in a standalone OutboxConsumer', () => {
     const stack = new Stack(createApp(), 'Stack')
     new OutboxConsumer(stack, 'Alone', { handler: someFunction(stack), consumer: star, alarms: false })
     expect(warningsOf(stack).join()).toMatch(/"parcel\.\*" looks like a pattern.*"order\.#" looks like/)
   })
 
-  it('two consumers with the same `consumerName`', () => {
+  it('warns about two consumers with the same `consumerName`', () => {
     const { stack, add } = openStack()
     for (const id of ['First', 'Second']) add(id, { consumerName: 'shipping' })
     expect(warningsOf(stack)).toEqual([expect.stringContaining('have the same name')])
   })
 
-  it('a hand-written route that omits an event type that the consumer handles', () => {
+  it("warns if a hand-written route omits one of the consumer's event types", () => {
     const warningsWith = (type: (consumer: OutboxConsumer) => string[]): string[] => {
       const { stack, outbox } = openStack()
       const props = { handler: someFunction(stack), consumer: shipping, alarms: false as const }
@@ -245,7 +245,7 @@ describe('CloudFormation deployment order', () => {
     [{ consumer: shipping }, ['Relay', 'Sweeper']],
     [{}, []],
   ])(
-    'given the addConsumer props %o, every producer function is deployed after these functions: %j',
+    'producers are deployed after the relay only if the `consumer` prop is set (props: %o, dependencies: %j)',
     (props, expected) => {
       const { stack, outbox, add } = openStack()
       outbox.addProducer(someFunction(stack, 'Earlier'))
@@ -289,11 +289,11 @@ describe('CloudFormation deployment order', () => {
     return { writers, outbox, before }
   }
 
-  it("a producer's stack is deployed after the relay's stack, even if the outbox table is in a third stack", () => {
+  it("a producer's stack depends on the relay's stack, even if the table is in a third stack", () => {
     expect(withTableElsewhere().before()).toContain('Stack')
   })
 
-  it("synthesis warns if deploying a producer's stack after the relay's stack would create a cycle", () => {
+  it('synthesis warns if a stack cycle prevents deploying a producer after the relay', () => {
     const { writers, outbox, before } = withTableElsewhere()
     outbox.addRoute({ to: new SqsDestination(new Queue(writers, 'Audit')) })
     expect(before()).not.toContain('Stack')
@@ -312,7 +312,7 @@ describe('CloudFormation deployment order', () => {
   })
 
   it.each(['a permission to call it', 'a queue in its nested stack'])(
-    'synthesis warns if a producer cannot be deployed after the relay because of a dependency cycle (cause: %s)',
+    'synthesis warns if a resource cycle prevents deploying a producer after the relay: %s',
     (way) => {
       const { stack, outbox, add } = openStack()
       add('Shipping', { consumer: shipping })
@@ -328,7 +328,7 @@ describe('CloudFormation deployment order', () => {
   )
 })
 
-it("a consumer's SSM parameter stores a hash of the event types if the full list would exceed the size limit", () => {
+it("a consumer's SSM parameter stores a hash instead of an oversized list of event types", () => {
   const { stack, add } = openStack()
   const handlers = Array.from({ length: 100 }, (_, n) => ({ name: `send-reminder-${n}`, types: [`order.step${n}`] }))
   add('Large', { consumer: { name: 'shipping', handlers: handlers.toReversed(), decodeFirst: true } })

@@ -24,7 +24,7 @@ const FUNCTIONS = ['OutboxRelay', 'OutboxSweeper']
 const ROW_KEY = 'kms:Decrypt, kms:DescribeKey, kms:Encrypt, kms:GenerateDataKey, kms:ReEncryptFrom, kms:ReEncryptTo'
 
 describe('in an organization with its own CDK rules', () => {
-  it('every role has your permissions boundary, and every resource has your tags', () => {
+  it("your permissions boundary and tags are applied to the outbox's resources", () => {
     const template = synthesise((stack) => {
       new TransactionalOutbox(stack, 'Outbox').addConsumer('Orders', { handler: someFunction(stack) })
       PermissionsBoundary.of(stack).apply(ManagedPolicy.fromManagedPolicyName(stack, 'Limit', 'limit'))

@@ -30,7 +30,7 @@ function openStack(scope: Construct = createApp(), id = 'Stack') {
   return { stack, outbox, timed, add, said }
 }
 
-it('a consumer gets the OUTBOX_TABLE variable only if it is configured to write events (`emits` or `emitsEvents`)', () => {
+it('a consumer gets the OUTBOX_TABLE variable only if `emits` or `emitsEvents` is set', () => {
   const { stack, add, said } = openStack()
   const emits = ['placed']
   const consumers = [
@@ -59,7 +59,7 @@ it('a consumer gets the OUTBOX_TABLE variable only if it is configured to write 
   expect(() => add('Wrong', { consumer: wrong })).toThrow('handlers[0].emits must be an array of types')
 })
 
-it('synthesis reports a consumer that cannot write to the outbox although one of its handlers has `emits`', () => {
+it('synthesis reports a consumer that declares `emits` but cannot write to the outbox', () => {
   const { stack, outbox, timed, add, said } = openStack()
   const emits = ['placed']
   const denied = add('Denied', { consumer: declare('denied', { emits }), emitsEvents: false })
@@ -91,7 +91,7 @@ it('synthesis warns when a handler emits an event type that has no route', () =>
 })
 
 it.each(['all types', 'a parameter'])(
-  'synthesis gives no "missing route" warning for an emitted event type that a route might match (route for %s)',
+  'synthesis does not warn about an emitted event type if a route might match it (route for %s)',
   (kind) => {
     const { stack, outbox, add, said } = openStack()
     add('Shop', { consumer: declare('shop', { emits: ['shipped'] }) })
@@ -100,7 +100,7 @@ it.each(['all types', 'a parameter'])(
   },
 )
 
-it('synthesis reports misconfigured consumers as info messages, not warnings, if no handler uses `emits`', () => {
+it('synthesis reports misconfigurations as info, not as warnings, if no handler uses `emits`', () => {
   const { stack, add, said } = openStack()
   add('Alias', { handler: someFunction(stack).addAlias('live') as never, consumer: declare('alias', LIMITED) })
   add('Ledger', { consumer: declare('ledger', LIMITED, { ledger: {} }), emitsEvents: true })
@@ -114,7 +114,7 @@ it('synthesis reports misconfigured consumers as info messages, not warnings, if
   ])
 })
 
-it('synthesis accepts a consumer without an event type filter if no other consumer receives the same events', () => {
+it('synthesis does not report an unfiltered consumer if no other consumer receives the same events', () => {
   const [alone, apart] = [openStack(), openStack()]
   alone.add('Only', {})
   apart.add('Shop', { source: 'shop' })
@@ -122,7 +122,7 @@ it('synthesis accepts a consumer without an event type filter if no other consum
   expect([alone.said(), apart.said()]).toEqual([[], []])
 })
 
-it('synthesis reports consumers that use the same rate limit name but count it in different ledger tables', () => {
+it('synthesis reports consumers that share a rate limit name but not a ledger table', () => {
   const { stack, timed, add, said } = openStack()
   const { ledgerTable } = add('A', { consumer: declare('a', LIMITED) })
   add('B', {

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { TransactionalOutbox } from '../../../cdk/index.ts'
 import { resourceOf, someFunction, synthesise } from '../../support/cdk.ts'
 
-it("with `reservedConcurrency: 10`, at most two relay invocations read from the relay's internal SQS queue at once", () => {
+it("`reservedConcurrency: 10` limits the relay's internal SQS queue to two concurrent invocations", () => {
   const template = synthesise((stack) => {
     const outbox = new TransactionalOutbox(stack, 'Outbox', { reservedConcurrency: 10 })
     outbox.addConsumer('Orders', { handler: someFunction(stack) })

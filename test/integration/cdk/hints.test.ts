@@ -22,7 +22,7 @@ function outboxWith(props: (stack: Stack) => TransactionalOutboxProps = () => ({
   }
 }
 
-it('by default, TransactionalOutbox creates the two SQS queues through which the relay invokes itself', () => {
+it("TransactionalOutbox creates the relay's two internal SQS queues by default", () => {
   expect(outboxWith()).toMatchObject({
     batches: [10, 1, 1000],
     filters: expect.stringContaining('t#'),
@@ -39,7 +39,7 @@ it.each([
     'an immutable IAM role',
     (stack: Stack) => ({ role: Role.fromRoleName(stack, 'Role', 'relay', { mutable: false }) }),
   ],
-])('with %s, TransactionalOutbox omits the SQS queues through which the relay invokes itself', (_, props) => {
+])("TransactionalOutbox omits the relay's internal SQS queues when given %s", (_, props) => {
   expect(outboxWith(props)).toMatchObject({
     batches: [1000],
     filters: expect.not.stringContaining('t#'),
@@ -48,12 +48,12 @@ it.each([
   })
 })
 
-it("the sweeper's environment keeps the URLs of the relay's internal queues, even if the routes approach 4 KB", () => {
+it('the sweeper still gets the internal queue URLs when routes nearly fill its 4 KB environment', () => {
   const types = Array.from({ length: 35 }, (_, n) => String(n).padEnd(100, 'x'))
   expect(outboxWith(undefined, types).urls).toEqual(['OUTBOX_HAND_OVER_QUEUE_URL', 'OUTBOX_WAKE_UP_QUEUE_URL'])
 })
 
-it('a global table gets a stream filter and an alarm that detect outbox rows overwritten by replication', () => {
+it('a global table gets an alarm for outbox rows overwritten by replication', () => {
   const { filters, alarms } = outboxWith(() => ({ globalTable: true }))
   expect(filters).toMatch(/MODIFY.*OldImage.*anything-but/)
   expect(alarms).toContain('ReplacedRows')

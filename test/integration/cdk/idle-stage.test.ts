@@ -31,13 +31,13 @@ it('an idle outbox without metrics, alarms and dashboard costs $1.31 a month, in
   expect(usual.total).toBeCloseTo(6.11, 1)
 })
 
-it("`metrics: false` disables the metrics of the relay and the sweeper, but not those that a consumer's alarms need", () => {
+it("`metrics: false` disables the outbox's metrics, but keeps those that a consumer's alarms need", () => {
   const silent = ['OutboxRelay', 'OutboxSweeper']
   expect(settings(stage({ ...IDLE, verify: true }))).toEqual({ silent: [...silent, 'OutboxVerifier'], counting: 0 })
   expect(settings(stage(IDLE, { alarms: { causes: true } }))).toEqual({ silent, counting: 1 })
   expect(settings(stage({ alarms: false, dashboard: false }))).toEqual({ silent: [], counting: 2 })
 })
 
-it('TransactionalOutbox rejects `metrics: false` unless alarms are disabled too', () => {
+it('`metrics: false` requires `alarms: false`', () => {
   expect(() => stage({ metrics: false })).toThrow('metrics: false needs alarms: false')
 })

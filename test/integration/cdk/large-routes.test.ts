@@ -73,7 +73,7 @@ it.each([
   },
 )
 
-it("the relay's routes move from an environment variable to a Lambda layer if they exceed 4 KB once JSON-escaped", () => {
+it("routes move to a Lambda layer if JSON escaping pushes the relay's environment over 4 KB", () => {
   const { stack, outbox, synthesize } = openStack()
   for (const n of upTo(16)) {
     const queue = Queue.fromQueueArn(stack, `Team${n}`, `arn:aws:sqs:eu-central-1:111111111111:team-${n}.fifo`)
@@ -85,13 +85,13 @@ it("the relay's routes move from an environment variable to a Lambda layer if th
   expect(deployedRoutes(resources, layer)).toHaveLength(16)
 })
 
-it("the relay's routes leave room for the user's own environment variables within Lambda's 4 KB limit", () => {
+it("routes leave room for the user's variables in the sweeper's 4 KB environment", () => {
   const { outbox, synthesize } = withConsumers(5, 5)
   outbox.sweeper.addEnvironment('NOTES', 'x'.repeat(2500))
   expectToFit(synthesize().resources)
 })
 
-it('synthesis fails if an outbox sends to more than 26 queues, because their list would not fit in an SSM parameter', () => {
+it('synthesis fails above 26 destination queues, because their list overflows an SSM parameter', () => {
   const queues = (count: number): string[] => {
     const { stack, outbox } = openStack()
     outbox.addRoute({ to: upTo(count).map((n) => new SqsDestination(new Queue(stack, `Queue${n}`))) })
@@ -102,13 +102,13 @@ it('synthesis fails if an outbox sends to more than 26 queues, because their lis
   expect(queues(45).join()).toMatch(/bytes of environment variables, but Lambda allows 4096\. .*Use fewer destinations/)
 })
 
-it("synthesis only warns if variables that the user adds to the relay might exceed Lambda's 4 KB limit", () => {
+it("synthesis warns if user-added variables might push the relay's environment over 4 KB", () => {
   const { stack, outbox } = withConsumers(1, 1, false)
   for (const n of upTo(30)) outbox.relay.addEnvironment(`TABLE_${n}`, outbox.table.tableName)
   Annotations.fromStack(stack).hasWarning('*', Match.stringLikeRegexp('Lambda allows 4096'))
 })
 
-it('synthesis fails if a CDK Aspect adds a route after the routes have been packaged into a Lambda layer', () => {
+it('synthesis fails if a CDK Aspect adds a route after the routes layer is built', () => {
   const { outbox, synthesize } = withConsumers(1, 200)
   Aspects.of(outbox.sweeper).add({
     visit: (node) => void (node === outbox.sweeper && outbox.addRoute({ type: 'late', to: [] })),

@@ -30,7 +30,7 @@ const warningsOf = (stack: Stack, id: string): readonly string[] =>
     .findWarning('*', Match.stringLikeRegexp(`dynamodb-outbox:${id}`))
     .map(({ entry }) => String(entry.data))
 
-describe("the generated queue name of a consumer outside the outbox's stack", () => {
+describe("a cross-stack consumer's generated queue name", () => {
   type Place = { inStage?: boolean; id?: string; stackName?: string; queueName?: string }
   function deploy({ inStage, id = 'Billing', stackName, queueName }: Place) {
     const app = createApp()
@@ -45,7 +45,7 @@ describe("the generated queue name of a consumer outside the outbox's stack", ()
   it.each<[string, Place]>([
     ['moves into a stage', { inStage: true, stackName: 'Billing' }],
     ['gets a new construct id', { id: 'Payments', stackName: 'Billing' }],
-  ])("changes when the consumer's stack %s, and synthesis warns about the change", (_, place) => {
+  ])("changes, with a synthesis warning, when the consumer's stack %s", (_, place) => {
     const [before, moved] = [deploy({}), deploy(place)]
     expect(before.warnings).toEqual([])
     expect(moved.warnings).toEqual([expect.stringContaining(`'${before.name}' if it was deployed as Billing`)])
@@ -53,7 +53,7 @@ describe("the generated queue name of a consumer outside the outbox's stack", ()
     expect(deploy({ ...place, queueName: before.name })).toEqual(before)
   })
 
-  it('stays the same from release to release inside a CDK stage, and causes no warning', () => {
+  it('is stable across package releases for a consumer in a CDK stage', () => {
     expect(deploy({ inStage: true })).toEqual({ name: 'Prod-Billing-Billing-89123e0a.fifo', warnings: [] })
   })
 })
@@ -81,14 +81,14 @@ describe('an outbox that is moved into a parent construct', () => {
   }
   const data: Parts = ({ outbox, consumer }) => [outbox.table, consumer.queue, consumer.ledgerTable]
 
-  it('keeps all logical ids if the parent takes over the id `Outbox` and the outbox gets the id `Default`', () => {
+  it('keeps all logical ids if the parent is named `Outbox` and the outbox `Default`', () => {
     const moved = deploy((stack) => new TransactionalOutbox(new Construct(stack, 'Outbox'), 'Default'))
     const ids = (stack: Stack) => Object.keys(Template.fromStack(stack).toJSON()['Resources'])
     expect(ids(moved.stack)).toEqual(ids(atFirst().stack))
     expect(warningsOf(moved.stack, 'moved-mapping')).toEqual([])
   })
 
-  it('causes a warning for each event source mapping that CloudFormation would try to create a second time', () => {
+  it('causes a warning for each event source mapping that CloudFormation would duplicate', () => {
     expect(moveKeeping(data)).toEqual(['EventsOutboxOrdersMapping'])
     const withMapping: Parts = (deployed) => [...data(deployed), deployed.consumer.mapping]
     expect(moveKeeping(withMapping)).toEqual([])
@@ -147,7 +147,7 @@ describe("the outbox's CloudFormation exports", () => {
   })
 
   it.each([false, true])(
-    'are not created if the outbox depends on a CloudFormation condition (outbox in a nested stack: %s)',
+    'are not created if the outbox has a CloudFormation condition (outbox in a nested stack: %s)',
     (nested) => {
       const outputs = outputsBesideAnotherStack((shop) => {
         const condition = new CfnCondition(shop, 'IsOn', { expression: Fn.conditionEquals(Aws.REGION, 'us-east-1') })
@@ -166,7 +166,7 @@ describe("the outbox's CloudFormation exports", () => {
     },
   )
 
-  it("are not created in a single-stack app, or if CDK's `defaultCrossStackReferences` is `weak`", () => {
+  it('are not created in a single-stack app, or with weak cross-stack references', () => {
     expect([deploy({ references: 'weak' }).exported, deploy({ stacks: 1 }).exported]).toEqual([[], []])
   })
 })
@@ -177,45 +177,45 @@ describe('deletion protection of the outbox and ledger tables', () => {
   const [KEPT, DELETED] = ['Retain, protected', 'Delete']
 
   it.each<[string, TransactionalOutboxProps, Change, readonly string[]]>([
-    ['is on by default', {}, () => {}, [KEPT, KEPT]],
+    ['on by default', {}, () => {}, [KEPT, KEPT]],
     [
-      'is off after RemovalPolicies.destroy()',
+      'off after RemovalPolicies.destroy()',
       {},
       ({ node }) => RemovalPolicies.of(node.root).destroy(),
       [DELETED, DELETED],
     ],
     [
-      'is off for a table after applyRemovalPolicy(DESTROY)',
+      'off for a table after applyRemovalPolicy(DESTROY)',
       {},
       ({ table }) => table.applyRemovalPolicy(DESTROY),
       [DELETED, KEPT],
     ],
     [
-      'is off for a table whose DeletionPolicy is overridden with Delete',
+      'off for a table whose DeletionPolicy is overridden with Delete',
       {},
       ({ table }) => (table.node.defaultChild as CfnResource).addOverride('DeletionPolicy', 'Delete'),
       [DELETED, KEPT],
     ],
     [
-      'is on if RemovalPolicies.retain() overrides DESTROY',
+      'on if RemovalPolicies.retain() overrides DESTROY',
       { removalPolicy: DESTROY },
       ({ node }) => RemovalPolicies.of(node.root).retain(),
       [KEPT, KEPT],
     ],
     [
-      'is off with RETAIN_ON_UPDATE_OR_DELETE, so that a failed first deployment frees the table name',
+      'off with RETAIN_ON_UPDATE_OR_DELETE, so that a failed first deployment frees the table name',
       { tableName: 'outbox', removalPolicy: RETAIN_ON_UPDATE_OR_DELETE },
       () => {},
       ['RetainExceptOnCreate', 'RetainExceptOnCreate'],
     ],
     [
-      'is on with RETAIN_ON_UPDATE_OR_DELETE if `deletionProtection` is true',
+      'on with RETAIN_ON_UPDATE_OR_DELETE if `deletionProtection` is true',
       { removalPolicy: RETAIN_ON_UPDATE_OR_DELETE, deletionProtection: true },
       () => {},
       ['RetainExceptOnCreate, protected', 'RetainExceptOnCreate, protected'],
     ],
-    ['is off if `deletionProtection` is false', { deletionProtection: false }, () => {}, ['Retain', 'Retain']],
-  ])('%s', (_, props, change, expected) => {
+    ['off if `deletionProtection` is false', { deletionProtection: false }, () => {}, ['Retain', 'Retain']],
+  ])('depends on the removal policy and props: %s', (_, props, change, expected) => {
     const template = synthesise((stack) => {
       const outbox = new TransactionalOutbox(stack, 'Outbox', props)
       outbox.addConsumer('Orders', { handler: someFunction(stack) })
@@ -234,7 +234,7 @@ describe('deletion protection of the outbox and ledger tables', () => {
     [RemovalPolicy.RETAIN, {}, 0],
     [DESTROY, {}, 0],
   ])(
-    'causes a synthesis warning only if it is off for a retained table (removal policy: %s, props: %j)',
+    'causes a warning only when disabled on a retained table (removal policy: %s, props: %j)',
     (policy, props, count) => {
       const stack = new Stack(createApp(), 'Shop')
       new TransactionalOutbox(stack, 'Outbox', props).addConsumer('Orders', { handler: someFunction(stack) })
@@ -262,7 +262,7 @@ describe('a producer and an OutboxConsumer in a nested stack', () => {
     expect(connect(shop, new NestedStack(shop, 'Inner'))).toMatch(/InnerNestedStack.*Outputs.*OrdersQueue/)
   })
 
-  it("make the relay refer to the consumer's queue by name if `queueName` is set", () => {
+  it("can use a `queueName` that you choose, which appears in the relay's routes", () => {
     const shop = parent()
     expect(connect(shop, new NestedStack(shop, 'Inner'), { queueName: 'orders.fifo' })).toContain('/orders.fifo')
   })

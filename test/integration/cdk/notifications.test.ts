@@ -53,12 +53,12 @@ it('the outbox allows CloudWatch to use the KMS key of the alarm topic', () => {
   expect(warnings(shop, 'may not reach')).toEqual([])
 })
 
-it('synthesis warns if the alarm topic uses the AWS managed KMS key, which CloudWatch cannot be allowed to use', () => {
+it('synthesis warns if the alarm topic is encrypted with the AWS managed KMS key', () => {
   const { shop } = createShop((stack) => ({ masterKey: Alias.fromAliasName(stack, 'Key', 'alias/aws/sns') }))
   expect(warnings(shop, 'alias/aws/sns never does')).not.toEqual([])
 })
 
-it("the alarms of a consumer in another stack notify the outbox's SNS topic, unless that creates a dependency cycle", () => {
+it("a cross-stack consumer's alarms notify the outbox's SNS topic, unless that creates a cycle", () => {
   const { app, outbox } = createShop()
   const [added, writing, routed] = [new Stack(app, 'Added'), new Stack(app, 'Writing'), new Stack(app, 'Routed')]
   outbox.addConsumer('Added', { handler: someFunction(added) })

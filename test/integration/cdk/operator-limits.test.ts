@@ -81,18 +81,15 @@ describe('grantOperate for 25 consumers', () => {
     ['OtherTeam', 5120, 'Groups'],
     ['OnCall', 10_240, 'Roles'],
     ['Ann', 2048, 'Users'],
-  ])(
-    'grants every permission to the IAM identity "%s" without exceeding the policy size limits',
-    (id, inlineLimit, attachedTo) => {
-      const { template } = get()
-      const { inline, managed } = policiesOf(template, id)
-      expect(inline.map(lengthOf).reduce((sum, length) => sum + length)).toBeLessThan(inlineLimit)
-      expect(Math.max(...managed.map(lengthOf))).toBeLessThanOrEqual(6144)
-      expect(managed.length).toBeLessThanOrEqual(8)
-      for (const { Properties } of managed) expect(Properties[attachedTo]).toEqual(inline[0]?.Properties[attachedTo])
-      expect(permissionsIn(template, id)).toEqual(permissionsIn(template, 'Created'))
-    },
-  )
+  ])("fits all permissions within IAM's policy size limits, for the grantee %s", (id, inlineLimit, attachedTo) => {
+    const { template } = get()
+    const { inline, managed } = policiesOf(template, id)
+    expect(inline.map(lengthOf).reduce((sum, length) => sum + length)).toBeLessThan(inlineLimit)
+    expect(Math.max(...managed.map(lengthOf))).toBeLessThanOrEqual(6144)
+    expect(managed.length).toBeLessThanOrEqual(8)
+    for (const { Properties } of managed) expect(Properties[attachedTo]).toEqual(inline[0]?.Properties[attachedTo])
+    expect(permissionsIn(template, id)).toEqual(permissionsIn(template, 'Created'))
+  })
 
   it('attaches nothing to an immutable role, and does not warn', () => {
     expect(policiesOf(get().template, 'Fixed')).toEqual({ inline: [], managed: [] })
@@ -100,13 +97,13 @@ describe('grantOperate for 25 consumers', () => {
   })
 })
 
-it('grantOperate needs only an inline policy on an imported role if there is just one consumer', () => {
+it('grantOperate adds no managed policy to an imported role if there is only one consumer', () => {
   const { stack, operate } = createShop(1)
   operate(Role.fromRoleName(stack, 'OnCall', 'on-call'))
   expect(policiesOf(Template.fromStack(stack), 'OnCall').managed).toEqual([])
 })
 
-it("grantOperate warns if a role that is imported several times exceeds IAM's policy limits in total", () => {
+it("grantOperate warns if several imports of one role together exceed IAM's policy limits", () => {
   const { stack, operate } = createShop(4)
   for (let n = 0; n < 7; n++) operate(Role.fromRoleName(stack, `OnCall${n}`, 'on-call'))
   Annotations.fromStack(stack).hasWarning('*', FULL)
@@ -121,7 +118,7 @@ it('grantOperate creates no dependency cycle for a consumer function with an imp
   )
 })
 
-it('grantOperate restricts KMS permissions with an alias condition if the key was imported by its alias', () => {
+it('grantOperate limits KMS permissions by an alias condition for a key imported by alias', () => {
   const stack = new Stack(createApp(), 'Shop', { env })
   const outbox = new TransactionalOutbox(stack, 'Outbox', { alarms: false, dashboard: false })
   const team = new Group(stack, 'Team')

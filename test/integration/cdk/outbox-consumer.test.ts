@@ -28,7 +28,7 @@ beforeAll(() => {
 
 describe('OutboxConsumer', () => {
   it.each(['StockQueue', 'StockDeadLetterQueue'])(
-    'creates %s as an encrypted high-throughput FIFO queue with 14-day retention',
+    'creates an encrypted high-throughput FIFO queue with 14-day retention: %s',
     (name) => {
       const throughput = { DeduplicationScope: 'messageGroup', FifoThroughputLimit: 'perMessageGroupId' }
       const more = { MessageRetentionPeriod: 1_209_600, SqsManagedSseEnabled: true }
@@ -122,7 +122,7 @@ describe('OutboxConsumer', () => {
     expect(ledger.Properties).not.toHaveProperty('StreamSpecification')
   })
 
-  it('prints an info message that TransactGetItems calls on a user-supplied ledger table can trigger an alarm', () => {
+  it('prints an info message about TransactGetItems if the user supplies the ledger table', () => {
     const stack = new Stack(createApp(), 'Stack')
     const ledgerTable = TableV2.fromTableName(stack, 'Shared', 'shared') as OutboxConsumerProps['ledgerTable'] & object
     new OutboxConsumer(stack, 'Given', { handler: someFunction(stack, 'A'), ledgerTable })
@@ -133,7 +133,7 @@ describe('OutboxConsumer', () => {
     annotations.hasNoWarning('*', about)
   })
 
-  it('treats RemovalPolicy.SNAPSHOT as "retain", because its resources do not support snapshots', () => {
+  it('retains its resources if the removal policy is SNAPSHOT', () => {
     const template = synthesise((stack) => {
       const outbox = new TransactionalOutbox(stack, 'Outbox', { removalPolicy: RemovalPolicy.SNAPSHOT, verify: true })
       outbox.addConsumer('Orders', { handler: someFunction(stack) })

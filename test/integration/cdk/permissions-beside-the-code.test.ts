@@ -74,7 +74,7 @@ it.each<[string, readonly string[]]>([
       ...['HandOvers', 'WakeUps'].map((id) => `lambda:GetEventSourceMapping on OutboxRelay${id}Mapping`),
     ],
   ],
-])('the IAM identity %s is granted exactly the permissions that its AWS requests need', (role, besides) => {
+])('the IAM grants match the AWS requests that the code sends, apart from listed extras: %s', (role, besides) => {
   expect(grantedTo(template, role)).toEqual([...new Set([...(needed.get(role) ?? []), ...besides])].sort())
 })
 

@@ -79,7 +79,7 @@ describe('permissions', () => {
     expect(may('Sender')).toEqual(['Allow sqs:SendMessage on OutboxOrdersQueue.Arn'])
   })
 
-  it('no policy contains a wildcard, except in the resource of dynamodb:ListStreams', () => {
+  it('no IAM policy contains a wildcard, except in the resource of dynamodb:ListStreams', () => {
     const statements = Object.values(resourcesOf(template, 'AWS::IAM::Policy')).flatMap(statementsIn)
     expect(statements.flatMap(({ Action }) => Action).filter((action) => action.includes('*'))).toEqual([])
     const wild = statements.filter(({ Resource }) => JSON.stringify(Resource).includes('*'))

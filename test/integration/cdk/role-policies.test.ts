@@ -83,7 +83,7 @@ it.each(
     { apart: 25, role: 'created' },
     { near: 25, role: 'imported', keys: 'shared' },
   ]),
-)("the role of the scheduled `verify` function stays within IAM's policy limits with 25 consumers (%j)", (plan) => {
+)("the scheduled `verify` function's role stays within IAM's policy limits with 25 consumers: %j", (plan) => {
   const { names, inline, managed, warnings } = synthesize(plan)
   expect(warnings).toEqual([])
   expect(inline.length).toBeLessThanOrEqual(10_240)
@@ -93,7 +93,7 @@ it.each(
   if (plan.keys === 'own') expect(`${inline}${managed}`.match(/:key\//g)).toHaveLength(names.length)
 })
 
-it("the inline policies of the scheduled `verify` function stay far enough below IAM's size limit to add a consumer", () => {
+it("the scheduled `verify` function's inline policies leave room for one more consumer", () => {
   const { estimated, managed } = synthesize({ apart: 23 })
   expect(managed).not.toEqual([])
   expect(estimated).toBeLessThanOrEqual(10_240 - 600)
@@ -106,7 +106,7 @@ it('synthesis warns when a role needs more than 10 managed policies', () => {
   expect(synthesize({ apart: 1, near: 1, role: 'immutable' })).toMatchObject({ inline: '', managed: [], warnings: [] })
 })
 
-it("synthesis warns if the user's own IAM statements push the relay's role over the inline policy size limit", () => {
+it("synthesis warns if user-added statements push the relay's role over the inline policy size limit", () => {
   const app = createApp()
   const stack = new Stack(app, 'shop', { env })
   Object.assign(new Construct(stack, 'Other'), { document: 'terms.pdf', roles: { admin: 'root' } })

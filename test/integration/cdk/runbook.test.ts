@@ -27,7 +27,7 @@ it.each(entries)('docs/operate/runbook.md says which commands to run for the ala
   expect(entry).toMatch(/```sh\n(.|\n)*(dynamodb-outbox|aws) [a-z]/)
 })
 
-it('grantOperate allows every AWS CLI command in the runbook, except deleting a table', () => {
+it('grantOperate allows every AWS CLI command in the runbook, except delete-table and update-table', () => {
   const allowed = grantedTo(synthesizeRoles(createApp()), 'Operator').map((permission) => permission.split(' ')[0])
   const actions = Array.from(runbook.matchAll(/\baws ([a-z]+) ([a-z-]+)/g), ([, service, command = '']) =>
     command === 'tail'

@@ -16,7 +16,7 @@ function createStacks() {
   return { app, shop, shipping, outbox: new TransactionalOutbox(shop, 'Outbox') }
 }
 
-it("adding a consumer in another stack does not make the outbox's stack depend on that stack", () => {
+it("the outbox's stack does not depend on a consumer's separate stack", () => {
   const { shop, shipping, outbox } = createStacks()
   const [handler, encryptionKey] = [someFunction(shipping, 'Parcels'), new Key(shipping, 'Key')]
   const consumer = outbox.addConsumer('Parcels', {
@@ -58,7 +58,7 @@ it("two stacks can consume each other's events without a stack dependency", () =
   expect([shop.dependencies, shipping.dependencies]).toEqual([[], []])
 })
 
-it('connecting a consumer across stacks or accounts in an unsupported way throws an error that explains the fix', () => {
+it('an unsupported cross-stack or cross-account consumer throws an error that explains the fix', () => {
   const { app, shipping, outbox } = createStacks()
   const { queue } = new OutboxConsumer(shipping, 'Consumer', { handler: someFunction(shipping), outbox })
   expect(() => outbox.addRoute({ to: new SqsDestination(queue) })).toThrow(/addConsumer, or set queueName/)

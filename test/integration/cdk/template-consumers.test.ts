@@ -155,7 +155,7 @@ it.each<[string, (json: string) => string | Buffer, RegExp]>([
   expect((await write([await source('mail.mjs', `export default ${options('mail')}`)], target)).err).toMatch(warning)
 })
 
-it("the `template` command exits even if loading a consumer's source file starts a child process that never ends", async () => {
+it('the `template` command exits even if a consumer file starts a long-lived child process', async () => {
   const code = `import { spawn } from 'node:child_process'
     import { writeFileSync } from 'node:fs'
     const { pid } = spawn(process.execPath, ['-e', 'setInterval(() => {}, 1000)'], { stdio: 'inherit' })
@@ -171,7 +171,7 @@ it('`template` names an unwritable --out path in the error message', async () =>
   expect(err).toMatch(/EEXIST.*not-a-folder.*Check this path/)
 })
 
-it('the `template` command warns about misconfigured consumers, and the suggested fixes remove the warnings', async () => {
+it('the `template` command warns about misconfigured consumers until the suggested fixes are applied', async () => {
   const linesOf = async (file: string, limits: readonly string[], more: object) => {
     const [mail, news] = limits.map((name) => ({ name: 'send', types: ['a'], rateLimit: { name } }))
     const code = `export const mail = ${options('mail', [], { handlers: [{ ...mail, emits: ['sent'] }], ledger: {}, ...more })}
@@ -242,7 +242,7 @@ it.each<[string, string | Buffer | undefined, string, ...string[]]>([
     'SSM allows 4096',
   ],
 ])(
-  'the `template` command writes no files if it cannot use the given consumer file (case: %s)',
+  'the `template` command writes no files if the consumer file is unusable: %s',
   async (title, code, message, ...flags) => {
     const name = `${title.replace(/\W/g, '')}.mjs`
     const [file, out] = [code === undefined ? name : await source(name, code), join(folder, 'refused')]
@@ -252,7 +252,7 @@ it.each<[string, string | Buffer | undefined, string, ...string[]]>([
   },
 )
 
-it('`template --own-functions` omits the consumer functions, and adds stack outputs for deploying them separately', async () => {
+it('`template --own-functions` replaces the consumer functions with stack outputs for deploying them separately', async () => {
   const declare = (name: string) => source(`${name}.mjs`, `export default ${options(name)}`)
   const files = await Promise.all(['shipping', 'mail', 'writer'].map(declare))
   const { target, resources: before } = await write(files)
@@ -282,7 +282,7 @@ it('`template --own-functions` omits the consumer functions, and adds stack outp
   expect((await write(files, target)).err).toContain('add --own-functions')
 })
 
-it('a consumer that is named like a built-in resource, such as "operator", gets no access to other consumers\' resources', async () => {
+it('a consumer named "operator" gets its own IAM policy, not the built-in operator policy', async () => {
   const names = ['operator', 'outbox', 'verifier', ...upTo(22).map((n) => `team${n}`)]
   const file = await source('own.mjs', names.map((name, n) => `export const c${n} = ${options(name)}`).join('\n'))
   const { resources, outputs } = await write([file, '--own-functions', '--verify', '--keep', 'verifier'])
@@ -298,7 +298,7 @@ it('a consumer that is named like a built-in resource, such as "operator", gets 
   expect(JSON.stringify(AlarmDescription)).toMatch(/dynamodb-outbox status.*; dynamodb-outbox doctor/)
 })
 
-it('`template --json` prints a hash of the generated template, which is the same for the same input', async () => {
+it('`template --json` prints a deterministic hash of the generated template', async () => {
   const slow = JSON.stringify({ name: 'slow', handlers: [{ name: 'all', types: ['a'], timeoutSeconds: 30 }] })
   const file = await source('slow.mjs', `export default ${slow}`)
   const runs = []
@@ -312,7 +312,7 @@ it('`template --json` prints a hash of the generated template, which is the same
   expect(parameterOf(resources, 'OutboxSlow')).toMatchObject({ timeLimit: { handler: 'slow/all', seconds: 30 } })
 })
 
-it('`template --verify` adds a Lambda function that runs `verify` and can read every ledger table', async () => {
+it('`template --verify` adds a `verify` Lambda function with access to every ledger table', async () => {
   const file = await source('two.mjs', `export const a = ${options('payment')}, b = ${options('mail')}`)
   const { resources, target } = await write([file, '--verify'])
   const policy = JSON.stringify(resourceNamed(resources, 'OutboxVerifierRoleDefaultPolicy'))

@@ -46,7 +46,7 @@ describe('TransactionalOutbox', () => {
   it.each([
     ['OutboxRelay', 120, 512],
     ['OutboxSweeper', 75, 1769],
-  ])('creates the function %s with the default runtime, log group and environment', (name, Timeout, MemorySize) => {
+  ])('creates a function with the default runtime, log group and environment: %s', (name, Timeout, MemorySize) => {
     const { Properties } = resourceOf(template, 'AWS::Lambda::Function', name)
     const code = { Runtime: 'nodejs24.x', Architectures: ['arm64'], Handler: 'index.handler' }
     expect(Properties).toMatchObject({ ...code, MemorySize, Timeout })
@@ -124,7 +124,7 @@ describe('TransactionalOutbox', () => {
       expect(Properties['Replicas']).toMatchObject([{ DeletionProtectionEnabled: false }])
   })
 
-  it('passes the props `takeOverRegions`, `keepRelayed` and `logRetention` on to the resources that it creates', () => {
+  it('applies the props `takeOverRegions`, `keepRelayed` and `logRetention` to its resources', () => {
     const build: Parameters<typeof synthesise>[0] = (stack) => {
       const queue = new Queue(stack, 'Queue', { fifo: true })
       new TransactionalOutbox(stack, 'Outbox', {

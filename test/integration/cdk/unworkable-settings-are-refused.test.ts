@@ -70,7 +70,7 @@ it('valid outbox, route and consumer settings pass all validation rules of the C
 })
 
 /** Each case violates exactly one validation rule, whose error message must explain the fix. */
-describe('the validation rules of the CDK constructs reject', () => {
+describe('the validation rules of the CDK constructs', () => {
   it.each<[string, Partial<OutboxFacts>, RegExp]>([
     [
       'an imported table whose stream is unknown',
@@ -93,7 +93,7 @@ describe('the validation rules of the CDK constructs reject', () => {
     ['a reserved concurrency of 0', { reservedConcurrency: 0 }, /at least 1/],
     ['its own Region in `takeOverRegions`', { takeOverRegions: ['eu-central-1'] }, /only other Regions/],
     ['a table in another Region', { elsewhere: true }, /import its replica/],
-  ])('an outbox with %s', (_, facts, message) => {
+  ])('reject an outbox with %s', (_, facts, message) => {
     expect(brokenRules({ ...OUTBOX, ...facts }, OUTBOX_RULES)).toEqual([expect.stringMatching(message)])
   })
 
@@ -103,7 +103,7 @@ describe('the validation rules of the CDK constructs reject', () => {
     ['a destination without a name', to({ ...QUEUE, name: '' }), /1 to 64 characters/],
     ['a destination name of 65 characters', to({ ...QUEUE, name: 'n'.repeat(65) }), /1 to 64 characters/],
     ['the same destination name for two queues', to(QUEUE, { ...QUEUE, queueUrl: 'Other' }), /a different `name`/],
-  ])('routing settings with %s', (_, facts, message) => {
+  ])('reject routing settings with %s', (_, facts, message) => {
     expect(brokenRules({ ...ROUTES, ...facts }, ROUTES_RULES)).toEqual([expect.stringMatching(message)])
   })
 
@@ -138,7 +138,7 @@ describe('the validation rules of the CDK constructs reject', () => {
     ['a batch size of 11', { batchSize: 11 }, /1 to 10, but is 11/],
     ['a function that belongs to another consumer', { otherConsumer: 'Stack/Other' }, /already serves Stack\/Other/],
     ['an outbox in another account', { elsewhere: ['outbox'] }, /^outbox must be in the account and Region/],
-  ])('a consumer with %s', (_, facts, message) => {
+  ])('reject a consumer with %s', (_, facts, message) => {
     expect(brokenRules({ ...CONSUMER, ...facts }, CONSUMER_RULES)).toEqual([expect.stringMatching(message)])
   })
 })
@@ -151,7 +151,7 @@ const newQueue = (stack: Stack, id: string) => new Queue(stack, id, { fifo: true
  * The tests above call the validation rules directly. These tests check that the constructs pass the right values to
  * those rules.
  */
-describe('OutboxConsumer rejects', () => {
+describe('OutboxConsumer', () => {
   const construct = (props: Partial<OutboxConsumerProps>, stack = newStack()) => {
     new OutboxConsumer(stack, 'Stock', { handler: someFunction(stack), ...props })
   }
@@ -169,7 +169,7 @@ describe('OutboxConsumer rejects', () => {
     ],
     ['a concurrency of 1', () => ({ maxConcurrency: 1 }), /maxConcurrency/],
     ['a queue without its dead-letter queue', (stack) => ({ queue: newQueue(stack, 'Q') }), /set deadLetterQueue too/],
-  ])('%s', (_, props, message) => {
+  ])('rejects %s', (_, props, message) => {
     const stack = newStack()
     const text = expect.stringMatching(new RegExp(`^Stack/Stock: .*${message.source}`))
     const refused = expect.objectContaining({ code: 'INVALID_SETTING', message: text })
@@ -177,7 +177,7 @@ describe('OutboxConsumer rejects', () => {
   })
 
   it(
-    'a ledger retention period that is shorter than the retention periods of the queue and the DLQ added together',
+    "rejects a ledger retention shorter than the queue's and the DLQ's retention combined",
     proves('ledger-retention'),
     () => {
       const short = { ledgerRetention: Duration.days(27) }
@@ -186,14 +186,14 @@ describe('OutboxConsumer rejects', () => {
     },
   )
 
-  it('a Lambda function that already belongs to another consumer', () => {
+  it('rejects a Lambda function that already belongs to another consumer', () => {
     const stack = newStack()
     const handler = someFunction(stack)
     new OutboxConsumer(stack, 'One', { handler })
     expect(() => new OutboxConsumer(stack, 'Two', { handler })).toThrow(/already serves Stack\/One/)
   })
 
-  it('a function that writes to two outboxes', () => {
+  it('rejects a function that writes to two outboxes', () => {
     const stack = newStack()
     const handler = someFunction(stack)
     const [one, two] = [new TransactionalOutbox(stack, 'One'), new TransactionalOutbox(stack, 'Two')]
@@ -202,7 +202,7 @@ describe('OutboxConsumer rejects', () => {
     expect(() => two.addProducer(handler)).toThrow(/Stack\/Two: the function already writes to another outbox/)
   })
 
-  it('an outbox or a ledger in another account or Region', () => {
+  it('rejects an outbox or a ledger in another account or Region', () => {
     const constructWith = (place: string) => {
       const stack = newStack(ENV)
       const table = TableV2.fromTableAttributes(stack, 'Table', { tableArn: `arn:aws:dynamodb:${place}:table/t` })
@@ -215,19 +215,19 @@ describe('OutboxConsumer rejects', () => {
   })
 })
 
-describe('TransactionalOutbox rejects', () => {
+describe('TransactionalOutbox', () => {
   /** Creates an outbox with these routes, and returns the validation errors that synthesis would report. */
   const problemsOf = (stack: Stack, ...routes: readonly OutboxRoute[]) =>
     new TransactionalOutbox(stack, 'Outbox', { routes }).node.validate()
 
-  it('an imported table that has no stream ARN, or is combined with `tableName`', () => {
+  it('rejects an imported table without a stream ARN, or together with `tableName`', () => {
     const stack = newStack()
     const props = { table: TableV2.fromTableName(stack, 'Table', 'outbox'), tableName: 'x' }
     const wrong = /stream of the existing table is not known.*tableName cannot change/s
     expect(() => new TransactionalOutbox(stack, 'Outbox', props)).toThrow(wrong)
   })
 
-  it('an outbox table in another Region, or a global table replica whose stream ARN is unknown', () => {
+  it('rejects a table in another Region, or a replica without a stream ARN', () => {
     const primary = newStack(ENV)
     const partitionKey = { name: 'pk', type: AttributeType.STRING }
     const table = new TableV2(primary, 'Table', { partitionKey, replicas: [{ region: 'us-east-1' }] })
@@ -237,18 +237,18 @@ describe('TransactionalOutbox rejects', () => {
     expect(() => new TransactionalOutbox(elsewhere, 'Near', near)).toThrow(/fromTableAttributes/)
   })
 
-  it('misspelled properties of a destination', () => {
+  it('rejects misspelled properties of a destination', () => {
     const queue = newQueue(newStack(), 'Queue')
     expect(() => new SqsDestination(queue, { named: 'n' } as object)).toThrow('"named" is not an option; allowed are')
   })
 
-  it('an app that defines no route, at synthesis', () => {
+  it('fails synthesis if no route is defined', () => {
     const stack = newStack()
     new TransactionalOutbox(stack, 'Outbox')
     expect(() => Template.fromStack(stack)).toThrow(/\[Stack\/Outbox\] The outbox has no route/)
   })
 
-  it('two destinations with the same name, or a destination queue in another Region', () => {
+  it('rejects duplicate destination names, and queues in another Region', () => {
     const to = (queue: IQueue, name?: string) => ({ to: new SqsDestination(queue, omitUndefined({ name })) })
     const stack = newStack(ENV)
     const [a, b] = [newQueue(stack, 'A'), newQueue(stack, 'B')]
@@ -259,7 +259,7 @@ describe('TransactionalOutbox rejects', () => {
     )
   })
 
-  it('no route just because it has many destinations, such as twelve imported queues', () => {
+  it('accepts a route to twelve imported queues', () => {
     const stack = newStack()
     const to = Array.from({ length: 12 }, (_, n) => {
       const queueArn = Arn.format({ service: 'sqs', resource: `team-${n}.fifo` }, stack)
@@ -269,7 +269,7 @@ describe('TransactionalOutbox rejects', () => {
   })
 })
 
-it('a stack without a fixed account and Region can use `encryptionKey` if the user supplies the tables', () => {
+it('an environment-agnostic stack can use `encryptionKey` if the user supplies the tables', () => {
   const stack = new Stack(createApp(), 'Anywhere')
   const encryptionKey = new Key(stack, 'Key')
   const key = (name: string) => ({ name, type: AttributeType.STRING })

@@ -34,7 +34,7 @@ const template = withVerify(true)
 afterEach(() => vi.restoreAllMocks())
 
 describe('TransactionalOutbox with `verify: true`', () => {
-  it('adds a scheduled function that runs `verify`, and three alarms, without changing other resources', () => {
+  it('adds a scheduled `verify` function and three alarms, without changing other resources', () => {
     const [before, after] = [withVerify(false), template].map((one) => one.toJSON()['Resources'])
     expect(after).toMatchObject(before)
     const added = Object.keys(after).filter((id) => !(id in before))
@@ -64,7 +64,7 @@ describe('TransactionalOutbox with `verify: true`', () => {
     expect(needs('VerifierSchedule')).toContain('OutboxParameter')
   })
 
-  it('requires relayed outbox rows to be kept for at least four days (`keepRelayed`)', () => {
+  it('rejects a `keepRelayed` period of less than four days', () => {
     const create = (props: object) => () => new TransactionalOutbox(new Stack(createApp(), 'Stack'), 'Outbox', props)
     expect(create({ verify: true, keepRelayed: Duration.hours(95) })).toThrow(/keepRelayed of at least 4 days/)
     expect(create({ verify: 'false' })).toThrow(/verify must be true or false/)
@@ -190,7 +190,7 @@ describe('the scheduled Lambda function that runs `verify`', () => {
   it.each([
     ['outbox', 'Scan'],
     ['ledger', 'BatchGetItem'],
-  ])("uses at most a quarter of a provisioned %s table's read capacity", async (kind, request) => {
+  ])("uses at most a quarter of a provisioned table's read capacity: %s table", async (kind, request) => {
     const reads: { at: number; limit: unknown }[] = []
     const { world, invoke } = await openFunction(async ({ name, input }, send) => {
       const table = kind === 'outbox' ? world.system.outboxTable : world.ledger.tableName
@@ -210,7 +210,7 @@ describe('the scheduled Lambda function that runs `verify`', () => {
     if (kind === 'outbox') expect(reads[0]?.limit).toBe(2)
   })
 
-  it('stops emitting its `Unverified` metric if it has not completed a scan of the outbox for two days', async () => {
+  it('stops emitting the `Unverified` metric after two days without a complete scan', async () => {
     const { world, invoke } = await openFunction()
     expect(await invoke(1000)).toBe('0')
     world.skip(2 * DAY)
@@ -218,7 +218,7 @@ describe('the scheduled Lambda function that runs `verify`', () => {
     expect(await invoke()).toBe('0')
   })
 
-  it('counts a ledger table that it cannot read as a problem in its `Unverified` metric', async () => {
+  it('adds 1 to the `Unverified` metric for an unreadable ledger table', async () => {
     const { parameters, invoke } = await openFunction()
     Object.assign(parameters[1] ?? {}, { ledgerTable: 'not-granted' })
     expect(await invoke()).toBe('1')

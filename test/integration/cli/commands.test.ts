@@ -56,7 +56,7 @@ async function json(...argv: readonly string[]) {
 }
 
 describe('commands that only read', () => {
-  it('status shows the state of the outbox, and what needs attention', async () => {
+  it('`status` shows the state of the outbox, and what needs attention', async () => {
     const { code, out } = await run('status')
     expect(code).toBe(EXIT.incomplete)
     expect(out).toMatch(/pending +1 row, the oldest 10 min/)
@@ -116,7 +116,7 @@ describe('commands that only read', () => {
     expect(await json('list', '--state', 'dead')).toMatchObject({ rows: [{ key: 'k4' }], more: false })
   })
 
-  it("find a consumer's ledger and queues through --consumer or through environment variables", async () => {
+  it("accept a consumer's ledger and queues from --consumer or from environment variables", async () => {
     const { name, ledgerTable, queueUrl, deadLetterQueueUrl } = world.system.consumers[0] ?? expect.fail()
     const [queue, deadLetterQueue] = [queueUrl, deadLetterQueueUrl].map((url) => url.split('/').at(-1))
     const consumer = ['--consumer', `${name}=${ledgerTable},${queue},${deadLetterQueue}`]
@@ -156,7 +156,7 @@ it.each<[string, readonly string[], RegExp]>([
   ['a handler name without its consumer prefix', [...REPLAY, '--handler', 'count', '--yes'], /consumer\/handler/],
   ['an invalid --from date', [...REPLAY, '--from', 'yesterday'], /--from must be a date/],
   ['an invalid --per-second rate', [...REPLAY, '--per-second', '0'], /--per-second must be/],
-])('rejects %s with a one-line error message', async (_, argv, message) => {
+])('the CLI rejects invalid input with a one-line error message: %s', async (_, argv, message) => {
   const { code, out, err } = await run(...argv)
   expect([code, out]).toEqual([EXIT.refused, ''])
   expect(err).toMatch(message)
@@ -166,7 +166,7 @@ it.each<[string, readonly string[], RegExp]>([
 
 const COMMANDS = (await runCommand(['--help'])).out.match(/(?<=^ {2})(?!help)[a-z][a-z-]+/gm) ?? []
 
-it.each(['', ...COMMANDS])('dynamodb-outbox %s --help fits into 80 columns and has examples', async (name) => {
+it.each(['', ...COMMANDS])('the help text fits into 80 columns: dynamodb-outbox %s --help', async (name) => {
   const { code, out } = await runCommand([name, '--help'].filter(Boolean))
   expect(code).toBe(EXIT.ok)
   expect(out).toMatch(name === '' ? /Exit codes:/ : /Examples:\n {2}\$ dynamodb-outbox/)
@@ -224,7 +224,7 @@ describe('commands that change something', () => {
     expect(sent.err).toMatch(/continue with --to \d{4}-.*Z/)
   })
 
-  it("forget is a dry run by default, and erases the event's data with --yes", async () => {
+  it("`forget` erases an event's data only with --yes", async () => {
     const event = { source: 'test', key: 'k1' }
     expect((await run('forget', 'test', 'k1')).out).toContain('Add --yes to do it.')
     expect(await world.row(event)).toHaveProperty('body')

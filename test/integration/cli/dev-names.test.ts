@@ -7,7 +7,7 @@ import { startLocalAws } from '../../../src/testing/index.ts'
 import { createAppTables } from '../../support/app-tables.ts'
 import { runCommand } from '../../support/command-line.ts'
 
-it("in local development (`dev`), CLI commands accept the name of a consumer's source file as the consumer's name", async () => {
+it("under `dev`, CLI commands accept a consumer's file name in place of the consumer name", async () => {
   await using aws = await startLocalAws()
   const { outboxTable, ledgerTable } = aws
   const queue = await aws.createQueue('MailConsumer', { deadLetter: true })

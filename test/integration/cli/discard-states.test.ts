@@ -5,7 +5,7 @@ import { connectCommand, runCommand } from '../../support/command-line.ts'
 import { openDynamo } from '../../support/dynamo.ts'
 import { openOnCall } from '../../support/on-call.ts'
 
-it('`discard --all` says which events it left alone, and which flag would discard them too', async () => {
+it('`discard --all` reports the events it skips, and the flag that would include them', async () => {
   const engine = await openDynamo()
   onTestFinished(engine.stop)
   const handle = ({ key }: { readonly key?: string }): void => {

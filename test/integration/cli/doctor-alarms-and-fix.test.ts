@@ -66,7 +66,7 @@ describe('the alarm checks of `doctor`', () => {
     ['does not let CloudWatch publish', false, { Policy: policy('Deny', '*') }],
     ['has a KMS key that CloudWatch cannot use', false, { KmsMasterKeyId: 'alias/aws/sns' }],
     ['was deleted', false, awsError('NotFoundException')],
-  ])('report an SNS topic that %s (as advice rather than as an error: %s)', async (_, isAdvice, topic) => {
+  ])('report an SNS topic that %s (only as advice: %s)', async (_, isAdvice, topic) => {
     expect((await findings({ topic })).map((text) => text.endsWith('(advice)'))).toEqual([isAdvice])
   })
 })

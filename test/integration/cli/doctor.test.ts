@@ -141,7 +141,7 @@ async function deploy(amount: number, others: Record<string, object> = {}) {
 
 const doctor = (...flags: readonly string[]) => runCommand(['doctor', ...flags])
 
-it('`doctor` treats advice, such as an alarm without an action, as a failure only with --strict', async () => {
+it('`doctor` fails on advisory findings only with --strict', async () => {
   await deploy(1)
   const { code, out } = await doctor()
   expect([code, out.replaceAll(/\s+/g, ' ')]).toEqual([
@@ -157,7 +157,7 @@ it.each([
   [1, EXIT.ok],
   [8, EXIT.incomplete],
 ])(
-  'for a consumer on Lambda Managed Instances with a concurrency of %i, `doctor --strict` exits with %i',
+  '`doctor --strict` accepts Lambda Managed Instances only with a concurrency of 1 (concurrency: %i, exit code: %i)',
   async (concurrency, exit) => {
     const { lambda } = await deploy(1)
     const instances = { PerExecutionEnvironmentMaxConcurrency: concurrency }
@@ -216,7 +216,7 @@ it.each(['--profile', 'AWS_PROFILE'])('`doctor` adds the profile from %s to ever
   expect(fixes).toMatchObject([{ command: kept }])
 })
 
-it("`doctor` finds a consumer function that was deployed with another tool, by following the queue's event source mapping", async () => {
+it("`doctor` finds a separately deployed consumer function through the queue's event source mapping", async () => {
   const shop = world.system.consumers[0] ?? expect.fail()
   const timeLimit = { handler: 'own/ship', seconds: 3 }
   const { lambda } = await deploy(0, {
@@ -247,7 +247,7 @@ it("`doctor` finds a consumer function that was deployed with another tool, by f
   expect([failed.code === EXIT.ok, failed.out.includes('you may not read it')]).toEqual([false, false])
 })
 
-it('`doctor --fix` warns that the next deployment will undo its change to an event source mapping that another tool manages', async () => {
+it('`doctor --fix` warns that the next deployment will revert a fix to an externally managed resource', async () => {
   const shop = world.system.consumers[0] ?? expect.fail()
   await deploy(0, { 'Shop/Own': { kind: 'consumer', ...shop, name: 'own', ...OWN_FUNCTION } })
   const { code, out } = await doctor('--fix', '--yes')
@@ -295,7 +295,7 @@ it('`doctor` exits with 1 while a resource is misconfigured', async () => {
   expect((await doctor()).code).toBe(EXIT.incomplete)
 })
 
-it('`doctor --fix` does not change a consumer that may belong to another outbox in the same account', async () => {
+it('`doctor --fix` does not change a consumer that may belong to another outbox', async () => {
   const outbox = { kind: 'outbox', outboxTable: world.aws.outboxTable, relay: 'relay', sweeper: 'sweeper' }
   const { lambda } = await deploy(1, { 'Blue/Outbox': outbox, 'Green/Outbox': outbox })
   lambda.disabled.add('function-0')
@@ -305,7 +305,7 @@ it('`doctor --fix` does not change a consumer that may belong to another outbox 
   expect(lambda.disabled.size).toBe(0)
 })
 
-it("`doctor` warns when a handler's event type is not routed to the handler's queue", async () => {
+it("`doctor` prints a note when a handler's event type is not routed to its queue", async () => {
   const { dynamo: client, sqs, outboxTable, ledgerTable, clock } = world.aws
   const { url: queueUrl } = world.queue
   const outbox = { kind: 'outbox', outboxTable, relay: 'relay', sweeper: 'sweeper', queues: [queueUrl] }
@@ -377,7 +377,7 @@ it("two concurrent readDeployment calls together stay under the Lambda API's rat
   expect([lambda.refused, lambda.accepted.length]).toEqual([0, 20])
 })
 
-it('readDeployment returns how long the last scheduled `verify` run took, unless that run ended days ago', async () => {
+it('readDeployment returns the duration of the last scheduled `verify` scan, unless that scan is stale', async () => {
   await deploy(0)
   const system = checkSystem('test', world.system)
   const read = () =>
