@@ -25,7 +25,7 @@ function faultsOf(seed: number, role: Role): Fault[] {
   })
 }
 
-it('rescheduling a named timer always replaces its previous event, despite races and crashes', {
+it('a rescheduled timer never fires its old event afterwards, despite races and crashes', {
   timeout: 300_000,
 }, async () => {
   const { seed } = runs(1)

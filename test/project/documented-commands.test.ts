@@ -1,7 +1,8 @@
 import { expect, it } from 'vitest'
 import { HARMFUL, readPages } from '../support/pages.ts'
 
-it('the docs never add --yes to a CLI command that can rerun or drop an event, so that copying it is safe', async () => {
+it('the docs never show --yes on a CLI command that can rerun or drop events', async () => {
+  // Without --yes these commands are dry runs, so they are safe to copy.
   const commands = [...(await readPages())].flatMap(([page, text]) =>
     Array.from(text.matchAll(/(?:dynamodb-outbox |`)([a-z-]+ [^`\n]*)/g), ([, line = '']) => ({ page, line })),
   )

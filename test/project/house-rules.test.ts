@@ -77,14 +77,14 @@ it('no docs page has more than 10,000 words', async () => {
   expect(lengths.filter(({ words }) => words > 10_000)).toEqual([])
 })
 
-it("no docs page links to an old page that only points to the content's new location", async () => {
+it('no docs page links to the redirect stub of a moved page', async () => {
   const links = [...(await readPages())].flatMap(([page, text]) =>
     Array.from(text.matchAll(/\]\(([^)#\s]+)/g), ([, file = '']) => ({ page, target: join(dirname(page), file) })),
   )
   expect(links.filter(({ target }) => FORWARDING.includes(target))).toEqual([])
 })
 
-it('every docs page that a message or comment in the source code mentions exists', async () => {
+it('every docs page mentioned in the source code exists', async () => {
   const pages = await readPages()
   const named = /docs\/[\w/-]+\.md/g
   const lines = await linesLike('{src,functions,cdk}/**/*.{ts,tsx}', new RegExp(named.source))
@@ -110,7 +110,7 @@ it('docs/architecture.md lists exactly the folders that exist in the repository'
   expect(listed.toSorted()).toEqual([...found].filter((folder) => !mirrors(folder)).sort())
 })
 
-it('every export in package.json has a build entry whose source file exists', async () => {
+it('every export in package.json is built from an existing source file', async () => {
   const entries = Object.keys(manifest.exports).filter((entry) => entry !== './package.json')
   const built = Object.entries(config.entry).map(([name]) => (name === 'index' ? '.' : `./${name}`))
   expect(entries.toSorted()).toEqual(built.toSorted())

@@ -61,26 +61,26 @@ const all = await readImports()
 const inner = all.filter((one) => /\.tsx?$/.test(one.to) && !isEntry(one.from))
 const linesOf = (imports: readonly Import[]) => imports.map(({ from, to }) => `${from} imports ${to}`)
 
-it('every folder in src, except deprecated/, has a place in the import order (`LAYERS`)', async () => {
+it('every folder in src, except deprecated/, is assigned to an architecture layer', async () => {
   const names = (await readdir(new URL('../../src', import.meta.url))).map((name) => `src/${name}`)
   const expected = ['src/index.ts', DEPRECATED, ...LAYERS.filter((layer) => layer.startsWith('src/'))]
   expect(names.sort()).toEqual(expected.sort())
 })
 
-it('a folder imports only from folders that come before it in the import order (`LAYERS`)', () => {
+it('no folder imports from a higher architecture layer', () => {
   const layered = inner.filter(({ from }) => layerOf(from) !== DEPRECATED)
   expect(new Set(layered.map(({ from }) => layerOf(from)))).toEqual(new Set(LAYERS))
   const place = (file: string): number => LAYERS.indexOf(layerOf(file))
   expect(linesOf(layered.filter(({ from, to }) => place(from) < place(to)))).toEqual([])
 })
 
-it('a subfolder of src/ops imports only from subfolders that come before it in the import order', () => {
+it('within src/ops, no subfolder imports from a higher layer', () => {
   const place = (file: string): number => OPS.indexOf(file.split('/')[2] ?? '')
   const within = inner.filter(({ from, to }) => layerOf(from) === 'src/ops' && layerOf(to) === 'src/ops')
   expect(linesOf(within.filter(({ from, to }) => place(from) < place(to)))).toEqual([])
 })
 
-it('consumer code never imports the relay, and worker code never imports the relay or consumer', () => {
+it('consumers and workers never import relay code, and workers never import consumer code', () => {
   expect(linesOf(inner.filter(({ from, to }) => APART[layerOf(from)]?.includes(layerOf(to))))).toEqual([])
 })
 
@@ -93,7 +93,7 @@ it('src has no circular imports between folders', () => {
   expect(findCircle(inner.filter(({ from }) => from.startsWith('src/')))).toEqual([])
 })
 
-it("this file's check for circular imports detects a cycle across three folders", () => {
+it('the circular import check detects a cycle across three folders', () => {
   const chain = (...files: string[]) => files.slice(1).map((to, n) => ({ from: files[n] ?? '', to, onlyTypes: true }))
   expect(findCircle(chain('a/x.ts', 'a/b/x.ts', 'c/x.ts', 'c/y.ts'))).toEqual([])
   expect(findCircle(chain('a/x.ts', 'a/b/x.ts', 'c/x.ts', 'a/y.ts'))).toHaveLength(3)

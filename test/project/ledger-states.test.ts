@@ -40,11 +40,11 @@ it.for([
   'const { id, due } = row ?? {}',
   'function f({ name, waits }: LedgerRow) {}',
   'last.closed !== undefined',
-])("the check for code that reads a ledger row's state fields directly detects `%s`", (line) => {
+])("the source code check detects a direct read of a ledger row's state: `%s`", (line) => {
   expect(faultsIn(line)).not.toEqual([])
 })
 
-it("only code in src/ledger reads the raw fields that encode a ledger row's state", async () => {
+it("only src/ledger reads a ledger row's state fields directly", async () => {
   const faults: string[] = []
   let checked = 0
   for await (const file of glob('src/**/*.{ts,tsx}', { cwd: ROOT })) {

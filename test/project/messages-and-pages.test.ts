@@ -35,7 +35,7 @@ it('docs links printed by current and past releases still resolve', () => {
   expect(REFERENCED.filter((target) => !existing.includes(target))).toEqual([])
 })
 
-it('every docs section that a user-facing message cites is on the list of links that must never break', () => {
+it('every docs section cited in a user-facing message is listed as a permanent link', () => {
   const withoutComments = source.replace(/^\s*(\/\/|\/?\*).*/gm, '')
   const sections = Array.from(
     withoutComments.matchAll(/"([^"\n]+)" in (?:the runbook|(docs\/[\w/-]+\.md))/g),
@@ -46,7 +46,7 @@ it('every docs section that a user-facing message cites is on the list of links 
 })
 
 it.each(['docs/operate/troubleshooting.md', RUNBOOK])(
-  'every message that %s quotes exists in the source code',
+  'every message quoted in an operations page exists in the source code: %s',
   (page) => {
     const prose = (pages.get(page) ?? '').replace(/^```.*?^```$/gms, '')
     const quoted = [...prose.matchAll(/"([^"\n]+)"/g)].flatMap(([, text = '']) => text.toLowerCase().split('…'))

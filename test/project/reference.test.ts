@@ -83,7 +83,7 @@ it('the API reference lists required options first', () => {
   }
 })
 
-it("the API reference documents each of this package's types that appears in a signature or table", () => {
+it('the API reference documents every package type used in a signature or table', () => {
   const signatures = found(renewed, /^```typescript\n(?!import )(.*?)^```$/gms).map((code) =>
     code.replace(/\/\/.*/g, ''),
   )

@@ -8,12 +8,12 @@ import { readCommands } from '../support/pages.ts'
 const source = globSync('test/e2e/deploy/*.ts').map((file) => readFileSync(file, 'utf8'))
 const followed = source.join().match(/(?<=(follow|typeDocumented)\(\s*')[^']+/g) ?? []
 
-it('the deployment test runs the shell commands of every docs page that has any', async () => {
+it('every shell command in the docs is run by the deployment test or another CI check', async () => {
   expect(await commandsBeside((await Promise.all(followed.map(readCommands))).flat())).toEqual([])
 })
 
 it.each(followed.filter((page) => page.includes('#')))(
-  'the docs section %s, whose commands the deployment test runs, still contains commands',
+  'a docs section that the deployment test runs still contains commands: %s',
   async (section) => {
     expect(await readCommands(section)).not.toEqual([])
   },

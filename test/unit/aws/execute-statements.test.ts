@@ -59,7 +59,7 @@ it.each([
   ['ValidationError', ['known,known', 'local', 'known', 'local']],
   ['AccessDenied', ['known,known', 'known']],
 ])(
-  "executeStatements does not switch to the local emulator's PartiQL syntax if every statement fails with %s",
+  "executeStatements keeps using DynamoDB's PartiQL syntax if every statement fails with %s",
   async (code, expected) => {
     const { run, sent } = engine(() => code)
     expect([await run(mark('a'), fire('b')), await run(mark('c'))]).toEqual([[code, code], [code]])

@@ -15,7 +15,7 @@ describe('a DynamoDB item', () => {
     [{ BS: [bytes] }, new Set([bytes])],
     [{ L: [{ S: 'y' }] }, ['y']],
     [{ M: { k: { N: '2' } } }, { k: 2 }],
-  ])('with the attribute %j is converted to plain JavaScript values', (attribute, value) => {
+  ])('is unmarshalled to plain JavaScript values: %j', (attribute, value) => {
     expect(plainItem({ a: attribute })).toEqual({ a: value })
     expect(plainItem({ a: value })).toEqual({ a: value })
     expect([isAttributeItem({ a: attribute }), isAttributeItem({ a: value })]).toEqual([true, false])
@@ -26,7 +26,7 @@ describe('a DynamoDB item', () => {
     { a: { S: 'x', N: undefined } },
     { a: { B: bytes, BOOL: undefined }, b: { BOOL: false } },
     { a: { L: [{ S: 'x' }, { M: { b: { L: [] } } }] } },
-  ])('such as %j is recognized as marshalled', (item) => {
+  ])('is recognized as marshalled if every attribute is a valid AttributeValue: %j', (item) => {
     expect(isAttributeItem(item)).toBe(true)
   })
 
@@ -45,7 +45,7 @@ describe('a DynamoDB item', () => {
     { M: null },
     { X: 'x' },
     { S: 'x', N: '1' },
-  ])('with the invalid AttributeValue %j is not recognized as marshalled', (value) => {
+  ])('is not recognized as marshalled if an AttributeValue is invalid: %j', (value) => {
     expect(isAttributeItem({ a: value })).toBe(false)
   })
 

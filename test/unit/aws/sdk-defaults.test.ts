@@ -25,7 +25,7 @@ async function setting({ config }: DynamoDBClient, name: string) {
 }
 
 describe('an AWS SDK client that the package creates on Lambda', () => {
-  it("gets explicit settings that equal the SDK's own defaults", async () => {
+  it("is explicitly configured with the same values as the SDK's defaults", async () => {
     const names = Object.keys(sdkDefaults())
     const settings = (client: DynamoDBClient) => Promise.all(names.map((name) => setting(client, name)))
     expect(names).toContain('useFipsEndpoint')
@@ -46,20 +46,20 @@ describe('an AWS SDK client that the package creates on Lambda', () => {
   })
 
   it.each(['AWS_CONFIG_FILE', 'AWS_SHARED_CREDENTIALS_FILE', 'AWS_DISABLE_CLOCK_SKEW_CORRECTION'])(
-    'leaves resolving the default settings to the SDK if %s is set',
+    'gets no explicit defaults if %s is set',
     (variable) => {
       vi.stubEnv(variable, 'set')
       expect(sdkDefaults()).toEqual({})
     },
   )
 
-  it('leaves resolving the default settings to the SDK if ~/.aws exists', () => {
+  it('gets no explicit defaults if ~/.aws exists', () => {
     mkdirSync(join(home, '.aws'))
     expect(sdkDefaults()).toEqual({})
   })
 })
 
-it('outside Lambda, an SDK client honors AWS_USE_FIPS_ENDPOINT even if it is set after the client was created', async () => {
+it('outside Lambda, an SDK client honors AWS_USE_FIPS_ENDPOINT set after the client was created', async () => {
   vi.stubEnv('AWS_LAMBDA_FUNCTION_NAME', undefined)
   const client = createDynamoClient()
   vi.stubEnv('AWS_USE_FIPS_ENDPOINT', 'true')

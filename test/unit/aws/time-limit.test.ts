@@ -24,7 +24,7 @@ function clientOf(onCall: (signal: AbortSignal) => void = () => {}) {
   return { begin, complete }
 }
 
-describe('The abort signal of a request with a timeout', () => {
+describe('the abort signal of a request with a timeout', () => {
   it('is never shared between concurrent requests', async () => {
     const { begin, complete } = clientOf()
     await complete()

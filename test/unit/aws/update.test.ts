@@ -19,7 +19,7 @@ async function applied(before: object, change: Change) {
   )
 }
 
-it('an update handles attribute names that are reserved words, very long or contain special characters', async () => {
+it('an UpdateItem request works with reserved words, special characters and very long attribute names', async () => {
   const set = { status: 1, 'v:0.2.0': 2, a1: 3, old_status: 4, ['long'.repeat(70)]: 5 }
   const change = {
     set: marshalItem(set),
@@ -42,7 +42,7 @@ it.each<[Change, boolean]>([
   [{ expect: { round: { N: '0' }, other: { N: '0' } }, mayLack: ['round', 'other'] }, false],
   [{ condition: '#round < :limit', values: { ':limit': { N: '2' } } }, true],
   [{ condition: '#round < :limit', values: { ':limit': { N: '2' } }, expect: { round: undefined } }, false],
-])('an UpdateItem condition built from %j evaluates to %s for the item { round: 1 }', async (condition, holds) => {
+])('an UpdateItem request applies only if the item meets the condition: %j (applies: %s)', async (condition, holds) => {
   const result = await applied({ round: 1 }, { remove: ['round'], ...condition })
   expect(result).toEqual(holds ? {} : 'ConditionalCheckFailedException')
 })

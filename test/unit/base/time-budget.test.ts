@@ -86,7 +86,7 @@ describe('the time budget of a Lambda invocation', () => {
     expect(signal?.aborted).toBe(false)
   })
 
-  it('never sleeps for a negative time, even if a call has no time left', async () => {
+  it('never starts a timer with a negative delay when time has run out', async () => {
     const clock = createManualClock()
     const slept: number[] = []
     let late = 0

@@ -23,18 +23,18 @@ describe('a time argument of the CLI', () => {
     ['1.5h', '2027-03-10T10:30'],
     ['3 days ago', '2027-03-07T12:00'],
     ['-1w', '2027-03-03T12:00'],
-  ])('%s is parsed as %s UTC, regardless of the local time zone', (text, minute) => {
+  ])('is parsed independently of the local time zone: %s is %s UTC', (text, minute) => {
     vi.stubEnv('TZ', 'America/New_York')
     expect(read(text)).toBe(`${minute}:00.000Z`)
   })
 
-  it('cannot use "ago" if the option expects a future time', () => {
+  it('is rejected if it says "ago" where a future time is expected', () => {
     expect(read('in 10 min', 'future')).toBe('2027-03-10T12:10:00.000Z')
     expect(() => read('2h ago', 'future')).toThrow('how long from now')
   })
 
   it.each(['', '2', '2027', '2027-02-30', '2027-03-01 x', '03/01/2027', 'order 1', '2 months', '5ms', 'Invalid Date'])(
-    '%j is rejected',
+    'is rejected if it is malformed: %j',
     (text) => {
       expect(() => read(text)).toThrow('--at must be a date or a time such as')
     },

@@ -25,7 +25,7 @@ it.each([
   ['UTF-16 BE', utf16(BOM + FIRST + SECOND).swap16()],
   ['UTF-16 LE without a byte order mark', utf16(FIRST + SECOND)],
   ['UTF-16 BE without a byte order mark', utf16(FIRST + SECOND).swap16()],
-])('reads an env file in %s', (_, content) => {
+])('reads an env file without warnings: %s', (_, content) => {
   expect(load([content])).toEqual({ env, warnings: [] })
 })
 
@@ -34,7 +34,7 @@ it.each([
   ['UTF-8 with a comment in Latin-1', [Buffer.from('# für\n', 'latin1'), Buffer.from(FIRST + SECOND)], 'Windows-1252'],
   ['UTF-8 to which PowerShell has appended', [Buffer.from(FIRST), utf16(SECOND)], 'UTF-16'],
   ['UTF-32', [utf16((BOM + FIRST + SECOND).replace(/./gs, '$&\0'))], 'UTF-32'],
-])('warns about the guessed encoding when reading an env file in %s', (_, parts, encoding) => {
+])('warns when it has to guess the encoding of an env file: %s', (_, parts, encoding) => {
   expect(load([Buffer.concat(parts)])).toEqual({ env, warnings: [expect.stringContaining(encoding)] })
 })
 
@@ -45,6 +45,6 @@ it('warns that references such as $HOST in an env file are not expanded', () => 
   expect(warnings.join()).not.toContain('desk@')
 })
 
-it('does not warn about `A=$HOST` in an env file if a later file or the environment overrides A', () => {
+it('does not warn about an unexpanded $HOST in an env variable that is overridden', () => {
   expect(load(['A=$HOST\nB=$HOST', '', 'B=later'], { A: '' })).toEqual({ env: { A: '', B: 'later' }, warnings: [] })
 })

@@ -21,7 +21,7 @@ function busy(ageMs: number | undefined) {
 }
 
 it.each([undefined, 5000, 120_000])(
-  'status reports no problem for a busy consumer whose oldest message is %s ms old',
+  '`status` reports no problem for a busy queue without old messages (oldest: %s ms)',
   (age) => {
     expect(render(describeStatus(busy(age), undefined), LAYOUT)).toMatch(/┘\nNothing needs attention\.\n$/)
   },
@@ -32,7 +32,7 @@ it('`status` suggests a bad deployment as a possible cause of old SQS messages',
   expect(asResult(busy(undefined)).notes).toEqual([expect.stringContaining('bad deployment')])
 })
 
-it('the CLI merges its "Not checked: ..." notices into one line if they differ only in the consumer or table name', () => {
+it('the CLI merges similar "Not checked" notices about several consumers or tables into one line', () => {
   const unchecked = [
     ...['pay', 'ship', 'mail'].map(
       (name) => `how long the messages of ${name} have waited: only CloudWatch knows that`,
@@ -48,7 +48,7 @@ it('the CLI merges its "Not checked: ..." notices into one line if they differ o
   ])
 })
 
-it("`redrive` suggests a replay to restore a group's order only if later events are known to have run first", () => {
+it('`redrive` suggests a replay only for groups known to have been handled out of order', () => {
   const outcomes = [
     { id: '1', source: 'shop', group: 'sure', handler: 'shop/pay', overtaken: 'yes' },
     { id: '2', source: 'shop', group: 'unsure', handler: 'shop/pay', overtaken: 'unknown' },
@@ -62,7 +62,7 @@ it("`redrive` suggests a replay to restore a group's order only if later events 
   expect(print(outcomes.slice(1))).not.toContain('replay')
 })
 
-it.each(['/', '\\'])('a long stack frame is shortened at the path separator %s', (slash) => {
+it.each(['/', '\\'])('a long stack frame is truncated at a path separator: %s', (slash) => {
   for (let length = 150; length < 200; length++) {
     const path = `/${'home/'.repeat(30)}node_modules/${'x'.repeat(length - 30)}/index.js:1:2`.replaceAll('/', slash)
     const stack = `Error: no\n    at async Mailer.send (${path})\n    at ${path}`
@@ -101,7 +101,7 @@ const SHOWN_IN = {
 }
 const ALL = 'status dead-letters show list map verify redrive discard pause resume replay forget doctor console'
 
-it.each(Object.entries(SHOWN_IN))('--help lists %s only for the commands that use the flag', async (flag, names) => {
+it.each(Object.entries(SHOWN_IN))('--help lists a flag only for the commands that use it: %s', async (flag, names) => {
   const offering: string[] = []
   for (const name of ALL.split(' ')) {
     if ((await runCommand([name, '--help'])).out.includes(`  ${flag} <`)) offering.push(name)

@@ -32,17 +32,17 @@ it.each([
   ['running', { ...withHandler({ status: 'running' }), owedBy: [{ name, state: 'running' }] }],
   ['scheduled', { state: 'waiting', handlers: [], owedBy: [notStarted] }],
   ['handled, and their rows have expired', { state: undefined }],
-])("the CLI's list of follow-up events collapses similar events into a count if they are %s", (_, more) => {
+])('the CLI collapses similar follow-up events into a count if they are %s', (_, more) => {
   expect(shown(several(more))).toBe('e-0 5')
 })
 
-it("the CLI's list of follow-up events collapses rate-limited events into a count, even if their retry times differ", () => {
+it('the CLI collapses rate-limited follow-up events into a count, even if their retry times differ', () => {
   const turn = (at: number) => ({ name: 'mail', runs: 1, perSeconds: 1, token: 't', at })
   const waiting = (n: number) => withHandler({ status: 'failed', waits: 1, token: 't', turn: turn(n * 1000) })
   expect(shown(several().map(({ id }, n) => event(id, waiting(n))))).toBe('e-0 5')
 })
 
-it("the CLI's list of follow-up events collapses similar events into a count only if there are at least five", () => {
+it('the CLI collapses similar follow-up events only if there are at least five', () => {
   expect(shown(several({}, 4))).toBe('e-0 e-1 e-2 e-3')
   expect(shown(several({}, 5))).toBe('e-0 4')
 })
@@ -57,11 +57,11 @@ it.each([
   ['has an unknown state for one of its handlers', { owedBy: [{ name: 'crm/note', state: 'unknown' }] }],
   ['no handler has received', { handlers: [] }],
   ['is in neither the outbox table nor a ledger', { state: undefined, handlers: [] }],
-])("the CLI's list of follow-up events gives a separate line to each event that %s", (_, more) => {
+])('the CLI never collapses a follow-up event that %s', (_, more) => {
   expect(shown(several(more))).toBe(ALL)
 })
 
-it("the CLI's list of follow-up events gives a separate line to the queried event, and to any that may have follow-ups", () => {
+it('the CLI never collapses the queried event, or an event that may have follow-up events', () => {
   expect(shown(several(), { own: 'e-5' })).toBe('e-0 4 e-5')
   expect(shown([...several(), event('e-6', { depth: 2, cause: 'e-5' })])).toBe('e-0 4 e-5 e-6')
   expect(shown(several(), { more: true })).toBe('e-0 4 e-5')
@@ -78,6 +78,6 @@ it.each([
   ['number of pages', {}, withHandler({ pages: 3 })],
   ['error message', withHandler({ status: 'running' }), withHandler({ status: 'running', failure: 'Error: down' })],
   ['list of outstanding handlers', { state: 'pending' }, { state: 'pending', owedBy: [notStarted] }],
-])("the CLI's list of follow-up events does not collapse an event with others if its %s differs", (_, usual, other) => {
+])('the CLI lists a follow-up event separately if it differs from the rest in its %s', (_, usual, other) => {
   expect(shown([...several(usual), event('e-6', other)])).toBe('e-0 5 e-6')
 })

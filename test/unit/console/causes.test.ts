@@ -59,7 +59,7 @@ it('the console reports 25 consumers failing with similar errors as one problem'
   expect(causes[0]?.failure).toEqual({ text: 'Error: request 0 timed out', example: 'c0/run-1' })
 })
 
-it("the console reports a handler's dead letters, their DLQ copies and the groups they block as one problem", () => {
+it("the console reports a handler's dead letters and the groups they block as one problem", () => {
   const holds = ['a', 'b'].map((group) => ({
     source: 'shop',
     group,
@@ -77,7 +77,7 @@ it("the console reports a handler's dead letters, their DLQ copies and the group
 it.each([
   ['in the outbox table', { dead: { count: 3, capped: false } }, /^3 dead/],
   ['that exist only in a DLQ', { consumers: [consumer('shop', { copies: 4 })] }, /3 more messages/],
-])("the console reports dead letters %s separately from a handler's dead letters", (_, change, text) => {
+])('the console reports dead letters without a handler as a separate problem: %s', (_, change, text) => {
   const causes = causesOf({ handlers: [handler('shop/pay', { dead: 1 })], ...change })
   expect(causes.map((cause) => cause.text)).toEqual(['shop/pay: 1 dead', expect.stringMatching(text)])
 })
@@ -120,7 +120,7 @@ it('the console reports several consumers that an operator paused for the same r
   expect(causesOf({ pauses: [own] })).toMatchObject([{ text: expect.stringContaining('has paused itself') }])
 })
 
-it('the console reports a stopped sweeper as the cause of events that are overdue in the outbox', () => {
+it('the console blames a stopped sweeper for overdue events in the outbox', () => {
   const overdue = { count: 1, capped: false, overdueMs: HOUR }
   expect(causesOf({ sweepers: STOPPED, pending: overdue, workers: [{ source: 'jobs', ...overdue }] })).toMatchObject([
     {

@@ -67,7 +67,7 @@ it('foldLines collapses a long run of identical lines into a count', () => {
   expect(foldLines(`a\na\n${'<b>\n'.repeat(1200)}a\n`)).toEqual(['a', 'a', '<b>  (1,200 times)', 'a'])
 })
 
-it('a long list in the console shows its first items, plus a few later items that need attention', () => {
+it('the console truncates a long list, but keeps a few later items that need attention', () => {
   const all = times(1000, (n) => n)
   expect(firstAndUrgent(all, 2, (n) => n === 999)).toEqual([0, 1, 999])
   expect(firstAndUrgent(all, 2, (n) => n >= 500)).toEqual([0, 1, 500, 501])

@@ -27,7 +27,7 @@ it.each<[object, object, string[]?]>([
   [DECORATORS, DECORATORS],
   [DECORATORS, {}, ['web']],
 ])(
-  'in a monorepo, no merged tsconfig is needed if the root has %j and the package has %j',
+  "no merged tsconfig is built if a monorepo's root tsconfig is enough: root %j, package %j",
   (ofRoot, ofPackage, include) => {
     expect(merge(ofRoot, ofPackage, include).merged).toBeUndefined()
   },
@@ -40,7 +40,7 @@ it.each<[object, object, object, string[]?]>([
   [{ verbatimModuleSyntax: true }, DECORATORS, { verbatimModuleSyntax: false }],
   [DECORATORS, DECORATORS, DECORATORS, ['web']],
 ])(
-  "in a monorepo, the root's compiler options %j are merged with the package's %j",
+  'the merged tsconfig enables the syntax that a monorepo package needs: root %j, package %j',
   (ofRoot, ofPackage, expected, include) => {
     expect(merge(ofRoot, ofPackage, include).merged?.config.compilerOptions).toMatchObject(expected)
   },

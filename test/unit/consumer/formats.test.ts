@@ -49,7 +49,7 @@ describe('a payload from a third-party producer', () => {
     ['0.10000000000000001', 0.1, 0.1],
     ['19.990000000000000000', 19.99, 19.99],
     ['1.5e+300', 1.5e300, 1.5e300],
-  ])('that contains the number %s is parsed according to the `largeNumbers` option', (text, standard, asBigint) => {
+  ])('has its numbers parsed according to the `largeNumbers` option: %s', (text, standard, asBigint) => {
     for (const body of waysOf(`{"ids": [${text}]}`)) {
       expect(dataOf(body)).toEqual({ ids: [standard] })
       expect(dataOf(body, { largeNumbers: 'bigint' })).toEqual({ ids: [asBigint] })
@@ -70,7 +70,7 @@ describe('a payload from a third-party producer', () => {
     [undefined, Buffer.from([1]), new Uint8Array([1])],
     ['application/json', Buffer.from('{'), 'dead: data_base64 is not JSON'],
     ['text/plain', Buffer.from([255]), 'dead: data_base64 is not text in the charset of its datacontenttype'],
-  ])('in data_base64 is decoded according to the content type %s', (type, bytes, data) => {
+  ])('is decoded from data_base64 according to its content type: %s', (type, bytes, data) => {
     const body = binary(bytes, type)
     for (const way of [body, fromBus(body), fromTopic(body)]) expect(dataOf(way)).toEqual(data)
   })
@@ -97,8 +97,8 @@ describe('a payload from a third-party producer', () => {
   })
 })
 
-describe('an incoming SQS message', () => {
-  it('exposes its SQS, SNS, EventBridge and CloudEvents metadata in `envelope`', () => {
+describe('reading an SQS message', () => {
+  it('exposes the SQS, SNS, EventBridge and CloudEvents metadata in `envelope`', () => {
     const body = fromTopic(fromBus(cloudEvent('1, "dataschema": "urn:x"')))
     const eventBridge = { account: '42', resources: ['arn:x'] }
     expect(read(body).envelope).toMatchObject({
@@ -109,11 +109,11 @@ describe('an incoming SQS message', () => {
     })
   })
 
-  it('from EventBridge Scheduler has its `detail` parsed if that is a JSON string', () => {
+  it('parses a `detail` that EventBridge Scheduler sent as a JSON string', () => {
     expect(dataOf(fromBus('"{}"', 'aws.scheduler'))).toEqual({})
   })
 
-  it('from an S3 notification becomes an event keyed by the URL-decoded object key', () => {
+  it('uses the URL-decoded object key of an S3 notification as the event key', () => {
     const upload = (sequencer: string) => {
       const s3 = { bucket: { name: 'b' }, object: { key: 'scans/Zo%C3%AB+1%2B1.pdf', sequencer } }
       return read(JSON.stringify({ Records: [{ eventSource: 'aws:s3', eventName: 'ObjectCreated:Put', s3 }] }))
@@ -125,7 +125,7 @@ describe('an incoming SQS message', () => {
 })
 
 describe('a custom decode function', () => {
-  it('that throws turns the SNS message into a dead letter', () => {
+  it('turns the message into a dead letter if the function throws', () => {
     expect(dataOf(fromTopic('<xml/>'), { decode: (text) => new URL(text) as never })).toMatch(
       /^dead: decode failed: TypeError/,
     )

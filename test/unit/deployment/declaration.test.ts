@@ -19,7 +19,7 @@ it.each([
   [undefined, {}],
   [['ship'], {}],
   ['shipping/ship', {}],
-])('parses the handler list %j in an SSM parameter as %j', (handlers, read) => {
+])("reads a consumer's handler list from SSM only if the list is valid: %j gives %j", (handlers, read) => {
   const value = JSON.stringify({ kind: 'consumer', handler: 'function', ...NAMES, handlers })
   const [outbox] = readDeployedOutboxes([{ name: '/dynamodb-outbox/Shop/Shipping', value }])
   expect(outbox?.consumers).toStrictEqual([{ ...NAMES, handler: 'function', ...read }])
@@ -38,23 +38,23 @@ it("the size of a function's environment variables is measured as the byte lengt
 })
 
 it.each(['parcel.*', '*', 'a.**', 'par*', 'a.#', '#', 'a.>', 'a/+', 'a.%', '^parcel', 'a.{b,c}', 'a.(b|c)', /parcel/])(
-  'detects the event type %s in a route as a wildcard pattern',
+  "detects a wildcard pattern in a route's event type: %s",
   (name) => expect(patternsInRoutes([{ type: name as string }])).toHaveLength(1),
 )
 
 it.each(['a/+/b', 'a:#', 'parcel%', 'a.v?', 'a.v[1-3]', 'a\\.b', 'a.b|a.c'])(
-  'detects the less common wildcard syntax %s in a route',
+  "detects less common wildcard syntax in a route's event type: %s",
   (type) => {
     expect(patternsInRoutes([{ type }])).toHaveLength(1)
   },
 )
 
 it.each(['order.placed', 'Object Created', 'ORDER#PLACED', 'c++', 'https://example.org/a?b=%20#c', 'urn:a:b', 'a->b'])(
-  'does not mistake the name %s for a wildcard pattern',
+  'does not mistake an ordinary name for a wildcard pattern: %s',
   (name) => expect(patternsInRoutes([{ source: name, type: [name] }])).toEqual([]),
 )
 
-it("the file that stores the relay's routes gets a new name when the routes change", () => {
+it("the name of the relay's routes file changes when the routes change", () => {
   const nameOf = (type: string): string => splitRoutes([{ type, to: [{ queueUrl: '<queue>' }] }], /(<\w+>)/).name
   expect(nameOf('order.placed')).toBe(nameOf('order.placed'))
   expect(nameOf('order.placed')).not.toBe(nameOf('order.paid'))

@@ -7,7 +7,7 @@ function optionalFields(length: number) {
   return [declaredDecodeFirst(outline), declaredHash(outline)]
 }
 
-it("the SSM parameter that describes a consumer omits optional fields when it is close to SSM's size limit", () => {
+it("a consumer's SSM parameter omits optional fields when it nears the size limit", () => {
   expect(optionalFields(100)).toEqual([true, expect.any(String)])
   expect(optionalFields(140)).toEqual([undefined, undefined])
 })

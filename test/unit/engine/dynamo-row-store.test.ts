@@ -35,8 +35,8 @@ const key = keyOfRow(row)
 const guard = { ...key, shard: 'p#00' }
 const mark: Mark = { ...guard, expires: 9 } as Mark
 
-describe('reads from the outbox table', () => {
-  it('retry UnprocessedKeys with backoff, and return all rows', async () => {
+describe('reading from the outbox table', () => {
+  it('retries UnprocessedKeys with backoff, and returns all rows', async () => {
     const other = unorderedRow('b')
     const Keys = [{ pk: other['pk'], sk: other['sk'] }]
     const { store, sent, signal, sleeps } = scripted(
@@ -53,7 +53,7 @@ describe('reads from the outbox table', () => {
     expect(sleeps).toHaveLength(2)
   })
 
-  it('fail with UNAVAILABLE if keys are still unprocessed after a few attempts', async () => {
+  it('fails with UNAVAILABLE if keys are still unprocessed after a few attempts', async () => {
     const Keys = [{ pk: row['pk'], sk: row['sk'] }]
     const { store, sent, signal } = scripted(...Array(20).fill({ UnprocessedKeys: { outbox: { Keys } } }))
     const error: unknown = await store.readRows([key, key], signal).catch((thrown: unknown) => thrown)
@@ -64,7 +64,7 @@ describe('reads from the outbox table', () => {
     })
   })
 
-  it('return empty results for an empty response', async () => {
+  it('returns empty results for an empty response', async () => {
     const { store, signal } = scripted()
     expect(await store.readRows([key], signal)).toEqual([])
     expect(await store.readGroup({ pk: 'G#s/g', limit: 5 }, signal)).toEqual({ images: [], more: false })
@@ -72,7 +72,7 @@ describe('reads from the outbox table', () => {
     expect(await store.countShard('d#0', signal)).toBe(0)
   })
 
-  it('skip malformed items in a query result, and report whether more results follow', async () => {
+  it('skips malformed items in a query result', async () => {
     const pk = { S: 'K#s/k' }
     const sk = { S: '-' }
     const Items = [
@@ -92,7 +92,7 @@ describe('reads from the outbox table', () => {
     expect(await store.readGroup({ pk: 'G#s/g', limit: 5 }, signal)).toEqual({ images: [row], more: true })
   })
 
-  it("tell whether a group's previous event exists, does not exist, or is locked by a transaction in progress", async () => {
+  it("reports a group's previous event as present, absent or locked by a transaction", async () => {
     const pair = { pk: 'G#s/g', before: '0000000000000001', row: '0000000000000002' } as never
     const lookAt = async (answer: unknown) => {
       const { store, signal } = scripted(answer)
@@ -106,8 +106,8 @@ describe('reads from the outbox table', () => {
   })
 })
 
-describe('writes to the outbox table', () => {
-  it('return "stale" if their condition fails, and rethrow other errors', async () => {
+describe('writing to the outbox table', () => {
+  it('returns "stale" if the condition fails, and rethrows other errors', async () => {
     const change = async (answer: unknown) => {
       const { store, signal } = scripted(answer)
       return store.addProgress(guard, { accepted: ['q'] }, signal).catch(({ name }: Error) => name)
@@ -127,12 +127,12 @@ describe('writes to the outbox table', () => {
     [{ Error: { Code: 'InternalServerError' } }, 'busy'],
     [{ Error: { Code: 'AccessDenied' } }, 'failed'],
     [{ Error: {} }, 'failed'],
-  ])('classify the PartiQL response %j as "%s"', async (response, expected) => {
+  ])('maps each PartiQL response to a result: %j gives "%s"', async (response, expected) => {
     const { store, signal } = scripted({ Responses: [response] })
     expect(await store.markRelayed([mark], signal)).toEqual([expected])
   })
 
-  it('count as failed if the PartiQL batch response has no entry for the row', async () => {
+  it('returns "failed" if the PartiQL batch response has no entry for the row', async () => {
     for (const answer of [{}, { Responses: [] }, { Responses: [{}] }]) {
       const { store, signal } = scripted(answer)
       expect((await store.markRelayed([mark, mark], signal)).at(-1)).toBe('failed')

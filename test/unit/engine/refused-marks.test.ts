@@ -5,7 +5,7 @@ import { createRelayWorld } from '../../support/relay-world.ts'
 const reason = 'AccessDenied: not authorized for …#…/…'
 const warning = (fields: object) => ({ level: 'warn', message: 'rows could not be marked as relayed', fields })
 
-describe('a PartiQL statement that fails within an HTTP 200 batch response', () => {
+describe('a failed statement in a PartiQL batch', () => {
   it('is logged once per request, with the row key redacted', async () => {
     const world = createRelayWorld()
     world.store.answerMarks(() => 'denied')
@@ -14,7 +14,7 @@ describe('a PartiQL statement that fails within an HTTP 200 batch response', () 
     expect(world.counts.get('markFailed')).toBe(2)
   })
 
-  it('is logged if a transaction conflict persists, but not if a retry succeeds', async () => {
+  it('is logged for a transaction conflict only if the retries fail too', async () => {
     const world = createRelayWorld()
     world.store.disturbMarks('busy', 'busy')
     await world.relay([unorderedRow('a')])
@@ -24,7 +24,7 @@ describe('a PartiQL statement that fails within an HTTP 200 batch response', () 
     expect(world.log).toEqual([warning({ marks: 1, reason: 'TransactionConflict' })])
   })
 
-  it("is also logged if it was the sweeper's write to fire a timer", async () => {
+  it('is also logged when the sweeper fires a timer', async () => {
     const world = createRelayWorld()
     world.store.put(unorderedRow('secret', { due: world.clock.now() - 5000, shard: 't#3' }))
     // The read of the row consumes the 'ok', so the write that fires the timer is denied.

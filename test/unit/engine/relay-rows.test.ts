@@ -42,7 +42,7 @@ describe('for events without a group, the relay', () => {
     expect(world.queue.requests).toEqual([])
   })
 
-  it('sends events that were written in another Region only if configured to take over that Region', async () => {
+  it("sends another Region's events only if configured to take over that Region", async () => {
     const world = createRelayWorld()
     await world.relay([unorderedRow('a', { region: 'eu-west-1' })])
     expect(world.queue.requests).toEqual([])
@@ -68,7 +68,7 @@ describe('for events without a group, the relay', () => {
     },
   )
 
-  it("does not resend an event for an old stream record, even if the producer's clock made the event look new", async () => {
+  it("does not resend an old event, even if the producer's clock was ahead", async () => {
     const world = createRelayWorld()
     const row = unorderedRow('a', { created: world.clock.now() + HOUR })
     world.store.put(relayedRow(row))
@@ -133,7 +133,7 @@ describe('when something fails, the relay', () => {
     expect(world.store.calls.get('deadLetter')).toBeUndefined()
   })
 
-  it('lets Lambda retry old stream records if it cannot read the outbox table to see whether they were sent', async () => {
+  it('lets Lambda retry old stream records if the outbox table cannot be read', async () => {
     const world = createRelayWorld()
     const old = unorderedRow('old', { created: world.clock.now() - 600_000 })
     const gone = unorderedRow('gone', { created: world.clock.now() - 600_000 })

@@ -27,8 +27,8 @@ function setUp() {
   }
 }
 
-describe('when DynamoDB throttles the writes that mark events as relayed,', () => {
-  it('a stream-triggered relay sends its events and returns without waiting for the throttling to end', async () => {
+describe('when marking events as relayed is throttled,', () => {
+  it('a stream-triggered relay sends its events without waiting for the throttling to end', async () => {
     const world = setUp()
     world.throttle(60_000)
     const begun = world.clock.now()
@@ -61,7 +61,7 @@ describe('when DynamoDB throttles the writes that mark events as relayed,', () =
   }
 
   it.each([0, 3])(
-    'the relay still sends a low-traffic group without delay if it has %i sent and eight unsent events',
+    'the relay immediately sends a low-traffic group with eight unsent events (already sent: %i)',
     async (relayed) => {
       const world = setUp()
       for (const row of group(1, relayed)) world.store.put(relayedRow(row))
@@ -72,7 +72,7 @@ describe('when DynamoDB throttles the writes that mark events as relayed,', () =
     },
   )
 
-  it('the relay still sends a low-traffic group without delay after a burst of seven events', async () => {
+  it('the relay immediately sends a low-traffic group after a burst of seven events', async () => {
     const world = setUp()
     for (const row of group(1, 12)) world.store.put(relayedRow(row))
     for (const n of range(13, 19)) world.store.put(orderedRow('g', n, { created: world.clock.now() + 9000 }))
@@ -80,14 +80,14 @@ describe('when DynamoDB throttles the writes that mark events as relayed,', () =
     expect(arrivals(world.queue, 'shop/g')).toEqual(range(13, 20))
   })
 
-  it('the relay treats a group as busy after a burst of eight events, and passes it to another invocation', async () => {
+  it('the relay offloads a group to another invocation after a burst of eight events', async () => {
     const world = setUp()
     for (const row of group(1, 11)) world.store.put(relayedRow(row))
     for (const n of range(12, 19)) world.store.put(orderedRow('g', n, { created: world.clock.now() + 9000 }))
     expect(await relayInCrowd(world, 20)).toEqual(['e', 'g'])
   })
 
-  it('the relay passes all backlogged groups to other invocations if it cannot read which groups are low-traffic', async () => {
+  it('the relay offloads all backlogged groups to other invocations if it cannot measure their traffic', async () => {
     const world = setUp()
     const { readRows } = world.store
     let reads = 0
@@ -102,7 +102,7 @@ describe('when DynamoDB throttles the writes that mark events as relayed,', () =
     expect([arrivals(world.queue, 'shop/g'), world.pending()]).toEqual([[1, 2], 0])
   })
 
-  it('the relay sends the four new groups with the fewest events itself, and passes the rest to other invocations', async () => {
+  it('the relay immediately sends only the four smallest of six new groups', async () => {
     const world = setUp()
     await meetThrottling(world)
     const earlier = Object.entries({ a: 6, b: 5, c: 4, d: 3, e: 2, f: 1 })
@@ -115,18 +115,21 @@ describe('when DynamoDB throttles the writes that mark events as relayed,', () =
   it.each([
     ['nine unsent events', range(1, 9), 10],
     ['unsent events with gaps in their sequence numbers', [5, 19], 20],
-  ])('the relay passes even a low-traffic group to another invocation if it has %s', async (_, pending, next) => {
-    const world = setUp()
-    for (const n of pending) world.store.put(orderedRow('g', n))
-    expect(await relayInCrowd(world, next)).toEqual(['d', 'e', 'g'])
-    expect(arrivals(world.queue, 'shop/g')).toEqual([])
-  })
+  ])(
+    'the relay offloads even a low-traffic group to another invocation if the group has %s',
+    async (_, pending, next) => {
+      const world = setUp()
+      for (const n of pending) world.store.put(orderedRow('g', n))
+      expect(await relayInCrowd(world, next)).toEqual(['d', 'e', 'g'])
+      expect(arrivals(world.queue, 'shop/g')).toEqual([])
+    },
+  )
 
   it.each([
     [59_000, 2],
     [60_000, 6],
   ])(
-    "the relay's priority for low-traffic groups ends after a minute (after %i ms, %i of six groups are deferred)",
+    'the relay stops prioritizing low-traffic groups after a minute: after %i ms, it offloads %i of six groups',
     async (calmMs, count) => {
       const world = setUp()
       world.store.put(orderedRow('g', 1))
@@ -134,7 +137,7 @@ describe('when DynamoDB throttles the writes that mark events as relayed,', () =
     },
   )
 
-  it('a relay instance that has not seen the throttling still passes all backlogged groups to other invocations', async () => {
+  it('a relay instance that was never throttled offloads all backlogged groups to other invocations', async () => {
     const world = setUp()
     const names = ['a', 'b', 'c', 'd', 'e', 'f']
     await world.relay(singles(1))
@@ -152,7 +155,7 @@ describe('when DynamoDB throttles the writes that mark events as relayed,', () =
     expect(await relayInCrowd(world, 2, {}, 59_000)).toHaveLength(2)
   })
 
-  it('the relay prioritizes low-traffic groups even if it saw the throttling only in an SQS-triggered invocation', async () => {
+  it('the relay prioritizes low-traffic groups even if only an SQS-triggered invocation was throttled', async () => {
     const world = setUp()
     await world.relay(group(1, 30))
     world.throttle(1000)
@@ -169,7 +172,7 @@ describe('when DynamoDB throttles the writes that mark events as relayed,', () =
     expect(await relayInCrowd(world, 2, { extra: { ahead: { SS: ['other'] } } })).toHaveLength(6)
   })
 
-  it('the relay passes a backlogged group to another invocation without spending a query on it', async () => {
+  it('the relay offloads a backlogged group to another invocation without querying the group', async () => {
     const world = setUp()
     world.throttle(60_000)
     await world.relay(group(1, 2))
@@ -177,7 +180,7 @@ describe('when DynamoDB throttles the writes that mark events as relayed,', () =
     expect([world.hints.length, world.store.calls.get('readGroup')]).toEqual([1, undefined])
   })
 
-  it('a relay invocation that has taken over a busy group retries the writes, so that no event is sent twice', async () => {
+  it('the invocation that takes over a busy group retries the writes without resending events', async () => {
     const world = setUp()
     await world.relay(group(1, 30))
     await world.relay(group(31, 32))
@@ -200,7 +203,7 @@ describe('when DynamoDB throttles the writes that mark events as relayed,', () =
     ['of one group', group(1, 200), 75],
     ['of many groups', range(1, 600).map((n) => orderedRow(`g${n}`, 1)), 300],
     ['without a group', singles(600), 300],
-  ])('the sweeper stops sending further events %s, and returns before its timeout', async (_, rows, most) => {
+  ])('the sweeper stops sending early, and returns before its timeout: a backlog %s', async (_, rows, most) => {
     const world = setUp()
     await world.backlog(rows)
     world.throttle(90_000)
@@ -241,7 +244,7 @@ describe('when DynamoDB throttles the writes that mark events as relayed,', () =
     expect(world.log.map(({ fields }) => fields['reason'])).toEqual(['ThrottlingException'])
   })
 
-  it('the sweeper picks up no more events after 53 seconds, to avoid overlapping with the next sweep', async () => {
+  it('the sweeper starts no new work after 53 seconds, to avoid overlapping the next sweep', async () => {
     const world = setUp()
     await world.backlog(singles(600))
     world.throttle(54_000)
@@ -252,7 +255,7 @@ describe('when DynamoDB throttles the writes that mark events as relayed,', () =
 })
 
 it.each(['denied', 'busy'] as const)(
-  'the sweeper sends all events even if DynamoDB answers "%s" to every write that marks them as relayed',
+  'the sweeper sends all events even if marking them as relayed always fails: %s',
   async (kind) => {
     const world = setUp()
     await world.backlog([...singles(400), ...group(1, 100)])

@@ -34,7 +34,7 @@ describe('sameJson', () => {
     ['[]', '{}', false],
     ['{"10":1,"9":2}', '{"9":2,"10":1}', true],
     ['{"__proto__":1}', '{}', false],
-  ])('compares %s with %s, and returns %s', (a, b, same) => {
+  ])('compares JSON by value, ignoring key order: %s and %s give %s', (a, b, same) => {
     expect(sameJson(JSON.parse(a), JSON.parse(b))).toBe(same)
   })
 })

@@ -54,7 +54,7 @@ describe('a class instance in the payload', () => {
   }
 
   it.each([new Weight(), new Parcel(), new Compiled(), new Money()])(
-    'causes one warning if serializing %o loses private state',
+    'causes one warning if JSON serialization loses private state: %o',
     async (value) => {
       for (const way of WAYS)
         expect(await write([plain({ lines: [{ value }] })], way)).toEqual({
@@ -92,7 +92,7 @@ describe('a class instance in the payload', () => {
   })
 })
 
-describe('the warning that a payload has properties that its schema does not declare', () => {
+describe('the warning about undeclared payload properties', () => {
   const data = {
     id: 'u-1',
     passwordHash: 'SECRET',
@@ -153,19 +153,19 @@ describe('the warning that a payload has properties that its schema does not dec
     expect((await write([typed(schema, data)])).warnings).toEqual([])
   })
 
-  it("needs an extra run of the schema's transform only for the first event", async () => {
+  it("costs an extra run of the schema's transform only for the first event", async () => {
     const rename = vi.fn(({ id }) => ({ key: id }))
     await write([typed(z.object({ id: z.string() }).transform(rename), { id: 'a' })])
     expect(rename).toHaveBeenCalledTimes(3)
   })
 })
 
-describe('when a payload fails its schema only after conversion to JSON,', () => {
+describe('the error for a payload that fails its schema', () => {
   it.each<[string, StandardSchema]>([
     ['Zod', z.object({ at: z.date() })],
     ['Valibot', v.object({ at: v.date() })],
     ['ArkType', type({ at: 'Date' })],
-  ])('the error for a Date field suggests a schema that accepts a date string (%s)', async (_, schema) => {
+  ])('suggests accepting a date string if the schema expects a Date: %s', async (_, schema) => {
     for (const way of WAYS)
       await expect(write([typed(schema, { at: new Date() })], way)).rejects.toThrow(
         /^events\[0\]\.data\.at does not fit.* checked as JSON, in which data\.at, a Date, is text.*z\.coerce\.date/,
@@ -176,12 +176,9 @@ describe('when a payload fails its schema only after conversion to JSON,', () =>
     [z.object({ a: z.instanceof(URL) }), new URL('a:b'), /data\.a, an instance of a class, is plain data/],
     [z.object({ a: z.object({ grams: z.number() }) }), new Weight(), /data\.a, an instance.*toJSON/],
     [z.object({ a: z.object({ at: z.string(), n: z.number() }) }), { at: new Date() }, /its type\. For the reasons/],
-  ])(
-    'the error blames the conversion, which it does not do for other schema failures (case %#)',
-    async (schema, a, message) => {
-      await expect(write([typed(schema, { a })])).rejects.toThrow(message)
-    },
-  )
+  ])('blames the conversion to JSON only if that caused the failure (case %#)', async (schema, a, message) => {
+    await expect(write([typed(schema, { a })])).rejects.toThrow(message)
+  })
 })
 
 it('an event is still written if its schema throws during the check for undeclared payload properties', async () => {

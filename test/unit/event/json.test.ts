@@ -80,7 +80,7 @@ describe('serializing a payload to JSON', () => {
     ['an invalid date', { d: new Date('nonsense') }, 'data.d', 'an invalid date', 'a valid date'],
     ['a cycle', cycle, 'data.self.inner[0]', 'a reference to an outer object (a cycle)', 'data without cycles'],
     ['undefined itself', undefined, 'data', 'undefined', 'a JSON value, or null for "no data"'],
-  ])('rejects %s, and reports its path', proves('not-json'), (_, value, path, got, allowed) => {
+  ])('rejects a non-JSON value, and reports its path: %s', proves('not-json'), (_, value, path, got, allowed) => {
     expect(refusal(value)).toEqual({ path, message: `${path} is ${got}, which JSON does not support. Use ${allowed}.` })
   })
 
@@ -122,7 +122,7 @@ describe('serializing a payload to JSON', () => {
     expect(jsonText({ toJSON: 'no function' }, 'data')).toBe('{"toJSON":"no function"}')
   })
 
-  it("rejects a Map or Set even if it comes from another VM context or has a plain object's prototype", () => {
+  it('rejects a Map or Set that instanceof would not recognize', () => {
     expect(jsonText(runInNewContext('({ a: [1] })'), 'data')).toBe('{"a":[1]}')
     expect(refusal(runInNewContext('new Map()')).message).toMatch(/is a (Map|Set)/)
     for (const odd of [new Map(), new Set()]) {

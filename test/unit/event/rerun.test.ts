@@ -9,7 +9,7 @@ describe('the metadata of a redrive or replay', () => {
     expect(decodeRerun(encodeRerun(rerun))).toEqual(rerun)
   })
 
-  it('is decoded without its `attempts` or `reason` field if that field is invalid', () => {
+  it('drops an invalid `attempts` or `reason` field when decoded', () => {
     const plain = { round: 0, handlers: ['a/b'] }
     expect(Object.keys(decodeRerun(JSON.stringify(plain)) ?? {})).toEqual(['round', 'handlers'])
     expect(decodeRerun(JSON.stringify({ ...plain, attempts: 'many', reason: 7 }))).toStrictEqual(plain)

@@ -48,7 +48,7 @@ describe('an event', () => {
     ['key', null, 'null'],
     ['key', 7, 'number'],
     ['group', {}, 'an object'],
-  ])('is rejected if its %s is %j', (name, value, got) => {
+  ])('is rejected if a field is invalid: %s is %j', (name, value, got) => {
     const source = '1–256 ASCII letters, digits, spaces and punctuation marks'
     const type = '1–128 characters, with single spaces between words'
     const allowed = `must be ${{ source, type }[name] ?? 'text of 1–512 bytes in UTF-8'}`
@@ -56,15 +56,18 @@ describe('an event', () => {
     expect(refusal(event)).toBe(`event.${name} ${allowed}; got ${got}.`)
   })
 
-  it.each(['a\n', '\u001b[2J', '\ud800', '\ufffe'])('is rejected if its key is %j', (key) => {
-    expect(refusal({ ...good, key })).toContain('event.key must not contain line breaks')
-  })
+  it.each(['a\n', '\u001b[2J', '\ud800', '\ufffe'])(
+    'is rejected if its key contains a forbidden character: %j',
+    (key) => {
+      expect(refusal({ ...good, key })).toContain('event.key must not contain line breaks')
+    },
+  )
 
   it('is rejected if it has a sequence number but no group', () => {
     expect(refusal({ ...good, sequence: 1 })).toBe('event.sequence needs a group: it is the number in that group.')
   })
 
-  it.each([0, 1.5, 2 ** 53, '1'])('is rejected if its sequence number is %j', (sequence) => {
+  it.each([0, 1.5, 2 ** 53, '1'])('is rejected if its sequence number is invalid: %j', (sequence) => {
     expect(refusal({ ...ordered, sequence })).toBe(
       'event.sequence must be "auto" or a whole number from 1 to 9007199254740991.',
     )
@@ -100,7 +103,7 @@ describe('event headers', () => {
     expect(refusal({ ...good, headers })).toBe(`event.headers must be a plain object with text values; got ${got}.`)
   })
 
-  it.each(['Tenant', '', '-a', 'a-', 'x'.repeat(21)])('may not be named %j', (name) => {
+  it.each(['Tenant', '', '-a', 'a-', 'x'.repeat(21)])('are rejected if a name is malformed: %j', (name) => {
     expect(refusal({ ...good, headers: { [name]: 'x' } })).toBe(
       'event.headers[0] must have a name of 1–20 lower-case letters and digits.',
     )
@@ -116,7 +119,7 @@ describe('event headers', () => {
     },
   )
 
-  it.each([1, 'a\n', '\ud800', '\ufffe'])('may not have the value %j', (tenant) => {
+  it.each([1, 'a\n', '\ud800', '\ufffe'])('are rejected if a value is invalid: %j', (tenant) => {
     const got = typeof tenant === 'string' ? 'text that has some' : 'number'
     expect(refusal({ ...good, headers: { tenant } })).toBe(
       `event.headers[0] (tenant) must be text without control characters, lone surrogates or noncharacters; got ${got}.`,
@@ -144,7 +147,7 @@ describe('an event timestamp', () => {
     'Mon, 01 Mar 2027 09:00:00 GMT',
     1_803_891_600_000,
     '1803891600000',
-  ])('is parsed from %j', (time) => {
+  ])('is accepted in other common formats: %j', (time) => {
     const read = '2027-03-01T09:00:00.000Z'
     expect(validateEvent({ ...good, time, deliverAt: time }, 'e')).toMatchObject({ time: read, deliverAt: read })
   })
@@ -171,7 +174,7 @@ describe('an event timestamp', () => {
     [new Date('x'), 'an invalid date'],
     ['yesterday', 'text of 9 characters that is not a valid time'],
     [new Date(8.64e15), 'a date'],
-  ])('is rejected if it is %s', (time, got) => {
+  ])('is rejected if it is not a valid time: %s', (time, got) => {
     expect(refusal({ ...good, time })).toBe(
       `event.time must be a Date, milliseconds since 1970, or text such as 2026-01-31T12:00Z; got ${got}.`,
     )

@@ -46,7 +46,7 @@ function open() {
 }
 
 describe('a rate-limited handler', () => {
-  it('may wait up to two seconds in the process for capacity, not counting DynamoDB latency', async () => {
+  it('may sleep up to two seconds for the rate limit, not counting DynamoDB latency', async () => {
     const { clock, gate, attempt } = open()
     const begun = clock.now()
     const takeSlot = gate({ afterMs: 3000, inMs: -100 }, { afterMs: 3000, inMs: 1500 })
@@ -54,7 +54,7 @@ describe('a rate-limited handler', () => {
     expect(takeSlot.mock.calls.map(([, latest]) => latest - begun)).toEqual([2000, 5000])
   })
 
-  it('is postponed if it has already waited two seconds in the process for capacity', async () => {
+  it('is postponed after sleeping two seconds for the rate limit', async () => {
     const { clock, gate, attempt } = open()
     const takeSlot = gate({ afterMs: 0, inMs: 1900 })
     vi.spyOn(clock, 'sleep').mockImplementationOnce(async (ms) => clock.advance(ms + 200))
@@ -65,7 +65,7 @@ describe('a rate-limited handler', () => {
     [14_000, 1],
     [15_000, 0],
   ] as const)(
-    'starts only if enough of its 30 s is left (after %d ms spent on the rate limiter, it runs %d times)',
+    'starts only if enough time is left: after a wait of %d ms, it runs %d times',
     async ([afterMs, runs]) => {
       const { gate, run, attempt } = open()
       gate({ afterMs, inMs: 500 })
@@ -74,7 +74,7 @@ describe('a rate-limited handler', () => {
     },
   )
 
-  it('is postponed if a busy event loop makes it miss its reserved start time', async () => {
+  it('is postponed if a blocked event loop makes it miss its rate limit slot', async () => {
     const { clock, ledger, run, attempt } = open()
     vi.spyOn(ledger.limits, 'takeSlot').mockImplementation(async () => {
       // The pause check runs just before the handler starts, so advancing the clock there makes the handler miss its
@@ -85,7 +85,7 @@ describe('a rate-limited handler', () => {
     expect([await attempt(), run.mock.calls]).toEqual([{ status: 'retry', due: clock.now(), because: 'stored' }, []])
   })
 
-  it('is retried after its lease expires if the ledger fails to record that it must wait', async () => {
+  it('is retried after its lease expires if postponing it in the ledger fails', async () => {
     const { clock, ledger, attempt } = open()
     const lease = clock.now() + 32_000
     vi.spyOn(ledger.limits, 'takeTurn').mockResolvedValue(clock.now() + 5000)
@@ -94,7 +94,8 @@ describe('a rate-limited handler', () => {
   })
 })
 
-describe('an event that must be rerun alone, because another event may have caused its failure,', () => {
+describe('an event that needs a retry in isolation', () => {
+  // Such an event is rerun alone because another event may have caused its failure.
   it('waits for its lease to expire if the ledger is unavailable', async () => {
     const { ledger, dependencies, begin } = open()
     const attempt = await begin()
@@ -103,7 +104,7 @@ describe('an event that must be rerun alone, because another event may have caus
     expect(outcome).toEqual({ status: 'retry', due: attempt.claim.lease, because: 'ledger' })
   })
 
-  it('is not rerun if another process has handled it in the meantime', async () => {
+  it('is not retried if another process has handled it in the meantime', async () => {
     const { clock, ledger, dependencies, begin } = open()
     const attempt = await begin()
     clock.advance(40_000)
@@ -118,7 +119,7 @@ it.for([
   ['a stored turn', 5],
   ['a result that is not stored', 300],
 ] as const)(
-  'the retry backoff of a ledger outage is reset only by a successful ledger write (after %s, the delay is %d s)',
+  'only a successful ledger write resets the outage backoff: after %s, the delay is %d s',
   async ([end, seconds]) => {
     const { clock, ledger, dependencies, attempt } = open()
     dueAfterOutage(dependencies, 50)

@@ -27,12 +27,12 @@ describe('defining a handler with on()', () => {
     ['rateLimit.name', { rateLimit: { ...limit, name: 'a b' } }] as const,
     ['rateLimit.key', { rateLimit: { ...limit, key: 'tenant' } }] as const,
     ['rateLimit: "max"', { rateLimit: { max: 5 } }] as const,
-  ])('rejects an invalid %s: %j', (path, options) => {
+  ])('rejects an invalid option: %s in %j', (path, options) => {
     expect(() => make(options)).toThrow(refusal(path))
   })
 
   it.each([{ timeoutSeconds: '10' }, { maxAttempts: '3' }, { rateLimit: { ...limit, runs: '5' } }])(
-    'rejects the numeric string in %j with an error that names the handler',
+    'rejects a numeric string with an error that names the handler: %j',
     (options) => {
       expect(() => make(options, 'charge')).toThrow(/^on\("charge"\): \S+ must be a whole number .*, but got text/)
     },
@@ -49,7 +49,7 @@ describe('defining a handler with on()', () => {
     expect(declared).toEqual([['sent', 'read'], [], undefined])
   })
 
-  it('passes the event to the `rateLimit.key` function after the schema has parsed its payload', async () => {
+  it('passes the schema-parsed payload to the `rateLimit.key` function', async () => {
     const Sent = defineEvent({ type: 'sent', schema: z.object({ tenant: z.string().toLowerCase() }) })
     const shared: RateLimit = { ...limit, key: ({ source }) => source }
     on(Sent, 'a', (_, { cursor }) => ({ TableName: 't', ExclusiveStartKey: cursor }) satisfies QueryCommandInput, {
@@ -82,7 +82,7 @@ describe('createConsumer', () => {
   })
 })
 
-describe('the cursor that a fan-out handler passes to ctx.commit as `next`', () => {
+describe('the `next` pagination cursor of ctx.commit', () => {
   const text = (next: unknown) => cursorText(next, {} as Claim)
 
   it.each([undefined, null, false, ''])('marks the last page if it is %j', (next) => {
@@ -102,7 +102,7 @@ describe('the cursor that a fan-out handler passes to ctx.commit as `next`', () 
   })
 
   it.each(['0', '-1.5', '9007199254740993', '1e+30', '0.12345678901234567890123', '-123456789012345678901234567890.5'])(
-    "preserves DynamoDB's NumberValue %s without losing precision",
+    'preserves the precision of a DynamoDB NumberValue: %s',
     (N) => {
       const stored = text({ at: NumberValue.from(N) }) ?? ''
       const cursor = parseCursor(stored) as Record<string, unknown>
@@ -115,14 +115,11 @@ describe('the cursor that a fan-out handler passes to ctx.commit as `next`', () 
     [{ rows: [{ at: new URL('https://example.com') }] }, ['URL', 'next[…][…][…]']],
     [{ 'ann@example.com': new Date(0) }, ['Date', 'next[…]']],
     [{ bytes: Buffer.from('a'), at: NumberValue.from('1'), text: 'a' }, []],
-  ])(
-    'is checked for values, such as Dates, that the next page would get back as strings (case %#)',
-    (next, expected) => {
-      const named: string[] = []
-      cursorText(next, {} as Claim, (...both) => named.push(...both))
-      expect(named).toEqual(expected)
-    },
-  )
+  ])('is checked for values that JSON turns into strings, such as Dates (case %#)', (next, expected) => {
+    const named: string[] = []
+    cursorText(next, {} as Claim, (...both) => named.push(...both))
+    expect(named).toEqual(expected)
+  })
 
   it("is rejected if it contains an object that only resembles DynamoDB's NumberValue", () => {
     expect(() => text({ at: { toAttributeValue: () => ({}) } })).toThrow('must be JSON or a key of DynamoDB')

@@ -19,7 +19,7 @@ describe('a Lambda invocation', () => {
     ['30 s left and a 10 s lease configured', 30_000, 10, { lease: 32_000, deadline: 29_000 }],
     ['1 s left', 1000, undefined, { lease: 3000, deadline: 800 }],
   ])(
-    "with %s sets the handlers' deadline before the Lambda timeout, and their lease expiry after it",
+    'sets the handler deadline before the Lambda timeout, and the lease expiry after it: %s',
     (_, left, lease, times) => {
       expect(begin(left, lease).invocation).toMatchObject(times)
     },
@@ -32,7 +32,7 @@ describe('a Lambda invocation', () => {
     expect([clock.sleepers(), invocation.signal.aborted]).toEqual([0, false])
   })
 
-  it('starts no further handler if earlier handlers took longer than the remaining time safely allows', async () => {
+  it('starts no further handler if the slowest run so far might not fit the remaining time', async () => {
     const { clock, invocation } = begin(30_000)
     await clock.advance(4000)
     invocation.noteRun(4000)
@@ -43,7 +43,7 @@ describe('a Lambda invocation', () => {
   })
 })
 
-describe('the visibility timeout of the messages in an SQS batch', () => {
+describe('updating the visibility timeout of an SQS batch', () => {
   const messages = Array.from({ length: 25 }, (_, n) =>
     readMessage(sqsRecord({ body: '{}', messageId: `m${n}`, receiptHandle: `h${n}` })),
   )
@@ -52,7 +52,7 @@ describe('the visibility timeout of the messages in an SQS batch', () => {
     deadLetter: async () => ({ status: 'sent' }),
   })
 
-  it("is extended past the handler's lease, ten messages per request", async () => {
+  it("extends the timeout past the handler's lease, ten messages per request", async () => {
     const requests: (readonly unknown[])[] = []
     const queue = queueOf(async (arn, entries) => {
       expect(arn).toBe(messages[0]?.queueArn)
@@ -68,12 +68,12 @@ describe('the visibility timeout of the messages in an SQS batch', () => {
     ['returns no results', async () => []],
     ['returns undefined', async () => undefined as never],
     ['throws', () => Promise.reject(new Error('down'))],
-  ])('is extended on a best-effort basis, so the batch is still processed if the call %s', async (_, setVisibility) => {
+  ])('ignores the failure if the SQS call %s', async (_, setVisibility) => {
     const nameless = readMessage(sqsRecord({ body: '{}', messageId: '', receiptHandle: 'h' }))
     expect([...(await hideUntilLeaseEnds(queueOf(setVisibility), [...messages, nameless], 1000))]).toEqual([nameless])
   })
 
-  it("is set to each message's retry delay, rounded up to whole seconds", async () => {
+  it('hides each message for its retry delay, rounded up to whole seconds', async () => {
     const set: unknown[] = []
     const queue = queueOf(async (_, entries) => {
       set.push(...entries)
@@ -88,7 +88,7 @@ describe('the visibility timeout of the messages in an SQS batch', () => {
     expect([secondsUntil(1001, 0), secondsUntil(1000, 0), secondsUntil(86_400_000, 0)]).toEqual([2, 1, 37_200])
   })
 
-  it('is updated again only for the messages whose first update failed', async () => {
+  it('retries only the messages that SQS failed to update', async () => {
     const clock = testClock(0)
     const tried: number[] = []
     const failing = (times: number) =>

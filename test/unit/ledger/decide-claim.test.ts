@@ -34,12 +34,12 @@ const request = (fields: Partial<ClaimRequest> = {}): ClaimRequest => ({
 
 const ANEW = { status: 'free', state: { status: 'running', attempts: 0, round: LIFE, runs: 2 } }
 
-describe('the decision whether a handler may claim an event', () => {
-  it('allows the claim if the event has no ledger row', () => {
+describe('deciding whether to run a handler for an event', () => {
+  it('allows the run if the event has no ledger row', () => {
     expect(decideClaim(undefined, request(), NOW)).toEqual({ ...ANEW, state: { ...ANEW.state, runs: 1 } })
   })
 
-  it('treats an expired ledger row as missing, even if TTL has not deleted it yet', () => {
+  it('ignores an expired ledger row that TTL has not deleted yet', () => {
     for (const status of ['running', 'alone', 'failed', 'dead', 'done'] as const) {
       const expired = entry({ status, attempts: 8, lease: NOW + 1, expires: NOW / 1000 })
       expect(decideClaim(expired, request(), NOW)).toEqual(ANEW)
@@ -76,7 +76,7 @@ describe('the decision whether a handler may claim an event', () => {
     }
   })
 
-  it("lets a crashed process's event be retried only alone, with no other event running", () => {
+  it('requires a retry in isolation from other events after a process crash', () => {
     const lapsed = entry({ status: 'running', lease: NOW, attempts: 2 })
     expect(decideClaim(lapsed, request(), NOW)).toEqual({ status: 'suspect' })
     expect(decideClaim(lapsed, request({ alone: true }), NOW)).toEqual({
@@ -86,7 +86,7 @@ describe('the decision whether a handler may claim an event', () => {
     })
   })
 
-  it('measures the retry backoff after a crash from the moment the lease expired', () => {
+  it("measures the backoff after a crash from the lease's expiry time", () => {
     const lapsed = entry({ status: 'alone', lease: NOW })
     expect(decideClaim(lapsed, request({ alone: true }), NOW)).toEqual({ status: 'deferred', until: NOW + 5000 })
   })
@@ -119,7 +119,7 @@ describe('the decision whether a handler may claim an event', () => {
     })
   })
 
-  it('still counts an attempt toward the latest redrive if an older copy of the message triggers it', () => {
+  it('does not reset the ledger row to an earlier redrive when an old message arrives', () => {
     const failed = entry({ status: 'failed', round: LIFE + 9 })
     expect(decideClaim(failed, request(), NOW)).toMatchObject({ state: { round: LIFE + 9 } })
     expect(decideClaim(failed, request({ round: LIFE + 10 }), NOW)).toMatchObject({ state: { round: LIFE + 10 } })
@@ -134,7 +134,7 @@ describe('the decision whether a handler may claim an event', () => {
     expect(decideClaim(silent, request(), NOW)).toMatchObject({ exhausted: { failure: 'no reason stored' } })
   })
 
-  it('ignores a lease or retry time that was written by a clock more than ten minutes ahead', () => {
+  it('ignores a lease or retry time from a clock more than ten minutes ahead', () => {
     const ahead = { lease: NOW + 86_400_000, due: NOW + 86_400_000, changed: NOW + 600_001 }
     const inTime = { ...ahead, changed: NOW + 600_000 }
     for (const status of ['running', 'alone', 'failed'] as const) {

@@ -84,13 +84,13 @@ describe('a conditional write to the ledger', () => {
     return { answer, requests: inputs.length, inputs }
   }
 
-  it("that fails its condition takes the existing row from DynamoDB's error, without an extra read", async () => {
+  it("returns the conflicting row from DynamoDB's error, without an extra read", async () => {
     const { answer, requests } = await write(responses({ Error: { Code: 'DuplicateItem', Message: '', Item: stored } }))
     expect(answer).toMatchObject({ status: 'refused', entry: { status: 'done', token: 't9' } })
     expect(requests).toBe(1)
   })
 
-  it("that fails its condition fetches the existing row with a consistent read if DynamoDB's error omits it", async () => {
+  it("fetches the conflicting row with a consistent read if DynamoDB's error omits the row", async () => {
     const read: Partial<BatchGetItemCommandOutput> = { Responses: { ledger: [stored] } }
     const { answer, inputs } = await write(responses(refused('DuplicateItem')), read)
     expect(answer).toMatchObject({ status: 'refused', entry: { token: 't9' } })
@@ -99,12 +99,12 @@ describe('a conditional write to the ledger', () => {
     })
   })
 
-  it('that fails its condition still reports a conflict if the existing row has since been deleted', async () => {
+  it('still reports a conflict if the conflicting row has since been deleted', async () => {
     const { answer } = await write(responses(refused('ConditionalCheckFailed')), { Responses: { ledger: [] } })
     expect(answer).toEqual({ status: 'refused', entry: undefined })
   })
 
-  it('that fails its condition tries up to four times to read the existing row, despite UnprocessedKeys', async () => {
+  it('tries up to four times to read the conflicting row if DynamoDB returns UnprocessedKeys', async () => {
     const Keys = [{ pk: { S: 'e1' }, sk: { S: 'c/h' } }]
     const unprocessed = { Responses: {}, UnprocessedKeys: { ledger: { Keys, ConsistentRead: true } } }
     const found = await write(responses(refused('DuplicateItem')), unprocessed, { Responses: { ledger: [stored] } })
@@ -119,7 +119,7 @@ describe('a conditional write to the ledger', () => {
     expect(never).toMatchObject({ answer: { status: 'failed', reason: 'RowNotRead', retryable: false }, requests: 5 })
   })
 
-  it("that fails reports whether DynamoDB's error is retryable", async () => {
+  it('reports whether a DynamoDB error is retryable', async () => {
     const code = async (Code: string) =>
       (await write(responses({ Error: { Code: Code as never, Message: '' } }))).answer
     expect(await code('ThrottlingError')).toEqual({ status: 'failed', reason: 'ThrottlingError', retryable: true })
@@ -162,7 +162,7 @@ describe('a conditional write to the ledger', () => {
 })
 
 it(
-  "if DynamoDB's response to a claim is lost, the event cannot be claimed again until that claim's lease expires",
+  'an event stays locked until the lease expires if the response to the lock request is lost',
   proves('ledger-unreachable'),
   async () => {
     const clock = testClock()

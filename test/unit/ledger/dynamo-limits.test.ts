@@ -23,7 +23,7 @@ it.for([
   [[400, 200], 600],
   [[200, 9000], 5000],
 ] as const)(
-  'the rate limiter allows for DynamoDB latency: after round trips of %j ms, it reserves a start time %d ms ahead',
+  'the rate limiter allows for DynamoDB latency: round trips of %j ms delay the start by %d ms',
   async ([roundTrips, lead]) => {
     const { clock, limits, faults } = open()
     for (const ms of roundTrips) {
@@ -70,19 +70,19 @@ async function openIdleLine() {
   return { ...opened, wait: async () => (await opened.limits.takeTurn(rate)) - opened.clock.now(), rate }
 }
 
-it('the rate limiter frees the start times reserved for an abandoned backlog, even if one clock is a day ahead', async () => {
+it('the rate limiter frees capacity reserved for an abandoned backlog, despite clock skew', async () => {
   const { clock, start, rate, wait } = await openIdleLine()
   await start(DAY).takeSlot(rate, clock.now() + DAY)
   expect(await wait()).toBe(0)
 })
 
-it("the rate limiter keeps a backlog's reserved start times if it cannot check whether the backlog was abandoned", async () => {
+it('the rate limiter keeps capacity reserved if it cannot check whether a backlog was abandoned', async () => {
   const { faults, wait } = await openIdleLine()
   faults.next('BatchGetItemCommand', ...Array(10).fill({ before: networkError() }))
   expect(await wait()).toBe(110_000)
 })
 
-it('the rate limiter ignores start times that were reserved by a process whose clock is a day ahead', async () => {
+it('the rate limiter ignores reservations from a process whose clock is a day ahead', async () => {
   const { clock, start, limits } = open()
   const rate = rateOf(1, 10)
   await start(DAY).takeTurn(rate)

@@ -18,7 +18,7 @@ function open() {
   }
 }
 
-it('a consumer reads whether a handler is paused even if it has cached that for another handler', async () => {
+it('a cached pause check for one handler does not hide that another handler is paused', async () => {
   const { pauses, pause } = open()
   await pause('c/b')
   await pauses.refresh(['c/a'])
@@ -41,7 +41,7 @@ it('repeated checks for paused handlers share one DynamoDB read until the cache 
   expect(reads()).toBe(2)
 })
 
-it("an operator's pause is not missed if the handler pauses itself while the pause cache is being refreshed", async () => {
+it("an operator's pause is still detected if the handler pauses itself during a cache refresh", async () => {
   const { clock, faults, pauses, pause } = open()
   await pauses.refresh(['c/a'])
   await pause('c/a')

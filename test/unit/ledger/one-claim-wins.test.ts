@@ -40,7 +40,7 @@ const disturbed = (store: LedgerStore, disturb: (write: number) => void): Ledger
   }
 }
 
-describe('a claim on a ledger row', () => {
+describe('locking an event in the ledger', () => {
   it('backs off for a second after five conflicts with other processes', async () => {
     const { clock, rows, request, claims } = setup()
     await claims.claim(request())
@@ -54,7 +54,7 @@ describe('a claim on a ledger row', () => {
     expect(rows.row(key)).toMatchObject({ status: 'failed', token: 'other-5' })
   })
 
-  it('that takes over an expired lease reports whether the previous run counts as a crash of this event', async () => {
+  it('reports whether an expired lease counts as a crash caused by this event', async () => {
     const { clock, request, claims } = setup()
     expect(await claims.claim(request())).not.toHaveProperty('takenOver')
     clock.advance(60_000)

@@ -16,7 +16,7 @@ it("a handler's repeated pauses during a five-day outage are recorded as one int
 })
 
 it.for([10 * MINUTE, HOUR, 4 * HOUR])(
-  "a handler's pause history keeps a long pause even after 30 short pauses that are %i ms apart",
+  "a handler's pause history keeps a long pause after 30 short ones (%i ms apart)",
   (gap) => {
     const end = START + 48 * HOUR
     let spans: readonly Span[] = [[START, end]]

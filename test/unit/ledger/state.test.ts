@@ -35,10 +35,13 @@ const ROWS: readonly (readonly [State, Pick<LedgerRow, 'status'> & Partial<Ledge
   ['moved', { status: 'done', closed: 'moved' }, 'done'],
 ]
 
-test.for(ROWS)('a ledger row has the state "%s" if its attributes are %j', ([state, stored, listed, next]) => {
-  const row = { ...base, ...stored }
-  expect([stateOf(row), openState(row), nextTry(row)]).toEqual([state, listed, next])
-})
+test.for(ROWS)(
+  'a ledger row\'s state is derived from its attributes: "%s" from %j',
+  ([state, stored, listed, next]) => {
+    const row = { ...base, ...stored }
+    expect([stateOf(row), openState(row), nextTry(row)]).toEqual([state, listed, next])
+  },
+)
 
 test('a missing ledger row has the state "none"', () => {
   expect(stateOf(undefined)).toBe('none')

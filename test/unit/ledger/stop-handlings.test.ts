@@ -41,7 +41,7 @@ it('discarding skips an event that was handled in the meantime', async () => {
   expect((await read()).map((row) => stateOf(row))).toEqual(['handled', 'discarded'])
 })
 
-it('discarding skips an event whose ledger row has changed and no longer matches the selection', async () => {
+it('discarding skips an event that no longer matches the selection', async () => {
   const shop = openWiredShop()
   const [dead] = await shop.order([1])
   const { stop, read } = open([dead], shop, { takes: false })
@@ -75,7 +75,7 @@ it.each([
   [7, 30],
   [90, 90],
 ])(
-  'a ledger with %i-day retention remembers a discarded scheduled event for %i days after it would have been due',
+  "a discarded timer's ledger row outlives the due time: %i-day retention keeps it %i days longer",
   async (keepDays, days) => {
     const { stop, read, now } = open(['later'], undefined, { inMs: 200 * DAY, keepDays })
     await stop()

@@ -54,7 +54,7 @@ it('`dev` processes a redelivered message after the previous invocation crashed'
   expect(lines).toEqual(['shop/pay (0 ms): done'])
 })
 
-it('`dev` prints that a handler crashed only if its invocation failed, not just because the handler has no result', async () => {
+it('`dev` reports an unfinished handler as crashed only if the invocation failed', async () => {
   const { lines, claim, invoke } = open()
   await invoke(claim)
   expect(lines).toEqual([])
@@ -95,7 +95,7 @@ it.for([
   ['first', ['shop/first (0 ms): done']],
   ['second', ['shop/first (0 ms): done', 'shop/second (0 ms): retrying after a minute, its process crashed']],
 ] as const)(
-  "when the %s of an event's two handlers crashes the process, `dev` prints results only for handlers that started",
+  'after a crash, `dev` prints results only for handlers that started (crashing handler: %s)',
   async ([culprit, told]) => {
     const { send, sqs, consumerWith, newLedger, table, key, lines, invoke } = open()
     const crashed = Promise.withResolvers<never>()

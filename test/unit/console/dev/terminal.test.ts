@@ -35,7 +35,7 @@ it('without a TTY, `dev` prints a line for every handler success and failure', (
   expect(counts.map((pattern) => lines().filter((line) => pattern.test(line)).length)).toEqual([20, 20, 1, 5, 1])
 })
 
-it('when `dev` collapses repeated output, it leaves empty lines and the chunks of one very long line intact', () => {
+it('`dev` does not collapse repeated empty lines, or repeated chunks of one long line', () => {
   const { terminal, lines } = open(true)
   const texts = [...Array(7).fill('x'.repeat(500_000)), ...Array(7).fill('\n'), 'end\n']
   for (const text of texts) terminal.print(text)

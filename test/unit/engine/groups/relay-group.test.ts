@@ -56,7 +56,7 @@ describe('for events in an ordered group, the relay', () => {
     { title: 'in an existing group', first: 2, step: 1 },
     { title: 'in a new group', first: 1, step: 1 },
     { title: 'with gaps in their sequence numbers', first: 20, step: 10 },
-  ])("sends a burst of 400 events $title without the sweeper's help", async ({ first, step }) => {
+  ])("sends a burst of 400 events without the sweeper's help: $title", async ({ first, step }) => {
     const world = createRelayWorld()
     const numbers = range(0, 399).map((n) => first + n * step)
     if (first > 1) world.store.put(relayedRow(orderedRow('g', first - step)))
@@ -86,7 +86,7 @@ describe('for events in an ordered group, the relay', () => {
     expect(arrivals(world.queue, 'shop/g').slice(0, 48)).toEqual(range(3, 50))
   })
 
-  it('returns soon after sending its stream batch, even if a producer keeps adding events to the group', async () => {
+  it('stops soon after finishing its stream batch, even if new events keep arriving', async () => {
     const world: RelayWorld = createRelayWorld({
       routes: (queue) => [{ to: { ...queue, publish: (messages, signal) => fasterThan(queue, messages, signal) } }],
     })
@@ -156,8 +156,8 @@ describe('for events in an ordered group, the relay', () => {
   )
 })
 
-describe("when the relay's query of a group shows a gap in the sequence numbers,", () => {
-  it('the relay waits for the missing event if its transaction is still committing', proves('torn-query'), async () => {
+describe("a gap in a group's sequence numbers", () => {
+  it("makes the relay wait if the missing event's transaction is still committing", proves('torn-query'), async () => {
     const world = createRelayWorld()
     world.store.put(relayedRow(orderedRow('g', 1)))
     const rows = [orderedRow('g', 2), orderedRow('g', 3)]
@@ -168,7 +168,7 @@ describe("when the relay's query of a group shows a gap in the sequence numbers,
     expect(arrivals(world.queue, 'shop/g')).toEqual([2, 3])
   })
 
-  it('Lambda retries the stream record if the destination is down', async () => {
+  it('does not stop Lambda from retrying the stream record when the destination is down', async () => {
     const world = createRelayWorld()
     world.queue.outage = 'AccessDenied'
     const rows = [orderedRow('g', 1), orderedRow('g', 2)]
@@ -178,19 +178,15 @@ describe("when the relay's query of a group shows a gap in the sequence numbers,
     expect(states(world, [1, 2])).toEqual(['pending', 'pending'])
   })
 
-  it(
-    'the relay keeps the order even if the gap is in the middle of the unsent events',
-    proves('torn-query'),
-    async () => {
-      const world = createRelayWorld()
-      for (const n of range(1, 6)) world.store.put(orderedRow('g', n))
-      world.store.tear(key(4), 50)
-      await world.relayRecords(records([orderedRow('g', 6)]))
-      expect(arrivals(world.queue, 'shop/g')).toEqual([1, 2, 3, 4, 5, 6])
-    },
-  )
+  it('does not break the order if the gap is between unsent events', proves('torn-query'), async () => {
+    const world = createRelayWorld()
+    for (const n of range(1, 6)) world.store.put(orderedRow('g', n))
+    world.store.tear(key(4), 50)
+    await world.relayRecords(records([orderedRow('g', 6)]))
+    expect(arrivals(world.queue, 'shop/g')).toEqual([1, 2, 3, 4, 5, 6])
+  })
 
-  it('the relay keeps the order even if two consecutive events are not visible yet', async () => {
+  it('does not break the order if two consecutive events are not visible yet', async () => {
     const world = createRelayWorld()
     world.store.put(relayedRow(orderedRow('g', 1)))
     for (const n of range(2, 4)) world.store.put(orderedRow('g', n))
@@ -200,7 +196,7 @@ describe("when the relay's query of a group shows a gap in the sequence numbers,
     expect(arrivals(world.queue, 'shop/g')).toEqual([2, 3, 4])
   })
 
-  it('the relay leaves the group to the sweeper if the transaction of the missing event stays in progress', async () => {
+  it("makes the relay leave the group to the sweeper if the missing event's transaction hangs", async () => {
     const world = createRelayWorld()
     world.store.put(relayedRow(orderedRow('g', 1)))
     for (const n of range(2, 3)) world.store.put(orderedRow('g', n))
@@ -210,7 +206,7 @@ describe("when the relay's query of a group shows a gap in the sequence numbers,
     expect(world.counts.get('leftToSweeper')).toBe(1)
   })
 
-  it('the relay continues if the missing sequence number was never used', async () => {
+  it('is skipped if the missing number was never used', async () => {
     const world = createRelayWorld()
     await world.relay([orderedRow('g', 3), orderedRow('g', 7), orderedRow('g', 8)])
     expect(arrivals(world.queue, 'shop/g')).toEqual([3, 7, 8])
@@ -218,23 +214,27 @@ describe("when the relay's query of a group shows a gap in the sequence numbers,
   })
 })
 
-describe('in an ordered group, an event that the relay cannot send', () => {
-  it('blocks the later events of its group, but no other group', proves('group-never-overtaken'), async () => {
-    const world = createRelayWorld()
-    world.queue.fails = ({ body }) => (body.includes('shop/g 0000000000000003') ? 'InternalError' : undefined)
-    const rows = [...range(1, 6).map((n) => orderedRow('g', n)), ...range(1, 6).map((n) => orderedRow('h', n))]
-    expect(await world.relay(rows)).toEqual([])
-    expect(arrivals(world.queue, 'shop/g')).toEqual([1, 2])
-    expect(arrivals(world.queue, 'shop/h')).toEqual(range(1, 6))
-    expect(states(world, range(1, 6))).toEqual(['relayed', 'relayed', 'pending', 'pending', 'pending', 'pending'])
-    world.queue.fails = () => undefined
-    await world.clock.advance(121_000)
-    await world.sweep()
-    expect(arrivals(world.queue, 'shop/g')).toEqual(range(1, 6))
-  })
+describe('unsendable events in an ordered group', () => {
+  it(
+    'an event that fails to send blocks only the later events of its own group',
+    proves('group-never-overtaken'),
+    async () => {
+      const world = createRelayWorld()
+      world.queue.fails = ({ body }) => (body.includes('shop/g 0000000000000003') ? 'InternalError' : undefined)
+      const rows = [...range(1, 6).map((n) => orderedRow('g', n)), ...range(1, 6).map((n) => orderedRow('h', n))]
+      expect(await world.relay(rows)).toEqual([])
+      expect(arrivals(world.queue, 'shop/g')).toEqual([1, 2])
+      expect(arrivals(world.queue, 'shop/h')).toEqual(range(1, 6))
+      expect(states(world, range(1, 6))).toEqual(['relayed', 'relayed', 'pending', 'pending', 'pending', 'pending'])
+      world.queue.fails = () => undefined
+      await world.clock.advance(121_000)
+      await world.sweep()
+      expect(arrivals(world.queue, 'shop/g')).toEqual(range(1, 6))
+    },
+  )
 
   it(
-    'because SQS rejects its content is dead-lettered before the next event is sent',
+    'an event that SQS rejects as invalid is dead-lettered before the next event is sent',
     proves('refused-for-content'),
     async () => {
       const world = createRelayWorld()
@@ -250,7 +250,7 @@ describe('in an ordered group, an event that the relay cannot send', () => {
     },
   )
 
-  it('is not dead-lettered until the previous event is marked as relayed', async () => {
+  it('a rejected event is not dead-lettered until the previous event is marked as relayed', async () => {
     const world = createRelayWorld()
     world.queue.refuses = ({ body }) => (body.includes('0000000000000002') ? 'InvalidMessageContents' : undefined)
     // The read of row 1 consumes the 'ok', so the write that marks the row as relayed fails.
@@ -260,7 +260,7 @@ describe('in an ordered group, an event that the relay cannot send', () => {
     expect(arrivals(world.queue, 'shop/g')).toEqual([1])
   })
 
-  it('keeps blocking its group if the write that dead-letters it fails', async () => {
+  it('a rejected event keeps blocking its group if the dead-letter write fails', async () => {
     const world = createRelayWorld()
     world.queue.refuses = ({ body }) => (body.includes('0000000000000002') ? 'InvalidMessageContents' : undefined)
     world.store.fail('deadLetter')
@@ -270,7 +270,7 @@ describe('in an ordered group, an event that the relay cannot send', () => {
   })
 
   it(
-    'because its body is missing becomes a dead letter, and the other events are sent',
+    'an event without a body is dead-lettered, and the rest of the group is sent',
     proves('undecodable-row'),
     async () => {
       const world = createRelayWorld()
@@ -284,7 +284,7 @@ describe('in an ordered group, an event that the relay cannot send', () => {
     ['has no route yet', { type: 'order.unknown' }],
     ['was written by a newer release', { extra: { v: { N: '2' } } }],
     ['belongs to another Region', { region: 'eu-west-1' }],
-  ])('blocks its group if it %s', async (_, options) => {
+  ])('an event blocks its group if the event %s', async (_, options) => {
     const world = createRelayWorld({ routes: (queue) => [{ type: 'order.placed', to: queue }] })
     for (const row of [orderedRow('g', 1), orderedRow('g', 2, options), orderedRow('g', 3)]) world.store.put(row)
     expect(await world.relayRecords(records([orderedRow('g', 3)]))).toEqual([])
@@ -292,7 +292,7 @@ describe('in an ordered group, an event that the relay cannot send', () => {
     expect(states(world, [1, 2, 3])).toEqual(['relayed', 'pending', 'pending'])
   })
 
-  it('because no route matches it becomes a dead letter after an hour', async () => {
+  it('an event that matches no route is dead-lettered after an hour', async () => {
     const world = createRelayWorld({ routes: (queue) => [{ type: 'order.placed', to: queue }] })
     await world.relay([orderedRow('g', 1), orderedRow('g', 2, { type: 'order.unknown' }), orderedRow('g', 3)])
     await world.clock.advance(3_600_000 + 110_000)
@@ -305,14 +305,14 @@ describe('in an ordered group, an event that the relay cannot send', () => {
     expect(arrivals(world.queue, 'shop/g')).toEqual([1, 3])
   })
 
-  it("because no route matches it is dead-lettered without the usual hour's wait if its timestamp is far in the future", async () => {
+  it('an event that matches no route is dead-lettered immediately if dated far in the future', async () => {
     const world = createRelayWorld({ routes: (queue) => [{ type: 'order.placed', to: queue }] })
     const due = world.clock.now() + 365 * 86_400_000
     await world.relay([orderedRow('g', 1, { type: 'order.unknown', due }), orderedRow('g', 2)])
     expect(states(world, [1, 2])).toEqual(['dead', 'relayed'])
   })
 
-  it('because its route lists no destination is marked as relayed anyway', async () => {
+  it('an event is marked as relayed without being sent if its route has no destination', async () => {
     const world = createRelayWorld({
       routes: (queue) => [
         { type: 'unwanted', to: [] },
@@ -327,7 +327,7 @@ describe('in an ordered group, an event that the relay cannot send', () => {
     expect(new Set(states(nowhere, range(1, 60)))).toEqual(new Set(['relayed']))
   })
 
-  it('because `forget` erased it is marked as relayed, but only after the earlier events are sent', async () => {
+  it('an event erased by the forget command stays pending until the earlier events are sent', async () => {
     const world = createRelayWorld()
     world.queue.fails = ({ body }) => (body.includes('0000000000000001') ? 'InternalError' : undefined)
     const forgotten = orderedRow('g', 2, { extra: { body: undefined, forgotten: { N: '1' } } })
@@ -341,7 +341,8 @@ describe('in an ordered group, an event that the relay cannot send', () => {
     expect(arrivals(world.queue, 'shop/g')).toEqual([1, 3])
   })
 
-  it('within a minute of reading its outbox row stays pending, because another process may have sent it', async () => {
+  it('an event stays pending if the relay read its row more than a minute ago', async () => {
+    // Another process may have sent the event since that read.
     const world = createRelayWorld()
     world.queue.before = (messages) => world.clock.sleep(messages.length > 0 ? 4_000 : 0)
     await world.relay(range(1, 25).map((n) => orderedRow('g', n)))
@@ -352,7 +353,7 @@ describe('in an ordered group, an event that the relay cannot send', () => {
   })
 })
 
-describe('with several destinations (queues or buses), the relay', () => {
+describe('with several destinations, the relay', () => {
   const crossed = () => {
     const made: { two?: FakeQueue } = {}
     const world = createRelayWorld({
@@ -370,7 +371,7 @@ describe('with several destinations (queues or buses), the relay', () => {
   }
 
   it(
-    "does not mark a sent event as relayed while the group's previous event still waits for another destination",
+    'keeps a sent event pending while an earlier event waits for another destination',
     proves('crossed-destinations'),
     async () => {
       const { world, two } = crossed()
@@ -413,7 +414,7 @@ describe('with several destinations (queues or buses), the relay', () => {
     },
   )
 
-  it('dead-letters an event that one destination rejects only after the other destination has received it', async () => {
+  it("delays dead-lettering a rejected event until the event's other destination has received it", async () => {
     const { world, two } = crossed()
     two.outage = 'AccessDenied'
     world.queue.refuses = ({ body }) => (body.includes('0000000000000002') ? 'InvalidMessageContents' : undefined)
@@ -448,7 +449,7 @@ describe('with several destinations (queues or buses), the relay', () => {
     expect(world.queue.delivered).toHaveLength(20 * 99)
   })
 
-  it('reads few of the outbox rows that are waiting for a destination that is down', async () => {
+  it('avoids reading the whole backlog of a destination that is down', async () => {
     const { world, two } = crossed()
     two.outage = 'AccessDenied'
     for (const n of range(1, 1000)) world.store.put(unorderedRow(`k${n}`, { type: 'to.two' }))
@@ -463,7 +464,7 @@ describe('with several destinations (queues or buses), the relay', () => {
     expect(await world.sweep()).toMatchObject({ relayed: 2000 })
   })
 
-  it("lets Lambda retry a stream batch only if all of the batch's destinations are down", async () => {
+  it('lets Lambda retry a stream batch only if every destination in the batch is down', async () => {
     const { world, two } = crossed()
     two.outage = 'AccessDenied'
     expect(await world.relay([orderedRow('g', 1, { type: 'to.two' })])).toEqual([numbered(1)])

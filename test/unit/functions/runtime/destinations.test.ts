@@ -12,7 +12,7 @@ const queue: DestinationSetting = {
 }
 const bus: DestinationSetting = { kind: 'event-bus', name: 'audit', busName: 'shop' }
 
-it('routes to the same queue share one SQS publisher object', () => {
+it('two routes to the same queue share one SQS publisher', () => {
   const [first, second] = connectRoutes([
     { source: 'shop', to: [queue, bus] },
     { type: ['a', 'b'], to: [queue] },

@@ -66,7 +66,7 @@ it.each<[string, number, Record<string, object>]>([
   expect(now()).toBe(waitMs)
 })
 
-it('the scheduled `verify` run throttles its own reads but not its writes, and never waits past its deadline', async () => {
+it('the scheduled `verify` run throttles its own reads, but never waits past its deadline', async () => {
   const { dynamo, scan, now } = await open({ outbox: provisioned(1), ledger: provisioned(4) }, 15_000)
   const lookUp = () => dynamo.send(new BatchGetItemCommand({ RequestItems: { ledger: { Keys: [] } } }))
   await scan()
@@ -83,7 +83,7 @@ it.each([
   [1000, 10],
   [100_000_000, 200],
 ])(
-  'if the ledger has little read capacity, `verify` scans an outbox table of %d rows with a page size of %d',
+  '`verify` limits its scan page size if the ledger has little read capacity: %d outbox rows, %d per page',
   async (ItemCount, limit) => {
     const { scan } = await open({ outbox: onDemand(-1, { ItemCount }), ledger: provisioned(5) })
     expect(await scan()).toBe(limit)
