@@ -86,7 +86,7 @@ it("the deployment test's report redacts account ids, credentials and user names
   expect(report).toContain('stack Shop: in <account>')
 })
 
-it('the timeouts and credentials of the GitHub workflow that tests on AWS last long enough to create a GSI', () => {
+it('the GitHub workflow for AWS tests has timeouts and credentials that outlast a GSI creation', () => {
   const workflow = readFileSync('.github/workflows/aws.yml', 'utf8')
   const numbers = (name: string) =>
     Array.from(workflow.matchAll(new RegExp(`${name}: (\\d+)`, 'g')), ([, n]) => Number(n))
@@ -98,7 +98,7 @@ it('the timeouts and credentials of the GitHub workflow that tests on AWS last l
   expect([forTest > test * 60, forCleanUp > cleanUp * 60]).toEqual([true, true])
 })
 
-it('the GitHub workflow that tests on AWS deletes resources only if the deployment test has started', () => {
+it('the GitHub workflow for AWS tests deletes resources only if the deployment test has started', () => {
   const steps = readFileSync('.github/workflows/aws.yml', 'utf8').split(/^ +- /m)
   const deleting = steps.filter((step) => step.includes('--clean-up'))
   expect(deleting).toEqual([expect.stringContaining("if: always() && hashFiles('deploy-report.md') != ''\n")])

@@ -14,14 +14,14 @@ describe.each([
   ['cannot find the table', refused('ResourceNotFoundException')],
   ['reports transaction conflicts', () => Promise.reject(transactionCanceled('TransactionConflict', 'None'))],
   ['does not respond', (_: unknown, request: never) => unanswered(async () => {}, request)],
-])('while DynamoDB %s, a failed `ctx.commit` uses up no attempt', (_, trouble) => {
+])('when `ctx.commit` fails because DynamoDB %s,', (_, trouble) => {
   it.each([
     ['rethrows the error', (error: unknown) => Promise.reject(error)],
     ['wraps the error', (cause: unknown) => Promise.reject(new Error('could not save', { cause }))],
     ['throws another error', () => Promise.reject(new TypeError('no result'))],
     ['throws undefined', () => Promise.reject(undefined)],
     ['ignores the error', () => {}],
-  ])('if the handler %s', async (_, react) => {
+  ])('no attempt is counted, even if the handler %s', async (_, react) => {
     const shop = openWiredShop()
     const attempts = new Set<number>()
     shop.handle = ({ event, ctx }: Run) => {
@@ -38,37 +38,34 @@ describe.each([
   })
 })
 
-describe.each([60, 600, 4 * 86_400])(
-  'with a queue retention of %i seconds, an event is dead-lettered before SQS deletes it',
-  (seconds) => {
-    const diesInTime = async (shop: ReturnType<typeof openWiredShop>): Promise<void> => {
-      await shop.order([1])
-      await shop.run(seconds * 900)
-      expect(shop.deadLetters.depth().visible).toBe(0)
-      await shop.run(seconds * 100 - 1)
-      expect(shop.deadLetters.depth().visible).toBe(1)
-      expect(await shop.listed()).toEqual(['1 dead'])
-    }
+describe.each([60, 600, 4 * 86_400])('with an SQS retention period of %i seconds,', (seconds) => {
+  const diesInTime = async (shop: ReturnType<typeof openWiredShop>): Promise<void> => {
+    await shop.order([1])
+    await shop.run(seconds * 900)
+    expect(shop.deadLetters.depth().visible).toBe(0)
+    await shop.run(seconds * 100 - 1)
+    expect(shop.deadLetters.depth().visible).toBe(1)
+    expect(await shop.listed()).toEqual(['1 dead'])
+  }
 
-    it('if its `retryLater` delay exceeds the retention period', async () => {
-      const shop = openWiredShop({ retentionSeconds: seconds, handler: { maxAttempts: 8 } })
-      shop.handle = () => Promise.reject(retryLater({ seconds: (14 * DAY) / 1000 }))
-      await diesInTime(shop)
-    })
+  it('an event is dead-lettered before SQS deletes it, even if `retryLater` asks for 14 days', async () => {
+    const shop = openWiredShop({ retentionSeconds: seconds, handler: { maxAttempts: 8 } })
+    shop.handle = () => Promise.reject(retryLater({ seconds: (14 * DAY) / 1000 }))
+    await diesInTime(shop)
+  })
 
-    it('if its next retry is due after the retention period', () =>
-      diesInTime(
-        openWiredShop({
-          retentionSeconds: seconds,
-          handler: { maxAttempts: 100, backoff: { firstSeconds: 86_400, capSeconds: 86_400 } },
-        }),
-      ))
+  it('an event is dead-lettered before SQS deletes it, even if retries remain', () =>
+    diesInTime(
+      openWiredShop({
+        retentionSeconds: seconds,
+        handler: { maxAttempts: 100, backoff: { firstSeconds: 86_400, capSeconds: 86_400 } },
+      }),
+    ))
 
-    it('if its handler is paused', async () => {
-      const shop = openWiredShop({ retentionSeconds: seconds })
-      await pause(shop.system, { ...ANN, name: 'c/pay' })
-      await diesInTime(shop)
-      expect(shop.runs).toEqual([])
-    })
-  },
-)
+  it('an event is dead-lettered before SQS deletes it, even if the handler is paused', async () => {
+    const shop = openWiredShop({ retentionSeconds: seconds })
+    await pause(shop.system, { ...ANN, name: 'c/pay' })
+    await diesInTime(shop)
+    expect(shop.runs).toEqual([])
+  })
+})

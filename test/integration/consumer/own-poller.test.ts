@@ -30,17 +30,14 @@ describe('a consumer called by a custom SQS poller', () => {
     ],
     ['messageAttributes', () => ({ messageAttributes: undefined })],
     ['messageAttributes', () => ({ messageAttributes: { tenant: { DataType: 'String', StringValue: 'a' } } })],
-  ])(
-    "warns once if a record's %s is missing or malformed, and still handles the events (case %#)",
-    async (name, change) => {
-      const kit = setUp(change)
-      await kit.send({ group: 'g', n: 1 }, { group: 'g', n: 2 })
-      await kit.poll()
-      await kit.poll()
-      expect(kit.warnings()).toEqual([expect.stringContaining(name)])
-      expect(kit.counts.get('handled')).toBe(2)
-    },
-  )
+  ])('warns once if a record field is missing or malformed: %s (case %#)', async (name, change) => {
+    const kit = setUp(change)
+    await kit.send({ group: 'g', n: 1 }, { group: 'g', n: 2 })
+    await kit.poll()
+    await kit.poll()
+    expect(kit.warnings()).toEqual([expect.stringContaining(name)])
+    expect(kit.counts.get('handled')).toBe(2)
+  })
 
   it('warns if the poller runs several batches concurrently', async () => {
     const kit = setUp()
@@ -70,7 +67,7 @@ describe('a consumer called by a custom SQS poller', () => {
   })
 })
 
-it("a duplicate of a dead letter from Lambda's own event source mapping causes no warning about a misconfigured poller", async () => {
+it('a duplicate of a dead-lettered event does not trigger the warning about misconfigured custom pollers', async () => {
   const kit = setUp(undefined, () => {
     throw permanentError('no address')
   })

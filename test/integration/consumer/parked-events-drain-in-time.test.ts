@@ -12,7 +12,7 @@ async function openHeld(events: number) {
   return { shop, release: () => redrive(shop.system, { ...ANN, select: { ids: [id] } }) }
 }
 
-it('after a redrive unblocks a group, its backlog runs at 100 events a minute or more, despite short `retryLater` delays', async () => {
+it("a group's backlog drains at 100 events a minute or more after a redrive, despite `retryLater` calls", async () => {
   const events = volume(1000, 200)
   const { shop, release } = await openHeld(events)
   const told = new Set<unknown>()
@@ -26,7 +26,7 @@ it('after a redrive unblocks a group, its backlog runs at 100 events a minute or
   expect(shop.done).toEqual(upTo(events).map((key) => `pay ${key}`))
 })
 
-it("after a redrive unblocks a group, repeated `retryLater` calls are slowed down to stay below SQS's maxReceiveCount", async () => {
+it("repeated `retryLater` calls in a redriven group are slowed down to stay below SQS's maxReceiveCount", async () => {
   const { shop, release } = await openHeld(12)
   await pause(shop.system, { ...ANN, name: 'c/pay' })
   shop.skip(MINUTE)

@@ -15,8 +15,8 @@ function hang(shop: WiredShop, ms = MINUTE - 1000): void {
 
 const deadCount = ({ rows }: WiredShop) => rows.items().filter((row) => row['status']?.S === 'dead').length
 
-describe("when a downstream service hangs for longer than the queue's retention period", () => {
-  it('every event is dead-lettered before SQS deletes it, even if each batch runs in a new process', async () => {
+describe('when a downstream outage outlasts the SQS retention period,', () => {
+  it('all events are dead-lettered in time, even if every batch runs in a new process', async () => {
     const shop = openWiredShop({ names: ['pay', 'mail'] })
     hang(shop)
     const handle = shop.handle
@@ -31,7 +31,7 @@ describe("when a downstream service hangs for longer than the queue's retention 
     expect(await shop.listed()).toHaveLength(20)
   })
 
-  it('every event is dead-lettered before SQS deletes it, even if there is no time to try each event', async () => {
+  it('all events are dead-lettered in time, even if there are too many to try each one', async () => {
     const shop = openWiredShop({ names: ['pay', 'mail'], retentionSeconds: (4 * HOUR) / 1000 })
     hang(shop)
     await shop.order(upTo(40), 'g')
@@ -49,14 +49,14 @@ describe('an event near the end of the SQS retention period', () => {
     return shop
   }
 
-  it('still runs after the previous event of its group has failed and been dead-lettered', async () => {
+  it('is still handled after the previous event in its group is dead-lettered', async () => {
     const shop = await expiring([1, 2, 3])
     shop.handle = ({ event }) => (event.key === '1' ? Promise.reject(retryLater()) : undefined)
     await shop.run(MINUTE)
     expect([shop.done, await shop.listed()]).toEqual([['pay 2', 'pay 3'], ['1 dead']])
   })
 
-  it('is dead-lettered without being tried, to save time, if its handler has just hung on another event', async () => {
+  it('is dead-lettered without an attempt if the handler has just hung on another event', async () => {
     const shop = await expiring([1, 2])
     hang(shop, 5000)
     await shop.run()
@@ -68,7 +68,7 @@ describe('an event near the end of the SQS retention period', () => {
     ])
   })
 
-  it('is tried as usual if its handler has not hung on any event for two minutes', async () => {
+  it('gets a normal attempt once two minutes have passed since the handler last hung', async () => {
     const shop = await expiring([1, 2])
     hang(shop, 5000)
     await shop.deliver(1)
@@ -78,7 +78,7 @@ describe('an event near the end of the SQS retention period', () => {
     expect(shop.done).toEqual(['pay 2'])
   })
 
-  it('is still dead-lettered if a ledger outage ends one minute before SQS would delete the message', async () => {
+  it('is dead-lettered in time if a ledger outage ends one minute before the message expires', async () => {
     const shop = openWiredShop()
     shop.handle = () => Promise.reject(retryLater())
     const end = shop.consumer.always(asks('Batch'), refused())
@@ -89,7 +89,7 @@ describe('an event near the end of the SQS retention period', () => {
     expect(await shop.listed()).toEqual(['1 dead'])
   })
 
-  it('becomes a dead letter even if SQS deletes the message while the failing handler is running', async () => {
+  it('is still dead-lettered if the message expires during a failing attempt', async () => {
     const shop = openWiredShop({ retentionSeconds: 60 })
     await shop.write({ key: '1' })
     await shop.relayPending()
@@ -102,7 +102,7 @@ describe('an event near the end of the SQS retention period', () => {
   it.each([
     ['is retried in a new invocation', 600, ['pay 1', 'pay 2'], []],
     ['is dead-lettered if there is no time for a retry', 60, ['pay 1'], ['2 dead']],
-  ])('that hits the Lambda timeout partway through a batch %s', async (_, secondsLeft, done, listed) => {
+  ])('that is cut off by the Lambda timeout %s', async (_, secondsLeft, done, listed) => {
     const shop = await expiring([1, 2])
     shop.skip(0.1 * DAY - secondsLeft * 1000)
     shop.handle = async ({ ctx }) => {
@@ -114,7 +114,7 @@ describe('an event near the end of the SQS retention period', () => {
     expect([shop.done, await shop.listed()]).toEqual([done, listed])
   })
 
-  it('is still handled in time if it has to wait while a crashed event is retried alone', async () => {
+  it('is handled before it expires, even if a crashed event must first be retried alone', async () => {
     const shop = openWiredShop({ retentionSeconds: 600 })
     shop.handle = shop.crash
     await shop.order(['suspect'])
@@ -131,7 +131,7 @@ describe('an event near the end of the SQS retention period', () => {
     expect(shop.done).toEqual(['pay suspect', 'pay other'])
   })
 
-  it('whose type has no handler is dead-lettered without the usual 10-minute wait for a deployment', async () => {
+  it('is dead-lettered without the usual 10-minute grace period if no handler matches its type', async () => {
     const shop = openWiredShop({ retentionSeconds: 120 })
     await shop.write({ key: '1', type: 'unknown' })
     await shop.run(HOUR)

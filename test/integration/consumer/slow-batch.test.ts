@@ -38,8 +38,8 @@ function setUp(options: Omit<KitOptions, 'handlers'> = {}) {
   }
 }
 
-describe('while one group of an SQS batch is slow,', () => {
-  it('a group that has finished receives its next event without waiting for the batch to end', async () => {
+describe('while one slow group holds up an SQS batch,', () => {
+  it('a finished group already receives its next event', async () => {
     const kit = setUp()
     const batch = await kit.begin([SLOW, event('b', 1), event('c', 1)])
     await kit.send(event('a', 2), event('b', 2))
@@ -56,7 +56,7 @@ describe('while one group of an SQS batch is slow,', () => {
     ['a custom poller on Lambda', { AWS_LAMBDA_RUNTIME_API: '127.0.0.1:9' }, false, 0],
     ['the event source mapping', { AWS_LAMBDA_RUNTIME_API: '127.0.0.1:9' }, true, 1],
   ])(
-    "the other groups' finished messages are deleted early only under Lambda's event source mapping (caller: %s)",
+    "only a consumer invoked by Lambda's event source mapping deletes finished messages early (caller: %s)",
     async (_, env, isWhole, deletes) => {
       for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value)
       onTestFinished(() => void vi.unstubAllEnvs())
@@ -72,7 +72,7 @@ describe('while one group of an SQS batch is slow,', () => {
     },
   )
 
-  it("the other groups' finished messages are also deleted early in the test kit's emulated Lambda", async () => {
+  it("a consumer in the test kit's emulated Lambda also deletes finished messages early", async () => {
     const kit = setUp()
     const invoke = await inProcess(kit.consumer, kit.clock).prepare()
     const batch = await kit.begin([SLOW, event('b', 1)], (event, { getRemainingTimeInMillis }) => {
@@ -83,7 +83,7 @@ describe('while one group of an SQS batch is slow,', () => {
     expect(kit.asked('DeleteMessageBatch')).toBe(1)
   })
 
-  it('a failed event of another group is retried after its normal delay, without waiting for the batch to end', async () => {
+  it('a failed event in another group is retried after the normal backoff', async () => {
     const kit = setUp()
     const batch = await kit.begin([SLOW, event('b', 1), event('b', 2, { fails: true }), event('b', 3)])
     await kit.send(event('b', 4))
@@ -97,7 +97,7 @@ describe('while one group of an SQS batch is slow,', () => {
     expect([kit.left(), kit.asked('ChangeMessageVisibilityBatch')]).toEqual([0, asked])
   })
 
-  it("another group's messages are deleted only after all of that group's messages in the batch have finished", async () => {
+  it("another group's messages are not deleted until all of them have finished", async () => {
     const kit = setUp()
     const batch = await kit.begin([SLOW, event('b', 1), event('b', 2, { ms: 5000 })])
     await kit.pass(4000)
@@ -110,23 +110,20 @@ describe('while one group of an SQS batch is slow,', () => {
   it.each([
     ['finished', {}, 'c2'],
     ['failed', { fails: true }, 'c1'],
-  ])(
-    'another group whose event has %s after a few seconds can continue before the batch ends',
-    async (_, script, next) => {
-      const kit = setUp()
-      const batch = await kit.begin([SLOW, event('b', 1), event('c', 1, { ms: 3000, ...script })])
-      await kit.send(event('c', 2))
-      await kit.pass(2000)
-      expect(kit.asked('DeleteMessageBatch')).toBe(1)
-      await kit.pass(9000)
-      const later = kit.invoke(1)
-      await kit.pass(4000)
-      expect([(await later).received, kit.started.at(-1)]).toEqual([1, next])
-      await batch.end()
-    },
-  )
+  ])('another group can continue early once its own slow event has %s', async (_, script, next) => {
+    const kit = setUp()
+    const batch = await kit.begin([SLOW, event('b', 1), event('c', 1, { ms: 3000, ...script })])
+    await kit.send(event('c', 2))
+    await kit.pass(2000)
+    expect(kit.asked('DeleteMessageBatch')).toBe(1)
+    await kit.pass(9000)
+    const later = kit.invoke(1)
+    await kit.pass(4000)
+    expect([(await later).received, kit.started.at(-1)]).toEqual([1, next])
+    await batch.end()
+  })
 
-  it("a failed request to delete the other groups' finished messages is logged once and retried", async () => {
+  it('a failed request to delete finished messages is logged once and retried', async () => {
     let isDown = true
     const failRequest = (action: string) =>
       isDown && action === 'DeleteMessageBatch' ? fault('InternalError', 'try again', false) : undefined
@@ -140,7 +137,7 @@ describe('while one group of an SQS batch is slow,', () => {
     expect(await batch.end()).toMatchObject({ kept: 0 })
   })
 
-  it("a failed request to change the visibility timeout of another group's message is repeated when the batch ends", async () => {
+  it('a failed request to change a visibility timeout is retried when the batch ends', async () => {
     let isDown = false
     const kit = setUp({ sqs: { failRequest: () => (isDown ? fault('InternalError', 'try again', false) : undefined) } })
     const batch = await kit.begin([SLOW, event('b', 1, { fails: true })])
@@ -157,19 +154,16 @@ describe('while one group of an SQS batch is slow,', () => {
     ['never returns', { deleteMessages: () => new Promise<never>(() => {}) }],
     ['throws', { deleteMessages: () => Promise.reject(new Error('no')) }],
     ['is not implemented by a custom queue adapter', {}],
-  ])(
-    "the batch still completes if the call that deletes the other groups' finished messages %s",
-    async (_, deleting) => {
-      const kit = setUp()
-      const { setVisibility, deadLetter } = kit.options.queue
-      const consumer = kit.consumerWith({ queue: { setVisibility, deadLetter, ...deleting } })
-      const batch = await kit.begin([SLOW, event('b', 1)], consumer)
-      expect(await batch.end()).toMatchObject({ received: 2, kept: 0 })
-      expect(kit.left()).toBe(0)
-    },
-  )
+  ])('the batch still completes if the call to delete finished messages %s', async (_, deleting) => {
+    const kit = setUp()
+    const { setVisibility, deadLetter } = kit.options.queue
+    const consumer = kit.consumerWith({ queue: { setVisibility, deadLetter, ...deleting } })
+    const batch = await kit.begin([SLOW, event('b', 1)], consumer)
+    expect(await batch.end()).toMatchObject({ received: 2, kept: 0 })
+    expect(kit.left()).toBe(0)
+  })
 
-  it("the consumer stops deleting the other groups' finished messages just before the Lambda timeout", async () => {
+  it('the consumer stops deleting finished messages just before the Lambda timeout', async () => {
     const kit = setUp()
     const batch = await kit.begin([event('a', 1, { ms: 31_000 }), event('b', 1, { ms: 29_500 })])
     await kit.pass(30_500)
@@ -184,7 +178,7 @@ it.each<[string, TestEvent[], string?]>([
   ['events without a group', [event(undefined, 1, { ms: 20_000 }), event(undefined, 2)]],
   ['a standard queue', [SLOW, event('b', 1)], 'queue'],
 ])(
-  'the consumer sends no extra SQS request to delete finished messages early for %s',
+  'the consumer does not delete finished messages early when that would not help: %s',
   async (_, events, queueName = 'queue.fifo') => {
     const kit = setUp({ sqs: { queueName } })
     const batch = await kit.begin(events)

@@ -14,7 +14,7 @@ const KEYS = Array.from({ length: 20 }, (_, n) => n)
 
 const attempts = ({ rows }: WiredShop) => rows.items().flatMap((row) => row['attempts']?.N ?? [])
 
-describe('when the ledger read that checks for paused handlers fails,', () => {
+describe('when the check for paused handlers fails,', () => {
   it.each(['once', 'always'] as const)(
     'a newly started process does not run a paused handler (the read fails %s)',
     async (howOften) => {
@@ -41,7 +41,7 @@ describe('when the ledger read that checks for paused handlers fails,', () => {
     expect(shop.done).toEqual(['pay 1'])
   })
 
-  it('the consumer uses the last successful result for up to 30 seconds', async () => {
+  it('the consumer uses the cached pause state for up to 30 seconds', async () => {
     const shop = openWiredShop()
     shop.fix()
     await shop.order([1])
@@ -73,7 +73,7 @@ describe('when the ledger read that checks for paused handlers fails,', () => {
     expect(await once()).toEqual({ status: 'handled', result: 1 })
   })
 
-  it('a custom polling loop gets no events from `createClaimer().claim`', async () => {
+  it('`createClaimer().claim` returns no events', async () => {
     const shop = openWiredShop()
     const { clock, direct } = shop
     await createOutbox({ client: direct.dynamo, tableName: direct.outboxTable, clock, delivery: 'worker' }).transact({
@@ -90,7 +90,7 @@ describe('when the ledger read that checks for paused handlers fails,', () => {
   })
 })
 
-it("a handler does not run if it was paused while the consumer's slow claim request was in flight", async () => {
+it('a handler does not run if it is paused during a slow request to lock the event', async () => {
   const shop = openWiredShop()
   shop.consumer.once(
     asks('BatchExecuteStatement', 'INSERT'),
@@ -103,7 +103,7 @@ it("a handler does not run if it was paused while the consumer's slow claim requ
   expect(shop.runs).toEqual([])
 })
 
-describe('when the consumer cannot check whether `forget` has erased an event', () => {
+describe('when the check for events erased by `forget` fails,', () => {
   /**
    * Leaves event `k` in the queue for a minute. For an event of that age, the consumer checks for a `forget` tombstone
    * before it runs the handler.
@@ -144,7 +144,7 @@ describe('when the consumer cannot check whether `forget` has erased an event', 
     expect(JSON.stringify(await listRetries(shop.direct))).toContain('waits because of InternalServerError')
   })
 
-  it('a `retryLater` delay is applied, but its reason is not stored, because it could contain erased data', async () => {
+  it('a `retryLater` reason is not stored, because it could contain erased data', async () => {
     const shop = openWiredShop()
     shop.handle = () => Promise.reject(retryLater({ seconds: 600, reason: 'of Zoë' }))
     shop.consumer.always(TOMBSTONE, refused())
@@ -177,7 +177,7 @@ it.each([
   },
 )
 
-it('the consumer checks for pauses only for the handlers of the event types in the current batch', async () => {
+it('the consumer reads the pause state only for handlers that the current batch needs', async () => {
   const ran: string[] = []
   const handlers = KEYS.map((n) => on(`type${n}`, `h${n}`, ({ type }) => void ran.push(type)))
   const shop = openWiredShop({ handlers })

@@ -38,7 +38,7 @@ describe.each(['queue.fifo', 'queue'])(
       expect(kit.lines.filter(({ message }) => message.includes('ReportBatchItemFailures'))).toHaveLength(1)
     })
 
-    it('does not rerun the handler for finished messages that SQS redelivers because deleting them failed', async () => {
+    it('does not handle an event twice if deleting its SQS message fails', async () => {
       const { kit, runs } = await openKit()
       const queue = { ...kit.options.queue, deleteMessages: () => Promise.reject(new Error('down')) }
       await expect(kit.invoke(10, kit.consumerWith({ queue }))).rejects.toMatchObject({ code: 'INVALID_SETTING' })
@@ -48,7 +48,7 @@ describe.each(['queue.fifo', 'queue'])(
     })
 
     it.each(['false', '0', ''])(
-      'fails the whole invocation instead of returning batch item failures if OUTBOX_BATCH_ITEM_FAILURES is "%s"',
+      'throws instead of returning batch item failures if OUTBOX_BATCH_ITEM_FAILURES is "%s"',
       async (value) => {
         const { kit } = await openKit()
         vi.stubEnv('OUTBOX_BATCH_ITEM_FAILURES', value)
@@ -65,7 +65,7 @@ describe.each(['queue.fifo', 'queue'])(
   },
 )
 
-it('the OUTBOX_CONSUMER variable alone tells a consumer its ledger, its dead-letter queue and its outbox', async () => {
+it('a consumer finds its ledger, DLQ and outbox table from the OUTBOX_CONSUMER variable alone', async () => {
   const aws = await startLocalAws()
   onTestFinished(() => aws.stop())
   const { LEDGER_TABLE = '', DEAD_LETTER_QUEUE_URL = '', OUTBOX_TABLE = '', ...others } = aws.env
@@ -81,7 +81,7 @@ it('the OUTBOX_CONSUMER variable alone tells a consumer its ledger, its dead-let
   expect((await aws.events()).map(({ type }) => type).sort()).toEqual(['order.placed', 'order.shipped'])
 })
 
-it('the JSON settings in OUTBOX_CONSUMER take precedence over the variable LEDGER_TABLE, but not over OUTBOX_TABLE', () => {
+it('the JSON in OUTBOX_CONSUMER overrides the LEDGER_TABLE variable, but not the OUTBOX_TABLE variable', () => {
   const own = { LEDGER_TABLE: 'accounts', OUTBOX_TABLE: 'other' }
   expect(expandSettings({ ...own, OUTBOX_CONSUMER })).toMatchObject({ ...SETTINGS, OUTBOX_TABLE: 'other' })
   expect(expandSettings({ ...own, OUTBOX_CONSUMER, LOCAL_AWS: '{"sqsEndpoint":""}' })).toMatchObject(own)
@@ -96,7 +96,7 @@ it.each([
 })
 
 it.each(['shipping', 'true', 'null', '[]', '{}'])(
-  "the invalid value OUTBOX_CONSUMER=%s causes an error only if the consumer's options lack a required setting",
+  'an invalid OUTBOX_CONSUMER value causes an error only if the consumer needs a setting from it: %s',
   async (value) => {
     vi.stubEnv('OUTBOX_CONSUMER', value)
     const handlers = [on('order.placed', 'ship', () => Promise.reject(new Error('no')))]

@@ -102,7 +102,7 @@ describe.each(subjects)("the consumer's SQS adapter (tested against %s)", (_, cr
     expect(await receive()).toMatchObject([{ MessageId: message?.MessageId }])
   })
 
-  it('reports a message as `lost` if its visibility timeout is changed with an invalid receipt handle', async () => {
+  it('returns `lost` for a visibility change with an invalid receipt handle', async () => {
     const { queue, send, receive } = await setup()
     await send('two')
     const [message] = await receive()
@@ -158,7 +158,7 @@ describe.each(subjects)("the consumer's SQS adapter (tested against %s)", (_, cr
   )
 })
 
-describe("the consumer's SQS adapter, given only the DLQ URL,", () => {
+describe("the consumer's SQS adapter without a `queueUrl` option", () => {
   it("derives the source queue's URL from its ARN on a local endpoint", async () => {
     await using aws = await startLocalAws()
     const { url: QueueUrl, arn, deadLetterUrl = '' } = await aws.createQueue('orders', { deadLetter: true })

@@ -52,18 +52,22 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       return { ...tested, key, round, request, claimed: async () => claimOf(await tested.ledger.claim(request())) }
     }
 
-    it('grants only one of several concurrent claims on an event', proves('duplicate-while-running'), async () => {
-      const { ledger, request, clock, key, read } = await setup()
-      const outcomes = await Promise.all(Array.from({ length: 8 }, () => ledger.claim(request())))
-      expect(outcomes.filter(({ status }) => status === 'claimed')).toHaveLength(1)
-      const until = clock.now() + LEASE_MS
-      expect(outcomes.filter(({ status }) => status !== 'claimed')).toEqual(
-        Array(7).fill({ status: 'deferred', until }),
-      )
-      expect(await read(key)).toMatchObject({ status: 'running', attempts: 0, lease: until })
-    })
+    it(
+      'grants the lock on an event to only one of several concurrent callers',
+      proves('duplicate-while-running'),
+      async () => {
+        const { ledger, request, clock, key, read } = await setup()
+        const outcomes = await Promise.all(Array.from({ length: 8 }, () => ledger.claim(request())))
+        expect(outcomes.filter(({ status }) => status === 'claimed')).toHaveLength(1)
+        const until = clock.now() + LEASE_MS
+        expect(outcomes.filter(({ status }) => status !== 'claimed')).toEqual(
+          Array(7).fill({ status: 'deferred', until }),
+        )
+        expect(await read(key)).toMatchObject({ status: 'running', attempts: 0, lease: until })
+      },
+    )
 
-    it('grants only one of several concurrent claims after an earlier, unused claim on the event was released', async () => {
+    it('grants the lock to only one concurrent caller after an unused lock was released', async () => {
       const { ledger, request, claimed } = await setup()
       const early = await claimed()
       const withdraw = () => earlyClaimWritesOf(ledger)?.withdraw(early)
@@ -76,7 +80,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       expect(await withdraw()).toMatchObject({ status: 'stale' })
     })
 
-    it('treats an event whose claim was released unused as if the event had no ledger row', async () => {
+    it('treats an event as never received after its unused lock is released', async () => {
       const { ledger, claimed, clock, key } = await setup()
       const discardMissing = () => transact({ ...table, clock }, toClosed(key, { as: 'discarded', now: clock.now() }))
       const early = await claimed()
@@ -85,7 +89,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       expect([await discardMissing(), await discardMissing()]).toEqual([true, false])
     })
 
-    it("keeps deduplicating an event after another source's event with the same id has released its claim", async () => {
+    it("keeps a handled event marked as done when another source's event with the same id is unlocked", async () => {
       const { ledger, request, key, read } = await setup()
       const claimFrom = (source: string) => ledger.claim(request({ about: { event: { source, type: 't' } } }))
       const early = claimOf(await claimFrom('shop'))
@@ -94,14 +98,14 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       expect([await claimFrom('other'), await read(key)]).toMatchObject([{ status: 'done' }, { waits: true }])
     })
 
-    it("sets a row's TTL in epoch seconds, counted from the time of the claim", proves('ttl-unit'), async () => {
+    it("sets a row's TTL in epoch seconds, counted from when the event was locked", proves('ttl-unit'), async () => {
       const { claimed, clock, key, read } = await setup()
       const expires = Math.floor(clock.now() / 1000) + KEEP_SECONDS
       await claimed()
       expect((await read(key))?.expires).toBe(expires)
     })
 
-    it('grants only one of several concurrent claims on an event whose ledger row is past its TTL', async () => {
+    it("grants the lock to only one concurrent caller when the event's row is past its TTL", async () => {
       const { ledger, request, claimed, clock } = await setup()
       await ledger.complete(await claimed())
       clock.advance(KEEP_SECONDS * 1000)
@@ -110,7 +114,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       expect(claims).toMatchObject([{ claim: { status: 'running', attempts: 0 } }])
     })
 
-    it('grants no new claim after a failed attempt until the retry is due', async () => {
+    it('refuses to lock a failed event until its retry is due', async () => {
       const { ledger, request, claimed, clock, key, read } = await setup()
       const due = clock.now() + 5000
       expect(await ledger.fail(await claimed(), { attempts: 1, due, reason: 'no stock' })).toEqual({
@@ -122,7 +126,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       expect(await read(key)).toMatchObject({ failure: 'no stock', attempts: 1 })
     })
 
-    it('counts no attempt if a process releases its claim on an event', async () => {
+    it('counts no attempt when a process releases its lock on an event', async () => {
       const { ledger, request, claimed, clock } = await setup()
       const due = clock.now() + 2000
       expect(await ledger.release(await claimed(), { due, reason: 'busy' })).toEqual({ status: 'written' })
@@ -131,7 +135,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       expect(claimOf(await ledger.claim(request()))).toMatchObject({ attempts: 0 })
     })
 
-    it('rejects every write from a process that has lost its claim', proves('late-worker'), async () => {
+    it('rejects every write from a process that has lost its lock', proves('late-worker'), async () => {
       const { ledger, request, claimed, clock, key, read } = await setup()
       const stale = await claimed()
       clock.advance(LEASE_MS)
@@ -157,7 +161,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       expect(outcomes.filter(({ status }) => status === 'claimed')).toHaveLength(1)
     })
 
-    it('returns the current ledger row when it rejects a write that is based on an outdated claim', async () => {
+    it('returns the current row when it rejects a write with an outdated lock', async () => {
       const { ledger, claimed, key, remove } = await setup()
       const claim = await claimed()
       await ledger.complete(claim)
@@ -169,7 +173,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       expect(await ledger.complete(claim)).toEqual({ status: 'stale', entry: undefined })
     })
 
-    it('accepts a repeated `complete` call for the same claim', async () => {
+    it('accepts a repeated `complete` call with the same lock', async () => {
       const { ledger, request, claimed } = await setup()
       const claim = await claimed()
       for (let sent = 0; sent < 2; sent++) expect(await ledger.complete(claim)).toEqual({ status: 'written' })
@@ -177,7 +181,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
     })
 
     it(
-      'refuses to mark an event as dead if the request arrives late, after the event has been redriven',
+      'rejects a late `markDead` call after the event has been redriven',
       proves('crash-while-dead-lettering'),
       async () => {
         const { ledger, request, claimed, round } = await setup()
@@ -194,7 +198,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
     )
 
     it(
-      'counts a crash as a failed attempt only if the event was the only one running in the process',
+      'counts a crash as a failed attempt only if no other event was running in the process',
       proves('crashing-neighbor'),
       async () => {
         const { ledger, request, claimed, clock, key, read } = await setup()

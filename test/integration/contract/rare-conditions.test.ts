@@ -47,7 +47,7 @@ describeOnBoth('the write condition on an outbox row', 'outboxTable', (open) => 
   ]
 
   it.for(['an update', 'a statement'])(
-    'lets a write (sent as %s) succeed only if the row has not changed since it was read',
+    'allows a write only if the row is unchanged since it was read (sent as %s)',
     async (form) => {
       const { client, tableName, put } = await open()
       const codeOf = async (row: ExpectedRow): Promise<string | undefined> => {
@@ -89,7 +89,7 @@ describe('on a DynamoDB emulator', () => {
     return { ...world, read }
   }
 
-  it('a dead letter whose ledger row was deleted can be either redriven or discarded, but not both', async () => {
+  it('a dead letter without a ledger row can be redriven or discarded, but not both', async () => {
     const { write, run, read, ledger, clock } = await open(() => Promise.reject(permanentError('no')))
     const id = await write({ key: 'a' })
     await run()
@@ -103,7 +103,7 @@ describe('on a DynamoDB emulator', () => {
     expect(written).toEqual([false, true, false, true, true, false])
   })
 
-  it('a discard that races with a paginated handler succeeds if the handler is still failing, but not if it has finished', async () => {
+  it('a discard based on a stale read succeeds only if the paginated handler has not finished', async () => {
     let isBroken = true
     const { write, run, read, ledger, clock } = await open(async ({ key }, { cursor, commit }) => {
       if (cursor === undefined) await commit([], { next: 2 })
@@ -120,7 +120,7 @@ describe('on a DynamoDB emulator', () => {
     expect(await Promise.all(discards)).toEqual([true, false])
   })
 
-  it('two processes that race to use an idle rate limit are scheduled one interval apart, not at the same time', async () => {
+  it('two processes that race for an idle rate limit get start times one interval apart', async () => {
     const [clock, tableName] = [testClock(), engine.tableName('ledger')]
     await createTables({ client: engine.client, ledgerTable: tableName })
     const rate = { name: 'mail', key: '', runs: 1, perSeconds: 10 }

@@ -9,7 +9,7 @@ import { describeOnBoth, type OpenTable } from '../../support/both-dynamos.ts'
 import { deadRow, keyOfRow, orderedRow, relayedRow, sk, unorderedRow } from '../../support/outbox-rows.ts'
 
 /** Tests the outbox table operations that the relay and the sweeper rely on. */
-describeOnBoth("in the relay's access layer for the outbox table", 'outboxTable', (open) => {
+describeOnBoth("the relay's access layer for the outbox table", 'outboxTable', (open) => {
   const signal = new AbortController().signal
   const G = 'G#shop/g'
   let { put, get }: OpenTable = {} as OpenTable
@@ -37,7 +37,7 @@ describeOnBoth("in the relay's access layer for the outbox table", 'outboxTable'
     expires: 1_800_000_000,
   })
 
-  describe('the conditional update', () => {
+  describe('conditional updates', () => {
     const changes = {
       mark: async (image: RowImage) => (await store.markRelayed([markOf(image)], signal))[0],
       accept: (image: RowImage) => store.addProgress(guardOf(image, 0), { accepted: ['one'] }, signal),
@@ -48,7 +48,7 @@ describeOnBoth("in the relay's access layer for the outbox table", 'outboxTable'
     }
 
     it.each(Object.entries(changes))(
-      '`%s` writes nothing and returns `stale` if another event has replaced the row',
+      'return `stale` and write nothing if another event has replaced the row: %s',
       async (_, change) => {
         const other = orderedRow('g', 1, { extra: { id: { S: 'other' } } })
         await put(other)
@@ -58,16 +58,13 @@ describeOnBoth("in the relay's access layer for the outbox table", 'outboxTable'
       },
     )
 
-    it.each(Object.entries(changes))(
-      '`%s` works on a row whose event id is missing or malformed',
-      async (_, change) => {
-        for (const id of [undefined, { S: '' }, { S: 'größe 7' }, { N: '7' }, { NULL: true }]) {
-          const image = unorderedRow('a', { extra: { id, v: undefined } })
-          await put(image)
-          expect(await change(image)).toBe('written')
-        }
-      },
-    )
+    it.each(Object.entries(changes))('succeed on a row with a missing or malformed event id: %s', async (_, change) => {
+      for (const id of [undefined, { S: '' }, { S: 'größe 7' }, { N: '7' }, { NULL: true }]) {
+        const image = unorderedRow('a', { extra: { id, v: undefined } })
+        await put(image)
+        expect(await change(image)).toBe('written')
+      }
+    })
   })
 
   describe('markRelayed', () => {
@@ -153,7 +150,7 @@ describeOnBoth("in the relay's access layer for the outbox table", 'outboxTable'
       expect(await get(keyOfRow(image))).toEqual({ ...rest, shard: { S: 'd#3' }, failure: { S: 'refused' } })
     })
 
-    it('adds the destinations that have just accepted the event to those already stored in the row', async () => {
+    it("merges newly successful destinations into the row's `accepted` set", async () => {
       const [fresh, known] = [unorderedRow('a'), unorderedRow('b', { accepted: ['q'] })]
       for (const image of [fresh, known]) {
         await put(image)
@@ -163,7 +160,7 @@ describeOnBoth("in the relay's access layer for the outbox table", 'outboxTable'
       expect((await get(keyOfRow(known)))?.['accepted']?.SS?.toSorted()).toEqual(['one', 'q', 'two'])
     })
 
-    it('fills in missing `due` and `created` timestamps, so that the dead letter appears in the GSI', async () => {
+    it('fills in missing `due` and `created` timestamps, so that the row appears in the GSI', async () => {
       const image = unorderedRow('a', { extra: { due: undefined, created: undefined } })
       await put(image)
       await store.deadLetter(guardOf(image), burial, signal)
@@ -181,7 +178,7 @@ describeOnBoth("in the relay's access layer for the outbox table", 'outboxTable'
       expect((await get(keyOfRow(redriven)))?.['failure']).toBeUndefined()
     })
 
-    it('is rejected as `stale` if `forget` has erased the row, so that no failure reason is stored', async () => {
+    it("returns `stale` if `forget` has erased the row's payload", async () => {
       const image = unorderedRow('a', { extra: { body: undefined, forgotten: { N: '1' } } })
       await put(image)
       expect(await store.deadLetter({ ...guardOf(image), hasData: true }, burial, signal)).toBe('stale')
@@ -194,7 +191,7 @@ describeOnBoth("in the relay's access layer for the outbox table", 'outboxTable'
     })
   })
 
-  it('a row that global table replication has overwritten is restored only once', async () => {
+  it('restores a row only once after global table replication overwrites it', async () => {
     const replaced = { id: 'a', key: { pk: 'K#shop/a', sk: '-' }, image: orderedRow('g', 1, { accepted: ['q'] }) }
     expect(await store.restore(replaced, 5, signal)).toBe('written')
     expect(await store.restore(replaced, 6, signal)).toBe('stale')
@@ -220,7 +217,7 @@ describeOnBoth("in the relay's access layer for the outbox table", 'outboxTable'
     })
   })
 
-  describe('the read method', () => {
+  describe('read methods', () => {
     it('`readRows` returns the requested rows and omits missing ones', async () => {
       const images = [unorderedRow('a'), relayedRow(unorderedRow('b'))]
       for (const image of images) await put(image)
@@ -243,7 +240,7 @@ describeOnBoth("in the relay's access layer for the outbox table", 'outboxTable'
       expect(await numbers({ from: sk(2), to: sk(3) })).toEqual([[2, 3], false])
     })
 
-    it('`readGroup` still shows which rows are pending when it reads only the bookkeeping attributes (`bare`)', async () => {
+    it('`readGroup` with the `bare` option still shows which rows are pending', async () => {
       await put(orderedRow('g', 1))
       await put(relayedRow(orderedRow('g', 2)))
       const { images } = await store.readGroup({ pk: G, limit: 5, bare: true }, signal)
@@ -274,7 +271,7 @@ describeOnBoth("in the relay's access layer for the outbox table", 'outboxTable'
       expect(second).toMatchObject({ entries: [{ due: 4 }, { due: 5 }], more: false })
     })
 
-    it('can return the rows that are due after a given time, latest first (`latestBeyond`)', async () => {
+    it('returns rows in descending order of due time with the `latestBeyond` option', async () => {
       for (const n of [5, 3, 4, 1, 2]) await put(unorderedRow(`k${n}`, { due: n, shard: 'p#09' }))
       const { entries } = await store.readIndex({ shard: 'p#09', limit: 2, latestBeyond: 2 }, signal)
       expect(entries.map(({ due }) => due)).toEqual([5, 4])
@@ -300,7 +297,7 @@ describeOnBoth("in the relay's access layer for the outbox table", 'outboxTable'
     })
   })
 
-  it('a read throws if its AbortSignal is already aborted', async () => {
+  it('throws from a read if the AbortSignal is already aborted', async () => {
     const controller = new AbortController()
     controller.abort()
     await expect(store.readRows([keyOfRow(unorderedRow('a'))], controller.signal)).rejects.toThrow()

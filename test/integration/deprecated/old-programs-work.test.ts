@@ -17,7 +17,7 @@ function startPulling() {
   return { clock, client, rows: table('outbox'), outbox, puller: outbox.pull({ source: 'shop', workerId: 'w' }) }
 }
 
-it("the deprecated `pull` API does not claim a group's second event while the first is still missing from the GSI", async () => {
+it("the deprecated `pull` API withholds a group's second event until the first appears in the GSI", async () => {
   const { clock, rows, outbox, puller } = startPulling()
   await outbox.transact({ events })
   const [first = {}] = rows.items()
@@ -28,7 +28,7 @@ it("the deprecated `pull` API does not claim a group's second event while the fi
   expect(await puller.claim({ limit: 2 })).toMatchObject([{ event: { data: 1 } }])
 })
 
-it('the deprecated `pull` API still claims and acknowledges events if the SDK sends each request twice', async () => {
+it('the deprecated `pull` API still returns and acknowledges events if the SDK sends each request twice', async () => {
   const { client, outbox, puller } = startPulling()
   await outbox.transact({ events })
   client.middlewareStack.add((next) => (request) => next(request).then(() => next(request)), { step: 'initialize' })
@@ -39,7 +39,7 @@ it('the deprecated `pull` API still claims and acknowledges events if the SDK se
   }
 })
 
-it("a user's event header named `life` is not mistaken for the internal `life` field of older releases", () => {
+it('a custom header named `life` is not decoded as the legacy internal field `life`', () => {
   const body = { specversion: '1.0', id: 'a'.repeat(64), source: 'shop', subject: 'k', type: 't', life: '5' }
   const decoded = decodeBody(JSON.stringify(body))
   expect(decoded.ok && [decoded.event.headers, decoded.event.life, decoded.own]).toEqual([

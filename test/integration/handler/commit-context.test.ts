@@ -63,13 +63,16 @@ describe('ctx.commit', () => {
       'DynamoDB did not answer the commit. If it was not written, the event is retried later.',
       { reason: 'Error' },
     ],
-  ])('throws the matching OutboxError when its transaction ends with %o', async (outcome, code, message, details) => {
-    const errors: unknown[] = []
-    const { invoke } = await given(({ commit }) => commit([]).catch((error) => errors.push(error)), outcome)
-    await invoke()
-    expect(errors).toMatchObject([{ code, message, ...('cause' in outcome ? { cause } : {}) }])
-    expect((errors[0] as { details: object }).details).toEqual(details)
-  })
+  ])(
+    'throws the matching OutboxError for each kind of transaction failure: %o',
+    async (outcome, code, message, details) => {
+      const errors: unknown[] = []
+      const { invoke } = await given(({ commit }) => commit([]).catch((error) => errors.push(error)), outcome)
+      await invoke()
+      expect(errors).toMatchObject([{ code, message, ...('cause' in outcome ? { cause } : {}) }])
+      expect((errors[0] as { details: object }).details).toEqual(details)
+    },
+  )
 
   it(
     'causes a retry after a transient failure, even if the handler swallows the error',
@@ -99,7 +102,7 @@ describe('ctx.commit', () => {
     },
   )
 
-  it('records an IAM denial and the table name in the log and the ledger', async () => {
+  it('records the table name in the log and the ledger when IAM denies the write', async () => {
     const arn = 'arn:aws:dynamodb:eu-west-1:123456789012:table/stock'
     const denied = Object.assign(new Error(`not authorized to perform: dynamodb:PutItem on resource: ${arn} because`))
     const Put = (TableName: string) => ({ Put: { TableName, Item: { id: 1 } } })
@@ -120,7 +123,7 @@ describe('ctx.commit', () => {
     ['marked as done by another attempt', () => ({ token: 'another', status: 'done' }), 1],
     ['owned by this attempt but not done', (token) => ({ token, status: 'failed' }), 1],
   ])(
-    'tells its own earlier commit from a lost claim when the condition on the ledger row fails (row is %s, case %#)',
+    'recognizes its own earlier commit when the ledger condition fails (ledger row %s, case %#)',
     async (_, item, kept) => {
       const { invoke, committer, row } = await given(({ commit }) => {
         committer.script.push({ status: 'guard-failed', index: 0, item: { ...item(row()?.token) } })
@@ -131,7 +134,7 @@ describe('ctx.commit', () => {
   )
 
   it(
-    'leaves the event handled, even if the handler throws after the transaction was written',
+    'marks the event as handled, even if the handler throws afterward',
     proves('commit-landed-handler-throws'),
     async () => {
       const throwing = await given(async ({ commit }) => {
@@ -170,7 +173,7 @@ describe('ctx.commit', () => {
     }
   })
 
-  it("fails the attempt if a follow-up event's key belongs to a different event, even if the handler swallows the error", async () => {
+  it('fails the attempt on an EVENT_CONFLICT, even if the handler swallows the error', async () => {
     const conflict: CommitOutcome = { status: 'conflict', reason: 'Use another key' }
     const { drain, deadLetters } = await given(({ commit }) => commit([]).catch(() => {}), conflict, conflict)
     await drain()
@@ -178,7 +181,7 @@ describe('ctx.commit', () => {
   })
 
   it.each(['UNAVAILABLE', 'PERMANENT'] as const)(
-    'fails the attempt if it throws %s, even if the handler swallows the error',
+    'fails the attempt if the underlying committer throws, even if the handler swallows the error: %s',
     async (code) => {
       const { invoke, row, committer } = await given(({ commit }) => {
         committer.script.push(Promise.reject(new OutboxError(code, 'refused')))

@@ -162,7 +162,7 @@ describe('ctx.commit', () => {
   })
 })
 
-it('a batch of ten events in different groups needs one ledger request to claim them and one to mark them as handled', async () => {
+it('a batch of ten events is locked in one ledger request and marked as handled in another', async () => {
   const batch = Array.from({ length: 10 }, newEvent)
   const ended = Promise.withResolvers<void>()
   let running = 0

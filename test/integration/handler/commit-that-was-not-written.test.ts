@@ -38,7 +38,7 @@ it.each<[string, Unwritten, seconds: number]>([
     20,
   ],
   ['after 5 seconds, if its ledger row no longer exists', { status: 'stale', entry: undefined }, 5],
-])('an event whose result could not be stored in the ledger is retried %s', (_, outcome, seconds) => {
+])("if a handler's result cannot be saved in the ledger, the event is retried %s", (_, outcome, seconds) => {
   const due = NOW + seconds * 1000
   const dependencies = {
     telemetry: silentTelemetry,

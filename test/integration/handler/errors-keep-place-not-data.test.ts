@@ -27,7 +27,7 @@ it.each([
   [new Error('no\n    at ada:1:2'), 'Error: no     at ada:1:2', 'errors-keep-place-not-data.test.ts'],
   [looped, 'Error: ada', 'errors-keep-place-not-data.test.ts'],
 ])(
-  "a handler's error message is stored in the ledger, while the logs get only error codes and stack frames (case %#)",
+  "a handler's error message is stored in the ledger but kept out of the logs (case %#)",
   async (thrown, failure, logged) => {
     const { row, log } = await fail(() => Promise.reject(thrown))
     expect(row?.failure).toBe(failure)
@@ -36,7 +36,7 @@ it.each([
   },
 )
 
-it("the ledger stores the errors of a handler's latest attempts with their stack frames, within 4 KB", async () => {
+it("the ledger stores a handler's latest errors and their stack frames in at most 4 KB", async () => {
   const { row } = await fail(() => Promise.reject(new Error('x'.repeat(9000), { cause: refused })))
   const errors = row?.errors ?? []
   expect(errors.slice(-2)).toMatchObject([{ attempt: 7 }, { attempt: 8, causes: [{ code: 'ECONNREFUSED' }] }])

@@ -47,7 +47,7 @@ describe('follow-up events written by `ctx.commit`', () => {
     expect(itemSize(kit.fake.table('ledger').get(key.id, key.name) ?? {})).toBeLessThan(1024)
   })
 
-  it('cause an error to be logged once a chain of follow-up events is more than 100 deep, as in an endless loop', async () => {
+  it('trigger an error log when they form a chain more than 100 events deep', async () => {
     const { kit, pay, written, loop, key } = setup()
     pay.mockImplementation(({ headers }, ctx) => ctx.commit([], { events: [{ ...NEXT, headers }] }))
     await loop(101)
@@ -55,7 +55,7 @@ describe('follow-up events written by `ctx.commit`', () => {
     expect(written.at(-1)).toMatchObject({ causationid: written.at(-2)?.id, correlationid: key.id })
   })
 
-  it('are dead-lettered when a chain of follow-up events is longer than `maxDepth`', async () => {
+  it('are dead-lettered when they form a chain deeper than `maxDepth`', async () => {
     const { kit, written, loop } = setup()
     kit.deploy({ maxDepth: 3 })
     await loop(10)
@@ -69,7 +69,7 @@ describe('follow-up events written by `ctx.commit`', () => {
     [{}, 1],
     [{ events: true }, 2],
   ])(
-    'are written again in a replay only if the replay asks for it (replay options: %o, events written in total: %i)',
+    'are written again in a replay only with `events: true` (options: %o, total written: %i)',
     async (asked, total) => {
       const { kit, pay, written, deliver } = setup()
       await deliver()
@@ -81,7 +81,7 @@ describe('follow-up events written by `ctx.commit`', () => {
     },
   )
 
-  it("are written only once if the handler's event is discarded and then replayed twice", async () => {
+  it('are written only once if the parent event is discarded and then replayed twice', async () => {
     const { kit, pay, written, deliver, key } = setup()
     pay.mockRejectedValueOnce(permanentError('no'))
     await deliver()

@@ -150,7 +150,7 @@ it("ctx.logger keeps the fields of concurrent handlers separate, unlike Powertoo
   expect(lines).toContainEqual(expect.objectContaining({ tenant: 'blue', eventId: ABOUT.eventId, appended: 'green' }))
 })
 
-describe('`describeThrown`, which summarizes an error for logs and the ledger,', () => {
+describe('the error summary from `describeThrown`', () => {
   class Late extends TypeError {}
   class Named extends Error {
     override name = 'Chosen'
@@ -166,12 +166,12 @@ describe('`describeThrown`, which summarizes an error for logs and the ledger,',
     [new (class extends Error {})(), 'Error'],
     [new DOMException('late', 'AbortError'), 'AbortError'],
     [{ message: 'plain' }, 'Error'],
-  ])("reports the class name of %o, whether it is the thrown error or that error's `cause`", (error, name) => {
+  ])('includes the class name of an error or its `cause`: %o', (error, name) => {
     expect(describeThrown(error).name).toBe(name)
     expect(describeThrown(new Error('outer', { cause: error })).causes).toMatchObject([{ name }])
   })
 
-  it("keeps the handler's own stack frame for an error thrown by the AWS SDK", async () => {
+  it("includes the handler's own stack frame for an error thrown by the AWS SDK", async () => {
     await using aws = await startLocalAws()
     async function readStock(): Promise<void> {
       await aws.dynamo.send(new GetItemCommand({ TableName: 'missing', Key: { pk: { S: 'a' } } }))

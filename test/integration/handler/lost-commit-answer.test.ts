@@ -11,7 +11,7 @@ it.each([
   ['first', 0],
   ['second', 1],
 ])(
-  'after two `ctx.commit` calls without a response, a third returns the event ids that the %s call stored',
+  '`ctx.commit` returns the stored event ids after two calls got no response (stored by the %s call)',
   async (_, written) => {
     const { client, outboxTable, ledgerTable, table } = createFakeDynamo()
     const faults = addFaults(client)

@@ -25,7 +25,7 @@ function setUp(runner: Runner = 'Lambda consumer', faults: readonly Fault[] = []
   return { ...site, deployed, wiring, deliver }
 }
 
-describe('the list of handlers that a consumer registers in its ledger', () => {
+describe("a consumer's handler list in the ledger", () => {
   it('is stored separately for each deployed version of the consumer', async () => {
     const { deliver, wiring, deployed, queue } = setUp()
     const first = await deliver()
@@ -43,7 +43,7 @@ describe('the list of handlers that a consumer registers in its ledger', () => {
     expect(manifests.map(({ firstSeen, lastSeen }) => Math.round((lastSeen - firstSeen) / MINUTE))).toEqual([0, 1])
   })
 
-  it("does not count as a new version when only a handler's `emits` or `rateLimit` changes", async () => {
+  it("keeps its version id when only a handler's `emits` or `rateLimit` option changes", async () => {
     const { deliver, wiring, deployed, pass } = setUp()
     const before = await deliver()
     const rateLimit = { name: 'provider', runs: 5, perSeconds: 1 }
@@ -60,7 +60,7 @@ describe('the list of handlers that a consumer registers in its ledger', () => {
     expect([before('a')?.version, after('a')?.version]).toEqual([manifests[0]?.version, manifests[0]?.version])
   })
 
-  it("has a version id that an event's ledger row records on first delivery, but not on a replay", async () => {
+  it("is referenced by an event's ledger row on first delivery, but not on a replay", async () => {
     const { deliver, deployed, operate, pass } = setUp()
     const old = await deliver()
     const { version } = old('a') ?? {}
@@ -76,13 +76,13 @@ describe('the list of handlers that a consumer registers in its ledger', () => {
     expect(parked('a')).toMatchObject({ runs: 0, version: dead('a')?.version ?? 'none' })
   })
 
-  it('is not attributed to an SQS consumer if it was registered by a polling worker of the same name', async () => {
+  it('does not include the handlers of a polling worker with the same name', async () => {
     const { deliver, wiring } = setUp('worker')
     await deliver()
     expect(await wiring()).toMatchObject({ consumers: [{ manifests: [] }], others: [{ name: 'c' }] })
   })
 
-  it("is still attributed to that consumer after the consumer's queue is replaced", async () => {
+  it("is still found after the consumer's queue is replaced", async () => {
     const { deliver, wiring, queue } = setUp()
     await deliver()
     const moved = ({ consumers: [one] }: OutboxSystem) =>
@@ -95,7 +95,7 @@ describe('the list of handlers that a consumer registers in its ledger', () => {
     expect(both.consumers.map(({ manifests }) => manifests?.length)).toEqual([0, 1])
   })
 
-  it('does not make the SQS batch fail if the request that stores the list hangs or is denied', async () => {
+  it('does not hold up the SQS batch if saving the list hangs or is denied', async () => {
     for (const kind of ['slow', 'denied'] as const) {
       const { write, pass, queue } = setUp('Lambda consumer', [
         { role: 'consumer', op: 'UpdateItem', nth: 0, times: 1, kind, seconds: 600 },

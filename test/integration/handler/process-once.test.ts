@@ -42,7 +42,7 @@ describe('processOnce', () => {
     expect((await first).status).toBe('handled')
   })
 
-  it('returns `exhausted` after a permanent error, and lets the caller mark the event as dead', async () => {
+  it('returns `exhausted` after a permanent error, until the caller calls `markDead`', async () => {
     const { run } = setup()
     const doomed = () => run(fail(permanentError('no such mailbox')))
     expect(await doomed()).toMatchObject({ status: 'exhausted', reason: 'no such mailbox', attempts: 1 })
@@ -52,7 +52,7 @@ describe('processOnce', () => {
     expect(await doomed()).toEqual({ status: 'dead' })
   })
 
-  it('retries an event after a crash only if the caller runs no other event at the same time (`alone`)', async () => {
+  it('does not retry a crashed event if the `alone` option is false', async () => {
     const { run, clock, store } = setup()
     void run(() => new Promise(() => {}), { leaseSeconds: 1 })
     while (store.all().length === 0) await new Promise((resolve) => setImmediate(resolve))
@@ -67,7 +67,7 @@ describe('processOnce', () => {
     expect(await run(() => expect.unreachable())).toEqual({ status: 'later', due: START + 5000 })
   })
 
-  it('runs an already handled event again if the caller marks the call as a replay (a higher `round`)', async () => {
+  it('runs a handled event again when called with a higher `round`, as in a replay', async () => {
     const { run, clock } = setup()
     expect((await run(() => 1)).status).toBe('handled')
     const later = { round: 1, backoff: { firstSeconds: 7 } }

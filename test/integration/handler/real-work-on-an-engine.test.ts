@@ -21,7 +21,7 @@ const data = {}
 it('the conditional writes for rate limits and pagination work on a DynamoDB emulator', () =>
   checkLimitsAndPages({ ...aws, client: aws.dynamo }))
 
-it("resetting a rate limit's backlog counter (`restartLine`) does not let a handler exceed the rate", async () => {
+it("clearing a rate limit's backlog with `restartLine` does not let a handler exceed the rate", async () => {
   const table = { client: aws.dynamo, tableName: aws.ledgerTable, clock: createManualClock() }
   const rate = { name: 'restarted', runs: 1, perSeconds: 3600, key: '' }
   const now = table.clock.now()
@@ -73,7 +73,7 @@ describe("the test kit's `runHandler`", () => {
       (signal) => once(signal, 'abort').then(() => Promise.reject(new Error('aborted'))),
     ],
     ['ignores its signal', () => new Promise(() => {})],
-  ])('triggers a one-hour `timeoutSeconds` without waiting for it, if the hanging handler %s', async (_, hang) => {
+  ])('throws TimeoutError without waiting out `timeoutSeconds` if a hanging handler %s', async (_, hang) => {
     const handler = on('t', 'call', (_, { signal }) => hang(signal), { timeoutSeconds: 3600 })
     await expect(aws.runHandler(handler, { data }, { hangsAfterMs: 0 })).rejects.toMatchObject({
       name: 'TimeoutError',
@@ -81,14 +81,14 @@ describe("the test kit's `runHandler`", () => {
     })
   })
 
-  it('rejects with RetryLater if the handler catches its timeout and throws `retryLater`', async () => {
+  it('throws RetryLater if the handler responds to its timeout with `retryLater`', async () => {
     const handler = on('t', 'call', (_, { signal }) => once(signal, 'abort').then(() => Promise.reject(retryLater())), {
       timeoutSeconds: 600,
     })
     await expect(aws.runHandler(handler, { data }, { hangsAfterMs: 0 })).rejects.toMatchObject({ name: 'RetryLater' })
   })
 
-  it('passes a page cursor with high-precision numbers (`wrapNumbers`) to the next page without rounding', async () => {
+  it('passes high-precision numbers in `ctx.cursor` to the next page without rounding', async () => {
     const { dynamoEndpoint: endpoint } = aws.address
     const client = new DynamoDBClient({ endpoint, region: 'us-east-1', credentials: aws.dynamo.config.credentials })
     const db = DynamoDBDocument.from(client, { unmarshallOptions: { wrapNumbers: true } })
@@ -110,7 +110,7 @@ describe("the test kit's `runHandler`", () => {
     expect(events.map((event) => event.data)).toEqual(numbers)
   })
 
-  it("returns `declined` if the handler's `when` filter returns false", async () => {
+  it("returns `declined: true` if the handler's `when` filter returns false", async () => {
     const when = ({ data }: { data: unknown }): boolean => (data as string[]).includes('critical')
     const handler = on('t', 'page', (_, { commit }) => commit([]), { when })
     const nothing = { items: [], events: [], cancels: [] }
@@ -142,7 +142,7 @@ it.each([
     many(60, (n) => ({ source: 'mail', type: 'one', data, timer: `t${n}`, deliverAt: Date.now() + 86_400_000 })),
   ],
 ])(
-  'a `ctx.commit` with too many %s throws an error that suggests splitting the work into pages with `next`',
+  'an oversized `ctx.commit` throws an error that suggests paginating with `next`: too many %s',
   async (_, items, events) => {
     const handler = on('t', 'fan', async function tooMuch(_, { commit }) {
       await commit(items, { events })

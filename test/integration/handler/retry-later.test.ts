@@ -49,7 +49,7 @@ describe('a handler that throws `retryLater` during a downstream outage', () => 
     return { refused, lateMs: kit.clock.now() - START - ms }
   }
 
-  it('has handled its backlog within 10 minutes after a 3-hour outage ends', async () => {
+  it('catches up within 10 minutes after a 3-hour outage', async () => {
     const each = await rideOut(3 * HOUR, { seconds: 300 })
     const all = await rideOut(3 * HOUR, { seconds: 300, all: true })
     expect(Math.max(each.lateMs, all.lateMs)).toBeLessThan(600_000)
@@ -57,7 +57,7 @@ describe('a handler that throws `retryLater` during a downstream outage', () => 
   })
 
   it.each([{ seconds: 60, all: true }, { seconds: 1800 }])(
-    'has handled its backlog within an hour after a 3-day outage ends (options: %o)',
+    'catches up within an hour after a 3-day outage (options: %o)',
     async (wait) => {
       expect((await rideOut(3 * DAY, wait, runs(100).numRuns)).lateMs).toBeLessThan(HOUR)
     },
@@ -101,7 +101,7 @@ describe('retryLater', () => {
   )
 
   it.each(['waits', 'is paused'])(
-    'does not lose events: if the handler %s indefinitely, they are dead-lettered before SQS deletes them',
+    'dead-letters events before SQS deletes them if the handler %s indefinitely',
     async (how) => {
       const { kit, pay } = setup()
       pay.mockRejectedValue(retryLater({ seconds: 1 }))
@@ -116,7 +116,7 @@ describe('retryLater', () => {
     },
   )
 
-  it('with `all: true` pauses the handler for all events, including `processOnce` calls in other processes', async () => {
+  it('pauses the handler for all events and processes when `all: true` is set', async () => {
     const { kit } = setup()
     const { clock, logger } = kit.options
     const once = (eventId: string, run: () => unknown) =>
@@ -180,7 +180,7 @@ describe('a retry', () => {
     expect(await delays({ firstSeconds: 3600 })).toEqual([3600, 3600, 3600])
   })
 
-  it('with `jitter` waits for a random 50 to 100 percent of the backoff delay', async () => {
+  it('waits a random 50 to 100 percent of the backoff delay when `jitter` is set', async () => {
     const spread = await delays({ firstSeconds: 100, jitter: true })
     expect(new Set(spread.filter((seconds) => seconds >= 50 && seconds <= 100)).size).toBe(3)
   })
@@ -189,7 +189,7 @@ describe('a retry', () => {
     [20, 'done'],
     [40, 'dead'],
   ])(
-    'gets a whole Lambda invocation if the event ran out of time partway through a batch (a %i s handler ends up %s)',
+    'gets a full Lambda invocation after a timeout partway through a batch (handler takes %i s, result: %s)',
     async (seconds, status) => {
       const { kit, pay } = setup({ maxAttempts: 1 })
       pay.mockImplementation(async ({ sequence }, { signal }) => {

@@ -45,7 +45,7 @@ it.each([
   expect(attempts()).toEqual([1, 1])
 })
 
-it('a handler that times out uses up no attempt if the Node.js event loop was blocked while it ran', async () => {
+it('a handler timeout does not count as an attempt if the event loop was blocked', async () => {
   const { invoked, attempts, lines } = await startHanging(1)
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 300)
   await invoked
@@ -53,7 +53,7 @@ it('a handler that times out uses up no attempt if the Node.js event loop was bl
   expect(lines).toContainEqual(expect.objectContaining({ message: expect.stringMatching(/blocked.*memorySize/) }))
 })
 
-it('`watchEventLoop` detects a blocked event loop right away, even before its own timer has fired', () => {
+it('`watchEventLoop` detects a blocked event loop without waiting for a timer to fire', () => {
   const stop = new AbortController()
   const wasBlocked = watchEventLoop(systemClock, 100, stop.signal)
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 30)

@@ -31,9 +31,9 @@ const WAYS: Record<string, (result: () => unknown) => KitOptions> = {
   },
 }
 
-describe.each(Object.entries(WAYS))('when user code (%s) returns a value instead of throwing,', (_, optionsOf) => {
+describe.each(Object.entries(WAYS))('return values of user code (%s)', (_, optionsOf) => {
   it.each([later, () => [1, later()]])(
-    '`retryLater()`, alone or inside an array, postpones the event (case %#)',
+    'a returned `retryLater()` postpones the event, even inside an array (case %#)',
     async (result) => {
       const kit = await consume(optionsOf(result))
       expect(kit.row(EVENT, 'h')).toMatchObject({ status: 'failed', attempts: 0, due: START + 33_000 })
@@ -41,7 +41,7 @@ describe.each(Object.entries(WAYS))('when user code (%s) returns a value instead
     },
   )
 
-  it('`permanentError()` dead-letters the event', async () => {
+  it('a returned `permanentError()` dead-letters the event', async () => {
     const kit = await consume(optionsOf(() => permanentError('no address')))
     expect(kit.row(EVENT, 'h')).toMatchObject({ status: 'dead', failure: expect.stringContaining('no address') })
   })
@@ -65,21 +65,18 @@ describe.each(Object.entries(WAYS))('when user code (%s) returns a value instead
       (function* () {})(),
       retryLater,
     ].map((one): unknown[] => (Array.isArray(one) ? one : [one])),
-  )(
-    'a value that looks like a failure, such as `{ ok: false }`, logs a warning but counts as success (case %#)',
-    async (result) => {
-      const kit = await consume(optionsOf(() => result))
-      expect([kit.row(EVENT, 'h')?.status, kit.lines]).toMatchObject(['done', [{ level: 'warn', message: WARNING }]])
-      expect(JSON.stringify(kit.lines)).not.toContain('SECRET')
-    },
-  )
+  )('a failure-like value such as `{ ok: false }` succeeds with a warning (case %#)', async (result) => {
+    const kit = await consume(optionsOf(() => result))
+    expect([kit.row(EVENT, 'h')?.status, kit.lines]).toMatchObject(['done', [{ level: 'warn', message: WARNING }]])
+    expect(JSON.stringify(kit.lines)).not.toContain('SECRET')
+  })
 
   it.each([
     [{ subscribe() {}, pipe() {} }],
     [[{ subscribe() {}, pipe() {} }]],
     [{ [Symbol.for('effect/Effect')]: {} }],
     [{ '~effect/Effect': {} }],
-  ])('an Observable or an Effect logs a warning but counts as success (case %#)', async (result) => {
+  ])('an Observable or an Effect succeeds with a warning (case %#)', async (result) => {
     const kit = await consume(optionsOf(() => result))
     expect(kit.row(EVENT, 'h')?.status).toBe('done')
     expect(kit.lines).toMatchObject([{ level: 'warn', message: expect.stringContaining('lastValueFrom') }])
@@ -110,17 +107,14 @@ it.each([
   ['retryLater', () => new Error('x', { cause: later() })],
   ['retryLater', () => new Error('x', { cause: new AggregateError([later()]) })],
   ['permanentError', () => new Error('x', { cause: permanentError('no') })],
-])(
-  'a %s that is only the `cause` of the thrown error is ignored, and the event is retried as usual (case %#)',
-  async (name, error) => {
-    const kit = await consume({
-      handlers: [on('order.placed', 'h', () => Promise.reject(error()), { maxAttempts: 3 })],
-    })
-    await kit.drain()
-    expect(kit.row(EVENT, 'h')).toMatchObject({ status: 'dead', attempts: 3 })
-    expect(kit.lines.filter(({ message }) => message.startsWith(`${name} is only the cause`))).toHaveLength(1)
-  },
-)
+])('an error is retried as usual if it merely wraps a %s as its `cause` (case %#)', async (name, error) => {
+  const kit = await consume({
+    handlers: [on('order.placed', 'h', () => Promise.reject(error()), { maxAttempts: 3 })],
+  })
+  await kit.drain()
+  expect(kit.row(EVENT, 'h')).toMatchObject({ status: 'dead', attempts: 3 })
+  expect(kit.lines.filter(({ message }) => message.startsWith(`${name} is only the cause`))).toHaveLength(1)
+})
 
 describe('ctx.lambdaContext', () => {
   type Configured = Context & { config: number }
@@ -190,7 +184,7 @@ describe('returning `retryLater()` has the same effect as throwing it', () => {
     expect(await once('c', later())).toMatchObject({ status: 'later', due: clock.now() + 33_000 })
   })
 
-  it('in a handler object whose `run` method the user has replaced', async () => {
+  it('in a handler with a custom `run` method', async () => {
     const kit = await consume({
       handlers: [{ ...on('order.placed', 'h', () => {}), run: async () => later() as never }],
     })
@@ -207,23 +201,20 @@ it.each<[string, StandardSchema, StandardSchema]>([
   ['Zod', z.object({ name: z.string() }), z.object({ first: z.string() })],
   ['Valibot', v.object({ name: v.string() }), v.object({ first: v.string() })],
   ['ArkType', type({ '+': 'delete', name: 'string' }), type({ '+': 'delete', first: 'string' })],
-])(
-  'if a handler lists two %s schemas for one event type, the data is parsed with the last schema that matches',
-  async (_, ...schemas) => {
-    const handled: unknown[] = []
-    const versions = schemas.map((schema) => defineEvent({ type: 'order.placed', schema }))
-    const kit = createConsumerKit({ handlers: [on(versions, 'h', ({ data }) => handled.push(data))] })
-    await kit.send(...[{ name: 'a' }, { name: 'b', first: 'b' }, {}].map((data, n) => ({ group: 'g', n: n + 1, data })))
-    await kit.invoke()
-    expect(handled).toEqual([{ name: 'a' }, { first: 'b' }])
-    expect(kit.row({ group: 'g', n: 3 }, 'h')).toMatchObject({
-      status: 'dead',
-      failure: expect.stringMatching(/data\.first$/),
-    })
-  },
-)
+])('a handler with two schemas for one event type uses the last matching schema: %s', async (_, ...schemas) => {
+  const handled: unknown[] = []
+  const versions = schemas.map((schema) => defineEvent({ type: 'order.placed', schema }))
+  const kit = createConsumerKit({ handlers: [on(versions, 'h', ({ data }) => handled.push(data))] })
+  await kit.send(...[{ name: 'a' }, { name: 'b', first: 'b' }, {}].map((data, n) => ({ group: 'g', n: n + 1, data })))
+  await kit.invoke()
+  expect(handled).toEqual([{ name: 'a' }, { first: 'b' }])
+  expect(kit.row({ group: 'g', n: 3 }, 'h')).toMatchObject({
+    status: 'dead',
+    failure: expect.stringMatching(/data\.first$/),
+  })
+})
 
-describe('when a custom `decode` function produces an event that has two handlers,', () => {
+describe('with a custom `decode` function and two handlers,', () => {
   class Cart {
     #count = 0
     add = (): number => ++this.#count
@@ -243,7 +234,7 @@ describe('when a custom `decode` function produces an event that has two handler
     expect(counts).toEqual([1, 1])
   })
 
-  it('each handler gets its own copy of the headers, even if calling `decode` again for the second handler throws', async () => {
+  it('each handler gets its own copy of the headers, even if a second `decode` call throws', async () => {
     const decode = vi.fn((): never => expect.fail('no more'))
     decode.mockReturnValueOnce({ id: '1', source: 'old', type: 't', data: new Tally() } as never)
     const seen: unknown[] = []

@@ -26,7 +26,7 @@ async function replay(shop: WiredShop, more = {}): Promise<ops.ReplaySummary> {
 const show = async (shop: WiredShop, id = '') => (await ops.showEvent(shop.system, { id })) ?? expect.fail('not found')
 const stateOf = async (shop: WiredShop, id = '') => (await show(shop, id)).handlers[0]
 
-describe("an event that a handler's `when` filter skips", () => {
+describe("an event skipped by a handler's `when` filter", () => {
   it('is reported as handled by `verify`, `show` and the console', async () => {
     const shop = open(({ key }) => key === '2')
     const [id = '', other] = await shop.order([1, 2])
@@ -69,7 +69,7 @@ describe("an event that a handler's `when` filter skips", () => {
     expect(summary.warnings).toEqual([expect.stringContaining('`when` was false: 2 events')])
   })
 
-  it('is no longer listed as a dead letter if the filter skips it during a redrive', async () => {
+  it('is removed from the dead letters if it is skipped during a redrive', async () => {
     const shop = openWiredShop()
     await shop.order([1])
     shop.deploy({ handler: { when: () => false } })
@@ -78,7 +78,7 @@ describe("an event that a handler's `when` filter skips", () => {
     expect([await shop.listed(), shop.runs]).toEqual([[], ['pay 1']])
   })
 
-  it('causes no out-of-order warning when an earlier dead letter of its group is redriven', async () => {
+  it('causes no out-of-order warning when an earlier event in its group is redriven', async () => {
     const shop = open(({ key }) => key !== '2')
     shop.failOnly('pay 1')
     const seen: unknown[] = []
@@ -90,7 +90,7 @@ describe("an event that a handler's `when` filter skips", () => {
     expect(seen).toEqual([undefined, 'yes'])
   })
 
-  it('stays discarded if an operator discards the event while the filter runs', async () => {
+  it('stays discarded if an operator discards it while the filter is running', async () => {
     const world = openFanOut({ pages: 1, perPage: 1 })
     const id = await world.start()
     const when = async (): Promise<boolean> => !(await world.stop(id))
@@ -102,7 +102,7 @@ describe("an event that a handler's `when` filter skips", () => {
     expect((await world.totals(id))?.handlers).toEqual({ 'c/send': { discarded: 1 } })
   })
 
-  it('is counted as handled in the progress report of the fan-out that wrote it', async () => {
+  it("is counted as handled in a fan-out's totals", async () => {
     const send = { when: ({ key }: Event) => key !== 'a/0', rateLimit: { runs: 1, perSeconds: 600 } }
     const world = openFanOut({ pages: 1, send })
     const id = await world.start()
@@ -115,7 +115,7 @@ describe("an event that a handler's `when` filter skips", () => {
     ])
   })
 
-  it('still waits behind a dead letter that blocks its group, because the filter runs only afterward', async () => {
+  it('still waits if a dead letter blocks its group', async () => {
     const asked: unknown[] = []
     const shop = open(({ key }) => asked.push(key) && key === '1', { onDeadLetter: 'hold' })
     shop.failOnly('pay 1')
@@ -160,7 +160,7 @@ describe("a handler's `when` filter", () => {
     expect(await stateOf(shop, id)).toMatchObject({ status: 'dead', attempts })
   })
 
-  it('must return a boolean even on a handler object that was not created by `on`', async () => {
+  it('must return a boolean even if the handler was not created by `on`', async () => {
     const shop = openWiredShop({ handlers: [{ ...on('order.placed', 'pay', () => {}), when: (() => {}) as never }] })
     const [id] = await shop.order([1])
     expect((await stateOf(shop, id))?.failure).toContain('has returned undefined')
@@ -196,7 +196,7 @@ describe("a handler's `when` filter", () => {
     expect(() => on('t', 'a', () => {}, { when: false })).toThrow('when must be a function')
   })
 
-  it('makes `createConsumer` throw if a custom ledger has no `decline` method to record skipped events', () => {
+  it('makes `createConsumer` throw if a custom ledger has no `decline` method', () => {
     const { decline: _, ...ledger } = createLedger({ tableName: 'ledger' })
     const handlers = [on('t', 'a', () => {}, { when: () => true })]
     expect(() => createConsumer({ name: 'c', ledger, handlers })).toThrow('if a handler has `when`')

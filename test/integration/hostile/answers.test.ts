@@ -61,7 +61,7 @@ describe.each(NONSENSE)('when an AWS client misbehaves (result: %s),', (_, answe
       expect(await statusesOf(createEventBridgePublisher({ client, busName: 'bus' }))).toEqual(FAILED)
   })
 
-  it('the consumer does not conclude that its receipt handles are invalid', async () => {
+  it("the consumer's SQS adapter does not report its receipt handles as invalid", async () => {
     const queue = createSqsQueue({ client: clientOf(answer), queueUrl, deadLetterQueueUrl })
     const outcomes = await queue.setVisibility(
       '',
@@ -73,7 +73,7 @@ describe.each(NONSENSE)('when an AWS client misbehaves (result: %s),', (_, answe
     expect(textOf([await queue.deadLetter(copy)])).not.toContain(SECRET)
   })
 
-  it('the ledger reports `unavailable` instead of granting an unconfirmed claim', async () => {
+  it('the ledger returns `unavailable` for every lock that DynamoDB did not confirm', async () => {
     const ledger = createLedger({ client: clientOf(answer), tableName: 'ledger', clock: testClock() })
     const backoff = { firstSeconds: 5, capSeconds: 300 }
     const claim = { name: 'shop/rerun', round: 1, lease: 2e12, alone: false, maxAttempts: 8, backoff }
@@ -127,7 +127,7 @@ it.each<[title: string, answer: object, accepted: readonly number[]]>([
   ],
   ['a failure without a code', { Successful: ids('0'), Failed: ids('1', '2') }, [0]],
 ])(
-  'the SQS publisher counts only clearly successful entries as sent when a SendMessageBatch response has %s',
+  'the SQS publisher reports only confirmed entries as sent when the batch response has %s',
   proves('entry-refused-in-200'),
   async (_, answer, accepted) => {
     const statuses = await statusesOf(createSqsPublisher({ client: clientOf(() => answer), queueUrl }))

@@ -74,7 +74,7 @@ it.each<[title: string, value: unknown]>([
   ['a getter', Object.defineProperty({}, 'a', { get: fail, enumerable: true })],
   ['a toJSON', { toJSON: fail }],
   ['a proxy', untouchable()],
-])('serialization passes the error on if event data has %s that throws', (_, value) => {
+])('serialization rethrows an error thrown from inside the event data: %s', (_, value) => {
   expect(() => jsonText(value, 'data')).toThrow(SECRET)
 })
 

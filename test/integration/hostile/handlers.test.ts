@@ -56,7 +56,7 @@ async function diesAlone(misbehave: Handle) {
 }
 
 describe('a handler', () => {
-  it.each(THROWN)('that throws %s does not affect other events', async (_, make) => {
+  it.each(THROWN)('does not affect other events when it throws %s', async (_, make) => {
     const failing = () => {
       throw make()
     }
@@ -139,7 +139,7 @@ describe('a broken schema validator', () => {
       () => ({ issues: [{ message: SECRET, path: [null, Symbol('x'), { key: 1 }, ''] }] }),
     ],
     ['mutates the data and then rejects', (value) => Promise.reject(Object.assign(value as object, { n: 0 }))],
-  ])('that %s does not affect other handlers or events', async (_, validate) => {
+  ])('does not affect other handlers or events when it %s', async (_, validate) => {
     const Strange = defineEvent({ type: 'strange', schema: broken(validate) })
     const handled: unknown[] = []
     const kit = createConsumerKit({

@@ -110,7 +110,7 @@ const recordOf = (parts: object, body = bodyOf({ n: 2 })) => ({
 })
 
 describe('an SQS message', () => {
-  it.each(UNREADABLE)('is dead-lettered unchanged if its body is %s', proves('poison-record'), async (_, ...bodies) => {
+  it.each(UNREADABLE)('never reaches a handler if its body is %s', proves('poison-record'), async (_, ...bodies) => {
     for (const body of bodies) {
       const { hand, handled, deadLetters, lines } = kit()
       // The DLQ rejects a body that is empty, too large or invalid Unicode. Such a message becomes the only batch item
@@ -123,7 +123,7 @@ describe('an SQS message', () => {
     }
   })
 
-  it.each(ODD_PARTS)('with %s is handled like any other', async (_, ...odd) => {
+  it.each(ODD_PARTS)('is handled normally even if it has %s', async (_, ...odd) => {
     for (const parts of odd) {
       const { hand, handled, deadLetters } = kit()
       expect(await hand(recordOf(parts))).toEqual([])
@@ -132,18 +132,15 @@ describe('an SQS message', () => {
     }
   })
 
-  it.each(ODD_NAMES)(
-    'goes to the DLQ if the attribute that selects the handlers for a redrive lists %s',
-    async (_, ...odd) => {
-      for (const handlers of odd) {
-        const { hand, handled, deadLetters, store } = kit()
-        expect(await hand(recordOf(rerun({ round: 1, handlers })))).toEqual([])
-        expect(handled).toEqual([GOOD])
-        expect(deadLetters()).toMatchObject([{ rerun: { handlers: ['shop/-'] } }])
-        expect(store.all().length).toBe(2)
-      }
-    },
-  )
+  it.each(ODD_NAMES)('goes to the DLQ if its redrive attribute lists %s', async (_, ...odd) => {
+    for (const handlers of odd) {
+      const { hand, handled, deadLetters, store } = kit()
+      expect(await hand(recordOf(rerun({ round: 1, handlers })))).toEqual([])
+      expect(handled).toEqual([GOOD])
+      expect(deadLetters()).toMatchObject([{ rerun: { handlers: ['shop/-'] } }])
+      expect(store.all().length).toBe(2)
+    }
+  })
 
   it('is sent to the DLQ without its malformed message attributes', async () => {
     const { hand, sqs } = kit()
@@ -172,7 +169,7 @@ describe('an SQS message', () => {
     expect(deadLetters()).toMatchObject([{ rerun: { handlers: ['shop/-'] } }])
   })
 
-  it('whose data is nested 100,000 levels deep is dead-lettered without retries', async () => {
+  it('is dead-lettered without retries if its data is nested 100,000 levels deep', async () => {
     const { hand, handled, deadLetters } = kit()
     const data = `${'['.repeat(1e5)}${']'.repeat(1e5)}`
     expect(await hand(recordOf({}, cloudEvent({ data: 0 }).replace(/0}$/, `${data}}`)))).toEqual([])

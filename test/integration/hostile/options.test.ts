@@ -83,7 +83,7 @@ it.each(
     transact: outbox.transact,
     collect: outbox.collect,
   }),
-)('`%s` throws an OutboxError for each of a range of invalid arguments', (name, call) =>
+)('a public function throws an OutboxError for invalid arguments: %s', (name, call) =>
   expectOnly(VALID[name] ?? [], call),
 )
 

@@ -43,7 +43,7 @@ const ACCEPTED = { status: 'accepted' }
 const all = (state: string) => Array(ROWS.length).fill(state)
 
 describe('a faulty custom destination of the relay', () => {
-  it.each(UNCLEAR)('that %s does not block other destinations', async (_, publish) => {
+  it.each(UNCLEAR)('does not block other destinations when it %s', async (_, publish) => {
     const { world, states } = await relayTo({ publish })
     expect(world.queue.delivered).toHaveLength(ROWS.length)
     expect(states).toEqual(all('pending'))
@@ -55,7 +55,7 @@ describe('a faulty custom destination of the relay', () => {
     ['a reason that is not text', { toString: fail }],
     ['an empty reason', ''],
     ['a reason of a megabyte and control characters', `\u0000\ud800${'x'.repeat(1_000_000)}`],
-  ])('that rejects events with %s still produces readable dead letters', async (_, reason) => {
+  ])('produces dead letters with a short, printable reason when it rejects events with %s', async (_, reason) => {
     const { world, states } = await relayTo({ publish: each({ status: 'refused', reason }) })
     expect(states).toEqual(all('dead'))
     for (const { failure } of world.store.all()) {
@@ -76,7 +76,7 @@ describe('a faulty custom destination of the relay', () => {
     }
   })
 
-  it('still receives every event if it declares invalid batch limits or returns more results than messages', async () => {
+  it('still receives every event despite invalid batch limits or surplus results', async () => {
     for (const limit of [0, Number.NaN]) {
       const odd = { maxEntries: limit, maxBytes: limit, publish: each(ACCEPTED) }
       expect((await relayTo(odd)).states).toEqual(all('relayed'))

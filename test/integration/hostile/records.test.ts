@@ -63,16 +63,20 @@ const TAKEN: ReadonlyArray<[title: string, ...records: StreamRecord[]]> = [
 ]
 
 describe('a DynamoDB stream record', () => {
-  it.each(IGNORED)('%s is ignored by the relay', proves('poison-record'), async (_, ...odd) => {
-    const world = createRelayWorld()
-    world.store.put(GOOD)
-    expect(await world.relayRecords([...(odd as StreamRecord[]), recordOf(GOOD)])).toEqual([])
-    expect(world.queue.delivered).toHaveLength(1)
-    expect(stateOf(world.store.get(keyOfRow(GOOD)))).toBe('relayed')
-  })
+  it.each(IGNORED)(
+    'is ignored by the relay if it is malformed or irrelevant: a record %s',
+    proves('poison-record'),
+    async (_, ...odd) => {
+      const world = createRelayWorld()
+      world.store.put(GOOD)
+      expect(await world.relayRecords([...(odd as StreamRecord[]), recordOf(GOOD)])).toEqual([])
+      expect(world.queue.delivered).toHaveLength(1)
+      expect(stateOf(world.store.get(keyOfRow(GOOD)))).toBe('relayed')
+    },
+  )
 
   it.each(TAKEN)(
-    "%s still makes the relay send the row's event exactly once",
+    'is relayed exactly once if it still identifies an outbox row: a record %s',
     proves('hint-before-row'),
     async (_, ...odd) => {
       for (const record of odd) {
@@ -91,7 +95,7 @@ describe('a DynamoDB stream record', () => {
     expect(world.store.all()).toEqual([])
   })
 
-  it('that cannot be relayed and has no `SequenceNumber` to report makes Lambda retry the whole batch', async () => {
+  it('without a `SequenceNumber` makes Lambda retry the whole batch if relaying fails', async () => {
     const world = createRelayWorld()
     world.store.fail('readGroup')
     const record = recordOf(orderedRow('g', 1))

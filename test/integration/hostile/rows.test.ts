@@ -98,7 +98,7 @@ describe.each(['stream', 'sweeper'] as const)('an outbox row found through the %
   }
 
   it.each(MALFORMED)(
-    'is dead-lettered without affecting other rows if its %s is invalid',
+    'is not sent, and does not block other rows, if it has an invalid %s',
     proves('undecodable-row'),
     async (name, ...images) => {
       for (const image of images) {
@@ -120,7 +120,7 @@ describe.each(['stream', 'sweeper'] as const)('an outbox row found through the %
     expect(statesIn(world, [image, GOOD])).toEqual(['relayed', 'relayed'])
   })
 
-  it('is left pending if it was written in another Region or by a newer release with an unknown row format', async () => {
+  it('is left pending if it comes from another Region or has a newer row format', async () => {
     const newer = odd({ v: { N: '2' }, body: { M: {} } })
     const elsewhere = unorderedRow('elsewhere', { region: 'eu-west-1', extra: { body: undefined } })
     const world = await relayed(newer, elsewhere, GOOD)
@@ -128,7 +128,7 @@ describe.each(['stream', 'sweeper'] as const)('an outbox row found through the %
     expect(world.counts.get('newerRows')).toBe(1)
   })
 
-  it('is not confused with another row whose `pk` and `sk` join to the same string', async () => {
+  it('is not confused with another row that has the same concatenated `pk` and `sk`', async () => {
     const keys = [
       ['a b', 'c'],
       ['a', 'b c'],
@@ -157,23 +157,20 @@ it.each([
   ['before its first row', (n: number) => `0000000000000000${n}`],
   ['after its last row', (n: number) => `9${n}`],
   ['whose sort keys are as long as a sequence number', (n: number) => `00000000000000${n}x`.slice(-16)],
-])(
-  "the sweeper still sends a group's events if the group's partition also has 60 unrelated items %s",
-  async (_, sk) => {
-    const world = createRelayWorld()
-    for (let n = 10; n < 70; n++) world.store.put(foreign('G#shop/g', sk(n)))
-    const rows = [relayedRow(orderedRow('g', 1)), orderedRow('g', 2)]
-    for (const image of rows) world.store.put(image)
-    for (let sweeps = 0; sweeps < 3; sweeps++) await sweepLater(world)
-    expect(statesIn(world, rows)).toEqual(['relayed', 'relayed'])
-    const ofGroup = world.queue.delivered.filter(({ groupId }) => groupId === 'shop/g')
-    expect(ofGroup).toMatchObject([{ deduplicationId: eventId({ source: 'shop', group: 'g', sequence: 2 }) }])
-  },
-)
+])("the sweeper still sends a group's events if the partition holds 60 unrelated items %s", async (_, sk) => {
+  const world = createRelayWorld()
+  for (let n = 10; n < 70; n++) world.store.put(foreign('G#shop/g', sk(n)))
+  const rows = [relayedRow(orderedRow('g', 1)), orderedRow('g', 2)]
+  for (const image of rows) world.store.put(image)
+  for (let sweeps = 0; sweeps < 3; sweeps++) await sweepLater(world)
+  expect(statesIn(world, rows)).toEqual(['relayed', 'relayed'])
+  const ofGroup = world.queue.delivered.filter(({ groupId }) => groupId === 'shop/g')
+  expect(ofGroup).toMatchObject([{ deduplicationId: eventId({ source: 'shop', group: 'g', sequence: 2 }) }])
+})
 
-describe("an outbox row that another program wrote without `due`, the sort key of the sweeper's GSI,", () => {
+describe('an outbox row without the GSI sort key `due`', () => {
   it.each(['its mark failed', 'no queue accepted it'])(
-    'gets a `due` value if it stays pending, so that the sweeper finds it later (reason: %s)',
+    'is given a `due` value so that the sweeper can retry it (reason: %s)',
     async (reason) => {
       const world = createRelayWorld()
       const image = foreign('a', 'b')
@@ -188,7 +185,7 @@ describe("an outbox row that another program wrote without `due`, the sort key o
     },
   )
 
-  it('becomes a batch item failure if the relay can neither mark it as relayed nor add `due`', async () => {
+  it('becomes a batch item failure if the relay cannot update the row', async () => {
     const world = createRelayWorld()
     world.store.fail('markRelayed')
     world.store.fail('schedule')
@@ -196,10 +193,10 @@ describe("an outbox row that another program wrote without `due`, the sort key o
   })
 })
 
-describe('`readRow`, the parser for outbox rows,', () => {
+describe('the outbox row parser `readRow`', () => {
   const regions = new Set([REGION])
 
-  it('never throws, and never returns a pending row that SQS would reject, whatever the item contains', () => {
+  it('neither throws nor returns a row that SQS would reject, given arbitrary items', () => {
     const attribute = fc.oneof(
       json,
       fc.constant(undefined),
@@ -227,7 +224,7 @@ describe('`readRow`, the parser for outbox rows,', () => {
     )
   })
 
-  it('derives different event ids for rows that have no `id` and different primary keys', () => {
+  it('derives distinct event ids from distinct primary keys when rows have no `id`', () => {
     const part = fc.string({ unit: fc.constantFrom('|', 'a', 'b', ' '), minLength: 1, maxLength: 5 })
     const key = fc.tuple(part, part)
     const idOf = ([pk, sk]: readonly [string, string]) => {

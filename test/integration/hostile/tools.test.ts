@@ -110,7 +110,7 @@ describe('a consumer', () => {
   })
 })
 
-describe('the default logger, which writes to `console`,', () => {
+describe('the default console logger', () => {
   it('logs valid JSON even if fields contain a BigInt, a cycle or a throwing getter', () => {
     const warn = vi.spyOn(console, 'warn').mockImplementation(() => {})
     const cycle: Record<string, unknown> = {}

@@ -26,7 +26,7 @@ it('the consumer and operator commands use strongly consistent reads for event s
 /** Simulates a throttled BatchGetItem, which succeeds but returns every key in `UnprocessedKeys`. */
 const throttled: Trouble = async (_, { input }) => ({ Responses: {}, UnprocessedKeys: Object(input).RequestItems })
 
-it('a throttled ledger read does not let an event overtake the dead letter that blocks its group', async () => {
+it('a group stays blocked by its dead letter when a ledger read is throttled', async () => {
   const shop = openWiredShop({ handler: { onDeadLetter: 'hold' } })
   await shop.order([1], 'g')
   shop.fix()
@@ -37,7 +37,7 @@ it('a throttled ledger read does not let an event overtake the dead letter that 
   expect([shop.done, await shop.listed()]).toEqual([[], ['1 dead', '2 parked']])
 })
 
-it("a handler's error is not stored for an event that `forget` has erased, even if the erasure check is throttled", async () => {
+it("a handler's error is not stored for an erased event, even if the erasure check is throttled", async () => {
   const shop = openWiredShop({ handler: { maxAttempts: 8 } })
   await shop.write({ key: 'k' })
   await shop.relayPending()

@@ -14,7 +14,7 @@ const LOGGED = {
   detail: 'AccessDenied: not authorized to perform: dynamodb:PartiQLInsert for …',
 }
 
-it("a consumer logs why DynamoDB rejected a PartiQL statement on the ledger, with the event's key redacted", async () => {
+it("a consumer logs why DynamoDB rejected a PartiQL statement, with the event's key redacted", async () => {
   const shop = openWiredShop()
   shop.consumer.once(asks('BatchExecuteStatement'), refusal)
   await shop.order(['ann@example.com'])
@@ -49,7 +49,7 @@ it.for(['runWorker', 'createClaimer'])(
   },
 )
 
-it('a parameter value that DynamoDB repeats without quotes in an error message is redacted from the log', async () => {
+it('an unquoted value in a DynamoDB error message is redacted from the log', async () => {
   const shop = openWiredShop()
   const refused = { Error: { Code: 'ValidationError', Message: 'Invalid value ann@example.com' } }
   shop.consumer.once(asks('BatchExecuteStatement'), async () => ({ Responses: [refused] }))

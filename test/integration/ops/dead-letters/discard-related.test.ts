@@ -42,8 +42,8 @@ async function openHeld() {
   return Object.assign(world, { id })
 }
 
-describe('discardRelated, which stops a fan-out,', () => {
-  it('discards the unfinished follow-up events of only the given parent event', async () => {
+describe('stopping a fan-out with `discardRelated`', () => {
+  it("discards the given event's unfinished follow-up events, and no others", async () => {
     const world = openFanOut({ mail: (n) => ({ group: `g${n % 2}`, source: 'https://mail.example/a' }) })
     const { shop } = world
     world.onSend = (key) => ['a/0', 'a/1'].includes(key) || later()
@@ -67,7 +67,7 @@ describe('discardRelated, which stops a fan-out,', () => {
     })
   })
 
-  it('keeps a discarded scheduled event marked as discarded in the ledger until 30 days after it is due', async () => {
+  it('remembers the discard of a scheduled event until 30 days after the event is due', async () => {
     const world = openFanOut({ pages: 1, mail: () => ({ deliverAt: new Date(world.shop.clock.now() + 200 * DAY) }) })
     const id = await world.start()
     expect(await world.totals(id)).toMatchObject({ unfinished: 5, outbox: { scheduled: 5 } })
@@ -77,7 +77,7 @@ describe('discardRelated, which stops a fan-out,', () => {
     expect(days).toEqual(Array(5).fill(230))
   })
 
-  it('also discards follow-up events that are committed while the command is running', async () => {
+  it('also discards follow-up events that are committed in the meantime', async () => {
     const world = openFanOut()
     const { shop } = world
     world.beforePage = (page) => page === 1 && later()
@@ -95,7 +95,7 @@ describe('discardRelated, which stops a fan-out,', () => {
     expect([world.started, (await world.totals(id))?.effects]).toEqual([[], 15])
   })
 
-  it('prevents a fan-out handler that is still running from committing its next page', async () => {
+  it('prevents a running fan-out handler from committing its next page', async () => {
     const world = openFanOut()
     const results: unknown[] = []
     const id = await world.shop.write({ key: 'a' })
@@ -105,7 +105,7 @@ describe('discardRelated, which stops a fan-out,', () => {
     expect([world.started, (await world.totals(id))?.effects]).toEqual([[], 10])
   })
 
-  it('does not discard an unrelated event that merely names the parent event in its correlation headers', async () => {
+  it("spares an unrelated event that has the fan-out's correlation id", async () => {
     const world = openFanOut({ pages: 1 })
     const id = await world.start()
     await world.shop.write({ type: 'mail.due', key: 'reset', headers: { correlationid: id, causationid: id } })
@@ -114,7 +114,7 @@ describe('discardRelated, which stops a fan-out,', () => {
     expect(world.started).toEqual(['reset'])
   })
 
-  it('does not let discarded events escape from behind a dead letter if it is interrupted and rerun', async () => {
+  it("never lets the fan-out's blocked events run, even if the command is interrupted and rerun", async () => {
     await atEachRequest(
       openHeld,
       ({ shop }) => shop.operator,
@@ -133,7 +133,7 @@ describe('discardRelated, which stops a fan-out,', () => {
   })
 
   it.each(['dead', 'redriven'])(
-    "leaves a group blocked behind its first event (state: %s) if discarding the group's later events fails",
+    'keeps a blocked group blocked if the discard fails partway (first event: %s)',
     async (state) => {
       const world = openFanOut({ pages: 1, perPage: 30, send: { onDeadLetter: 'hold' }, mail: () => ({ group: 'g' }) })
       const { shop } = world
@@ -151,7 +151,7 @@ describe('discardRelated, which stops a fan-out,', () => {
     },
   )
 
-  it('discards events only for the selected handler, so that other handlers still receive them', async () => {
+  it('discards events only for the selected handler', async () => {
     const world = openFanOut({ audit: true })
     const result = await world.stop(await world.start(), { handler: 'c/send' })
     expect(result).toMatchObject({ stopped: true, rows: 20, spared: { 'c/audit': { 'not started': 20 } } })
@@ -159,7 +159,7 @@ describe('discardRelated, which stops a fan-out,', () => {
     expect([world.started.length, world.audited.length]).toEqual([0, 20])
   })
 
-  it('reports that it could not stop the fan-out if the handler that writes the events was not selected', async () => {
+  it('returns `stopped: false` if the `handler` option excludes the fan-out handler itself', async () => {
     const world = openFanOut()
     world.beforePage = (page) => page === 1 && later()
     const id = await world.start()
@@ -168,7 +168,7 @@ describe('discardRelated, which stops a fan-out,', () => {
     expect(await world.stop(id, { handler: 'c/send' })).toMatchObject(failure('c/fan is spared'))
   })
 
-  it('reports that the fan-out may continue if an event went to an unknown destination, such as an event bus', async () => {
+  it('returns `stopped: false` if an event went to an unknown destination, such as an event bus', async () => {
     const world = openFanOut()
     const first = await world.shop.write({ key: 'first' })
     await world.shop.relayPending()
@@ -200,7 +200,7 @@ describe('discardRelated, which stops a fan-out,', () => {
     expect(await verify(world.shop.system, { onEstimate: () => true })).toMatchObject({ ok: true })
   })
 
-  it("leaves a crashed handler's message in the queue, and `forget` still reports that message", async () => {
+  it("does not stop `forget` from reporting a crashed handler's queued message", async () => {
     const world = openFanOut({ pages: 1, perPage: 1 })
     const { shop } = world
     const id = await world.start()
@@ -214,7 +214,7 @@ describe('discardRelated, which stops a fan-out,', () => {
     )
   })
 
-  it('also discards a follow-up event whose message is still queued after `forget` erased its stored data', async () => {
+  it('also discards a follow-up event that is still queued after `forget` has erased it', async () => {
     const world = openFanOut({ pages: 1 })
     const id = await world.start()
     await world.shop.relayPending()
@@ -224,7 +224,7 @@ describe('discardRelated, which stops a fan-out,', () => {
     expect(world.started).toEqual([])
   })
 
-  it('also discards a second-level follow-up event that is committed while the command is running', async () => {
+  it('also discards a second-level follow-up event that is committed in the meantime', async () => {
     const sent: unknown[] = []
     const writes = (from: string, type: string, isPaged: boolean) =>
       on(from, type, (_, ctx) =>
@@ -244,7 +244,7 @@ describe('discardRelated, which stops a fan-out,', () => {
     expect(sent).toEqual([])
   })
 
-  it('also discards the events for a handler that was deployed after they were queued', async () => {
+  it('also discards queued events for a newly deployed handler', async () => {
     const world = openFanOut({ pages: 1 })
     const { shop } = world
     world.onSend = later
@@ -260,7 +260,7 @@ describe('discardRelated, which stops a fan-out,', () => {
     expect(world.audited).toEqual(['other'])
   })
 
-  it('discards follow-up events even without access to the outbox table', async () => {
+  it('works even if no outbox table is configured', async () => {
     const world = openFanOut({ pages: 1 })
     const { shop } = world
     const id = await world.start()
@@ -271,7 +271,7 @@ describe('discardRelated, which stops a fan-out,', () => {
     expect(world.started).toEqual([])
   })
 
-  it('reports that the fan-out may continue if it cannot find out where a follow-up event was sent', async () => {
+  it("returns `stopped: false` if it cannot look up an event's destinations", async () => {
     const world = openFanOut({ pages: 1, mail: () => ({ type: 'for.others' }) })
     const id = await world.start()
     const { outboxTable: _, ...withoutOutbox } = world.shop.system
@@ -298,7 +298,7 @@ describe('discardRelated, which stops a fan-out,', () => {
     expect(started).toEqual([1])
   })
 
-  it('reports that the fan-out may continue if an older version of the relay did not record where it sent the events', async () => {
+  it('returns `stopped: false` if an older relay did not record the destinations', async () => {
     const { shop, start, stop } = openFanOut({ pages: 1 })
     const id = await start()
     await shop.relayPending()
@@ -306,14 +306,14 @@ describe('discardRelated, which stops a fan-out,', () => {
     expect(await stop(id)).toMatchObject({ stopped: false, rows: 5 })
   })
 
-  it('reports that the fan-out may continue if the event is meant for a polling worker that has never run', async () => {
+  it("returns `stopped: false` if the event's polling worker has never run", async () => {
     const world = openWiredWorkers()
     await world.write({ key: 'a' })
     const result = await world.answered(discardRelated(world.system, { source: 'shop', key: 'a' }, WHY))
     expect(result).toMatchObject({ stopped: false, rows: 0 })
   })
 
-  it('reports that the fan-out may continue if IAM denies reading which handlers a consumer has', async () => {
+  it("returns `stopped: false` if IAM denies reading a consumer's handler list", async () => {
     const shop = openWiredShop({
       consumers: ['c', 'other'],
       each: { other: { ignore: ['order.placed'], handlers: [on('user.added', 'greet', () => {})] } },
@@ -326,7 +326,7 @@ describe('discardRelated, which stops a fan-out,', () => {
     expect(result).toMatchObject({ stopped: false, rows: 1 })
   })
 
-  it("keeps a newly deployed handler from running the fan-out's events when SQS redelivers them", async () => {
+  it("keeps a newly deployed handler from running the fan-out's redelivered events", async () => {
     const { shop, start, handlers: before } = openFanOut({ pages: 1, mail: () => ({ group: 'g' }) })
     const id = await start()
     await shop.run()
@@ -339,7 +339,7 @@ describe('discardRelated, which stops a fan-out,', () => {
     expect([result.stopped, result.rows, texted]).toEqual([true, 5, []])
   })
 
-  it('gives up and reports failure if events are still unfinished after it has tried five times to discard them', async () => {
+  it('returns `stopped: false` if events remain after five passes', async () => {
     const world = openFanOut({ pages: 1 })
     const { rows, operator } = world.shop
     const id = await world.start()
@@ -349,7 +349,7 @@ describe('discardRelated, which stops a fan-out,', () => {
     expect(await world.stop(id)).toMatchObject({ stopped: false, problems: [expect.stringContaining('5 passes')] })
   })
 
-  it('reports that the fan-out may continue when the caller aborts it with an AbortSignal', async () => {
+  it('returns `stopped: false` when its AbortSignal is aborted', async () => {
     const world = openFanOut({ pages: 3, perPage: 50 })
     const id = await world.start()
     const stop = new AbortController()
@@ -376,7 +376,7 @@ describe('discardRelated, which stops a fan-out,', () => {
 
   // Set FAN_OUT_PAGES=2000 to test with 100,000 follow-up events.
   const pages = Number(process.env['FAN_OUT_PAGES'] ?? (TRIES_ALL ? 200 : 20))
-  it('needs at most 1,500 requests to discard 10,000 follow-up events', {
+  it('needs at most 1,500 requests per 10,000 follow-up events', {
     timeout: 600_000,
   }, async () => {
     const world = openFanOut({ pages, perPage: 50 })
@@ -441,7 +441,7 @@ describe('selecting dead letters by their parent event', () => {
   })
 })
 
-it('`discard --retrying` reports how many messages it could not discard because no handler has received them yet', async () => {
+it('`discard --retrying` reports how many queued messages it could not discard', async () => {
   const world = openFanOut({ mail: (n) => ({ group: `g${n % 2}` }) })
   world.onSend = later
   await world.start()
@@ -450,7 +450,7 @@ it('`discard --retrying` reports how many messages it could not discard because 
   expect(summary).toMatchObject({ done: 2, onlyQueued: [{ consumer: 'c', messages: 18 }] })
 })
 
-it("`walkAllEffects` reports an incomplete result when an event has more follow-up events than the caller's maximum", async () => {
+it('`walkAllEffects` reports an incomplete result if the follow-up events exceed the given maximum', async () => {
   const world = openFanOut()
   const id = await world.start()
   const system = checkSystem('test', world.shop.system)
@@ -471,10 +471,10 @@ it("`show` warns and omits a fan-out's event counts if IAM denies reading the le
   ])
 })
 
-describe('`verify`, after a fan-out was discarded,', () => {
+describe('`verify` after a fan-out was discarded', () => {
   const ALL = { onEstimate: () => true }
 
-  it('does not resend the discarded events to a handler that is deployed later', async () => {
+  it('does not resend the discarded events to a newly deployed handler', async () => {
     const { shop, start, stop, totals } = openFanOut()
     const id = await start()
     await stop(id)
@@ -488,7 +488,7 @@ describe('`verify`, after a fan-out was discarded,', () => {
     expect([sent, events, (await totals(id))?.unfinished]).toEqual([['reset'], [], 0])
   })
 
-  it('still reports the events that were lost for another handler, which the discard did not include', async () => {
+  it('still reports lost events for a handler that was excluded from the discard', async () => {
     const { shop, start, stop } = openFanOut({ audit: true, pages: 1 })
     await stop(await start(), { handler: 'c/send' })
     await shop.relayPending()
