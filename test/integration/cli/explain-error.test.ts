@@ -69,7 +69,7 @@ it.each<readonly string[]>([
   ['doctor', '--fix', '--yes'],
   ['console', 'shop', 'order/1'],
   ['install', '--yes'],
-])('`%s` names the missing IAM permission, but not the IAM user, when access is denied', async (...argv) => {
+])('an access-denied error names the missing IAM permission but not the user (command: %s)', async (...argv) => {
   refuse('AccessDeniedException', DENIED)
   const text = await said(...argv)
   expect(text).toMatch(/Missing permission: ssm:GetParametersByPath on arn:aws:ssm\S+outbox\. Ask for it/)
@@ -117,7 +117,7 @@ it.each<[string, unknown, RegExp]>([
   expect(explainError(error)).toMatch(text)
 })
 
-it('the error lists the deployed outboxes when the CLI cannot tell which to use', async () => {
+it('lists the deployed outboxes if --system is missing or matches none of them', async () => {
   const of = (name: string) => ({
     Name: `${SYSTEMS_PATH}${name}`,
     Value: JSON.stringify({ kind: 'outbox', outboxTable: `${name}-table`, relay: 'relay', sweeper: 'sweeper' }),

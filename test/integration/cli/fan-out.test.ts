@@ -31,7 +31,7 @@ async function openBacklog() {
   }
 }
 
-it("`list` still shows a failed event's error while its retry waits for the handler's rate limit", async () => {
+it("`list` shows a failed event's error while a rate limit delays the retry", async () => {
   const { code, words } = await (await openBacklog())('list --state retrying')
   expect(code).toBe(0)
   expect(words).toMatch(/shop\/send, failed: Error: no credit. Its retry is waiting .* 1 of them has failed/)
@@ -67,7 +67,7 @@ it('`discard --related` exits with 1 when a DynamoDB write is denied', async () 
   expect(await type(line)).toEqual({ code: 0, words: expect.stringContaining('4 rows discarded') })
 })
 
-it('`discard --related` warns when it cannot tell which handler will receive a scheduled follow-up event', async () => {
+it('`discard --related` warns about a scheduled follow-up event that has no known handler', async () => {
   const events = [{ source: 'mail', type: 'mail', data: {}, deliverAt: new Date(Date.now() + 60 * MINUTE) }]
   const handlers = [on('order.placed', 'fan-out', (_, ctx) => ctx.commit([], { events }))]
   const world = await openCommanded(engine.client, { shop: { handlers } })

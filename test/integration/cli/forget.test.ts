@@ -14,7 +14,7 @@ beforeAll(async () => {
 })
 afterAll(() => engine.stop())
 
-it('`forget --related` warns when one of the follow-up events to be erased is a dead letter', async () => {
+it('`forget --related` warns before erasing a follow-up event that is a dead letter', async () => {
   const effect = (type: string, key: string) => ({ source: 'shop', type, key, data: {} })
   const mails = Array.from({ length: 30 }, (_, n) => effect('mail', `mail-${n}`))
   const later = { ...effect('mail', 'reminder'), deliverAt: Date.now() + DAY }
@@ -68,7 +68,7 @@ async function openQueuedMails() {
   return { id, finish, type: async (line: string) => (await type(line)).replace(/\s+/g, ' ') }
 }
 
-it('an erased event that is already in the queue is still handled, unless `forget` is run with --undelivered', async () => {
+it('`forget` stops an already queued event from being handled only with --undelivered', async () => {
   const { id, type, finish } = await openQueuedMails()
   const warning = '! 1 event is sent, but not started. shop/send will still run'
   expect(JSON.parse(await type('forget mail a --json')).events).toMatchObject([
@@ -90,7 +90,7 @@ it('an erased event that is already in the queue is still handled, unless `forge
   expect(await type('show mail a')).not.toContain('not finished by')
 })
 
-it('a dry run of `forget --undelivered` says how many queued events the erasure would keep from being handled', async () => {
+it('a dry run of `forget --undelivered` counts the queued events that would never be handled', async () => {
   const { type, finish } = await openQueuedMails()
   const plan = await type('forget shop spring --related --undelivered')
   expect(plan).toContain('shop/send: 3 not started')
@@ -99,7 +99,7 @@ it('a dry run of `forget --undelivered` says how many queued events the erasure 
   expect(await finish()).toEqual([])
 })
 
-it('when erasing one event of a fan-out, `forget` does not suggest also erasing the event that started the fan-out', async () => {
+it('`forget` on one event of a fan-out does not suggest erasing the parent event', async () => {
   const { id, type } = await openQueuedMails()
   const plan = await type('forget mail a')
   expect(plan).toContain(`They are about others too, and are kept: ${id}`)
@@ -111,7 +111,7 @@ it.each([
   ['has finished with only this follow-up event', undefined, undefined],
   ['started a fan-out in pages', 1, true],
 ])(
-  "`forget` says whether the erased event's parent may have other follow-up events (the parent %s)",
+  '`forget` reports whether the parent event may have other follow-up events (the parent %s)',
   async (_, next, shared) => {
     const fanOut = on('order.placed', 'fan-out', (_, ctx) =>
       ctx.cursor ? undefined : ctx.commit([], { events: [{ source: 'mail', type: 'mail', key: 'a', data: {} }], next }),
@@ -123,7 +123,7 @@ it.each([
   },
 )
 
-it('`forget` reports that an event is still in the queue even if the consumer has never run', async () => {
+it('`forget` reports an event as queued even if the consumer has never run', async () => {
   const shop = openWiredShop()
   const id = await shop.write({ key: 'a' })
   await shop.relayPending()

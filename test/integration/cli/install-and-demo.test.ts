@@ -14,7 +14,7 @@ describe('`install`', () => {
       /another machine/,
     ],
     ['an endpoint that is not a URL', ['--endpoint', 'here'], {}, /must be a URL/],
-  ])('refuses to create tables when run without --yes against %s', async (_, more, env, message) => {
+  ])('refuses an invalid or remote endpoint when run without --yes: %s', async (_, more, env, message) => {
     const refused = { code: EXIT.refused, out: '', err: expect.stringMatching(message) }
     expect(await runCommand(['install', ...more], env)).toEqual(refused)
   })

@@ -161,7 +161,7 @@ it('`map` lists event types and handlers from source files alone, without callin
     expect(await runCommand(['map', ...wrong])).toMatchObject({ code: 2, out: '' })
 })
 
-it('`map` shows which handler writes an event type, based on the `emits` option in the source files', async () => {
+it('`map` reads the `emits` option to show which handler writes an event type', async () => {
   const { code, out } = await runCommand([
     'map',
     ...['payment', 'mail'].map((name) => `examples/three-services/${name}.ts`),
@@ -171,7 +171,7 @@ it('`map` shows which handler writes an event type, based on the `emits` option 
   expect(out.match(/.* is written by .*/g)).toEqual(['order.paid is written by payment/charge.'])
 })
 
-it('`map` does not invoke the exported Lambda handler of a source file that is not a consumer', async () => {
+it('`map` never invokes a Lambda handler that is not a consumer', async () => {
   const trace = join(folder, 'called')
   const job = file(
     'job.cjs',
@@ -182,7 +182,7 @@ it('`map` does not invoke the exported Lambda handler of a source file that is n
   expect(err).toContain('does not export the options of createConsumer')
 })
 
-it("`map` hides AWS credentials from the user's source files when it imports them", async () => {
+it('`map` hides AWS credentials from the source files that it imports', async () => {
   const code = (type: string) => `exports.pay = { name: 'pay', handlers: [{ name: 'charge', types: [${type}] }] }`
   const withKey = file('key.cjs', code("process.env.AWS_ACCESS_KEY_ID ?? 'none'"))
   expect(process.env['AWS_ACCESS_KEY_ID']).toBeDefined()
@@ -191,7 +191,7 @@ it("`map` hides AWS credentials from the user's source files when it imports the
   expect(twice).toMatchObject({ code: 2, err: expect.stringContaining('Two consumers have the name pay') })
 })
 
-it('`map` shows "unknown" for a consumer whose custom decoder may change event types (`decodeFirst`)', () => {
+it('`map` cannot tell which event types are handled if the consumer sets `decodeFirst`', () => {
   const outline = { name: 'old', handlers: [{ name: 'run', types: ['a'] }], ignore: [], decodeFirst: true } as const
   const map = whoGets(deriveMap([outlined(outline)]), { types: ['a', 'b'] })
   expect(map.types.map(({ handled }) => handled)).toEqual(['unknown', 'unknown'])
@@ -210,7 +210,7 @@ it('`map` escapes special characters in event types, in both Mermaid and termina
   expect(rowsIn(print(map))).toContain("$'two\\x0Alines' | from any source | end/run")
 })
 
-it("map warns on stderr when the chart exceeds Mermaid's size limits", async () => {
+it("`map` warns on stderr when the chart exceeds Mermaid's size limits", async () => {
   const declared = (length: number, prefix = 't') => {
     const types = Array.from({ length }, (_, n) => `${prefix}${n}`)
     return { name: 'all', handlers: [{ name: 'run', types }], ignore: [] }

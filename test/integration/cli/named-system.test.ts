@@ -51,7 +51,7 @@ async function openAccount({ stages = ['Blue', 'Green'] } = {}) {
   return { ...world, id, dead, region: await engine.client.config.region() }
 }
 
-describe('with two stages in one account, each with its own outbox,', () => {
+describe('two stages in one AWS account', () => {
   it('`discard` skips consumers that may belong to the other stage', async () => {
     const { dead, region } = await openAccount()
     const discard = `discard --all --reason test ${BLUE}`
@@ -81,7 +81,7 @@ describe('with two stages in one account, each with its own outbox,', () => {
     expect(await dead()).toEqual(['green/run'])
   })
 
-  it('`forget` reports an incomplete erasure until --with-consumer says which consumers belong to the selected stage', async () => {
+  it("`forget` reports an incomplete erasure unless --with-consumer names the stage's consumers", async () => {
     const world = await openAccount()
     const forget = `forget ${world.id} --undelivered --yes ${BLUE}`
     expect((await type(forget)).code).toBe(EXIT.incomplete)
@@ -140,21 +140,21 @@ describe('with two stages in one account, each with its own outbox,', () => {
     expect(await dead()).toEqual(['green/run'])
   })
 
-  it('commands that only read show the consumers of both stages', async () => {
+  it('read-only commands show the consumers of both stages', async () => {
     await openAccount()
     expect((await type(`dead-letters ${BLUE}`)).out).toContain('3 dead letters')
     expect(JSON.parse((await type(`status --json ${BLUE}`)).out).consumers).toHaveLength(3)
   })
 })
 
-it('in an account with only one outbox, `discard --all` covers every consumer in the account', async () => {
+it('`discard --all` covers every consumer in an account that has only one outbox', async () => {
   const { dead } = await openAccount({ stages: ['Blue'] })
   const { code, out } = await type('discard --all --reason test --yes')
   expect([code, await dead()]).toEqual([EXIT.ok, []])
   expect(out).toContain('  blue/run: 1 dead\n  green/run: 1 dead\n  shop/run: 1 dead\n3 dead letters discarded')
 })
 
-describe('environment variables that select an outbox, such as OUTBOX_TABLE,', () => {
+describe('environment variables such as OUTBOX_TABLE', () => {
   it('are overridden by --system', async () => {
     const world = await openAccount()
     const { ledgerTable, queueUrl, deadLetterQueueUrl } = world.system.consumers[2] ?? expect.fail()
@@ -189,7 +189,7 @@ describe('environment variables that select an outbox, such as OUTBOX_TABLE,', (
     expect(await flagsShown([])).toBe(`--region ${region} --outbox-table ${system.outboxTable}`)
   })
 
-  it("are named in the CLI's output when used", async () => {
+  it("are mentioned in the CLI's output when they select the outbox", async () => {
     const { system } = await openAccount()
     const { out, err } = await type('redrive --all --json', { OUTBOX_TABLE: system.outboxTable })
     expect(err).toMatch(/^OUTBOX_TABLE is set, so only table .* add --system/)

@@ -35,7 +35,7 @@ async function open() {
   }
 }
 
-it('`list`, `show` and the console point out an unsent event that is not routed to any queue', async () => {
+it('`list`, `show` and the console warn about a pending event that matches no route', async () => {
   const { write, storeRoutes, type, notSent, system } = await open()
   const id = await write({ type: 'order.lost', key: 'lost', group: 'g' })
   const second = await write({ type: 'order.lost', key: 'lost too' })
@@ -54,14 +54,14 @@ it('`list`, `show` and the console point out an unsent event that is not routed 
   expect(await Promise.all(['behind', 'seen', 'later'].map(notSent))).toEqual([undefined, undefined, undefined])
 })
 
-it('lacksRoute flags an outbox row whose source matches no route', () => {
+it('`lacksRoute` returns true for a pending event from a source that has no route', () => {
   const routes = [{ source: ['shop'], type: ['t'], to: [] }]
   const rows = [{ source: 'shop', type: 't' }, { source: 'other', type: 't' }, { source: 'shop' }, { type: 't' }]
   const lacking = rows.filter((row) => lacksRoute({ state: 'pending', ...row } as RowSummary, routes))
   expect(lacking).toEqual([{ source: 'other', type: 't' }])
 })
 
-it('an unsent event that `forget` has erased is not reported as having no route to a queue', async () => {
+it('`show` does not warn about a missing route after `forget` has erased the event', async () => {
   const { write, storeRoutes, type, notSent, system } = await open()
   await write({ type: 'order.lost', key: 'lost' })
   await write({ type: 'order.lost', key: 'forgotten' })
@@ -81,7 +81,7 @@ it('an unsent event that `forget` has erased is not reported as having no route 
 })
 
 it.for(['routes', 'consumer'])(
-  '`show` explains that an event was never sent because its type is on an `ignore` list (list read from the %s)',
+  '`show` explains that an event was not sent because its type is ignored (`ignore` list from the %s)',
   async (witness) => {
     const { write, relayPending, storeRoutes, run, type, notSent, system } = await open()
     await write({ type: 'order.seen', key: 'seen' })
@@ -95,7 +95,7 @@ it.for(['routes', 'consumer'])(
   },
 )
 
-it('`show` does not label a sent event as ignored just because its type used to be on an `ignore` list', async () => {
+it('`show` does not label a sent event as ignored after its type leaves the `ignore` list', async () => {
   const { write, relayPending, storeRoutes, deploy, deployRoutes, run, type, notSent } = await open()
   await write({ type: 'order.seen', key: 'replayed' })
   await relayPending()
@@ -110,7 +110,7 @@ it('`show` does not label a sent event as ignored just because its type used to 
   expect(await Promise.all(['replayed', 'queued'].map(notSent))).toEqual([undefined, undefined])
 })
 
-it('`show` does not label an event as ignored if it went to no queue because a polling worker handled it', async () => {
+it('`show` does not label an event as ignored if a polling worker handled it', async () => {
   const { write, storeRoutes, run, notSent, system, clock } = await open()
   await write({ key: 'for the queue' })
   await storeRoutes()
@@ -127,7 +127,7 @@ it('`show` does not label an event as ignored if it went to no queue because a p
   expect(await notSent('taken')).toBeUndefined()
 })
 
-it('list identifies a grouped event by its group and sequence number', async () => {
+it('`list` identifies a grouped event by its group and sequence number', async () => {
   const { write, type } = await open()
   await write({ key: 'mine', group: 'a group' })
   await write({ key: 'alone' })

@@ -98,7 +98,7 @@ async function startProxy(server: Server = createServer()) {
 
 describe('HTTPS_PROXY', () => {
   it.each(sweep(['', 'https://', 'http://']))(
-    'is used for AWS requests when the proxy URL has the scheme "%s"',
+    'sends AWS requests through the proxy (proxy URL scheme: "%s")',
     async (scheme) => {
       const aws = await startAws('https')
       const proxy = await startProxy(scheme === 'https://' ? https.createServer(identity) : undefined)
@@ -110,7 +110,7 @@ describe('HTTPS_PROXY', () => {
   it.each([
     ['an http: endpoint', 'http', {}],
     ['a host listed in NO_PROXY', 'https', { NO_PROXY: 'example.org, 127.0.0.1' }],
-  ] as const)('is not used for %s', async (_, protocol, env) => {
+  ] as const)('is bypassed for %s', async (_, protocol, env) => {
     const [aws, proxy] = [await startAws(protocol), await startProxy()]
     await aws.status([], { HTTPS_PROXY: proxy.address, HTTP_PROXY: proxy.address, ...env })
     expect([proxy.tunnels.size, aws.signers.size]).toEqual([0, 1])
@@ -124,7 +124,7 @@ describe('HTTPS_PROXY', () => {
     expect(proxy.tunnels.size).toBe(0)
   })
 
-  it('does not leak the proxy password into an authentication error', async () => {
+  it('keeps the password out of the error when proxy authentication fails', async () => {
     const [aws, proxy] = [await startAws('https'), await startProxy()]
     const { code, err } = await aws.status([], { HTTPS_PROXY: proxy.address.replace('p%40ss', 'SECRET') })
     expect([code, err]).toEqual([2, expect.stringMatching(/^error: The proxy 127[\d.:]+ wants another user name/)])
@@ -154,13 +154,13 @@ describe('HTTPS_PROXY', () => {
     ['sqs.example.org:443', false],
     ['sqs.example.org:8443', true],
     ['ample.org,', true],
-  ])('respects no_proxy=%s for sqs.example.org (proxy used: %s)', (no_proxy, isUsed) => {
+  ])('is bypassed for sqs.example.org only if no_proxy matches (no_proxy: %s, proxy used: %s)', (no_proxy, isUsed) => {
     expect(proxyFor('sqs.example.org', 443, { https_proxy: 'proxy.test:3128', no_proxy }) !== undefined).toBe(isUsed)
   })
 })
 
-describe('an AWS profile', () => {
-  it('given with --profile supplies the credentials and the Region', async () => {
+describe('AWS profiles', () => {
+  it('--profile selects the credentials and the Region', async () => {
     const aws = await startAws('http')
     for (const name of ['AWS_REGION', 'AWS_DEFAULT_REGION']) vi.stubEnv(name, undefined)
     await aws.status(['--profile', 'base'], {})
@@ -168,7 +168,7 @@ describe('an AWS profile', () => {
     expect(systemFlagsOf({ profile: 'base' })).toBe(' --profile base')
   })
 
-  it('is reloaded shortly before the credentials expire', async () => {
+  it('credentials are refreshed shortly before they expire', async () => {
     await startAws('http')
     const credentials = createCredentials({} as never, 'process', {})
     const keyAfter = async (AccessKeyId: string, minutes: number) => {
@@ -181,32 +181,35 @@ describe('an AWS profile', () => {
     expect([await keyAfter('A', 4), await keyAfter('B', 60), await keyAfter('C', 60)]).toEqual(['A', 'B', 'B'])
   })
 
-  it('that does not exist is named in the error message', async () => {
+  it('an unknown profile is named in the error message', async () => {
     const aws = await startAws('http')
     const { code, err } = await aws.status(['--profile', 'bsae'], {})
     expect([code, err, aws.signers.size]).toEqual([2, expect.stringContaining('There is no profile bsae'), 0])
   })
 
-  it.each(['--profile', 'AWS_PROFILE'])('selected by %s prompts for the MFA code only once', async (way) => {
-    const [aws, proxy] = [await startAws('https'), await startProxy()]
-    const sts = await startAws('https')
-    vi.stubEnv('AWS_ENDPOINT_URL', `https://${aws.host}`)
-    vi.stubEnv('AWS_ENDPOINT_URL_STS', `https://${sts.host}`)
-    vi.stubEnv('AWS_ACCESS_KEY_ID', undefined)
-    if (way === 'AWS_PROFILE') vi.stubEnv(way, 'admin')
-    const ask = vi.fn(async () => '123 456')
-    await aws.status(way === '--profile' ? [way, 'admin'] : [], { HTTPS_PROXY: proxy.address }, ask)
-    expect(ask.mock.calls).toEqual([['MFA code for arn:aws:iam::000000000000:mfa/ann: ']])
-    expect([...aws.signers]).toEqual([expect.stringMatching(/^ROLE /)])
-    expect([...proxy.tunnels]).toEqual([sts.host, aws.host])
-  })
+  it.each(['--profile', 'AWS_PROFILE'])(
+    'the CLI prompts for the MFA code only once (profile selected by %s)',
+    async (way) => {
+      const [aws, proxy] = [await startAws('https'), await startProxy()]
+      const sts = await startAws('https')
+      vi.stubEnv('AWS_ENDPOINT_URL', `https://${aws.host}`)
+      vi.stubEnv('AWS_ENDPOINT_URL_STS', `https://${sts.host}`)
+      vi.stubEnv('AWS_ACCESS_KEY_ID', undefined)
+      if (way === 'AWS_PROFILE') vi.stubEnv(way, 'admin')
+      const ask = vi.fn(async () => '123 456')
+      await aws.status(way === '--profile' ? [way, 'admin'] : [], { HTTPS_PROXY: proxy.address }, ask)
+      expect(ask.mock.calls).toEqual([['MFA code for arn:aws:iam::000000000000:mfa/ann: ']])
+      expect([...aws.signers]).toEqual([expect.stringMatching(/^ROLE /)])
+      expect([...proxy.tunnels]).toEqual([sts.host, aws.host])
+    },
+  )
 
   it.each([
     [undefined, 'needs an MFA code, and there is no terminal'],
     [undefined, 'unset AWS_PROFILE'],
     ['654321', 'AWS has refused the MFA code'],
     ['', 'An MFA code has six digits'],
-  ])('with MFA causes a helpful error when the entered code is %j', async (answer, message) => {
+  ])('the CLI explains a missing or invalid MFA code: %j', async (answer, message) => {
     const aws = await startAws('http')
     const ask = vi.fn(async () => answer ?? '')
     const { code, err } = await aws.status(['--profile', 'admin'], {}, answer === undefined ? undefined : ask)

@@ -47,13 +47,13 @@ it.each(['customer-9', "São Paulo/o'Neil \u202e 顧客", '--all'])(
   },
 )
 
-it('when `show --group` finds no events, it explains that their outbox rows may have expired', async () => {
+it('`show --group` explains that an empty result may be due to expired outbox rows', async () => {
   const { code, out } = await (await openShop()).show('shop', '--group', 'a\u001b[2Jb')
   expect(code).toBe(0)
   expect(out).toMatch(/^Found no events of group \$'a\\x1B\[2Jb' of shop\..*rows have expired/s)
 })
 
-it('rejects invalid --after and --limit flags before printing any output', async () => {
+it('`show` rejects invalid --after and --limit flags before printing any output', async () => {
   const shop = await openShop()
   for (const [line, text] of [
     ['shop --group g --after x', '--after must be a whole number'],
@@ -64,7 +64,7 @@ it('rejects invalid --after and --limit flags before printing any output', async
     expect(await shop.show(...line.split(' '))).toEqual({ code: 2, out: '', err: expect.stringContaining(text) })
 })
 
-it('`show` prints "Not checked" for a consumer that has never run, because its handlers are not known yet', async () => {
+it('`show` says that it could not check the handlers of a consumer that has never run', async () => {
   const shop = await openShop()
   await shop.write({ key: 'order/1', group: 'g' })
   await shop.relayPending()

@@ -7,7 +7,7 @@ import { startLocalAws } from '../../../src/testing/index.ts'
 import { runCommand } from '../../support/command-line.ts'
 
 it.each([undefined, 'k'])(
-  "show --timer finds the timer's event after its outbox row has expired (event key: %s)",
+  "`show --timer` finds the timer's event after the outbox row has expired (event key: %s)",
   async (key) => {
     await using aws = await startLocalAws()
     const local = { ...aws.env, AWS_ENDPOINT_URL: aws.address.sqsEndpoint, AWS_EC2_METADATA_DISABLED: 'true' }

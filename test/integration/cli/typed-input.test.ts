@@ -45,8 +45,8 @@ async function openShop(fail?: () => Error) {
 const refused = () => permanentError('refused')
 const REPLAY = 'replay --source shop --handler shop/one'
 
-describe('a repeatable filter flag, such as --type or --group,', () => {
-  it('makes `replay` match any of the values', async () => {
+describe('repeatable filter flags such as --type and --group', () => {
+  it('`replay` selects events that match any of the values', async () => {
     const { type, json, run, ran, write } = await openShop()
     expect(await type(`${REPLAY} --type a --type b --yes`)).toMatchObject({ code: EXIT.ok })
     await run()
@@ -61,13 +61,13 @@ describe('a repeatable filter flag, such as --type or --group,', () => {
     expect((await type(`${REPLAY} --type a --type x --scan`)).said).toContain('Nothing matches --type x.')
   })
 
-  it("given once matches the library's string option, so the CLI recognizes a replay that `replay()` already ran", async () => {
+  it('the CLI recognizes a replay that the library already ran with the same filters', async () => {
     const { system, clock, json } = await openShop()
     await replay({ ...system, clock }, { source: 'shop', type: 'a', group: 'a', handlers: ['shop/one'], by: 'ann' })
     expect(await json(`${REPLAY} --type a --group a --yes`)).toHaveProperty('ended')
   })
 
-  it('makes `dead-letters` and `redrive` match any of the values', async () => {
+  it('`dead-letters` and `redrive` select events that match any of the values', async () => {
     const { json, type } = await openShop(refused)
     const selection = '--handler shop/one --handler shop/two --group a --group b --failure refused --failure other'
     expect(await json(`dead-letters ${selection}`)).toMatchObject({ total: 4 })
@@ -80,7 +80,7 @@ describe('a repeatable filter flag, such as --type or --group,', () => {
     expect((await json('dead-letters --handler shop --handler shop/one --limit 50')).items).toHaveLength(12)
   })
 
-  it('makes `list` match any of the values', async () => {
+  it('`list` shows events that match any of the values', async () => {
     const { json, type, write, system } = await openShop(() => new Error('later'))
     await write({ type: 'a' })
     await write({ type: 'a', deliverAt: Date.now() + 3_600_000 })
@@ -93,7 +93,7 @@ describe('a repeatable filter flag, such as --type or --group,', () => {
     expect((await listRetries(system, { handler: ['shop', 'shop/one'] })).items).toHaveLength(12)
   })
 
-  it('is rejected when repeated in `discard` and `forget`', async () => {
+  it('`discard` and `forget` reject a repeated filter flag', async () => {
     const { type, dead, system } = await openShop(refused)
     for (const line of [
       'discard --handler shop/one --handler shop/two',
@@ -113,7 +113,7 @@ describe('a repeatable filter flag, such as --type or --group,', () => {
     expect((await type('discard --group a --group a --reason test')).out).toContain('3 dead letters would be')
   })
 
-  it('cannot be given as an empty array in the library API', async () => {
+  it('the library rejects an empty array as a filter', async () => {
     const { system } = await openShop()
     const invalid = { code: 'INVALID_SETTING' }
     await expect(redrive(system, { select: { handler: [] }, by: 'ann' })).rejects.toMatchObject(invalid)
@@ -123,7 +123,7 @@ describe('a repeatable filter flag, such as --type or --group,', () => {
   })
 })
 
-it('uses the last value when a single-value flag is repeated', async () => {
+it('the CLI uses the last value when a single-value flag is repeated', async () => {
   const { json, type } = await openShop(refused)
   expect((await json('dead-letters --limit 1 --limit 2')).items).toHaveLength(2)
   expect(await json('show shop --key a --key b')).toMatchObject({ event: { key: 'b' } })
@@ -145,7 +145,7 @@ describe('a comma in an argument', () => {
     }
   })
 
-  it('makes the CLI explain how to pass several values, if the argument matches nothing', async () => {
+  it('triggers a hint on passing several values if the argument matches nothing', async () => {
     const { type, ids } = await openShop(refused)
     for (const [line, hint] of [
       [`${REPLAY} --type a,b --yes`, 'repeat the flag: --type a --type b.'],
@@ -220,7 +220,7 @@ describe('a pasted event id', () => {
     expect(await dead()).toBe(6)
   })
 
-  it("is matched exactly if it is another system's id that contains uppercase letters or spaces", async () => {
+  it("keeps its uppercase letters and spaces if they are part of an external event's id", async () => {
     const { json, send, run, ids } = await openShop(refused)
     const upper = (ids[0] ?? '').toUpperCase()
     for (const id of [upper, '17', '17 '])

@@ -70,7 +70,7 @@ it.each([
   ['no Origin header', { origin: undefined }, 403],
   ['no token', { authorization: undefined }, 401],
   ['a wrong token', { authorization: 'Bearer x' }, 401],
-])('rejects a POST request with %s', async (_, headers, status) => {
+])('the console rejects a POST request with %s', async (_, headers, status) => {
   expect(await ask('/api/send', { body: EVENT, headers })).toMatchObject({ status })
   expect((await ask('/api/events')).body.events).toEqual([])
 })
@@ -87,7 +87,7 @@ it('the console does not expose data to other sites or to requests without the t
 it.each([
   [1_500_000, 400, /at most 10\d{5}/],
   [3_000_000, 413, /limit of 2 MB. An event can have at most 1044480 bytes/],
-])('rejects an event of %i bytes with an error that states the size limit', async (bytes, status, limit) => {
+])('the console rejects an oversized event and states the size limit (%i bytes)', async (bytes, status, limit) => {
   const answer = await ask('/api/send', { body: { ...EVENT, data: 'x'.repeat(bytes) } })
   expect(answer).toMatchObject({ status, body: { error: expect.stringMatching(limit) } })
 })

@@ -25,7 +25,7 @@ const FILES = {
     await createOutbox().transact({ events: [1, 2].map((data) => ({ source: 'desk', type: 'asked', data })) })`,
 }
 
-it('`dev` warns once about each mistake that works locally but would fail in AWS, such as a missing `emits` option', async () => {
+it('`dev` warns once about each mistake that would only show up in AWS', async () => {
   const folder = mkdtempSync(join(inject('testFiles'), 'dev-'))
   for (const [name, code] of Object.entries(FILES)) writeFileSync(join(folder, name), code)
   vi.stubEnv('MEMBERS_TABLE', 'members')

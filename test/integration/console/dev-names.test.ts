@@ -9,7 +9,7 @@ const source = (path: string): string => new URL(`../../../src/${path}`, import.
 const CONSUMER = `import { createConsumer, on } from '${source('consumer/index.ts')}'
   export const handler = createConsumer({ name: 'shipping', handlers: [on('order.placed', 'ship', () => {})] })`
 
-it('`dev` names a consumer after its source file when another consumer already has the same name', async () => {
+it('`dev` falls back to the file name when two consumers have the same name', async () => {
   const folder = await mkdtemp(join(inject('testFiles'), 'dev-'))
   const [files, log] = [['ship-order.mjs', 'copy.mjs'].map((name) => join(folder, name)), join(folder, 'log')]
   for (const file of files) await writeFile(file, CONSUMER)

@@ -42,7 +42,7 @@ const FILES = {
     await createOutbox().transact({ events: [{ source: 'shop', type: 'order.placed', data: 1 }] })`,
 }
 
-it('dev runs an app that uses worker threads, child processes, its own SQS queues and .env files', async () => {
+it('`dev` runs an app that uses worker threads, child processes, its own SQS queues and .env files', async () => {
   const cwd = await mkdtemp(join(inject('testFiles'), 'dev-'))
   for (const [name, text] of Object.entries(FILES)) await writeFile(join(cwd, name), text)
   const flags = '--port 0 --queue jobs slow-jobs.fifo --env-file .env --env-file .env.local'.split(' ')
@@ -76,7 +76,7 @@ it.each([
   [['--queue', 'https://example.com/1/jobs'], '--queue must be the name of a queue'],
   [['--queue', 'pool.fifo'], 'which dev uses for a consumer'],
   [['--env-file', 'src'], 'There is no file src. Check --env-file.'],
-])('dev rejects the invalid flags %j', async (flags, message) => {
+])('`dev` rejects the invalid flags %j', async (flags, message) => {
   const { code, err } = await runCommand(['dev', 'src/base/pool.ts', ...flags])
   expect([code, err]).toEqual([EXIT.refused, expect.stringContaining(message)])
 })

@@ -24,7 +24,7 @@ const APP = `import { spawnSync } from 'node:child_process'
   const result = spawnSync(process.execPath, ['${source('cli/bin.ts')}', ...line], { encoding: 'utf8' })
   writeFileSync(process.argv[1], JSON.stringify(result))`
 
-it('in local development (`dev`), `discard --related` stops scheduled follow-up events even if their consumer has never run', async () => {
+it('under `dev`, `discard --related` stops scheduled follow-up events for a consumer that has never run', async () => {
   const folder = await mkdtemp(join(inject('testFiles'), 'dev-'))
   const [shop = '', mail = '', saved = ''] = ['shop.mjs', 'mail.mjs', 'result.json'].map((name) => join(folder, name))
   await writeFile(

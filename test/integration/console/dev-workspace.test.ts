@@ -64,7 +64,7 @@ it.each([
   ['src/main.ts', true],
   ['dist/main.js', false],
 ])(
-  'in a project that uses emitDecoratorMetadata, `dev` advises running the compiled .js file (started with %s, advice shown: %s)',
+  '`dev` advises running compiled JavaScript if tsconfig sets emitDecoratorMetadata (file: %s, advice shown: %s)',
   async (path, advises) => {
     const { write } = openFolder()
     write('tsconfig.base.json', '{ "compilerOptions": { "emitDecoratorMetadata": true } }')

@@ -92,6 +92,6 @@ it.each([
   ['src/base/pool.ts -- src/base/chunks.ts', ['src/base/pool.ts'], ['src/base/chunks.ts']],
   ['src/base/pool.ts src/base/chunks.ts node app.js', ['src/base/pool.ts', 'src/base/chunks.ts'], ['node', 'app.js']],
   ['src/base/pool.ts -- npm start -- x.ts', ['src/base/pool.ts'], ['npm', 'start', '--', 'x.ts']],
-])("splits the arguments of `dev %s` into consumer files and the app's command", (line, files, command) => {
+])("`dev` splits its arguments into consumer files and the app's command: %s", (line, files, command) => {
   expect(splitArguments(line.replace(' --', '').split(' '), ['dev', ...line.split(' ')])).toEqual({ files, command })
 })

@@ -20,7 +20,7 @@ const PER_MINUTE = { runs: 1, perSeconds: 60 }
 test.each([
   ['a plain handler', 0, {}],
   ['a handler that first committed pages for minutes', 5, { rateLimit: PER_MINUTE }],
-])('the console shows the time of the first failure as the start of a problem, for %s', async (_, pages, options) => {
+])("the console shows the first failure as a problem's start time: %s", async (_, pages, options) => {
   const failedAt: number[] = []
   const job = on(
     'order.placed',
@@ -46,7 +46,7 @@ test.each([
   expect([...seen]).toEqual(expect.arrayContaining(['c/job: 1 retrying', 'c/job: 1 dead']))
 })
 
-test('the console shows a handler that works in pages as running, not retrying, between two pages', async () => {
+test('the console shows a fan-out handler between two pages as running, not retrying', async () => {
   const world = openFanOut()
   const id = await world.shop.write({ key: 'a' })
   const looks: unknown[] = []
@@ -67,7 +67,7 @@ test('the console shows a handler that works in pages as running, not retrying, 
   ])
 })
 
-test('listRetries omits an event that is handled while the retries are being read', async () => {
+test('`listRetries` omits an event that gets handled during the call', async () => {
   const { shop, start } = openFanOut({ pages: 1, perPage: 3, send: { rateLimit: PER_MINUTE } })
   await start()
   await shop.run(1000)
@@ -81,7 +81,7 @@ test('listRetries omits an event that is handled while the retries are being rea
   expect((await listRetries({ ...shop.system, dynamo: slow })).items).toEqual([])
 })
 
-test('the console does not count waiting for a rate limit as a retry', async () => {
+test("the console's retry count excludes events that only wait for a rate limit", async () => {
   const shop = openWiredShop({ handler: { rateLimit: PER_MINUTE, maxAttempts: 10 } })
   await shop.order(upTo(30))
   await shop.run(2.5 * MINUTE)
@@ -106,7 +106,7 @@ test("the console loads a fan-out's event counts in a separate request from the 
   })
 })
 
-test('isPaging is true only for a handler that has committed pages and has not failed on the current page', () => {
+test('`isPaging` is true only if a handler has committed a page and not failed since', () => {
   const paging = { planned: true, pages: 2, attempts: 0 } as unknown as Retry
   const { pages: _, ...waiting } = paging
   expect([paging, waiting, { ...paging, attempts: 1 }].map(isPaging)).toEqual([true, false, false])

@@ -13,7 +13,7 @@ async function openShop() {
   return shop
 }
 
-it("the console's search finds a group by its name, with or without the event source in front", async () => {
+it("the console's search finds a group by name, with or without the source as a prefix", async () => {
   const { system } = await openShop()
   for (const text of ['Web Shop São Paulo/9', 'São Paulo/9'])
     expect(await findGroups(system, text)).toEqual({ groups: [GROUP] })

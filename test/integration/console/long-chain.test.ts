@@ -62,21 +62,21 @@ it('the console finds the dead letters of a fan-out that is too large to load fu
   expect(details?.summary?.kinds[0]?.failures).toMatchObject([{ text: 'Error: No such mailbox' }])
 })
 
-it("the console warns that a large fan-out may hide failures when querying the ledger's GSI is denied", async () => {
+it('the console warns of possibly hidden failures in a large fan-out if a GSI query is denied', async () => {
   const dynamo = deny(system.dynamo, (input) => input.includes('"IndexName":"open"'))
   const details = await readEventDetails({ ...system, dynamo }, { id, fold: 'yes' }, undefined)
   expect(counts(details)).toEqual(['299 mail.requested handled', '21 mail.requested not read'])
   expect(details?.summary?.mayHideFailures).toBe(true)
 })
 
-it("the console shows the parent and grandparent of a follow-up event in that event's timeline", async () => {
+it("a follow-up event's timeline includes its parent and grandparent events", async () => {
   const [bounced] = (await findEvents(system, 'mail.bounced', dev)).events
   const details = await readEventDetails(system, { id: bounced?.id, fold: 'yes' }, dev)
   expect(told(details)).toEqual(['0 campaign.started', '1 mail.requested', '2 mail.bounced', '1 campaign.ended'])
   expect(details?.timeline[1]).toMatchObject({ writtenBy: 'mail/fan-out' })
 })
 
-it('readEventDetails returns only the first 50 events of a large fan-out by default', async () => {
+it('`readEventDetails` returns only the first 50 events of a large fan-out by default', async () => {
   const details = await readEventDetails(system, { id }, undefined)
   expect([details?.timeline.length, details?.chain?.more, details?.summary]).toEqual([50, true, undefined])
 })
@@ -86,18 +86,18 @@ it("the console's event list shows at most 200 events, but its totals count all 
   expect([events.length, kinds.reduce((sum, { count }) => sum + count, 0)]).toEqual([200, 323])
 })
 
-it("in `dev`, the service map shows where a fan-out's events went, including the events of its earlier pages", async () => {
+it('the service map in `dev` links a paginated fan-out handler to its downstream handler', async () => {
   const map = await readDevMap(system, [{ name: 'mail', file: 'mail.ts' }])
   expect(map.sources).toEqual([{ name: 'campaigns', types: ['campaign.started'] }])
   expect(map.links).toContainEqual({ kind: 'handler', from: 'mail/fan-out', to: 'mail/send' })
 })
 
-it("for a deployed system, the service map shows where a fan-out's events went, including the events of its earlier pages", async () => {
+it('the service map of a deployed system links a paginated fan-out handler to its downstream handler', async () => {
   const { links } = await readMap(system, undefined)
   expect(links).toContainEqual({ kind: 'handler', from: 'mail/fan-out', to: 'mail/send' })
 })
 
-it("the console prefills its form for sending a test event with the app's latest event", async () => {
+it("the console prefills the test event form with the app's latest event", async () => {
   expect(await readLastEvent(system, '')).toEqual({
     type: 'campaign.started',
     source: 'campaigns',

@@ -98,7 +98,7 @@ it("the console's service map shows how events flow between sources and handlers
   ])
 })
 
-it("the service map reads the routes from the relay's environment variables if the outbox table has no copy of them", async () => {
+it("the service map falls back to the relay's environment variables for the routes", async () => {
   const world = await openShop()
   const { system } = world
   const routes = [{ type: 'order.placed', to: [{ kind: 'sqs', name: 'Payment', queueUrl: world.queue.url }] }]
@@ -120,7 +120,7 @@ it("the service map reads the routes from the relay's environment variables if t
   expect(denied.unchecked).toContainEqual(expect.stringMatching(/^the routes: /))
 })
 
-it("the service map gets the event types of a handler that has never run from the consumer's SSM parameter", async () => {
+it('the service map reads event types from SSM for a handler that has never run', async () => {
   const { system } = await openShop()
   const outline = (types: string[]) => ({ name: 'mail', handlers: [{ name: 'notify', types }], ignore: [] })
   const content = { ...system.consumers[2], kind: 'consumer', handler: 'f', handlers: ['mail/notify'] }
@@ -135,7 +135,7 @@ it("the service map gets the event types of a handler that has never run from th
   expect(declaredTypes(outline(Array.from({ length: 300 }, (_, n) => `order.step${n}`)))).toBeUndefined()
 })
 
-it("the service map infers a consumer's handlers from its ledger rows if the consumer has not recorded its handlers", async () => {
+it('the service map infers handlers from ledger rows if the consumer has not registered them', async () => {
   const world = await openShop()
   const dynamo = {
     ...world.system.dynamo,

@@ -80,7 +80,7 @@ it('the console does not report success for a `verify` run that was stopped or h
   expect(failed).not.toHaveProperty('result')
 })
 
-it('stopping the console server aborts a verify run in progress', async () => {
+it('stopping the console server aborts a `verify` run in progress', async () => {
   const world = await openWatched()
   const { system, requests, release } = withSlowScan(world)
   const running = await serveConsole({ ...SHOWN, system }, 0)
@@ -111,7 +111,7 @@ it("the dev console's repair action resends a lost event, except in a dry run", 
   expect(await check(0)).toMatchObject({ result: { ok: true } })
 })
 
-it("the console's overview keeps showing the lost events that `verify` found until a later `verify` run finds none", async () => {
+it("the console's overview shows lost events until a later `verify` run finds none", async () => {
   const world = await openWatched()
   for (const key of ['1', '2', '3']) await world.lose({ key })
   const { ask, check } = pageOf({ system: world.system, ...DEV })
@@ -126,7 +126,7 @@ it("the console's overview keeps showing the lost events that `verify` found unt
   expect((await ask('status')).body).toMatchObject({ concerns: [], causes: [] })
 })
 
-it('the dev console requires a reason when a user acknowledges an event as lost', async () => {
+it('the dev console requires a reason to acknowledge a lost event', async () => {
   const world = await openWatched()
   await world.lose({ key: 'lost' })
   const { ask, check } = pageOf({ system: world.system, ...DEV })
@@ -140,7 +140,7 @@ it('the dev console requires a reason when a user acknowledges an event as lost'
   expect([/console/, /by hand/, /mallory/].map((text) => text.test(stored))).toEqual([true, true, false])
 })
 
-it("the console's first listed problem is a lost event that the scheduled `verify` Lambda has found", async () => {
+it('the console puts a lost event from the scheduled `verify` Lambda at the top of its problem list', async () => {
   const world = await openWatched()
   const id = await world.lose({ key: 'lost' })
   world.skip(LATER)

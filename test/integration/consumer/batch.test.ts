@@ -54,7 +54,7 @@ describe('a consumer that processes an SQS batch', () => {
     expect(kit.left()).toBe(0)
   })
 
-  it('handles ten groups concurrently, and needs only one SQS request to set their visibility timeouts', async () => {
+  it('handles ten groups concurrently, with one SQS request for all visibility timeouts', async () => {
     const { most, ...kit } = consumerOf(() => new Promise((resolve) => setImmediate(resolve)))
     await kit.send(...Array.from({ length: 10 }, (_, n) => ({ group: `g${n}`, n })))
     const sent = kit.sqs.requests.length
@@ -63,30 +63,26 @@ describe('a consumer that processes an SQS batch', () => {
     expect(kit.sqs.requests.slice(sent)).toEqual([{ action: 'ChangeMessageVisibilityBatch', entries: 10 }])
   })
 
-  it(
-    'returns only the failed message and the later messages of its group to the FIFO queue',
-    proves('one-failure-in-batch'),
-    async () => {
-      let broken = true
-      const { runs, ...kit } = consumerOf((n) => {
-        if (n === 2 && broken) throw new Error('broken')
-      })
-      await kit.send(...group('a', 4), ...group('b', 2, 11))
-      const { keptIds, records } = await kit.invoke()
-      expect(runs.toSorted((a, b) => a - b)).toEqual([1, 2, 11, 12])
-      expect(keptIds).toEqual(records.slice(1, 4).map(({ messageId }) => messageId))
-      // The group's remaining messages are redelivered together, after the failed message's 5 s retry delay.
-      await kit.clock.advance(4999)
-      expect((await kit.invoke()).received).toBe(0)
-      broken = false
-      await kit.clock.advance(1)
-      expect(await kit.invoke()).toMatchObject({ received: 3, kept: 0 })
-      expect(runs.slice(-3)).toEqual([2, 3, 4])
-      expect(kit.counts.get('failed')).toBe(1)
-    },
-  )
+  it('returns a failed message and the rest of its group to a FIFO queue', proves('one-failure-in-batch'), async () => {
+    let broken = true
+    const { runs, ...kit } = consumerOf((n) => {
+      if (n === 2 && broken) throw new Error('broken')
+    })
+    await kit.send(...group('a', 4), ...group('b', 2, 11))
+    const { keptIds, records } = await kit.invoke()
+    expect(runs.toSorted((a, b) => a - b)).toEqual([1, 2, 11, 12])
+    expect(keptIds).toEqual(records.slice(1, 4).map(({ messageId }) => messageId))
+    // The group's remaining messages are redelivered together, after the failed message's 5 s retry delay.
+    await kit.clock.advance(4999)
+    expect((await kit.invoke()).received).toBe(0)
+    broken = false
+    await kit.clock.advance(1)
+    expect(await kit.invoke()).toMatchObject({ received: 3, kept: 0 })
+    expect(runs.slice(-3)).toEqual([2, 3, 4])
+    expect(kit.counts.get('failed')).toBe(1)
+  })
 
-  it('returns only the failed message to the queue if it is a standard queue', async () => {
+  it('returns only the failed message to a standard queue', async () => {
     const fail = (n: number) => (n === 1 ? Promise.reject(new Error('broken')) : undefined)
     const { runs, ...kit } = consumerOf(fail, { sqs: { queueName: 'queue' } })
     await kit.send({ n: 1 }, { n: 2 }, { n: 3 })
@@ -104,7 +100,7 @@ describe('a consumer that processes an SQS batch', () => {
     }
   })
 
-  it('returns unstarted messages to the queue near the Lambda timeout, without counting an attempt', async () => {
+  it('returns unstarted messages to the queue when the Lambda timeout is near', async () => {
     const { runs, attempts, ...kit } = consumerOf((_, __, clock) => clock.advance(8000))
     await kit.send(...group('a', 10))
     // The timeout is 30 s and each run takes 8 s. After three runs, the remaining 6 s are too short for a fourth.
@@ -116,7 +112,7 @@ describe('a consumer that processes an SQS batch', () => {
     expect(runs).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 9, 10])
   })
 
-  it("does not run a message or the later messages of its group if SQS rejects the message's receipt handle", async () => {
+  it('does not run a message or the rest of its group if SQS rejects the receipt handle', async () => {
     const { runs, ...kit } = consumerOf()
     await kit.send(...group('a', 2), { group: 'b', n: 9 })
     const setVisibility: ConsumerQueue['setVisibility'] = async (_, entries) =>
@@ -132,7 +128,7 @@ describe('a consumer that processes an SQS batch', () => {
 
 describe('after the consumer crashes', () => {
   it(
-    'the event that was running is retried within seconds after its lease expires',
+    'the interrupted event is retried within seconds after its lease expires',
     proves('timeout-mid-handler'),
     async () => {
       let hang = true
@@ -157,7 +153,7 @@ describe('after the consumer crashes', () => {
     },
   )
 
-  it('each event that was running is retried alone in its own invocation, highest SQS receive count first', async () => {
+  it('each interrupted event is retried in a separate invocation, highest receive count first', async () => {
     let hang = true
     const { runs, ...kit } = consumerOf(() => (hang ? never : undefined))
     await kit.send({ group: 'a', n: 1 }, { group: 'b', n: 2 })
@@ -179,7 +175,7 @@ describe('after the consumer crashes', () => {
     expect([kit.counts.get('takenOver'), kit.counts.get('crashed')]).toEqual([2, undefined])
   })
 
-  it('the retry of the event that was running does not overtake an earlier message of its group', async () => {
+  it('the interrupted event does not overtake an earlier message of its group', async () => {
     const { runs, ...kit } = consumerOf(() => (runs.length === 1 ? never : undefined))
     await kit.send({ group: 'a', n: 2 })
     void kit.invoke()
@@ -198,7 +194,7 @@ describe('after the consumer crashes', () => {
   })
 
   it(
-    'an event uses up no attempt if the crash happened at startup, before any handler ran',
+    'no attempt is counted if the crash happened before any handler started',
     proves('consumer-cannot-start'),
     async () => {
       const { runs, attempts, ...kit } = consumerOf()
@@ -250,7 +246,7 @@ describe('a running handler', () => {
 })
 
 describe('a permanent error', () => {
-  it('thrown by a handler sends the event to the DLQ without retries', proves('permanent-error'), async () => {
+  it('sends the event to the DLQ without retries', proves('permanent-error'), async () => {
     const { runs, ...kit } = consumerOf(() => {
       throw permanentError('unknown customer Jane Doe')
     })

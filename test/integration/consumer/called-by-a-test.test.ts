@@ -21,7 +21,7 @@ it.each([
   ['an empty object', {}],
   ['an object with a mocked `getRemainingTimeInMillis`', { getRemainingTimeInMillis: vi.fn() }],
   ['a proxy that mocks every property', new Proxy({}, { get: () => vi.fn() })],
-])('a unit test can call a consumer with a mocked SQS client and %s as the Lambda context', async (_, context) => {
+])('a consumer accepts a mocked SQS client and a mocked Lambda context: %s', async (_, context) => {
   const { seen, consumerWith, sqs } = open()
   const send = vi.fn()
   const queue = createSqsQueue({ client: { send } as never, deadLetterQueueUrl: sqs.deadLetterUrl })
@@ -32,7 +32,7 @@ it.each([
   expect(send.mock.calls[0]?.[0].input.Entries[0].VisibilityTimeout).toBeGreaterThan(1800)
 })
 
-it('if a unit test passes made-up receipt handles that SQS rejects, the consumer logs a warning and runs no handler', async () => {
+it('a consumer logs a warning and runs no handler if SQS rejects made-up receipt handles', async () => {
   const { seen, consumer, lines } = open()
   const { batchItemFailures } = await consumer({ Records }, { getRemainingTimeInMillis: () => 30_000 })
   expect([seen.length, batchItemFailures.length]).toEqual([0, 2])

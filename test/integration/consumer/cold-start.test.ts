@@ -49,20 +49,20 @@ async function open(clock: Clock, manifest: (handled: Promise<void>) => Promise<
   return { invoke, connections, seen }
 }
 
-describe('the first invocation of a consumer', () => {
-  it('opens one connection to DynamoDB', async () => {
+describe("a consumer's cold start", () => {
+  it('the first invocation opens only one connection to DynamoDB', async () => {
     const { invoke, connections, seen } = await open(patient, async () => 200)
     await invoke('a')
     expect([connections.size, seen.atHandler]).toEqual([1, [1]])
   })
 
-  it("still runs the handler if the request that registers the consumer's handlers in the ledger hangs", async () => {
+  it('the event is still handled if registering the handlers in the ledger hangs', async () => {
     const { invoke, seen } = await open(systemClock, (handled) => handled.then(() => 200))
     await invoke('a')
     expect(seen).toMatchObject({ manifests: 1, atHandler: { length: 1 } })
   })
 
-  it("waits for the consumer's handlers to be registered in the ledger, but later invocations do not wait", async () => {
+  it('the next invocation retries a failed handler registration without waiting for the response', async () => {
     const { invoke, seen } = await open(patient, async (handled) =>
       seen.manifests === 1 ? 400 : handled.then(() => 200),
     )

@@ -68,7 +68,7 @@ describe('createConsumer', () => {
   const { options } = createConsumerKit({ handlers: [on('t', 'h', () => {})] })
   const create = (changes: object) => () => createConsumer({ ...options, ...changes })
 
-  it('throws on invalid options when the consumer is created', () => {
+  it('throws immediately for invalid options', () => {
     expect(create({ name: 'my shop' })).toThrow(setting(/name/))
     expect(create({ handlers: [] })).toThrow(setting(/handlers/))
     expect(create({ handlers: [...options.handlers, ...options.handlers] })).toThrow(
@@ -124,7 +124,7 @@ describe('createConsumer', () => {
     },
   )
 
-  it("records a handler's error as a failed attempt, even if the `around` middleware catches the error", async () => {
+  it("records a failed attempt even if the `around` middleware catches the handler's error", async () => {
     const broken = on('order.placed', 'h', () => Promise.reject(new Error('broken')))
     const around: Around = (_, __, next) => next().catch(() => {})
     const kit = createConsumerKit({ handlers: [broken], consumer: { around } })

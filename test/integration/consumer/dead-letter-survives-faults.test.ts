@@ -17,7 +17,7 @@ describe.each<[string, (shop: WiredShop) => Trouble]>([
   ['is throttled', () => refused('ThrottlingException')],
   ['loses its response', () => unanswered],
   ['is followed by a crash', (shop) => followedBy(shop.crash)],
-])('when any single AWS request of the consumer %s', (_, trouble) => {
+])('despite a fault in any one AWS request (the request %s)', (_, trouble) => {
   const story = (open: () => Promise<WiredShop>, check: (shop: WiredShop, where: string) => Promise<void>) =>
     atEachRequest(
       open,
@@ -31,7 +31,7 @@ describe.each<[string, (shop: WiredShop) => Trouble]>([
       },
     )
 
-  it('an event whose handler keeps failing is still dead-lettered', () =>
+  it('an event that keeps failing is dead-lettered', () =>
     story(
       async () => {
         const shop = openWiredShop({ handler: { maxAttempts: 2 } })
@@ -52,7 +52,7 @@ describe.each<[string, (shop: WiredShop) => Trouble]>([
       },
     ))
 
-  it('the handler of a redriven event still commits its writes exactly once', () =>
+  it('a redriven event commits its writes exactly once', () =>
     story(
       async () => {
         const shop = openWiredShop()
@@ -79,7 +79,7 @@ describe.each<[string, (shop: WiredShop) => Trouble]>([
       },
     ))
 
-  it('a dead letter whose type was since added to `ignore` is still resolved by a DLQ redrive in the AWS console', () =>
+  it('a DLQ redrive clears a dead letter if its event type is now ignored', () =>
     story(
       async () => {
         const shop = openWiredShop()
@@ -92,7 +92,7 @@ describe.each<[string, (shop: WiredShop) => Trouble]>([
       async (shop, where) => expect(await shop.listed(), where).toEqual([]),
     ))
 
-  it('a handler that throws `retryLater` uses up no attempt', () =>
+  it('`retryLater` does not count as a failed attempt', () =>
     story(
       async () => {
         const shop = openWiredShop()
@@ -115,12 +115,12 @@ it("an event's ledger row does not expire during a long `retryLater` delay", asy
   expect(expiresInDays(shop, id)).toBe(11)
 })
 
-describe('the ledger row of a dead letter does not expire', () => {
+describe('the ledger row of a dead letter', () => {
   it.each([
     ['is retried', fail],
     ['waits for ten days', () => Promise.reject(retryLater({ seconds: 10 * 86_400 }))],
     ['crashes the process', undefined],
-  ])('when the redriven event %s', async (_, handle) => {
+  ])('does not expire after a redrive (the event %s)', async (_, handle) => {
     const shop = openWiredShop()
     const [id] = await shop.order([1])
     shop.deploy({ handler: { maxAttempts: 8 }, ledger: keepingOneDay(shop) })
@@ -139,10 +139,10 @@ it('an event is listed as retrying after its handler has crashed the process twi
   expect([shop.runs.length, (await listRetries(shop.system)).items.length]).toEqual([2, 1])
 })
 
-describe("when an event is replayed, its handler's follow-up events", () => {
+describe('follow-up events during a replay', () => {
   const REPLAY = { ...ANN, source: 'shop', group: 'g', consumer: 'c', handlers: ['c/pay'], again: true }
 
-  it('are not written a second time, even if the replay fails at first and is redriven', async () => {
+  it('are not written again, even if the replay fails and is redriven', async () => {
     const shop = openWiredShop({ handler: { maxAttempts: 2 } })
     shop.handle = followUp
     await shop.order([1], 'g')
@@ -155,7 +155,7 @@ describe("when an event is replayed, its handler's follow-up events", () => {
     expect([shop.done.filter((run) => run === 'pay 1').length, effects(shop)]).toEqual([2, 1])
   })
 
-  it('are written a second time if `withEvents` is set, even if the replay fails at first and is redriven', async () => {
+  it('are written again with `withEvents`, even if the replay fails and is redriven', async () => {
     const shop = openWiredShop()
     shop.handle = followUp
     await shop.order([1], 'g')
@@ -168,7 +168,7 @@ describe("when an event is replayed, its handler's follow-up events", () => {
     expect(effects(shop)).toBe(2)
   })
 
-  it('are written if the event had been discarded and the replay sets `withDiscarded`', async () => {
+  it('are written when `withDiscarded` replays a discarded event', async () => {
     const shop = openWiredShop()
     await shop.order([1], 'g')
     await discard(shop.system, { ...ALL, reason: 'a test' })
@@ -188,7 +188,7 @@ describe("when an event is replayed, its handler's follow-up events", () => {
   })
 })
 
-it('the idempotency key is the same in each attempt, redrive and replay, and differs by handler', async () => {
+it('each handler keeps its own idempotency key across retries, redrives and replays', async () => {
   const shop = openWiredShop({ names: ['mail', 'pay'], handler: { maxAttempts: 2 } })
   const keys = new Set<string>()
   shop.handle = (run) => keys.add(run.ctx.idempotencyKey) && (run.ctx.redriven || fail(run))
@@ -201,14 +201,14 @@ it('the idempotency key is the same in each attempt, redrive and replay, and dif
   expect([shop.runs.length, keys.size]).toEqual([7, 2])
 })
 
-describe('a pause of a handler', () => {
+describe('pausing a handler', () => {
   const PAY = { ...ANN, name: 'c/pay' }
   const readsPauses = asks('BatchGetItem', '"pause"')
   const waitOnce = (shop: WiredShop, seconds: number) => {
     shop.handle = () => shop.runs.length > 1 || Promise.reject(retryLater({ seconds, all: true }))
   }
 
-  it('takes effect in a running process within 10 seconds', async () => {
+  it('a pause takes effect in a running process within 10 seconds', async () => {
     const shop = openWiredShop()
     shop.fix()
     await shop.order([1])
@@ -222,7 +222,7 @@ describe('a pause of a handler', () => {
     expect(shop.done).toEqual(['pay 1', 'pay 2'])
   })
 
-  it('takes effect between two events of a long-running batch', async () => {
+  it('a pause takes effect between two events of a long-running batch', async () => {
     const shop = openWiredShop()
     shop.handle = () => shop.runs.length > 1 || pause(shop.direct, PAY).then(() => shop.skip(11_000))
     await shop.order([1, 2], 'g')
@@ -233,7 +233,7 @@ describe('a pause of a handler', () => {
     expect(shop.done).toEqual(['pay 1', 'pay 2'])
   })
 
-  it('that was requested with `retryLater({ all: true })` ends as soon as the requested delay has passed', async () => {
+  it('`retryLater({ all: true })` pauses the handler no longer than the requested delay', async () => {
     const shop = openWiredShop()
     waitOnce(shop, 2)
     await shop.order([1])
@@ -241,7 +241,7 @@ describe('a pause of a handler', () => {
     expect(shop.done).toEqual(['pay 1'])
   })
 
-  it('by an operator outlasts a short pause that the handler requested with `retryLater({ all: true })`', async () => {
+  it("an operator's pause outlasts a short `retryLater` pause", async () => {
     const shop = openWiredShop()
     waitOnce(shop, 4)
     await shop.order([1])
@@ -250,7 +250,7 @@ describe('a pause of a handler', () => {
     expect(shop.runs).toEqual(['pay 1'])
   })
 
-  it('that was requested with `retryLater` still applies in the same process if the ledger cannot store it', async () => {
+  it('a `retryLater` pause still applies in memory if the ledger cannot store it', async () => {
     const shop = openWiredShop()
     waitOnce(shop, 600)
     shop.consumer.once(asks('UpdateItem', '"pause"'), refused())
@@ -261,7 +261,7 @@ describe('a pause of a handler', () => {
     expect(shop.done.sort()).toEqual(['pay 1', 'pay 2'])
   })
 
-  it('that was requested with `retryLater` is not shortened when another event requests a shorter delay', async () => {
+  it('a long `retryLater` pause is not shortened by a later, shorter one', async () => {
     const shop = openWiredShop()
     shop.handle = async ({ event }) => {
       if (event.key === 'short') await new Promise((resolve) => setImmediate(resolve))
@@ -273,7 +273,7 @@ describe('a pause of a handler', () => {
     expect(shop.runs).toHaveLength(2)
   })
 
-  it('stays in effect while the consumer cannot read the pause state from the ledger', async () => {
+  it('the handler stays paused while the ledger cannot be read', async () => {
     const shop = openWiredShop()
     await pause(shop.system, PAY)
     await shop.order([1])
@@ -283,7 +283,7 @@ describe('a pause of a handler', () => {
   })
 })
 
-it('a handler stays paused if a ledger read that began before the pause returns "not paused"', async () => {
+it('a stale ledger read does not undo a newer pause', async () => {
   const { clock, consumer, direct } = openWiredShop()
   const { pauses } = createLedger({ client: consumer.tap(direct.dynamo), tableName: 'ledger-c', clock })
   const until = clock.now() + HOUR
@@ -295,7 +295,7 @@ it('a handler stays paused if a ledger read that began before the pause returns 
   expect(pauses?.until('c/pay')).toBe(until)
 })
 
-it("if events from two sources share an id, the second event extends the TTL of the first event's ledger row", () => {
+it('an event id collision between two sources extends the TTL of the older ledger row', () => {
   const body = (source: string) =>
     JSON.stringify({ specversion: '1.0', id: '9d1c4f0e-6a3b-4c57-8e21-0b7f5a2d9c34', source, type: 'order.placed' })
   return atEachRequest(
@@ -319,8 +319,8 @@ it("if events from two sources share an id, the second event extends the TTL of 
   )
 })
 
-describe('an event is no longer listed as retrying', () => {
-  it.each([true, false])('once its handler succeeds (with `ctx.commit`: %s)', async (commits) => {
+describe('the list of retrying events', () => {
+  it.each([true, false])('omits an event after its handler succeeds (with `ctx.commit`: %s)', async (commits) => {
     const shop = openWiredShop({ handler: { maxAttempts: 2 } })
     await shop.order([1])
     shop.handle = ({ ctx }) => commits && ctx.commit([])
@@ -328,7 +328,7 @@ describe('an event is no longer listed as retrying', () => {
     expect(shop.rows.items().filter(({ openShard }) => openShard !== undefined)).toEqual([])
   })
 
-  it('once its ledger row is marked as done, even if the GSI of unfinished events still lists the row', async () => {
+  it('omits a handled event even if its GSI entry is stale', async () => {
     const shop = openWiredShop({ handler: { maxAttempts: 2 } })
     const [id] = await shop.order([1])
     expect((await listRetries(shop.system)).items).toHaveLength(1)
@@ -337,7 +337,7 @@ describe('an event is no longer listed as retrying', () => {
   })
 })
 
-it('if an event was dead-lettered twice, redriving the older DLQ message does not resolve the newer dead letter', async () => {
+it("redriving an outdated DLQ message does not clear the event's newer dead letter", async () => {
   const shop = openWiredShop()
   await shop.write({ key: '1', type: 'order.paid' })
   await shop.run(HOUR)

@@ -18,9 +18,9 @@ async function open(error = 'AccessDenied', options?: Parameters<typeof openWire
   return Object.assign(shop, { allow })
 }
 
-describe('when a dead letter is stored in the ledger but cannot be sent to the DLQ', () => {
+describe('when sending a dead letter to the DLQ fails', () => {
   it.each(['AccessDenied', 'KmsAccessDenied', 'QueueDoesNotExist'])(
-    'because of %s, the consumer raises an alarm and continues with the later events of the group',
+    'the consumer raises an alarm and continues with the group (error: %s)',
     async (error) => {
       const shop = await open(error)
       await shop.run(6000)
@@ -32,7 +32,7 @@ describe('when a dead letter is stored in the ledger but cannot be sent to the D
     },
   )
 
-  it('`status` still shows the dead letter, and it can be redriven', async () => {
+  it('the dead letter still appears in `status` and can be redriven', async () => {
     const shop = await open()
     await shop.run(MINUTE)
     expect(JSON.stringify((await readStatus(shop.system)).concerns)).toContain('dead letter')
@@ -42,7 +42,7 @@ describe('when a dead letter is stored in the ledger but cannot be sent to the D
     expect([shop.done.at(-1), await shop.listed(), alarms(shop)]).toEqual(['pay 1', [], 1])
   })
 
-  it('because SQS is down, the later events of its group wait for only 5 minutes', async () => {
+  it("an SQS outage delays the group's later events by only 5 minutes", async () => {
     const shop = await open('InternalError')
     await shop.run(4.9 * MINUTE)
     expect([shop.done, alarms(shop)]).toEqual([[], 0])
@@ -50,14 +50,14 @@ describe('when a dead letter is stored in the ledger but cannot be sent to the D
     expect([shop.done, alarms(shop)]).toEqual([['pay 2', 'pay 3'], 1])
   })
 
-  it('the consumer retries the send, which succeeds once SQS accepts messages again', async () => {
+  it('the consumer retries the send, and raises no alarm if the retry succeeds', async () => {
     const shop = await open()
     shop.allow()
     await shop.run(MINUTE)
     expect([shop.deadLetters.depth().visible, alarms(shop)]).toEqual([1, 0])
   })
 
-  it('and IAM also denies the request that raises the alarm, the later events of its group wait for 30 minutes', async () => {
+  it("the group's later events wait 30 minutes if the alarm cannot be raised either", async () => {
     const shop = await open()
     shop.consumer.always(ALARM, refused('AccessDeniedException'))
     await shop.run(29 * MINUTE)
@@ -66,14 +66,14 @@ describe('when a dead letter is stored in the ledger but cannot be sent to the D
     expect([shop.done, await shop.listed()]).toEqual([['pay 2', 'pay 3'], ['1 dead']])
   })
 
-  it('the later events of its group still run before a short SQS retention period deletes them', async () => {
+  it("the group's later events run before a short SQS retention period ends", async () => {
     const shop = await open('InternalError', { retentionSeconds: 120 })
     shop.consumer.always(ALARM, refused())
     await shop.run(HOUR)
     expect(shop.done).toEqual(['pay 2', 'pay 3'])
   })
 
-  it('the later events of its group still wait behind it if the handler has `onDeadLetter: hold`', async () => {
+  it("`onDeadLetter: hold` still blocks the group's later events", async () => {
     const shop = await open('AccessDenied', { handler: { onDeadLetter: 'hold' } })
     await shop.run(8 * DAY)
     await shop.order([4], 'g')
@@ -84,7 +84,7 @@ describe('when a dead letter is stored in the ledger but cannot be sent to the D
   })
 })
 
-it('a message stays in the queue if its dead letter can be written neither to the ledger nor to the DLQ', async () => {
+it('a message stays in the queue if both the ledger and the DLQ reject its dead letter', async () => {
   const shop = openWiredShop()
   shop.consumer.always(asks('SendMessage'), refused('AccessDenied'))
   shop.consumer.always(asks('TransactWriteItems'), refused('AccessDeniedException'))

@@ -68,7 +68,7 @@ describeOnBoth('failure tracking in the ledger', 'ledgerTable', (open) => {
     expect(await kit.letters(key)).toEqual([])
   })
 
-  it('stores neither the body nor the error message of an event that `forget` has erased', async () => {
+  it('stores no payload or error message for an event erased by `forget`', async () => {
     const { kit, key } = setup(await open())
     await transact(kit.table, tombstone(key.id, kit.clock.now()))
     await kit.send(EVENT)
@@ -97,8 +97,8 @@ describeOnBoth('failure tracking in the ledger', 'ledgerTable', (open) => {
   })
 })
 
-describe('a dead letter', () => {
-  it('is not turned into a handled event by a late `ctx.commit` from a frozen earlier attempt', async () => {
+describe('dead letters', () => {
+  it('a frozen earlier attempt cannot commit once the event is dead-lettered', async () => {
     const { kit, state, pay } = setup(undefined, 1)
     const wake = Promise.withResolvers<void>()
     pay.mockImplementation(async (_, ctx) => {
@@ -129,7 +129,7 @@ describe('a dead letter', () => {
     expect(state.effects).toBe(1)
   })
 
-  it('is still removed from the ledger if the process crashes right after handling the redriven event', async () => {
+  it('a successfully redriven dead letter is removed even if the process crashes right after the commit', async () => {
     const { kit, state, key } = setup()
     await kit.send(EVENT)
     await kit.drain()
@@ -143,7 +143,7 @@ describe('a dead letter', () => {
     expect([state.effects, await kit.list('dead'), await kit.letters(key)]).toEqual([1, [], []])
   })
 
-  it('is not stored in the ledger if `forget` erases the event just before the consumer would store it', async () => {
+  it('no dead letter is stored if `forget` erases the event just before the write', async () => {
     const { kit, key } = setup()
     kit.wire.around = async (action, send) => {
       if (action === 'TransactWriteItems') await transact(kit.table, tombstone(key.id, kit.clock.now()))
@@ -155,7 +155,7 @@ describe('a dead letter', () => {
     expect(JSON.stringify(await readPartition(kit.table, key.id))).not.toContain('example.com')
   })
 
-  it('that was redriven and is failing again stops being retried once an operator discards it', async () => {
+  it('discarding a redriven dead letter stops its retries', async () => {
     const { kit, state, key } = setup()
     await kit.send(EVENT)
     await kit.drain()
@@ -168,7 +168,7 @@ describe('a dead letter', () => {
     expect([state.effects, kit.left()]).toEqual([0, 0])
   })
 
-  it('with an unparsable body is resolved by a DLQ redrive after a `decode` function is deployed for its format', async () => {
+  it('an unparsable message can be redriven after a `decode` function is deployed', async () => {
     const { kit, state } = setup()
     kit.sqs.queue.accept({ MessageBody: 'order 7', MessageGroupId: 'g' })
     await kit.drain()
@@ -179,7 +179,7 @@ describe('a dead letter', () => {
     expect([state.effects, await kit.list('dead')]).toEqual([1, []])
   })
 
-  it('that had no handler runs only once if it is both replayed to a new handler and redriven', async () => {
+  it('a newly added handler runs once if a dead letter is both replayed and redriven', async () => {
     const { kit } = setup()
     const event = { ...EVENT, type: 'order.paid' }
     await kit.send(event)
@@ -193,7 +193,7 @@ describe('a dead letter', () => {
   })
 
   it.each(['the index', 'letters and pauses', 'permission for transactions'])(
-    'can still be redriven from the DLQ if the ledger is only partly set up (missing: %s)',
+    'a DLQ redrive works with an incomplete ledger setup (missing: %s)',
     async (lacks) => {
       const fake = createFakeDynamo()
       const { index: _, ...plain } = LEDGER_TABLE

@@ -27,8 +27,8 @@ async function drained(...handlers: readonly Handler[]) {
   return kit
 }
 
-describe('when a message has two handlers', () => {
-  it('and one of them fails, only the failed handler runs again', proves('two-handlers-one-fails'), async () => {
+describe('a message with two handlers', () => {
+  it('reruns only the handler that failed', proves('two-handlers-one-fails'), async () => {
     const [sure, shaky] = [handler('sure'), failing('shaky', 2)]
     const kit = await drained(shaky, sure)
     expect([sure.state.runs, shaky.state.runs]).toEqual([1, 3])
@@ -37,7 +37,7 @@ describe('when a message has two handlers', () => {
     expect(kit.counts.get('handled')).toBe(2)
   })
 
-  it('and both fail, SQS redelivers the message after the shorter of the two retry delays', async () => {
+  it('is redelivered after the shorter retry delay if both handlers fail', async () => {
     const backoff = { firstSeconds: 60 }
     const kit = createConsumerKit({ handlers: [failing('late', 1, { backoff }), failing('early', 1)] })
     await kit.send(EVENT)
@@ -46,7 +46,7 @@ describe('when a message has two handlers', () => {
   })
 
   it(
-    'and one has run out of attempts, only the other handler is retried',
+    'keeps retrying one handler after the other has run out of attempts',
     proves('dead-while-other-retries'),
     async () => {
       const [doomed, shaky] = [failing('doomed', undefined, { maxAttempts: 1 }), failing('shaky', 3)]
@@ -57,20 +57,16 @@ describe('when a message has two handlers', () => {
     },
   )
 
-  it(
-    'and both run out of attempts, the DLQ gets one message for each, despite SQS deduplication',
-    proves('two-dead-of-one-message'),
-    async () => {
-      const doomed = ['one', 'two'].map((name) => failing(name, undefined, { maxAttempts: 1 }))
-      const kit = await drained(...doomed)
-      const names = [...kit.deadLetters(), ...kit.deadLetters()].map(({ rerun }) => rerun?.handlers[0])
-      expect(names.toSorted()).toEqual(['shop/one', 'shop/two'])
-    },
-  )
+  it('produces two DLQ messages if both handlers run out of attempts', proves('two-dead-of-one-message'), async () => {
+    const doomed = ['one', 'two'].map((name) => failing(name, undefined, { maxAttempts: 1 }))
+    const kit = await drained(...doomed)
+    const names = [...kit.deadLetters(), ...kit.deadLetters()].map(({ rerun }) => rerun?.handlers[0])
+    expect(names.toSorted()).toEqual(['shop/one', 'shop/two'])
+  })
 })
 
-describe('a failing handler', () => {
-  it('uses up no attempt if it throws a transient OutboxError, such as UNAVAILABLE', async () => {
+describe('handler failures', () => {
+  it('a transient OutboxError, such as UNAVAILABLE, does not count as a failed attempt', async () => {
     const codes = ['TRANSACTION_BUSY', 'OUTCOME_UNKNOWN', 'UNAVAILABLE', 'CLAIM_LOST'] as const
     const busy = handler('reserve', (_, run) => {
       const code = codes[run - 1]
@@ -84,7 +80,7 @@ describe('a failing handler', () => {
     expect(kit.counts.get('failed')).toBeUndefined()
   })
 
-  it("is not retried if the event's data violates the schema", async () => {
+  it('a schema violation dead-letters the event and names the invalid field', async () => {
     const validate = () => ({ issues: [{ message: 'got 4711', path: ['items', 0, 'total'] }] })
     const schema = { '~standard': { version: 1 as const, vendor: 'test', validate } }
     const kit = await drained(on({ type: 'order.placed', schema }, 'reserve', () => {}))
@@ -98,7 +94,7 @@ it.each([
   [{ name: 'StripeError', message: 'card declined' }, 'StripeError: card declined'],
   [{ message: 'no name' }, 'Error: no name'],
   ['text', 'text'],
-])('the ledger stores a readable error text if a handler throws the non-Error value %j', async (thrown, reason) => {
+])('the ledger stores a readable message if a handler throws a non-Error value: %j', async (thrown, reason) => {
   const kit = await drained(handler('reserve', () => Promise.reject(thrown), { maxAttempts: 1 }))
   expect(kit.row(EVENT, 'reserve')?.failure).toBe(reason)
 })
@@ -145,7 +141,7 @@ describe('dead-lettering', () => {
     },
   )
 
-  it('waits during a short outage of the dead-letter queue, and uses up no attempt', async () => {
+  it('waits out a short DLQ outage without counting an attempt', async () => {
     let down = true
     const doomed = failing('reserve', undefined, { maxAttempts: 1 })
     const kit = createConsumerKit({
@@ -194,7 +190,7 @@ describe('dead-lettering', () => {
     expect(records).toEqual([['color', 'raw', 'outbox'], ['outbox'], []])
   })
 
-  it('sends a redriven message back to the DLQ if the handler that it is meant for no longer exists', async () => {
+  it('returns a redriven message to the DLQ if its handler no longer exists', async () => {
     const kit = createConsumerKit({ handlers: [handler('sure')] })
     await kit.send({ ...EVENT, rerun: { round: 1, handlers: ['shop/gone'] } })
     await kit.drain()
@@ -205,7 +201,7 @@ describe('dead-lettering', () => {
   })
 })
 
-describe('when a consumer selects the handlers for a message,', () => {
+describe('handler selection', () => {
   it(
     'an event without a handler becomes a dead letter, unless its type is ignored',
     proves('unhandled-type'),
@@ -240,7 +236,7 @@ describe('when a consumer selects the handlers for a message,', () => {
     },
   )
 
-  it('an event that was dead-lettered for lack of a handler can be redriven to a handler that is deployed later', async () => {
+  it('a dead letter without a handler can be redriven once a handler is deployed', async () => {
     const kit = createConsumerKit({ handlers: [handler('sure')] })
     await kit.send({ ...EVENT, type: 'order.shipped' })
     await kit.drain()
@@ -260,7 +256,7 @@ describe('when a consumer selects the handlers for a message,', () => {
     expect([one.state.runs, two.state.runs]).toEqual([1, 2])
   })
 
-  it('a replay runs nothing if it names only handlers of another consumer or of another event type', async () => {
+  it('a replay runs no handler of a different consumer or event type', async () => {
     const [one, two] = [handler('one'), on('order.shipped', 'two', () => {})]
     const kit = createConsumerKit({ handlers: [one, two] })
     await kit.send({ ...EVENT, rerun: { round: START, handlers: ['other/one', 'shop/two'] } })
@@ -364,7 +360,7 @@ describe('a consumer', () => {
     expect(kit.row(EVENT, 'sure')).toMatchObject({ status: 'done', attempts: 0 })
   })
 
-  it('counts no attempt if, after a crash, the ledger request that claims the event again times out', async () => {
+  it('counts no attempt if locking the event times out during crash recovery', async () => {
     const sure = handler('sure', (_, run) => void kit.store.faults.push(...Array(run === 1 ? 99 : 0).fill('outage')))
     const kit = createConsumerKit({ handlers: [sure] })
     const unheard = kit.consumerWith({

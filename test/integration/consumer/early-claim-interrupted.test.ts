@@ -25,8 +25,8 @@ async function expectBothHandled(shop: OrderedGroup, withinMs: number): Promise<
   expect([shop.effects, secondRow(shop)?.['attempts']?.N]).toEqual([['pay 1', 'pay 2'], '0'])
 }
 
-describe('an event that the consumer claims in advance, while the previous event of its group is committing,', () => {
-  it("is postponed briefly if the consumer's request to recheck that claim fails", async () => {
+describe("a group's next event, locked in advance", () => {
+  it('is postponed briefly if renewing the lock fails', async () => {
     const shop = await openOrderedGroup(2)
     afterFirstCommit(shop, () => shop.skip(251))
     shop.consumer.once(asks('BatchExecuteStatement', 'UPDATE', shop.id(2)), refused())
@@ -35,7 +35,7 @@ describe('an event that the consumer claims in advance, while the previous event
     await expectBothHandled(shop, 30_000)
   })
 
-  it('does not run if `forget` has erased it, even if the first lookup of erased events fails', async () => {
+  it('is skipped after `forget`, even if the first check for erased events fails', async () => {
     const shop = await openOrderedGroup(2)
     await forget(shop.direct, { source: 'shop', key: '2' }, { ...ANN, undelivered: true })
     shop.skip(MINUTE)
@@ -44,7 +44,7 @@ describe('an event that the consumer claims in advance, while the previous event
     expect(shop.runs).toEqual(['pay 1'])
   })
 
-  it('does not run if `forget` erased it while it was in the queue', async () => {
+  it('is skipped if `forget` erased it while it was queued', async () => {
     const shop = await openOrderedGroup(2)
     await forget(shop.direct, { source: 'shop', key: '2' }, { ...ANN, undelivered: true })
     shop.skip(MINUTE)
@@ -70,7 +70,7 @@ describe('an event that the consumer claims in advance, while the previous event
     await expectBothHandled(shop, 1000)
   })
 
-  it('is not handled twice if the process freezes, loses the claim to another process, and then resumes', async () => {
+  it('is not handled twice if the consumer freezes and another process takes over', async () => {
     const shop = await openOrderedGroup(2)
     afterFirstCommit(shop, () => {
       shop.deploy()
@@ -81,7 +81,7 @@ describe('an event that the consumer claims in advance, while the previous event
     await expectBothHandled(shop, HOUR)
   })
 
-  it("is claimed only once if the previous event's handler calls `ctx.commit` several times", async () => {
+  it("is locked only once if the previous event's handler calls `ctx.commit` several times", async () => {
     const shop = await openOrderedGroup(2)
     shop.handle = async (run) => {
       if (shop.runs.length > 1) return shop.commit(run)
@@ -96,7 +96,7 @@ describe('an event that the consumer claims in advance, while the previous event
     expect(shop.consumer.requests.filter(claimOfSecond(shop))).toHaveLength(1)
   })
 
-  it('waits if the previous event becomes a dead letter after a deployment has added `onDeadLetter: hold`', async () => {
+  it('waits if the previous event is dead-lettered after a deployment adds `onDeadLetter: hold`', async () => {
     const shop = await openOrderedGroup(2, RETRIES)
     shop.handle = (run) => shop.commit(run, true)
     await shop.deliver()
@@ -109,7 +109,7 @@ describe('an event that the consumer claims in advance, while the previous event
   })
 })
 
-describe('if the consumer claims an event in advance but does not run it, the request that releases the claim', () => {
+describe('releasing an unused lock on the next event', () => {
   async function openFailingOnce(): Promise<OrderedGroup> {
     const shop = await openOrderedGroup(2, RETRIES)
     shop.handle = (run) => shop.commit(run, shop.runs.length === 1)
@@ -119,7 +119,7 @@ describe('if the consumer claims an event in advance but does not run it, the re
   it.for([
     ['fails', refused()],
     ['gets no response', unanswered],
-  ] as const)('is retried if it %s', async ([, trouble]) => {
+  ] as const)('is retried after one failure (the request %s)', async ([, trouble]) => {
     const shop = await openFailingOnce()
     shop.consumer.once(WITHDRAWAL, trouble)
     await expectBothHandled(shop, 6000)
@@ -136,14 +136,14 @@ describe('if the consumer claims an event in advance but does not run it, the re
   })
 })
 
-it("the consumer does not claim a group's next event in advance while the current event still has pages to run", async () => {
+it('the consumer does not lock the next event while a fan-out has pages left', async () => {
   const shop = await openOrderedGroup(2, RETRIES)
   shop.handle = ({ ctx }) => (shop.runs.length === 1 ? ctx.commit([], { next: 2 }) : Promise.reject(new Error('down')))
   await shop.deliver()
   expect([shop.runs, secondRow(shop)]).toEqual([['pay 1', 'pay 1'], undefined])
 })
 
-it('a claim made in advance for a handler that is then paused is not used to run a different handler', async () => {
+it('a lock taken in advance for a paused handler is not reused for another handler', async () => {
   const shop = await openOrderedGroup(1, { names: ['pay', 'ship', 'mail'] })
   const pauseShip = () => pause(shop.direct, { ...ANN, name: 'c/ship' })
   const readPauses = async (): Promise<void> => {
@@ -159,7 +159,7 @@ it('a claim made in advance for a handler that is then paused is not used to run
   expect(shop.effects.filter((effect) => effect.endsWith(' 1'))).toEqual(['pay 1', 'mail 1', 'ship 1'])
 })
 
-it("an event still runs if claiming it in advance finds the ledger row of another source's event with the same id", async () => {
+it('an event locked in advance still runs if another source has used the same event id', async () => {
   const shop = await openOrderedGroup(2)
   const [first, second] = [shop.id(1), shop.id(2)]
   shop.queue.purge()
@@ -170,7 +170,7 @@ it("an event still runs if claiming it in advance finds the ledger row of anothe
   expect(shop.effects).toEqual(['pay undefined', 'pay 1', 'pay 2'])
 })
 
-it('the consumer makes no advance claim for an event whose id was derived by hashing', async () => {
+it('the consumer does not lock an event in advance if the event id is a hash', async () => {
   const shop = await openOrderedGroup(0, { names: ['pay', 'ship'] })
   const event = { id: hashedId('shop', ''), source: 'shop', type: 'order.placed', life: '1', data: 1 }
   shop.send(JSON.stringify({ specversion: '1.0', ...event }))
@@ -180,7 +180,7 @@ it('the consumer makes no advance claim for an event whose id was derived by has
   expect(shop.consumer.requests.filter(asks('BatchExecuteStatement', 'INSERT', 'UPDATE'))).toEqual([])
 })
 
-it('other groups are not delayed if the consumer crashes after claiming an event in advance', async () => {
+it('a crash after locking an event in advance does not delay other groups', async () => {
   const shop = await openOrderedGroup(2, RETRIES)
   shop.handle = (run) => shop.commit(run, run.event.key === '1')
   shop.consumer.once(WITHDRAWAL, shop.crash)

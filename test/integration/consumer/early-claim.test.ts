@@ -26,12 +26,12 @@ async function openBlocked(): Promise<OrderedGroup> {
   return shop
 }
 
-describe('within a group, the next event or handler', () => {
+describe('the next event or handler in a group', () => {
   it.for([
     [3, ['pay']],
     [1, ['pay', 'ship', 'mail']],
   ] as const)(
-    'is claimed in the same DynamoDB request that marks the previous one as done (events: %i, handlers: %j)',
+    'is locked in the same request that marks the previous one done (events: %i, handlers: %j)',
     async ([count, names]) => {
       const shop = await openOrderedGroup(count, { names })
       shop.fix()
@@ -41,7 +41,7 @@ describe('within a group, the next event or handler', () => {
     },
   )
 
-  it("does not start while it is unknown whether the previous event's `ctx.commit` succeeded", async () => {
+  it('does not start while the outcome of the previous `ctx.commit` is unknown', async () => {
     const shop = await openOrderedGroup(2)
     shop.consumer.always(COMMIT, refused())
     await shop.deliver()
@@ -52,8 +52,8 @@ describe('within a group, the next event or handler', () => {
 describe.for([
   ['discarded', (shop: OrderedGroup) => discardRelated(shop.system, SECOND, WHY)],
   ['erased', (shop: OrderedGroup) => forget(shop.system, SECOND, { ...ANN, undelivered: true })],
-] as const)('an event that was claimed in advance and then %s by an operator does not run', ([, close]) => {
-  it('if the claim is more than 250 ms old, so that the consumer checks the ledger again', async () => {
+] as const)('an event locked in advance and then %s', ([, close]) => {
+  it('is skipped when the consumer rechecks a lock older than 250 ms', async () => {
     const shop = await openOrderedGroup(3)
     shop.consumer.once(
       claimOf(shop, 2),
@@ -63,7 +63,7 @@ describe.for([
     expect(shop.runs).toEqual(['pay 1', 'pay 3'])
   })
 
-  it('if the response to the claim request was lost', async () => {
+  it('is skipped if the response to the lock request was lost', async () => {
     const shop = await openOrderedGroup(3)
     shop.consumer.once(claimOf(shop, 2), (send, request) =>
       unanswered(() => send().then((): unknown => close(shop)), request),
@@ -72,7 +72,7 @@ describe.for([
     expect(shop.runs).toEqual(['pay 1', 'pay 3'])
   })
 
-  it('if the consumer had already released the claim', async () => {
+  it('is skipped if the consumer had already released the lock', async () => {
     const shop = await openBlocked()
     await shop.deliver()
     await close(shop)
@@ -81,7 +81,7 @@ describe.for([
     expect(shop.done).toEqual(['pay 1'])
   })
 
-  it("if the consumer releases the claim while the operator's command is running", async () => {
+  it("is skipped if the consumer releases the lock during the operator's command", async () => {
     const shop = await openBlocked()
     const [isRead, isWithdrawn] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
     let closing: Promise<unknown> | undefined
@@ -108,7 +108,7 @@ describe.for([
   })
 })
 
-it('the consumer skips an event in the middle of a group if `forget` erased it while it was in the queue', async () => {
+it('the consumer skips a queued event in the middle of a group after `forget` erases it', async () => {
   const shop = await openOrderedGroup(3)
   await forget(shop.direct, SECOND, { ...ANN, undelivered: true })
   shop.skip(MINUTE)
@@ -119,19 +119,16 @@ it('the consumer skips an event in the middle of a group if `forget` erased it w
 it.for([
   ['DynamoDB has applied the write', unanswered],
   ['DynamoDB has not applied the write', refused()],
-] as const)(
-  'the consumer finishes the batch if its request to claim the next event in advance fails and %s',
-  async ([, trouble]) => {
-    const shop = await openOrderedGroup(2)
-    shop.consumer.once(claimOf(shop, 2), trouble)
-    await shop.deliver()
-    expect(shop.effects).toEqual(['pay 1', 'pay 2'])
-  },
-)
+] as const)('the consumer finishes the batch if locking the next event in advance fails: %s', async ([, trouble]) => {
+  const shop = await openOrderedGroup(2)
+  shop.consumer.once(claimOf(shop, 2), trouble)
+  await shop.deliver()
+  expect(shop.effects).toEqual(['pay 1', 'pay 2'])
+})
 
-describe('an event that the consumer claimed in advance but never started', () => {
+describe('an event locked in advance but never started', () => {
   it.for(['arrived', 'was lost'])(
-    'runs later without waiting for the unused lease to expire (the response to the claim %s)',
+    'runs later without waiting for the lock to expire (the lock response %s)',
     async (response) => {
       const shop = await openBlocked()
       if (response === 'was lost') shop.consumer.once(claimOf(shop, 2), unanswered)
@@ -174,7 +171,7 @@ describe('an event that the consumer claimed in advance but never started', () =
     })
   })
 
-  it('is treated as not started by `show` and `forget`', async () => {
+  it('is reported as "not started" by `show`', async () => {
     const shop = await openBlocked()
     await shop.deliver()
     expect(await showEvent(shop.direct, SECOND)).toMatchObject({
@@ -194,7 +191,7 @@ describe('an event that the consumer claimed in advance but never started', () =
     expect(await verify(shop.direct, { onEstimate: () => true })).toMatchObject({ unaccounted: 0, waiting: 2 })
   })
 
-  it("does not cause another source's event with the same id to be handled twice", async () => {
+  it("causes no duplicate run of another source's event with the same id", async () => {
     const shop = await openBlocked()
     const deliverOther = (): Promise<unknown> => {
       shop.deploy()
@@ -210,15 +207,15 @@ describe('an event that the consumer claimed in advance but never started', () =
   })
 })
 
-describe('an event that SQS delivers a second time', () => {
-  it('is not claimed in advance while the previous event of its group is running', async () => {
+describe('a duplicate or redelivered SQS message', () => {
+  it('is not locked in advance on redelivery', async () => {
     const shop = await openBlocked()
     await shop.run(MINUTE)
     expect(shop.runs.length).toBeGreaterThan(2)
     expect(shop.consumer.requests.filter(claimOf(shop, 2))).toHaveLength(1)
   })
 
-  it('does not have its attempt count and retry time overwritten by a claim made in advance', async () => {
+  it("does not reset the event's attempt count and retry time", async () => {
     const shop = await openOrderedGroup(1, RETRIES)
     shop.handle = (run) => shop.commit(run, true)
     await shop.deliver()
@@ -232,7 +229,7 @@ describe('an event that SQS delivers a second time', () => {
     expect([shop.runs, rowOf(shop, 1)]).toEqual([['pay 1', 'pay 2'], before])
   })
 
-  it('costs only one ledger write if it was already handled', async () => {
+  it('costs only one ledger write if the event was already handled', async () => {
     const shop = await openOrderedGroup(2)
     shop.duplicate(shop.id(1))
     const third = await shop.write({ key: '3', group: 'g' })
@@ -285,7 +282,7 @@ it.for<[string, (shop: OrderedGroup) => unknown]>([
     },
   ],
   ['for a message that SQS is about to expire', (shop) => shop.skip(13.5 * DAY)],
-])('the consumer does not claim the next event in advance %s', async ([, prepare]) => {
+])('the consumer does not lock the next event in advance %s', async ([, prepare]) => {
   const shop = await openOrderedGroup(2)
   shop.fix()
   await prepare(shop)
@@ -299,24 +296,21 @@ it.for<[string, (ledger: Ledger, own: Pick<Ledger, 'claim' | 'complete'>) => Led
   ['extended', (ledger, own) => Object.assign(Object.create(ledger), own)],
   ['proxied', (ledger, own) => new Proxy(ledger, { get: (_, name) => Reflect.get(name in own ? own : ledger, name) })],
   ['patched', (ledger, own) => Object.assign(ledger, own)],
-])(
-  'a customized (%s) ledger sees no advance claims: `complete` for one event comes before `claim` for the next',
-  async ([, wrap]) => {
-    const shop = await openOrderedGroup(2)
-    const ledger = createLedger({ client: shop.direct.dynamo, tableName: shop.ledgerTable, clock: shop.clock })
-    const { claim, complete } = ledger
-    const calls: string[] = []
-    shop.deploy({
-      handlers: [on('order.placed', 'pay', () => void calls.push('run'))],
-      ledger: wrap(ledger, {
-        claim: (request) => claim(request).finally(() => calls.push('claim')),
-        complete: (own) => complete(own).finally(() => calls.push('complete')),
-      }),
-    })
-    await shop.deliver()
-    expect(calls).toEqual(['claim', 'run', 'complete', 'claim', 'run', 'complete'])
-  },
-)
+])('the consumer locks no event in advance if the ledger is customized: %s', async ([, wrap]) => {
+  const shop = await openOrderedGroup(2)
+  const ledger = createLedger({ client: shop.direct.dynamo, tableName: shop.ledgerTable, clock: shop.clock })
+  const { claim, complete } = ledger
+  const calls: string[] = []
+  shop.deploy({
+    handlers: [on('order.placed', 'pay', () => void calls.push('run'))],
+    ledger: wrap(ledger, {
+      claim: (request) => claim(request).finally(() => calls.push('claim')),
+      complete: (own) => complete(own).finally(() => calls.push('complete')),
+    }),
+  })
+  await shop.deliver()
+  expect(calls).toEqual(['claim', 'run', 'complete', 'claim', 'run', 'complete'])
+})
 
-it('the consumer commits each event once and in order, no matter at which AWS request its process is killed', () =>
+it('each event commits once and in order if the process is killed at any AWS request', () =>
   killAtEachRequest((shop) => shop.run(HOUR)))

@@ -44,7 +44,7 @@ describe("a JSON number that exceeds JavaScript's precision", () => {
       'the `data_base64` field of a CloudEvent',
       cloudEvent({ data_base64: btoa(DATA), datacontenttype: 'application/json' }, 'null'),
     ],
-  ])('in %s reaches the handler as a string, with one warning that does not reveal the number', async (_, body) => {
+  ])('reaches the handler as a string, with a single warning (sent in %s)', async (_, body) => {
     const { events, lines } = await handle([body, cloudEvent({ id: 'e-2' }, '9007199254740993')])
     expect(events.map(({ data }) => data)).toEqual([{ kg: DIGITS }, '9007199254740993'])
     expect(lines).toMatchObject([WARNING])
@@ -80,11 +80,11 @@ describe("a JSON number that exceeds JavaScript's precision", () => {
   })
 })
 
-describe('with a custom `decode` function,', () => {
+describe('with a custom `decode` function', () => {
   const parse: Decode = (text) => ({ source: 's', type: 'weighed', data: {}, ...JSON.parse(text) })
 
   it.each([false, true])(
-    'a plain-text SNS notification still reaches its handler if `decode` cannot parse it as JSON (decodeFirst: %s)',
+    'a plain-text SNS notification is still handled if `decode` expects JSON (decodeFirst: %s)',
     async (decodeFirst) => {
       const { events } = await handle([fromSns('two kilos')], { decode: parse, decodeFirst })
       expect(events).toMatchObject([{ id: 'n-1', type: 'weighed', data: 'two kilos' }])
@@ -106,7 +106,7 @@ describe('with a custom `decode` function,', () => {
     })
   })
 
-  it('the ids 17 and "17" are treated as the same event', async () => {
+  it('the ids 17 and "17" are deduplicated as one event', async () => {
     const { events } = await handle(['{"id":17}', '{"id":"17"}', '{"id":0}'], { decode: parse })
     expect(events.map(({ id }) => id)).toEqual(['17', '0'])
   })
@@ -118,12 +118,9 @@ describe('with a custom `decode` function,', () => {
     ['{"id":"1","source":7}', /a number as source; return text/],
     ['{"id":"1","type":true}', /a boolean as type/],
     ['{}', /^decode returned no id, source or type$/],
-  ])(
-    'a message is dead-lettered with an explanation if `decode` returns the invalid fields %s',
-    async (body, reason) => {
-      expect((await handle([body], { decode: parse })).reasons).toEqual([expect.stringMatching(reason)])
-    },
-  )
+  ])('a message is dead-lettered if `decode` returns invalid fields: %s', async (body, reason) => {
+    expect((await handle([body], { decode: parse })).reasons).toEqual([expect.stringMatching(reason)])
+  })
 
   it('a message is dead-lettered if `decode` is async', async () => {
     const decode = (async (text: string) => JSON.parse(text)) as never
@@ -150,7 +147,7 @@ describe('the time of an event', () => {
   })
 })
 
-describe('when a handler writes a follow-up event,', () => {
+describe('the headers of a follow-up event', () => {
   const TRACE = `00-${'a'.repeat(32)}-${'1'.repeat(16)}-01`
   const LONG = 'abcdefghijklmnopqrstuvwxyz'
 
@@ -175,13 +172,13 @@ describe('when a handler writes a follow-up event,', () => {
   }
   const copy = ({ headers }: Event) => ({ headers })
 
-  it('headers copied from the incoming event are kept, even if their names exceed the length limit', async () => {
+  it('names over the length limit are kept if copied from the incoming event', async () => {
     const sent = { [LONG]: 'a', tenant: 'blue' }
     expect(await follow(sent, copy)).toEqual({ headers: sent, lines: [], reasons: [] })
     expect((await follow(sent, () => ({}))).headers).toEqual({})
   })
 
-  it('the warning about dropped headers hides header names that contain a phone number or email address', async () => {
+  it('the dropped-header warning redacts names that contain a phone number or email address', async () => {
     const { lines } = await follow({ 'seen-15555550123': 'a', 'ann@example.com': 'a' }, copy)
     expect(lines).toMatchObject([{ fields: { headers: ['…', '…'] } }])
   })
@@ -196,12 +193,12 @@ describe('when a handler writes a follow-up event,', () => {
     expect(JSON.stringify(lines)).not.toContain('secret')
   })
 
-  it('an email address used as a header name is redacted from the warning about dropped headers', async () => {
+  it('the dropped-header warning redacts a name that is an email address', async () => {
     const { lines } = await follow({ 'ann@example.com': 'a' }, copy)
     expect(lines).toMatchObject([{ fields: { headers: ['…'] } }])
   })
 
-  it('the event is rejected if the handler itself sets an invalid header', async () => {
+  it('an invalid header set by the handler itself fails the commit', async () => {
     const { reasons } = await follow({ [LONG]: 'a' }, () => ({ headers: { [LONG]: 'b' } }))
     expect(reasons).toEqual([expect.stringContaining('1–20 lower-case letters')])
   })
@@ -223,12 +220,12 @@ describe('when a handler writes a follow-up event,', () => {
       SAME,
       { traceparent: OTHER },
     ],
-  ])("the new event's trace context is %s", async (_, more, current, headers) => {
+  ])('the trace context is %s', async (_, more, current, headers) => {
     expect((await follow(sent, () => more, current)).headers).toEqual(headers)
   })
 
   it.each(['nonsense', `${TRACE}\n`])(
-    "the incoming event's malformed traceparent %j is not passed on",
+    'a malformed incoming `traceparent` is not propagated: %j',
     async (traceparent) => {
       expect(await follow({ ...sent, traceparent }, () => ({}))).toEqual({ headers: {}, lines: [], reasons: [] })
     },

@@ -22,7 +22,7 @@ const receipts = ({ outboxRows }: WiredShop): string[] =>
     .map(([, key = '']) => key)
 const letters = ({ rows }: WiredShop): number => rows.items().filter(({ data }) => data !== undefined).length
 
-describe('a consumer process that freezes, loses its event to another process, and then resumes', () => {
+describe('a frozen consumer that resumes after a takeover', () => {
   const freeze = (
     open: () => Promise<WiredShop>,
     meanwhile: (shop: WiredShop) => Promise<unknown>,
@@ -106,8 +106,9 @@ describe('a consumer process that freezes, loses its event to another process, a
 })
 
 it.each([false, true])(
-  'a crashed attempt loses its claim before the event goes to the DLQ, so that it cannot commit late (custom ledger: %s)',
+  "an event is not dead-lettered until its crashed attempt's lock is revoked (custom ledger: %s)",
   async (withoutLetters) => {
+    // Otherwise, an attempt that was only frozen could still commit after the event has gone to the DLQ.
     const shop = openWiredShop({ withoutLetters })
     shop.handle = shop.crash
     await shop.order([1])

@@ -32,7 +32,7 @@ it.each([
   ['a handler', { handlers: [on('order.placed', 'ship', hang)] }],
   ['the `around` middleware', { around: hang }],
   ['schema validation', { handlers: [on(placed, 'ship', () => {})] }],
-])('a consumer keeps the Node.js process from exiting before the Lambda timeout if %s hangs', async (_, options) => {
+])('a consumer keeps Node.js alive until the Lambda timeout if user code hangs: %s', async (_, options) => {
   const kit = createConsumerKit({ handlers: [ship], consumer: { ...options, clock: systemClock } })
   await kit.send({ n: 1 })
   void kit.invoke()
@@ -92,7 +92,7 @@ describe.each<[string, () => Promise<unknown>]>([
     () => outbox().transact({ events: [placed.create({ source: 'test', data: {} })] }),
   ],
   ['the callback of `collect`', () => outbox().collect(hang)],
-])('if %s hangs', (_, start) => {
+])('when user code hangs (%s)', (_, start) => {
   it('on Lambda, a timer keeps Node.js from exiting before the function times out', async () => {
     vi.stubEnv('AWS_LAMBDA_RUNTIME_API', '127.0.0.1:9')
     void start()

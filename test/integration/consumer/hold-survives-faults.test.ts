@@ -18,7 +18,7 @@ const HOLDING = { handler: { onDeadLetter: 'hold' } } as const
 
 describe('a duplicate delivery of a dead letter', () => {
   it.each([false, true])(
-    'does not block the group if the event failed before `onDeadLetter: hold` was enabled (with a custom ledger: %s)',
+    'does not block the group if the failure predates `onDeadLetter: hold` (custom ledger: %s)',
     async (withoutLetters) => {
       const shop = openWiredShop({ withoutLetters })
       const [old] = await shop.order([1], 'g')
@@ -52,7 +52,7 @@ const TROUBLES: [string, (shop: WiredShop) => Trouble][] = [
   ['is followed by a crash', (shop) => followedBy(shop.crash)],
 ]
 
-describe.each(TROUBLES)('when any single AWS request of the consumer %s', (_, trouble) => {
+describe.each(TROUBLES)('despite a fault in any one AWS request (the request %s)', (_, trouble) => {
   it('a later event does not overtake the dead letter that blocks its group', () =>
     atEachRequest(
       async () => {
@@ -71,7 +71,7 @@ describe.each(TROUBLES)('when any single AWS request of the consumer %s', (_, tr
       },
     ))
 
-  it('the events that wait behind a dead letter still run in order after it is redriven', () =>
+  it('the events blocked by a dead letter run in order after the redrive', () =>
     atEachRequest(
       async () => {
         const shop = await held([1, 2], { handler: { onDeadLetter: 'hold', maxAttempts: 1 } })
@@ -91,7 +91,7 @@ describe.each(TROUBLES)('when any single AWS request of the consumer %s', (_, tr
     ))
 })
 
-it('if Lambda runs out of time for the events that waited behind a dead letter, the rest run in a later invocation', async () => {
+it("an unblocked group's backlog continues in a later invocation if Lambda runs out of time", async () => {
   const shop = await held([1, 2, 3, 4])
   shop.handle = () => shop.skip(25_000)
   await redrive(shop.system, shop.head)
@@ -101,7 +101,7 @@ it('if Lambda runs out of time for the events that waited behind a dead letter, 
   expect(shop.done).toEqual(['pay 1', 'pay 2', 'pay 3', 'pay 4'])
 })
 
-it('the ledger items of a dead letter that blocks its group, and of the events waiting behind it, never expire', async () => {
+it('the ledger items of a blocked group never expire', async () => {
   const shop = await held()
   const now = shop.clock.now() / 1000
   for (const { pk, sk, expires } of shop.rows.items())
@@ -112,7 +112,7 @@ it('the ledger items of a dead letter that blocks its group, and of the events w
   expect(shop.done).toEqual(['pay 1', 'pay 2', 'pay 3', 'pay 4'])
 })
 
-it('a duplicate of an event that waits behind a dead letter is dropped, even if it has a different MessageGroupId', async () => {
+it('a duplicate of a blocked event is dropped, even with a different MessageGroupId', async () => {
   const shop = await held()
   const row = shop.outboxRows.items().find(({ id, body }) => id?.S === shop.ids[1] && body !== undefined)
   shop.duplicate(shop.ids[1])
@@ -124,7 +124,7 @@ it('a duplicate of an event that waits behind a dead letter is dropped, even if 
   expect(shop.runs).toEqual(['pay 1', 'pay 2', 'pay 3'])
 })
 
-it("an event is not stored behind its group's dead letter if `forget` erases the event just before the write", async () => {
+it('a blocked event is not stored if `forget` erases it just before the write', async () => {
   const shop = await held([1])
   const erase = () => forget(shop.direct, { source: 'shop', key: '2' }, { ...ANN, undelivered: true })
   shop.consumer.once(asks('TransactWriteItems', '! letter'), precededBy(erase))
@@ -140,7 +140,7 @@ it('a dead letter keeps blocking its group even if its ledger row is deleted', a
   expect([shop.runs, await shop.listed()]).toEqual([[], ['1 unknown', '2 parked', '3 parked']])
 })
 
-describe('the DLQ copy of a dead letter that blocks its group', () => {
+describe('the DLQ message of a blocked group', () => {
   const copiesAfter = async (shop: WiredShop, ms: number, key: number): Promise<number> => {
     shop.deadLetters.purge()
     shop.skip(ms)
@@ -148,14 +148,14 @@ describe('the DLQ copy of a dead letter that blocks its group', () => {
     return shop.deadLetters.depth().visible
   }
 
-  it('is sent again when new events of the group arrive, at most once a week, so that it does not expire', async () => {
+  it('is resent at most once a week as new events of the group arrive', async () => {
     const shop = await held([1])
     const counts = []
     for (const [n, days] of [6, 2, 6, 2].entries()) counts.push(await copiesAfter(shop, days * DAY, n + 2))
     expect(counts).toEqual([0, 1, 0, 1])
   })
 
-  it("is sent again with the group's next event if the weekly resend has failed", async () => {
+  it("is resent on the group's next event if the weekly resend failed", async () => {
     const shop = await held([1])
     const end = shop.consumer.always(asks('SendMessage'), refused())
     expect(await copiesAfter(shop, 8 * DAY, 2)).toBe(0)
@@ -175,7 +175,7 @@ describe('discarding a dead letter that blocks its group', () => {
     expect(shop.done.sort()).toEqual(['pay a2', 'pay b2'])
   })
 
-  it('does not run an event waiting behind it that the same command also discards', async () => {
+  it('does not run a blocked event that the same command discards', async () => {
     const shop = await held()
     await discard(shop.system, { ...WHY, select: { ids: shop.ids.slice(0, 2) } })
     await shop.run()
@@ -185,7 +185,7 @@ describe('discarding a dead letter that blocks its group', () => {
   it.each([
     ['the batch entry', entriesRefused],
     ['the request', refused()],
-  ])('throws if SQS rejects %s that would restart the group', async (_, trouble) => {
+  ])('throws if SQS rejects the message that resumes the group (rejected: %s)', async (_, trouble) => {
     const shop = await held()
     shop.operator.once(asks('SendMessage'), trouble)
     await expect(discard(shop.system, shop.head)).rejects.toThrow()
@@ -199,7 +199,7 @@ describe('discarding a dead letter that blocks its group', () => {
   })
 })
 
-it('discarding an event that waits behind a dead letter does not rerun the dead letter', async () => {
+it('discarding a blocked event does not rerun the dead letter ahead of it', async () => {
   const shop = await held()
   await discard(shop.system, { ...WHY, select: { ids: [shop.ids[1]] } })
   expect(shop.queue.depth().visible).toBe(0)
@@ -207,13 +207,13 @@ it('discarding an event that waits behind a dead letter does not rerun the dead 
   expect([shop.runs, await shop.listed()]).toEqual([[], ['1 dead', '3 parked']])
 })
 
-it('`replay --missing` skips dead letters and the events that wait behind them', async () => {
+it('`replay --missing` skips dead letters and the events that they block', async () => {
   const shop = await held()
   const options = { ...ANN, source: 'shop', group: 'g', consumer: 'c', handlers: ['c/pay'], missing: true }
   expect(await replay(shop.system, options)).toMatchObject({ replayed: 0, left: 3 })
 })
 
-it('an event that is delivered both to a blocked and to an unblocked message group either waits or runs, never both', () =>
+it('an event delivered in two message groups is never both blocked and handled', () =>
   atEachRequest(
     async () => {
       const shop = openWiredShop({ handler: { onDeadLetter: 'hold', maxAttempts: 2 } })
@@ -246,7 +246,7 @@ it('an event that is delivered both to a blocked and to an unblocked message gro
     },
   ))
 
-it('an event that is discarded while waiting behind a dead letter, and then replayed, runs last in its group', async () => {
+it('a blocked event moves to the end of its group when discarded and then replayed', async () => {
   const shop = await held()
   await discard(shop.system, { ...WHY, select: { ids: [shop.ids[1]] } })
   const row = shop.outboxRows.items().find(({ body }) => body?.S?.includes('secret-2'))

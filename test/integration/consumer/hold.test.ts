@@ -48,8 +48,8 @@ function setup(table?: Parameters<typeof createFailureKit>[1]) {
   return { kit, prices, broken, before, handle, handler, deliver, fix, replay, states, key }
 }
 
-describeOnBoth('when a dead letter blocks its group under `onDeadLetter: hold`', 'ledgerTable', (open) => {
-  it('the later events wait until the dead letter is redriven in the AWS console', async () => {
+describeOnBoth('a group blocked by `onDeadLetter: hold`', 'ledgerTable', (open) => {
+  it('later events wait until the dead letter is redriven from the DLQ', async () => {
     const { kit, prices, deliver, fix, states } = setup(await open())
     await deliver(1, 2, 3)
     await deliver(4, 3)
@@ -69,7 +69,7 @@ describeOnBoth('when a dead letter blocks its group under `onDeadLetter: hold`',
   })
 })
 
-describe('when a dead letter blocks its group and is also replayed,', () => {
+describe('replaying a dead letter that blocks its group', () => {
   it('the handler runs only once after the redrive if no other event is waiting', async () => {
     const { prices, deliver, fix, replay } = setup()
     await deliver(2)
@@ -78,7 +78,7 @@ describe('when a dead letter blocks its group and is also replayed,', () => {
     expect(prices).toEqual([2])
   })
 
-  it('discarding the dead letter also drops its waiting replay', async () => {
+  it('discarding the dead letter also drops the pending replay', async () => {
     const { kit, prices, deliver, replay, states, key } = setup()
     await deliver(1, 2)
     await replay(1, 2)
@@ -87,7 +87,7 @@ describe('when a dead letter blocks its group and is also replayed,', () => {
     expect([prices, await states()]).toEqual([[1, 1, 3], []])
   })
 
-  it('the cleanup of obsolete messages in the ledger does not delete the waiting replay', async () => {
+  it("the ledger's cleanup of stale messages keeps the pending replay", async () => {
     const { kit, prices, broken, deliver, replay, states, key } = setup()
     await deliver(1, 2)
     await replay(1, 2)
@@ -106,7 +106,7 @@ describe('when a dead letter blocks its group and is also replayed,', () => {
   })
 })
 
-describe('when a dead letter blocks its group (`onDeadLetter: hold`),', () => {
+describe('when a dead letter blocks its group', () => {
   it('other groups and other handlers keep running', async () => {
     const { kit, prices, handler, deliver } = setup()
     const mail = vi.fn()
@@ -117,7 +117,7 @@ describe('when a dead letter blocks its group (`onDeadLetter: hold`),', () => {
     expect([prices, mail.mock.calls.length]).toEqual([[7], 3])
   })
 
-  it('the group is blocked again if a waiting event also becomes a dead letter after the redrive', async () => {
+  it('the group is blocked again if a waiting event is dead-lettered after the redrive', async () => {
     const { kit, prices, broken, before, deliver, fix, states } = setup()
     broken.add(4)
     await deliver(...upTo(5))
@@ -146,7 +146,7 @@ describe('when a dead letter blocks its group (`onDeadLetter: hold`),', () => {
     expect(prices).toEqual([1, 2, 3])
   })
 
-  it('a later message that is too large for one DynamoDB item is still stored, and runs after the redrive', async () => {
+  it('a waiting message too large for one DynamoDB item still runs after the redrive', async () => {
     const { kit, before, deliver, fix } = setup()
     const data = randomBytes(700_000).toString('base64')
     await deliver(2)
@@ -188,7 +188,7 @@ describe('when a dead letter blocks its group (`onDeadLetter: hold`),', () => {
     expect(prices).toEqual([2, 3, 4])
   })
 
-  it('the dead letter and the waiting events can still be redriven after the option is removed', async () => {
+  it("the group's events can still be redriven after `onDeadLetter: hold` is removed", async () => {
     const { kit, prices, handle, deliver, fix, states, key } = setup()
     await deliver(2, 3)
     kit.deploy({ handlers: [on('order.placed', 'pay', handle)] })
@@ -200,7 +200,7 @@ describe('when a dead letter blocks its group (`onDeadLetter: hold`),', () => {
     expect([prices, await states()]).toEqual([[2, 3, 4], []])
   })
 
-  it('a waiting event that keeps crashing the process after the redrive becomes a dead letter too', async () => {
+  it('a waiting event is dead-lettered if it keeps crashing the process after the redrive', async () => {
     const { kit, broken, before, deliver, states } = setup()
     await deliver(2, 3, 4)
     broken.clear()
@@ -214,7 +214,7 @@ describe('when a dead letter blocks its group (`onDeadLetter: hold`),', () => {
     expect([kit.left(), await states()]).toEqual([0, ['3 dead', '4 parked']])
   })
 
-  it("the group's next event causes an expired DLQ message for the dead letter to be sent again", async () => {
+  it("an expired DLQ message is resent when the group's next event arrives", async () => {
     const { kit, deliver } = setup()
     await deliver(2, 3)
     await kit.clock.advance(15 * DAY)
@@ -254,7 +254,7 @@ describe('when a dead letter blocks its group (`onDeadLetter: hold`),', () => {
     },
   )
 
-  it('working off a backlog of up to 5,000 waiting events takes a constant number of requests per event', {
+  it('requests per event stay constant while draining a backlog of up to 5,000 events', {
     timeout: 300_000,
   }, async () => {
     const requestsEach = async (parked: number) => {
@@ -278,8 +278,8 @@ describe('when a dead letter blocks its group (`onDeadLetter: hold`),', () => {
   })
 })
 
-describe("the option that keeps order behind a dead letter (`onDeadLetter: 'hold'`)", () => {
-  it('causes an error if it is misspelled, differs between handlers of the same name, or is unsupported by the ledger', () => {
+describe("the option `onDeadLetter: 'hold'`", () => {
+  it('throws if it is misspelled or the ledger or handler setup cannot support it', () => {
     const { kit, handle, handler } = setup()
     const { letters: _, ...ledger } = kit.newLedger()
     expect(() => on('a', 'b', handle, { onDeadLetter: 'park' as never })).toThrow('"continue" or "hold"')
@@ -295,7 +295,7 @@ describe("the option that keeps order behind a dead letter (`onDeadLetter: 'hold
     expect((await kit.list('dead')).map(({ row }) => row?.hold)).toEqual([undefined])
   })
 
-  it('makes a consumer of a standard queue dead-letter its events, with the reason that a FIFO queue is required', async () => {
+  it('dead-letters events from a standard queue, because it requires a FIFO queue', async () => {
     const { handler, prices } = setup()
     const kit = createFailureKit({ handlers: [handler], sqs: { queueName: 'plain' } })
     await kit.send(price(1))

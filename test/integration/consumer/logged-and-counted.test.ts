@@ -24,8 +24,8 @@ type Kit = ReturnType<typeof createConsumerKit>
 
 const at = { eventId: id, handler: 'shop/reserve' }
 
-describe("the consumer's metrics and logs report", () => {
-  it('that an event was handled, and that its duplicate was skipped', async () => {
+describe("the consumer's metrics and logs", () => {
+  it('count a handled event and its skipped duplicate', async () => {
     const { counts, lines, kit } = await told(handling(() => {}))
     expect([counts, lines]).toEqual([{ handled: 1 }, []])
     await kit.send(EVENT)
@@ -80,11 +80,11 @@ describe("the consumer's metrics and logs report", () => {
       { handled: 1, thrownAfterCommit: 1 },
       [{ ...failed('RangeError'), level: 'error', message: expect.stringMatching(/after ctx.commit.* not retried/) }],
     ],
-  ])('that a handler threw %s', async (_, act, counts, lines) => {
+  ])("report a handler's failure (it threw %s)", async (_, act, counts, lines) => {
     expect(await told(handling(act))).toMatchObject({ counts, lines })
   })
 
-  it('that sending to the DLQ failed', async () => {
+  it('report a failed send to the DLQ', async () => {
     let sends = 0
     const failRequest = (action: string) =>
       action === 'SendMessage' && ++sends > 1 ? { code: 'AccessDenied', message: '', senderFault: true } : undefined
@@ -99,7 +99,7 @@ describe("the consumer's metrics and logs report", () => {
     expect(kit.comesBackAt()).toBe(START + 5000)
   })
 
-  it('that the ledger is unavailable', async () => {
+  it('report an unavailable ledger', async () => {
     const { counts, lines, kit } = await told(
       handling(() => {}),
       {},
@@ -112,7 +112,7 @@ describe("the consumer's metrics and logs report", () => {
     expect(kit.comesBackAt()).toBe(START + 5000)
   })
 
-  it('that an event type has no handler', async () => {
+  it('report an event type that has no handler', async () => {
     const { counts, lines, kit } = await told(on('another.type', 'reserve', () => {}))
     expect([counts, lines[0]?.message]).toEqual([{}, expect.stringContaining('no handler takes this type')])
     await kit.clock.advance(600_000)
@@ -121,7 +121,7 @@ describe("the consumer's metrics and logs report", () => {
     expect(lines.at(-1)).toMatchObject({ level: 'error', fields: { eventId: id, handler: 'shop/-', attempts: 1 } })
   })
 
-  it('that a custom ledger threw an error and the message stays in the queue', async () => {
+  it('report an unexpected error from a custom ledger', async () => {
     const kit = createConsumerKit({ handlers: [handling(() => {})] })
     const claim = () => Promise.reject(new RangeError('secret'))
     await kit.send(EVENT)

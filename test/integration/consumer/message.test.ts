@@ -66,7 +66,7 @@ describe("the consumer's parser for SQS messages", () => {
     expect(readMessage(fair).group).toBe(id)
   })
 
-  it('reads the details of a redrive or replay, such as the target handlers, from the `outbox` message attribute', () => {
+  it('reads redrive and replay metadata from the `outbox` message attribute', () => {
     const rerun = { round: START, handlers: ['shop/reserve'], attempts: 8, reason: 'no \u{1f600} \uffff' }
     const text = encodeRerun(rerun)
     expect(text).toMatch(/^[ -~]+$/)
@@ -74,7 +74,7 @@ describe("the consumer's parser for SQS messages", () => {
     expect(readMessage(sqsRecord({ body, attributes: { outbox: 'nonsense' } })).rerun).toBeUndefined()
   })
 
-  it('identifies a CloudEvent that another program sent by its source and id together', () => {
+  it('identifies an external CloudEvent by its source and id', () => {
     const foreign = JSON.stringify({
       specversion: '1.0',
       id: '7',
@@ -92,7 +92,7 @@ describe("the consumer's parser for SQS messages", () => {
   const read = (value: unknown, decode?: Decode) =>
     readMessage(sqsRecord({ body: JSON.stringify(value), messageId: 'm1' }), decode)
 
-  it('understands EventBridge events of other services', () => {
+  it('parses EventBridge events from other services', () => {
     const detail = { bucket: { name: 'photos' } }
     const change = {
       id: 'e-7',
@@ -106,7 +106,7 @@ describe("the consumer's parser for SQS messages", () => {
     expect(read(change)).toMatchObject({ id: 'aws.s3/e-7', content: { ok: true, event } })
   })
 
-  it('understands SNS notifications, and unwraps an event that a notification contains', () => {
+  it('parses SNS notifications, and unwraps an event inside one', () => {
     const TopicArn = 'arn:aws:sns:eu-west-1:123456789012:payments'
     const notify = (Message: string) => ({ Type: 'Notification', MessageId: 'n-1', TopicArn, Message, Timestamp: 't' })
     expect(read(notify('{"paid":7}')).content).toEqual({

@@ -100,7 +100,7 @@ describe("a consumer behind middy's event normalizer", () => {
   })
 })
 
-describe("when middy's early timeout fires, the consumer", () => {
+describe("a consumer under middy's early timeout", () => {
   /**
    * Triggers middy's early timeout while the first of a group's two events is being handled. `steps` lists what
    * happened, in order.
@@ -135,18 +135,18 @@ describe("when middy's early timeout fires, the consumer", () => {
     return { steps, kept, lines: kit.lines }
   }
 
-  it('exits the process on Lambda, so that middy cannot return a response while a handler is still running', async () => {
+  it('exits the process on Lambda before middy can return a response', async () => {
     vi.stubEnv('AWS_LAMBDA_INITIALIZATION_TYPE', 'on-demand')
     expect((await timeOut()).steps.slice(0, 2)).toEqual(['handle 1', 'exit 1'])
   })
 
-  it('aborts the running handler instead of exiting the process when it runs outside Lambda', async () => {
+  it('aborts the running handler instead of exiting when outside Lambda', async () => {
     const { steps, kept, lines } = await timeOut()
     expect({ steps, kept }).toEqual({ steps: ['handle 1', 'answer'], kept: 1 })
     expect(lines[0]).toMatchObject({ level: 'error', message: expect.stringContaining('timeoutEarlyInMillis: 0') })
   })
 
-  it('gets the abort signal without declaring a third parameter, which Lambda would treat as a callback', () => {
+  it('declares no third parameter, which Lambda would mistake for a callback', () => {
     expect(createConsumerKit({ handlers: [on('a', 'a', () => {})] }).consumer).toHaveLength(2)
   })
 })
