@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import { commandLine, inSystem } from '../../../src/ops/command-line.ts'
 import { shellWord } from '../../../src/ops/words.ts'
 
-it('shellWord quotes names so that they contain no control characters and round-trip through bash', () => {
+it('shellWord quotes any name so that it round-trips through bash', () => {
   const names = [
     'order/17',
     '',
@@ -25,7 +25,7 @@ it('shellWord quotes names so that they contain no control characters and round-
 })
 
 it.each(['shop', '-shop', "-it's -- $(here)", '-a\n\\ -- b'])(
-  'a --region flag added to a suggested command is still parsed as a flag when the command has the argument %j',
+  '--region stays a flag when added to a suggested command with the argument %j',
   (name) => {
     const line = inSystem(commandLine('show', [name], { group: `a -- ${name}`, key: name }), ' --region r')
     const words = execFileSync('bash', ['-c', `printf '%s\\0' ${line}`], { encoding: 'utf8' }).split('\0')

@@ -13,7 +13,7 @@ const of = (handler: string) => ({ ...ANN, select: { handler } })
 const HOLD = { handler: { onDeadLetter: 'hold' } } as const
 const foreign = (source: string, id: string) => JSON.stringify({ specversion: '1.0', source, id, type: 'order.placed' })
 
-describe('the warning of `redrive` that a dead letter will run out of order', () => {
+describe('the out-of-order warning of `redrive`', () => {
   const warnings = async (shop: WiredShop, more = {}) => {
     const found: unknown[] = []
     await redrive(shop.system, { ...of('c/pay'), ...more, dryRun: true, onOutcome: (one) => found.push(one.overtaken) })
@@ -21,9 +21,9 @@ describe('the warning of `redrive` that a dead letter will run out of order', ()
   }
 
   it.each([
-    ['is shown', {}, 'yes'],
-    ['is not shown for a blocked group', HOLD, undefined],
-  ])('%s when a later event of the group is still on its way', async (_, options, warning) => {
+    ['group not blocked', {}, 'yes'],
+    ['group blocked', HOLD, undefined],
+  ])('is shown only if a later, unsent event can run first (%s)', async (_, options, warning) => {
     const shop = openWiredShop(options)
     await shop.order([1], 'g')
     await shop.write({ type: 'other', group: 'g' })
@@ -32,7 +32,7 @@ describe('the warning of `redrive` that a dead letter will run out of order', ()
     expect(await warnings(shop)).toEqual([warning])
   })
 
-  it('is shown if the handler was renamed and has already handled a later event of the group', async () => {
+  it('is shown if the renamed handler has already handled a later event of the group', async () => {
     const shop = openWiredShop(HOLD)
     await shop.order([1], 'g')
     shop.fix()
@@ -41,7 +41,7 @@ describe('the warning of `redrive` that a dead letter will run out of order', ()
     expect(await warnings(shop, { as: 'c/charge' })).toEqual(['yes'])
   })
 
-  it('says "unknown" for a FIFO message from another system, whose later events cannot be looked up in the outbox', async () => {
+  it('says "unknown" for a FIFO message that did not come from the outbox', async () => {
     const shop = openWiredShop()
     await shop.order([1])
     shop.send(foreign('/billing', '17'), 'g')
@@ -66,7 +66,7 @@ it('`replay` refuses to replay a group that is blocked by a dead letter', async 
   expect(shop.done).toEqual(['pay 1', 'pay 2', 'pay 1', 'pay 2'])
 })
 
-it('replayed events stay in order if a dead letter blocks their group until it is redriven', async () => {
+it('replayed events stay in order while a dead letter blocks their group', async () => {
   const shop = openWiredShop(HOLD)
   shop.failOnly('pay 2')
   await shop.order([1], 'g')
@@ -92,7 +92,7 @@ it("discarding one handler's dead letter does not drop the event for another han
   expect(shop.done).toEqual(['mail 1', 'pay 1', 'pay 2'])
 })
 
-describe('an event that a polling worker has dead-lettered in the outbox table', () => {
+describe('a dead letter from a polling worker', () => {
   const openWithDeadRow = async (...names: string[]) => {
     const shop = openWiredShop()
     const table = { client: shop.direct.dynamo, tableName: shop.system.outboxTable, clock: shop.clock }
@@ -133,27 +133,24 @@ describe('an event that a polling worker has dead-lettered in the outbox table',
   it.each([
     ['before', refused('Error')],
     ['after', unanswered],
-  ])(
-    'is fully discarded by rerunning `discard` after a failure (%s an AWS request took effect)',
-    async (_, trouble) => {
-      await atEachRequest(
-        () => openWithDeadRow('pay', 'mail'),
-        ({ operator }) => operator,
-        async ({ system, operator }) => {
-          await discard(system, ALL)
-          expect(operator.requests.map(({ action }) => action)).toContain('TransactWriteItems')
-        },
-        async (shop, match, where) => {
-          expect(statesIn(shop)).toEqual(['dead', 'dead'])
-          shop.operator.once(match, trouble)
-          await discard(shop.system, ALL).catch(() => {})
-          await discard(shop.direct, ALL)
-          expect(statesIn(shop), where).toEqual(['discarded', 'discarded'])
-          expect((await listDeadLetters(shop.direct)).items).toEqual([])
-        },
-      )
-    },
-  )
+  ])('is fully discarded when `discard` is rerun after a failure (%s a request took effect)', async (_, trouble) => {
+    await atEachRequest(
+      () => openWithDeadRow('pay', 'mail'),
+      ({ operator }) => operator,
+      async ({ system, operator }) => {
+        await discard(system, ALL)
+        expect(operator.requests.map(({ action }) => action)).toContain('TransactWriteItems')
+      },
+      async (shop, match, where) => {
+        expect(statesIn(shop)).toEqual(['dead', 'dead'])
+        shop.operator.once(match, trouble)
+        await discard(shop.system, ALL).catch(() => {})
+        await discard(shop.direct, ALL)
+        expect(statesIn(shop), where).toEqual(['discarded', 'discarded'])
+        expect((await listDeadLetters(shop.direct)).items).toEqual([])
+      },
+    )
+  })
 
   it.each<[string, number, (shop: WiredShop) => unknown]>([
     [
@@ -178,22 +175,19 @@ describe('an event that a polling worker has dead-lettered in the outbox table',
         operator.once(asks('TransactWriteItems'), precededBy(change))
       },
     ],
-  ])(
-    'is marked as discarded for every handler when an operator runs `discard`, even if %s',
-    async (_, handlers, prepare) => {
-      const shop = await openWithDeadRow('pay', 'mail')
-      prepare(shop)
-      shop.operator.always(({ action, text }) => /Update|Write/.test(action) && text.includes('K#shop/1'), unanswered)
-      await discard(shop.system, ALL).catch(() => {})
-      await discard(shop.system, ALL)
-      expect(shop.rows.items().flatMap(({ closed, status }) => closed?.S ?? status?.S ?? [])).toEqual(
-        Array(handlers).fill('discarded'),
-      )
-      expect((await listDeadLetters(shop.system)).items).toEqual([])
-    },
-  )
+  ])('is discarded for every handler even if %s', async (_, handlers, prepare) => {
+    const shop = await openWithDeadRow('pay', 'mail')
+    prepare(shop)
+    shop.operator.always(({ action, text }) => /Update|Write/.test(action) && text.includes('K#shop/1'), unanswered)
+    await discard(shop.system, ALL).catch(() => {})
+    await discard(shop.system, ALL)
+    expect(shop.rows.items().flatMap(({ closed, status }) => closed?.S ?? status?.S ?? [])).toEqual(
+      Array(handlers).fill('discarded'),
+    )
+    expect((await listDeadLetters(shop.system)).items).toEqual([])
+  })
 
-  it('is not marked as discarded if another operator redrives it just before the discard writes', async () => {
+  it('is not discarded if another operator redrives it concurrently', async () => {
     const shop = await openWithDeadRow('pay')
     const { operator, system } = shop
     operator.once(
@@ -204,7 +198,7 @@ describe('an event that a polling worker has dead-lettered in the outbox table',
     expect(statesIn(shop)).toEqual(['dead'])
   })
 
-  it("makes `redrive` and `forget` warn of an incomplete result if the worker's ledger table is not configured", async () => {
+  it("makes `redrive` and `forget` warn if the worker's ledger table is not configured", async () => {
     const system = { ...(await openWithDeadRow('pay', 'mail')).system, consumers: [] }
     expect(String((await redrive(system, of('w/pay'))).unchecked)).toContain('which handlers gave up')
     expect(String((await forget(system, { source: 'shop', key: '1' }, ANN)).unchecked)).toContain(
@@ -226,7 +220,7 @@ describe('`forget`', () => {
     expect(shop.search('secret')).toEqual([])
   })
 
-  it('costs the consumer only one extra ledger read to check a delayed batch for erased events', async () => {
+  it('costs the consumer only one extra ledger read per delayed batch', async () => {
     const shop = openWiredShop()
     shop.fix()
     for (const id of ['1', '2', '3']) shop.send(foreign('/a', id))
@@ -235,7 +229,7 @@ describe('`forget`', () => {
     expect(shop.consumer.requests.filter(asks('BatchGetItem'))).toHaveLength(2)
   })
 
-  it("does not keep another source's event with the same id from being handled", async () => {
+  it("still lets another source's event with the same id be handled", async () => {
     const shop = openWiredShop({ handler: { maxAttempts: 2 } })
     const id = shop.clock.id()
     for (const source of ['/a', '/b']) {
@@ -257,7 +251,7 @@ describe('`forget`', () => {
     expect(shop.search('secret')).toEqual([])
   }
 
-  it('reports that data remains in the queue if a paused handler was just resumed and has not received the event yet', async () => {
+  it('reports data in the queue right after a paused handler is resumed', async () => {
     const shop = openWiredShop({ names: ['pay', 'mail'] })
     shop.fix()
     await pause(shop.system, { ...ANN, name: 'c/mail' })
@@ -266,7 +260,7 @@ describe('`forget`', () => {
     await staysInQueueUntilHandled(shop, id)
   })
 
-  it('reports that data remains in the queue if the event was just redriven to a renamed handler', async () => {
+  it('reports data in the queue right after a redrive to a renamed handler', async () => {
     const shop = openWiredShop()
     const [id] = await shop.order([1])
     shop.skip(20 * DAY)
@@ -278,7 +272,7 @@ describe('`forget`', () => {
     expect(shop.search('secret')).toEqual([])
   })
 
-  it('warns that a redriven message without an event id may still exist under a new SQS message id', async () => {
+  it('warns that a redriven message may still exist under a new SQS message id', async () => {
     const shop = openWiredShop({ decode: (body) => JSON.parse(body) })
     const idOfDead = async () => {
       await shop.run()

@@ -31,8 +31,8 @@ async function outcomesOf(shop: WiredShop, options: Parameters<typeof redrive>[1
   return outcomes
 }
 
-describe('a handler that works in pages', () => {
-  test('resumes from its cursor after a redrive 40 days later', async () => {
+describe('a fan-out handler', () => {
+  test('resumes from its checkpoint after a redrive 40 days later', async () => {
     const { shop, written } = await openDeadCampaign()
     shop.skip(40 * DAY)
     const select = { all: true } as const
@@ -43,7 +43,7 @@ describe('a handler that works in pages', () => {
   })
 
   test.each(['dead', 'discarded'])(
-    'resumes from its cursor when an operator replays an unfinished event (state: %s)',
+    'resumes from its checkpoint when an unfinished event is replayed (state: %s)',
     async (state) => {
       const { shop, written, id } = await openDeadCampaign()
       if (state === 'discarded') await discard(shop.system, { ...WHY, select: { ids: [id] } })
@@ -67,7 +67,7 @@ describe('a handler that works in pages', () => {
     expect(written).toEqual([...ALL, ...ALL])
   })
 
-  test('resumes from its cursor when `verify --repair` resends an event that was lost in a queue purge', async () => {
+  test('resumes from its checkpoint when `verify --repair` resends a lost event', async () => {
     const campaign = openCampaign({ handler: { maxAttempts: 5 } })
     const { shop, written } = campaign
     campaign.failAt = 3
@@ -92,7 +92,7 @@ describe('redriving a half-finished fan-out to a renamed handler', () => {
     ['dead letter in the ledger', {}],
     ['dead letter that blocks its group', { handler: { onDeadLetter: 'hold' } }],
     ['dead letter only in the DLQ', { withoutLetters: true }],
-  ])('resumes from the page cursor that was saved under the old handler name (%s)', async (_, options) => {
+  ])('resumes from the checkpoint saved under the old handler name (%s)', async (_, options) => {
     const { shop, written, id } = await openRenamed(options)
     shop.operator.once(asks('SendMessage'), followedBy(shop.run))
     expect(await redrive(shop.system, AS)).toMatchObject({ done: 1 })
@@ -108,7 +108,7 @@ describe('redriving a half-finished fan-out to a renamed handler', () => {
   test.each([
     ['fails', refused()],
     ['loses its response', unanswered],
-  ])('writes each page only once if the redrive is repeated after one of its AWS requests %s', async (_, trouble) => {
+  ])('writes each page only once when rerun after an AWS request %s', async (_, trouble) => {
     await atEachRequest(
       openRenamed,
       ({ shop }) => shop.operator,
@@ -126,7 +126,7 @@ describe('redriving a half-finished fan-out to a renamed handler', () => {
     )
   })
 
-  test("does not rewind the renamed handler's page cursor if the redrive is repeated", async () => {
+  test('does not rewind the checkpoint when the redrive is repeated', async () => {
     const campaign = await openRenamed()
     const { shop, written } = campaign
     shop.operator.once(asks('SendMessage'), unanswered)
@@ -139,7 +139,7 @@ describe('redriving a half-finished fan-out to a renamed handler', () => {
     expect(written).toEqual(RENAMED)
   })
 
-  test('uses the latest page cursor if the old handler wrote more pages after a first redrive failed', async () => {
+  test('uses the latest checkpoint if the old handler continued after a failed redrive', async () => {
     const campaign = await openDeadCampaign()
     const { shop, written } = campaign
     shop.operator.once(asks('SendMessage'), entriesRefused)
@@ -155,7 +155,7 @@ describe('redriving a half-finished fan-out to a renamed handler', () => {
     expect(written).toEqual([...pagesOf('fan', 1, 2, 3, 4), 'send 5'])
   })
 
-  test('does not copy the page cursor if `forget` erases the event at the same time', async () => {
+  test('does not copy the checkpoint if `forget` erases the event concurrently', async () => {
     const { shop, id } = await openRenamed()
     const forgets = () => forget(shop.direct, { id }, ANN)
     shop.operator.once(asks('TransactWriteItems', 'recipient-2@'), precededBy(forgets))
@@ -177,34 +177,31 @@ describe('redriving a half-finished fan-out to a renamed handler', () => {
   })
 })
 
-describe('a half-finished fan-out whose event has no id except its SQS message id', () => {
+describe('a half-finished fan-out without its own event id', () => {
   test.each([
     ['dead letter in the ledger', false],
     ['dead letter only in the DLQ', true],
-  ])(
-    'is not redriven, because the new message id would restart it from the first page (%s)',
-    async (_, withoutLetters) => {
-      const decode = (_: unknown, { messageId }: { messageId: string }) => ({
-        id: messageId,
-        source: 'old',
-        type: 'order.placed',
-        data: {},
-      })
-      const campaign = openCampaign({ decode: decode as never, withoutLetters, perPage: 0 })
-      const { shop, written } = campaign
-      campaign.failAt = 3
-      shop.send('a plain message')
-      await shop.run()
-      campaign.failAt = undefined
-      for (const dryRun of [true, false])
-        expect(await outcomesOf(shop, { ...ANN, select: { all: true }, dryRun })).toMatchObject([
-          { outcome: 'kept', note: expect.stringMatching(/no id of its own.*`show` and --data.*discard/) },
-        ])
-      await shop.run(HOUR)
-      expect(written).toEqual(pagesOf('fan', 1, 2))
-      expect(await shop.listed()).toHaveLength(1)
-    },
-  )
+  ])('is not redriven, because it would restart from the first page (%s)', async (_, withoutLetters) => {
+    const decode = (_: unknown, { messageId }: { messageId: string }) => ({
+      id: messageId,
+      source: 'old',
+      type: 'order.placed',
+      data: {},
+    })
+    const campaign = openCampaign({ decode: decode as never, withoutLetters, perPage: 0 })
+    const { shop, written } = campaign
+    campaign.failAt = 3
+    shop.send('a plain message')
+    await shop.run()
+    campaign.failAt = undefined
+    for (const dryRun of [true, false])
+      expect(await outcomesOf(shop, { ...ANN, select: { all: true }, dryRun })).toMatchObject([
+        { outcome: 'kept', note: expect.stringMatching(/no id of its own.*`show` and --data.*discard/) },
+      ])
+    await shop.run(HOUR)
+    expect(written).toEqual(pagesOf('fan', 1, 2))
+    expect(await shop.listed()).toHaveLength(1)
+  })
 })
 
 describe.each([
@@ -214,7 +211,7 @@ describe.each([
     (shop: WiredShop, id: string) => discard(shop.system, { ...WHY, select: { ids: [id] }, retrying: true }),
   ],
   ['forget', 'forgotten', (shop: WiredShop, id: string) => forget(shop.system, { id }, { ...ANN, undelivered: true })],
-])('`%s` of an event whose handler is working through pages', (name, closed, close) => {
+])('`%s` during a running fan-out', (name, closed, close) => {
   /**
    * Runs the command while the handler is working, and lets the handler commit one more page before each of the
    * command's writes to the ledger row.
@@ -248,7 +245,7 @@ describe.each([
     return { ...campaign, row }
   }
 
-  test('stops the handler even though the handler keeps committing pages during the command', async () => {
+  test('stops the handler even while it keeps committing pages', async () => {
     const { shop, written, row } = await race({ pages: 50 })
     expect(written).toEqual(pagesOf('fan', 1, 2, 3))
     expect(row).toMatchObject({ closed, pages: 3 })
@@ -270,9 +267,9 @@ describe.each([
   })
 })
 
-describe('the cursor that a handler saves between pages', () => {
+describe("a fan-out's checkpoint", () => {
   test.each([1, 5])(
-    "never appears in logs, and commands print it only when asked for the event's data (maxAttempts: %i)",
+    'stays out of logs and command output unless data is requested (maxAttempts: %i)',
     async (maxAttempts) => {
       const { shop, id } = await openDeadCampaign({ handler: { maxAttempts } })
       const system = checkSystem('test', shop.system)
@@ -308,7 +305,7 @@ describe('the cursor that a handler saves between pages', () => {
   })
 })
 
-describe('follow-up events that a handler has written in several pages', () => {
+describe('the follow-up events of a fan-out', () => {
   const readsPages = asks('Query', '"pages ')
 
   test('are all erased by forget --related', async () => {
@@ -319,7 +316,7 @@ describe('follow-up events that a handler has written in several pages', () => {
     expect(shop.search('address-')).toEqual([])
   })
 
-  test('are reported as not erased by `forget --related` if they are in another outbox table', async () => {
+  test('are reported as remaining by `forget --related` if they are in another outbox table', async () => {
     const { shop } = openCampaign()
     const [id] = await shop.order(['a'])
     shop.fake.createTable(createTableInput('other-outbox', OUTBOX_TABLE))
@@ -328,7 +325,7 @@ describe('follow-up events that a handler has written in several pages', () => {
     expect(remains.filter(({ text }) => text.includes('not in this outbox'))).toHaveLength(10)
   })
 
-  test('are named in a warning by `forget --related` if they are still scheduled but the ledger has no record of them', async () => {
+  test('cause a `forget --related` warning if they are scheduled but missing from the ledger', async () => {
     const { shop, id } = await openDeadCampaign({ perPage: 0 })
     const headers = { causationid: id, causationdepth: '1' }
     const timer = await shop.write({ key: 'late', headers, deliverAt: new Date(shop.clock.now() + 90 * DAY) } as never)
@@ -347,7 +344,7 @@ describe('follow-up events that a handler has written in several pages', () => {
     expect(late?.chain?.events).toMatchObject([{ id }, { key: 'a/55/1', writtenBy: 'c/fan' }, { key: 'a/1/0' }, {}])
   })
 
-  test('are not all read from the ledger when a command needs only the first few', async () => {
+  test('are read from the ledger only as far as a command needs them', async () => {
     const { shop } = openCampaign({ pages: 60 })
     const [id] = await shop.order(['a'])
     await showGroup(shop.system, { source: 'shop', group: 'g' })

@@ -32,7 +32,7 @@ async function openBacklog(events: number, options: Parameters<typeof openWiredS
   return { shop, ids: await shop.order(upTo(events), group) }
 }
 
-describe("a backlog of events that are waiting for a handler's rate limit", () => {
+describe('the backlog of a rate-limited handler', () => {
   test('appears in `status` with an estimated end time, and not as a problem', async () => {
     const { shop } = await openBacklog(30)
     await shop.run(10 * MINUTE)
@@ -56,7 +56,7 @@ describe("a backlog of events that are waiting for a handler's rate limit", () =
     expect((await readStatus(system)).notes).toEqual([])
   })
 
-  test('gets an estimated end time in `status` that includes the events queued behind the first one of a group', async () => {
+  test("has an estimated end time in `status` that covers a group's queued events", async () => {
     const { shop } = await openBacklog(30, {}, 'g')
     const { notes, concerns } = await readStatus(watched(shop))
     expect(concerns).toEqual([])
@@ -65,7 +65,7 @@ describe("a backlog of events that are waiting for a handler's rate limit", () =
     )
   })
 
-  test('is reported as a problem by `status` once an event has not run at the time reserved for it', async () => {
+  test('is reported as a problem by `status` once an event misses its reserved time', async () => {
     const { shop } = await openBacklog(10)
     shop.queue.purge()
     shop.skip(4 * MINUTE)
@@ -88,7 +88,7 @@ describe("a backlog of events that are waiting for a handler's rate limit", () =
     expect((await readStatus(watched(shop, 13 * DAY))).concerns).toMatchObject([{ kind: 'queue', consumer: 'c' }])
   })
 
-  test('does not keep `status` from reporting an event in the backlog that has failed three times', async () => {
+  test('does not stop `status` from reporting an event that has failed three times', async () => {
     const { shop } = await openBacklog(5, {
       handler: { rateLimit: LIMIT, maxAttempts: 10, backoff: { firstSeconds: 20 } },
     })
@@ -102,7 +102,7 @@ describe("a backlog of events that are waiting for a handler's rate limit", () =
     }
   })
 
-  test('is not confused with a `retryLater` delay whose reason text looks like the rate-limit message', async () => {
+  test('does not include a `retryLater` delay whose reason imitates the rate-limit message', async () => {
     const shop = openWiredShop()
     shop.handle = () => {
       throw retryLater({ seconds: 600, reason: 'waits for its turn under the rate limit provider: 1 runs in 60 s' })
@@ -134,7 +134,7 @@ describe("a backlog of events that are waiting for a handler's rate limit", () =
     expect(shop.operator.requests.filter(asks('BatchGetItem', '"c/pay"'))).toHaveLength(1)
   })
 
-  test('appears in the CLI and the console with the time at which each event will run', async () => {
+  test('appears in the CLI and the console with the time an event will run', async () => {
     const { shop, ids } = await openBacklog(3, {}, 'g')
     const [, id, behind] = ids
     const turn = { ...LIMIT, at: expect.closeTo(shop.clock.now() + 63_000, -4) }
@@ -161,7 +161,7 @@ describe("a backlog of events that are waiting for a handler's rate limit", () =
     expect(handled && textOf(describeEvent(handled))).not.toContain('turn')
   })
 
-  test('includes an event whose handler crashed and whose retry must wait for the rate limit', async () => {
+  test('includes the retry of an event whose handler crashed', async () => {
     const shop = openWiredShop({ handler: { rateLimit: { runs: 1, perSeconds: 86_400 }, maxAttempts: 5 } })
     shop.handle = () => shop.crash()
     const [id] = await shop.order([1])
@@ -189,8 +189,8 @@ describe("a backlog of events that are waiting for a handler's rate limit", () =
   )
 })
 
-describe('for a handler that works in pages, `status`', () => {
-  test('shows the number of pages written, and does not count the event as retrying', async () => {
+describe('`status` for a fan-out handler', () => {
+  test('shows the number of pages written instead of reporting retries', async () => {
     const campaign = openCampaign({ pages: 4, perPage: 0 })
     const { shop } = campaign
     const id = await shop.write({ key: 'a', group: 'g' })
@@ -216,7 +216,7 @@ describe('for a handler that works in pages, `status`', () => {
     expect(view && textOf(describeEvent(view))).toMatch(/handled since.*\n.*\n +pages +4 written\n$/)
   })
 
-  test('reports a problem if the handler has stopped writing pages before it finished', async () => {
+  test('reports a problem if the handler stalls before the last page', async () => {
     const campaign = openCampaign({ perPage: 0 })
     const { shop } = campaign
     campaign.before = (page) => page === 2 && shop.consumer.once(asks('BatchExecute'), shop.crash)

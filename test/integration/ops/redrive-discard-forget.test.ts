@@ -67,7 +67,7 @@ describe('redrive', () => {
     expect(await world.row(inGroup(3))).toMatchObject({ shard: expect.stringMatching(/^d#/) })
   })
 
-  it('selects by id both DLQ messages and events that the relay could not send', async () => {
+  it('finds both DLQ messages and failed outbox rows by id', async () => {
     await dieOfThreeCauses()
     const options = { select: { ids: [idOf(3), eventId(event4)] }, by: 'ann' }
     const before = world.depths()
@@ -84,7 +84,7 @@ describe('redrive', () => {
     expect(world.arrived()).toHaveLength(1)
   })
 
-  it('resets each failed outbox row only once when two operators redrive at the same time', async () => {
+  it('resets each failed outbox row only once when two redrives run concurrently', async () => {
     const keys = Array.from({ length: 20 }, (_, n) => `k${n}`)
     for (const key of keys) await world.putRow(deadAs(unorderedRow(key), 'no'))
     const both = await Promise.all(['ann', 'bob'].map((by) => redrive(world.system, { select: { all: true }, by })))
@@ -119,22 +119,18 @@ describe('redrive', () => {
 })
 
 describe('discard', () => {
-  it(
-    'sets a TTL on the outbox row of an event that the relay could not send, and never sends the event',
-    proves('operate-dead-letters'),
-    async () => {
-      await dieOfThreeCauses()
-      const sqs = addFaults(world.system.sqs)
-      const options = { select: { handler: 'relay' }, by: 'ann', reason: 'test order' }
-      expect(await discard(world.system, options)).toEqual({ ...NOTHING, counts: { relay: { dead: 1 } }, done: 1 })
-      expect(sqs.calls, 'messages were not selected').toEqual([])
-      const row = await world.row(event4)
-      const history = [{ action: 'discard', by: 'ann', reason: 'test order' }]
-      expect(row).toMatchObject({ failure: 'InvalidMessageContents', expires: expect.any(Number), history })
-      expect(row).not.toHaveProperty('shard')
-      expect(row).not.toHaveProperty('due')
-    },
-  )
+  it('sets a TTL on a failed outbox row and does not send its event', proves('operate-dead-letters'), async () => {
+    await dieOfThreeCauses()
+    const sqs = addFaults(world.system.sqs)
+    const options = { select: { handler: 'relay' }, by: 'ann', reason: 'test order' }
+    expect(await discard(world.system, options)).toEqual({ ...NOTHING, counts: { relay: { dead: 1 } }, done: 1 })
+    expect(sqs.calls, 'messages were not selected').toEqual([])
+    const row = await world.row(event4)
+    const history = [{ action: 'discard', by: 'ann', reason: 'test order' }]
+    expect(row).toMatchObject({ failure: 'InvalidMessageContents', expires: expect.any(Number), history })
+    expect(row).not.toHaveProperty('shard')
+    expect(row).not.toHaveProperty('due')
+  })
 
   it("deletes the DLQ message and records the operator's reason in the ledger", async () => {
     await dieOfThreeCauses()
@@ -171,7 +167,7 @@ describe('forget', () => {
     expect(await forget(world.system, event4, act)).toMatchObject({ row: 'forgotten', messages: 0 })
   })
 
-  it('needs `undelivered` for an event that is about to be sent, but not for one that the relay has given up on', async () => {
+  it('requires `undelivered` for a pending outbox row, but not for a failed one', async () => {
     await world.putRow(deadAs(orderedRow('g', 1), 'secret'))
     await world.putRow(orderedRow('g', 2))
     const forgetEvent = (key: string, more = {}) =>

@@ -80,7 +80,7 @@ describe('listRows', () => {
     expect(limited).toMatchObject({ rows: [{ key: 'g 7' }], more: true })
   })
 
-  it('scans the table for already sent events only if the `onEstimate` callback approves the cost', async () => {
+  it('scans for sent events only if the `onEstimate` callback approves the cost', async () => {
     await world.putRow(relayed4)
     await world.putRow(unorderedRow('pending'))
     await expect(listRows(world.system, { state: 'relayed' })).rejects.toMatchObject({ code: 'INVALID_USE' })
@@ -117,7 +117,7 @@ describe('showEvent', () => {
     expect(await showEvent(world.system, { id: id4 }), 'found by its dead letter').toMatchObject({ row: event4 })
   })
 
-  it('needs a table scan to find an already sent event by id, but not an event that the relay could not send', async () => {
+  it('finds a failed event by id directly, but a sent event only with a table scan', async () => {
     await world.putRow(deadAs(orderedRow('g', 3), 'refused'))
     await world.putRow(relayed4)
     const id = eventId({ source: 'shop', group: 'g', sequence: 3 })
@@ -135,7 +135,7 @@ describe('showEvent', () => {
 })
 
 describe('listDeadLetters', () => {
-  it('lists the dead letters of the relay and of consumers, grouped by handler and error, without changing them', async () => {
+  it('groups the dead letters of the relay and consumers by handler and error', async () => {
     await world.die({ n: 1 }, 'shop/mail', 'Error: mailbox 7 is full')
     await world.die({ n: 2 }, 'shop/mail', 'Error: mailbox 8 is full')
     await world.die({ n: 3 }, 'shop/stock', 'Error: no stock')

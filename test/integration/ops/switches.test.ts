@@ -16,7 +16,7 @@ const HARMLESS = ['dryRun', 'data', 'listEvents', 'scanLedgers']
 const OFF = ['false', '0', 'no', ' OFF\r', '--dry-run=false', '--retrying=0', '--no-retrying']
 
 it.each([...OFF, {}, 'null', 'undefined', '--dry-run'])(
-  'boolean options that make a command destructive, such as `undelivered`, reject the non-boolean value %j',
+  'destructive boolean options, such as `undelivered`, reject the value %j',
   async (value) => {
     const { system, rows } = await openRetrying()
     const before = JSON.stringify(rows.items())
@@ -55,7 +55,7 @@ it.each([
 })
 
 it.each(['--dry-run', '-n', { name: 'ann' }, ['--dry-run'], 2])(
-  'harmless boolean options, such as `dryRun`, treat the value %j as true',
+  'harmless boolean options, such as `dryRun`, are switched on by the value %j',
   async (given) => {
     const { system, rows } = await openRetrying()
     const [value, before] = [given as never, JSON.stringify(rows.items())]

@@ -34,7 +34,7 @@ const dropRow = (shop: WiredShop, id: string): Promise<unknown> =>
 
 describe('`discard`', () => {
   it.for([{}, { withoutLetters: true }])(
-    'with --all leaves alone dead letters that were redriven but have not run yet (setup: %j)',
+    '--all skips redriven dead letters that have not run yet (setup: %j)',
     async (options) => {
       const shop = openWiredShop(options)
       const ids = await shop.order(upTo(10))
@@ -56,7 +56,7 @@ describe('`discard`', () => {
     },
   )
 
-  it('with --all leaves alone a redriven dead letter that is still retrying', async () => {
+  it('--all skips a redriven dead letter that is still retrying', async () => {
     const shop = openWiredShop({ handler: { maxAttempts: 2 } })
     await shop.order([1])
     await shop.run(MINUTE)
@@ -67,8 +67,8 @@ describe('`discard`', () => {
     expect(await discard(shop.system, ALL)).toMatchObject({ done: 1, left: 0 })
   })
 
-  it.for(['with retrying', 'by its id'])(
-    'keeps a redriven dead letter from running if the operator selects it explicitly (%s)',
+  it.for(['with the retrying option', 'by its id'])(
+    'drops a redriven dead letter that is selected explicitly: %s',
     async (how) => {
       const shop = openWiredShop()
       const [id] = await shop.order([1])
@@ -82,7 +82,7 @@ describe('`discard`', () => {
   )
 
   it.for(['a letter', 'only a copy', 'a letter without a row'])(
-    'with --all leaves alone a dead letter that another operator redrives at the same time (stored as: %s)',
+    '--all skips a dead letter that is redriven concurrently (stored as: %s)',
     async (kind) => {
       const shop = openWiredShop({ withoutLetters: kind === 'only a copy' })
       const [id] = await shop.order([1])
@@ -101,7 +101,7 @@ describe('`discard`', () => {
     },
   )
 
-  it('with an error-message filter skips an event that meanwhile failed again with a different error', async () => {
+  it('skips a dead letter whose error has changed since it matched the error filter', async () => {
     const shop = openWiredShop()
     const [id] = await shop.order([1])
     const other = async () => {
@@ -114,7 +114,7 @@ describe('`discard`', () => {
     expect(await shop.listed()).toEqual(['1 dead'])
   })
 
-  it("with --parked also discards the events that are waiting behind a removed handler's dead letter", async () => {
+  it('--parked also drops the events that wait behind the dead letter', async () => {
     const shop = openWiredShop(HOLD)
     await shop.order(upTo(50), 'g')
     shop.deploy({ names: ['mail'] })
@@ -163,7 +163,7 @@ describe('`redrive`', () => {
     expect(shop.queue.receive(1)).toEqual([])
   })
 
-  it('does not leave unsent events marked as redriven when SQS rejects the send', async () => {
+  it('removes the "redriven" mark again when SQS rejects the send', async () => {
     const shop = openWiredShop()
     const [, , sent] = await shop.order([1, 2, 3], 'g')
     await redrive(shop.system, named(sent))
@@ -176,7 +176,7 @@ describe('`redrive`', () => {
     ])
   })
 
-  it('can resend a dead letter whose first redrive was lost in a queue purge', async () => {
+  it('can resend a dead letter after a queue purge lost the first redrive', async () => {
     const shop = openWiredShop()
     await shop.order([1])
     shop.fix()
@@ -187,7 +187,7 @@ describe('`redrive`', () => {
     expect(shop.done).toEqual(['pay 1'])
   })
 
-  it('works while the consumer is still sending the event to the DLQ', async () => {
+  it('succeeds even before the consumer has sent the event to the DLQ', async () => {
     const shop = openWiredShop()
     shop.consumer.once(
       asks('SendMessage'),
@@ -214,7 +214,7 @@ describe('`redrive`', () => {
   })
 })
 
-describe('`discard` of an event that two handlers receive', () => {
+describe('`discard` of an event with two handlers', () => {
   const open = async () => {
     const shop = openWiredShop({ ...HOLD, names: ['pay', 'mail'] })
     shop.handle = (run) => ['pay 2', 'mail 1'].includes(`${run.handler} ${run.event.key}`) && fail(run)
@@ -222,7 +222,7 @@ describe('`discard` of an event that two handlers receive', () => {
     return { shop, id }
   }
 
-  it('drops it for the handler that dead-lettered it, but not for the handler that has yet to run it', async () => {
+  it('by default drops the event only for the handler that failed', async () => {
     const { shop, id } = await open()
     expect(await discard(shop.system, named(id))).toMatchObject({ done: 1, counts: { 'c/pay': { dead: 1 } } })
     for (const select of [{ ids: [id] }, { ids: [id], handler: 'c' }])
@@ -234,7 +234,7 @@ describe('`discard` of an event that two handlers receive', () => {
   })
 
   it.for([{ handler: 'c/mail' }, { parked: true }])(
-    'also drops it for the handler that has yet to run it, when given %j',
+    'also drops the event for the handler that has not run yet, given %j',
     async ({ handler, parked }) => {
       const { shop, id } = await open()
       await discard(shop.system, named(id))
@@ -243,7 +243,7 @@ describe('`discard` of an event that two handlers receive', () => {
     },
   )
 
-  it("drops it by id alone if it is only waiting behind another event's dead letter", async () => {
+  it('needs only the id if the event just waits behind another dead letter', async () => {
     const shop = openWiredShop({ ...HOLD, names: ['pay', 'mail'] })
     const [, id] = await shop.order([1, 2], 'g')
     await discard(shop.system, { ...WHY, select: { ids: [id], handler: 'c/pay' } })
@@ -265,7 +265,7 @@ describe('discarding a dead letter', () => {
     expect(shop.done).toEqual([])
   })
 
-  it('that came from a failed replay does not cancel a newer replay of the same event', async () => {
+  it('left by a failed replay does not cancel a newer replay', async () => {
     const shop = openWiredShop()
     shop.fix()
     const [id] = await shop.order([1])
@@ -282,7 +282,7 @@ describe('discarding a dead letter', () => {
     expect(shop.done).toEqual(['pay 1', 'pay 1'])
   })
 
-  it('that has an old-style id, derived from its key, does not block a later event with the same key', async () => {
+  it('does not block a later event that gets the same legacy hashed id', async () => {
     const shop = openWiredShop()
     const row = await rowOf(shop, (await shop.order([1]))[0])
     const hashed = row && { ...row, id: hashedId('shop', '1'), round: 500 }
@@ -291,7 +291,7 @@ describe('discarding a dead letter', () => {
   })
 
   it.for(['c', 'TheConstruct'])(
-    'that SQS moved to the DLQ keeps `replay --missing` from resending the event (consumer name: %s)',
+    'stops `replay --missing` from resending an event that SQS moved to the DLQ (consumer name: %s)',
     async (name) => {
       const shop = openWiredShop()
       shop.fix()
@@ -329,7 +329,7 @@ describe('a group that is blocked by a dead letter', () => {
     forget: ({ shop, id }) => forget(shop.system, { id }, ANN),
   }
 
-  it.for(Object.entries(COMMANDS))('is unblocked when an interrupted %s is run again', async ([, act]) => {
+  it.for(Object.entries(COMMANDS))('is unblocked by rerunning an interrupted command: %s', async ([, act]) => {
     for (const trouble of [refused(), unanswered])
       await atEachRequest(
         open,
@@ -346,7 +346,7 @@ describe('a group that is blocked by a dead letter', () => {
       )
   })
 
-  it('is not unblocked by commands for other events after a discard of its dead letter was interrupted', async () => {
+  it('stays blocked after an interrupted discard if only unrelated commands run', async () => {
     const { shop, id } = await open()
     shop.operator.once(asks('SendMessage'), entriesRefused)
     await expect(discard(shop.system, named(id))).rejects.toThrow('its next event was not sent to queue c.fifo')
@@ -373,7 +373,7 @@ describe('redrive to a renamed handler', () => {
   const move = (select: object) => ({ ...ANN, select: { handler: 'c/pay', ...select }, as: 'c/charge' })
   const IN_ORDER = ['charge 1', 'charge 2', 'charge 3']
 
-  it('also moves the events that are waiting behind the dead letter to the new handler name', async () => {
+  it('also moves the events that wait behind the dead letter', async () => {
     const { shop, id } = await open()
     const counts = { 'c/pay': { dead: 1, parked: 2 } }
     expect(await redrive(shop.system, { ...move({ ids: [id] }), dryRun: true })).toMatchObject({ planned: 3, counts })
@@ -411,7 +411,7 @@ describe('redrive to a renamed handler', () => {
   })
 
   it.for(['id', 'failure'])(
-    'can be rerun after a failed AWS request without duplicating or reordering events (selected by %s)',
+    'can be rerun after a failure without duplicating or reordering events (selected by %s)',
     async (by) => {
       const act = ({ shop, id }: World) =>
         redrive(messagesOf(shop), move(by === 'id' ? { ids: [id] } : { failure: 'secret-1' }))
@@ -433,7 +433,7 @@ describe('redrive to a renamed handler', () => {
   )
 })
 
-describe('redriving a dead letter into a group whose next event keeps throwing `retryLater`', () => {
+describe('`redrive` into a group stalled by `retryLater`', () => {
   const open = async () => {
     const shop = openWiredShop({ names: ['place', 'ship'] })
     let isFixed = false
@@ -449,7 +449,7 @@ describe('redriving a dead letter into a group whose next event keeps throwing `
   }
 
   it.for([true, false])(
-    'warns that the redriven event will be stuck in the queue behind that next event (dry run: %s)',
+    'warns that the redriven event will be stuck behind the postponed event (dry run: %s)',
     async (dryRun) => {
       const { shop, placed, shipped } = await open()
       for (const select of [{ ids: [placed] }, { all: true } as const]) {
@@ -462,7 +462,7 @@ describe('redriving a dead letter into a group whose next event keeps throwing `
     },
   )
 
-  it('delivers both events in order once an operator discards and replays the event that throws', async () => {
+  it('delivers the redriven event first once the postponed event is discarded and replayed', async () => {
     const { shop, placed, shipped } = await open()
     await redrive(shop.system, named(placed))
     await shop.run(HOUR)

@@ -20,57 +20,54 @@ const throttledLater: Trouble = async (send) => {
   throw awsError('ThrottlingException', { $metadata: { httpStatusCode: 400, attempts: 2 } })
 }
 
-describe.each([{}, { withoutLetters: true }])(
-  'a dead letter that `redrive` has marked as redriven (setup: %j)',
-  (options) => {
-    const open = async () => {
-      const shop = openWiredShop(options)
-      const ids = await shop.order([1, 2])
-      shop.fix()
-      return { shop, ids }
-    }
+describe.each([{}, { withoutLetters: true }])('a dead letter\'s "redriven" mark (setup: %j)', (options) => {
+  const open = async () => {
+    const shop = openWiredShop(options)
+    const ids = await shop.order([1, 2])
+    shop.fix()
+    return { shop, ids }
+  }
 
-    it.for([
-      ['every message of the batch', entriesRefused],
-      ['the whole request', refused('AccessDenied')],
-    ] as const)('is unmarked again if SQS rejects %s', async ([, trouble]) => {
-      const { shop } = await open()
-      shop.operator.once(asks('SendMessage'), trouble)
-      await redrive(shop.system, ALL).catch((error) => expect(error.name).toBe('AccessDenied'))
-      expect(await marked(shop)).toEqual([])
-      expect(await discard(shop.system, ALL)).toMatchObject({ done: 2 })
-    })
+  it.for([
+    ['every message of the batch', entriesRefused],
+    ['the whole request', refused('AccessDenied')],
+  ] as const)('is removed if SQS rejects %s', async ([, trouble]) => {
+    const { shop } = await open()
+    shop.operator.once(asks('SendMessage'), trouble)
+    await redrive(shop.system, ALL).catch((error) => expect(error.name).toBe('AccessDenied'))
+    expect(await marked(shop)).toEqual([])
+    expect(await discard(shop.system, ALL)).toMatchObject({ done: 2 })
+  })
 
-    it.for([
-      ['does not respond', unanswered],
-      ['throttles only an SDK retry of the request', throttledLater],
-    ] as const)('stays marked if SQS %s, because the message may have been sent', async ([, trouble]) => {
-      const { shop } = await open()
-      shop.operator.once(asks('SendMessage'), trouble)
-      await expect(redrive(shop.system, ALL)).rejects.toThrow()
-      expect(await discard(shop.system, ALL)).toMatchObject({ done: 0 })
-      await shop.run()
-      expect(shop.done.sort()).toEqual(['pay 1', 'pay 2'])
-    })
+  it.for([
+    ['does not respond', unanswered],
+    ['throttles only an SDK retry of the request', throttledLater],
+  ] as const)('is kept if the message may have been sent: SQS %s', async ([, trouble]) => {
+    const { shop } = await open()
+    shop.operator.once(asks('SendMessage'), trouble)
+    await expect(redrive(shop.system, ALL)).rejects.toThrow()
+    expect(await discard(shop.system, ALL)).toMatchObject({ done: 0 })
+    await shop.run()
+    expect(shop.done.sort()).toEqual(['pay 1', 'pay 2'])
+  })
 
-    it('is unmarked again if the ledger write for another dead letter in the same batch fails', async () => {
-      const { shop, ids } = await open()
-      shop.operator.once(asks('TransactWrite', ids[1]), refused('AccessDeniedException'))
-      await expect(redrive(shop.system, ALL)).rejects.toThrow('AccessDeniedException')
-      expect([await marked(shop), shop.queue.receive(1)]).toEqual([[], []])
-    })
+  it('is removed if marking another dead letter of the batch fails', async () => {
+    const { shop, ids } = await open()
+    shop.operator.once(asks('TransactWrite', ids[1]), refused('AccessDeniedException'))
+    await expect(redrive(shop.system, ALL)).rejects.toThrow('AccessDeniedException')
+    expect([await marked(shop), shop.queue.receive(1)]).toEqual([[], []])
+  })
 
-    it('is unmarked again if SQS rejects the message for a renamed handler', async () => {
-      const shop = openWiredShop({ ...options, names: ['pay', 'charge'] })
-      await shop.order([1])
-      shop.operator.once(asks('SendMessage'), entriesRefused)
-      expect(await redrive(shop.system, RENAME)).toMatchObject({ done: 0, kept: 1 })
-      expect(await marked(shop)).toEqual([])
-      expect(await redrive(shop.system, RENAME)).toMatchObject({ done: 1 })
-      expect(await marked(shop)).toEqual(['c/charge 1'])
-    })
-  },
-)
+  it('is removed if SQS rejects a redrive to a renamed handler', async () => {
+    const shop = openWiredShop({ ...options, names: ['pay', 'charge'] })
+    await shop.order([1])
+    shop.operator.once(asks('SendMessage'), entriesRefused)
+    expect(await redrive(shop.system, RENAME)).toMatchObject({ done: 0, kept: 1 })
+    expect(await marked(shop)).toEqual([])
+    expect(await redrive(shop.system, RENAME)).toMatchObject({ done: 1 })
+    expect(await marked(shop)).toEqual(['c/charge 1'])
+  })
+})
 
 it('a failed redrive does not undo a concurrent successful redrive', async () => {
   const shop = openWiredShop()
@@ -83,7 +80,7 @@ it('a failed redrive does not undo a concurrent successful redrive', async () =>
   expect(await marked(shop)).toEqual(['c/pay 1'])
 })
 
-it('a redrive skips a dead letter that another operator has meanwhile redriven and that has failed again', async () => {
+it('a redrive skips a dead letter that failed again after a concurrent redrive', async () => {
   const shop = openWiredShop()
   const ids = await shop.order([1])
   const other = async () => {

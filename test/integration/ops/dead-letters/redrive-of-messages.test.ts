@@ -142,7 +142,7 @@ describe('redrive', () => {
   })
 
   it(
-    "uses the SQS message id as the deduplication id of a message that the queue's redrive policy moved to the DLQ",
+    'uses the SQS message id as deduplication id if SQS itself dead-lettered the message',
     proves('ids-on-every-path'),
     async () => {
       const policy = JSON.stringify({ deadLetterTargetArn: queueArn('queue-dead.fifo'), maxReceiveCount: 1 })
@@ -179,7 +179,7 @@ describe('redrive', () => {
     expect(new Set(numbers(drain(sqs.queue))).size).toBe(30)
   })
 
-  it('does not loop on an event that fails again and returns to the DLQ while the command is running', async () => {
+  it('does not loop when a redriven event returns to the DLQ during the command', async () => {
     const { queue, die, clock, faults, visible } = open()
     await die({ n: 1 })
     let round = 2000
@@ -193,7 +193,7 @@ describe('redrive', () => {
     expect(await redriveAll(queue)).toMatchObject({ done: 1 })
   })
 
-  it('does not also move the new dead letters that appear when a redriven event fails again', async () => {
+  it('leaves new dead letters in the DLQ if they appear during the command', async () => {
     const { queue, clock, faults, die, putDeadLetter, visible } = open()
     await putDeadLetter({ body: bodyOf({ n: 1 }), group: 'x', deduplicationId: 'moved' })
     const failAgain = async () => {
@@ -217,7 +217,7 @@ describe('redrive', () => {
 
 describe('a redrive that partly fails', () => {
   it(
-    'leaves in the DLQ only the message that SQS rejected and the later messages of its group',
+    'leaves a rejected message and the rest of its group in the DLQ',
     proves('entry-refused-in-200', 'group-never-overtaken'),
     async () => {
       const { queue, die, sqs, refused, visible } = open()
@@ -232,7 +232,7 @@ describe('a redrive that partly fails', () => {
     },
   )
 
-  it("leaves a group's later messages in the DLQ if SQS rejected the group's first message in an earlier batch", async () => {
+  it("does not send a group's later batches after SQS rejects its first message", async () => {
     const { queue, die, sqs, refused } = open()
     // The first ReceiveMessage call returns nine unrelated messages, and only the first message of group `g`.
     for (const n of upTo(9)) await die({ n: 10 + n })

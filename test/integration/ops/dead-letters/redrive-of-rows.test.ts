@@ -77,7 +77,7 @@ describe('redriving an event that the relay could not send', () => {
     }
   })
 
-  it('changes nothing if the id belongs to no event, or to an event that has not failed', async () => {
+  it('changes nothing for an unknown event or an event that has not failed', async () => {
     const expectUnchanged = async (id = '') => {
       const before = await world.row(order)
       expect(await redriveRow(id)).toBe(0)
@@ -104,7 +104,7 @@ describe('redriving an event that the relay could not send', () => {
     expect(await world.row(order)).toMatchObject({ redrives: 1 })
   })
 
-  it("works for an outbox row that another program wrote, using the row's SQS deduplication id as the event id", async () => {
+  it('finds a row written by another program by its SQS deduplication id', async () => {
     const { table, queues, sweep } = world
     const { client, tableName: TableName } = table
     const region = { S: await client.config.region() }

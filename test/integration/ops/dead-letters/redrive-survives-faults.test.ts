@@ -22,7 +22,7 @@ describe('a redrive,', () => {
     ['the whole request', refused()],
   ])('when SQS rejects %s,', (_, trouble) => {
     it.each([false, true])(
-      'keeps the dead letters that it was moving to a renamed handler (stored only in the DLQ: %s)',
+      'does not lose dead letters meant for a renamed handler (stored only in the DLQ: %s)',
       async (withoutLetters) => {
         const shop = openWiredShop({ withoutLetters })
         await shop.order([1, 2], 'g')
@@ -39,7 +39,7 @@ describe('a redrive,', () => {
       },
     )
 
-    it('keeps the dead letter even if its message is not a valid event and has no id', async () => {
+    it('does not lose a malformed dead letter that has no event id', async () => {
       const shop = openWiredShop()
       shop.send('not an event')
       await shop.run()
@@ -51,7 +51,7 @@ describe('a redrive,', () => {
   })
 })
 
-describe('a dead letter whose state is unknown, because its ledger row is missing,', () => {
+describe('a dead letter whose ledger row is missing', () => {
   async function withoutRow() {
     const shop = openWiredShop()
     const [id] = await shop.order([1], 'g')
@@ -113,12 +113,12 @@ const copies = ({ deadLetters }: WiredShop): number => deadLetters.depth().visib
 describe.each([
   ['fails', refused()],
   ['loses its response', unanswered],
-])('if any one AWS request of a command %s,', (_, trouble) => {
+])('when one AWS request %s,', (_, trouble) => {
   it.each([
     ['dead letters', {}, ALL],
     ['dead letters that are stored only in the DLQ', { withoutLetters: true }, ALL],
     ['dead letters to a renamed handler', {}, RENAME],
-  ])('running `redrive` again sends the remaining %s', (_, options, select) => {
+  ])('rerunning `redrive` sends everything that is left: %s', (_, options, select) => {
     const name = select === RENAME ? 'charge' : 'pay'
     return atEachRequest(
       async () => {
@@ -143,7 +143,7 @@ describe.each([
   })
 
   it.each([false, true])(
-    'running `discard` again removes the remaining dead letters (stored only in the DLQ: %s)',
+    'rerunning `discard` removes the remaining dead letters (stored only in the DLQ: %s)',
     (withoutLetters) =>
       atEachRequest(
         () => twoDead({ withoutLetters }),
@@ -186,10 +186,10 @@ describe('while a redrive is in progress,', () => {
       readsIndex,
     )
 
-  it('discarding one of its dead letters keeps that event from running', () =>
+  it('discarding one of the dead letters keeps that event from running', () =>
     during((shop) => discard(shop.direct, { ...WHY, select: { ids: [shop.ids[0]] } }), [['pay 2']]))
 
-  it('erasing one of its dead letters with `forget` keeps that event from running', () =>
+  it('erasing one of the dead letters with `forget` keeps that event from running', () =>
     during((shop) => forget(shop.direct, { id: shop.ids[0] }, { ...ANN, undelivered: true }), [['pay 2']]))
 
   it('starting a second redrive does not make any event run twice', () =>
@@ -208,7 +208,7 @@ describe('a redrive', () => {
     },
   )
 
-  it('keeps a group in order when the first dead letter is stored only in the ledger, and the second also in the DLQ', async () => {
+  it('keeps a group in order when its first dead letter is missing from the DLQ', async () => {
     const shop = await twoDead()
     shop.deadLetters.delete(shop.deadLetters.receive(1)[0]?.handle ?? '')
     await redrive(shop.system, ALL)
@@ -225,7 +225,7 @@ describe('a redrive', () => {
     expect(shop.runs).toEqual(['pay 1'])
   })
 
-  it('deletes the DLQ messages that an earlier redrive failed to delete, without running their events again', async () => {
+  it('deletes DLQ messages left over from an earlier redrive, without rerunning their events', async () => {
     const shop = await twoDead()
     const end = shop.operator.always(asks('DeleteMessage'), entriesRefused)
     expect(await redrive(shop.system, ALL)).toMatchObject({ done: 2, leftover: 2 })
@@ -237,7 +237,7 @@ describe('a redrive', () => {
     expect([shop.runs, copies(shop)]).toEqual([['pay 1', 'pay 2'], 0])
   })
 
-  it('skips a dead letter that another operator has meanwhile redriven and that has failed again', async () => {
+  it('skips a dead letter that failed again after a concurrent redrive', async () => {
     const shop = openWiredShop()
     await shop.order([1])
     shop.operator.once(
@@ -249,7 +249,7 @@ describe('a redrive', () => {
     expect([shop.runs.length, await shop.listed(), copies(shop)]).toEqual([2, ['1 dead'], 1])
   })
 
-  it('reports correctly whether it sent a 1 MiB dead letter when a DynamoDB transaction is canceled', () =>
+  it('does not count a 1 MiB dead letter as sent if a canceled transaction stopped it', () =>
     atEachRequest(
       async () => {
         const shop = openWiredShop({ decode: (data) => ({ id: '7', source: 'crm', type: 'order.placed', data }) })
@@ -276,7 +276,7 @@ describe('a redrive', () => {
     expect((await redrive(shop.system, { ...ALL, dryRun: true })).hidden).toBeGreaterThan(0)
   })
 
-  it('does not reset the attempt count of an event that an earlier redrive sent and that is still retrying', async () => {
+  it('does not reset the attempt count of an already redriven event that is retrying', async () => {
     const shop = openWiredShop({ handler: { maxAttempts: 2, backoff: { firstSeconds: 600 } } })
     await shop.order([1])
     await shop.run(HOUR)
@@ -300,7 +300,7 @@ describe('a redrive', () => {
     expect([shop.done, await shop.listed()]).toEqual([['pay 1'], []])
   })
 
-  it("skips a dead letter if it knows the consumer's ledger table but not the consumer's queue", async () => {
+  it('skips dead letters of a consumer whose queue is not configured', async () => {
     const shop = await twoDead({ consumers: ['c', 'd'] })
     const system = { ...shop.system, consumers: shop.system.consumers.slice(0, 1), ledgerTables: ['ledger-d'] }
     expect(await discard(system, { ...ALL, ...WHY })).toMatchObject({ done: 2, kept: 2 })
@@ -309,11 +309,11 @@ describe('a redrive', () => {
   })
 })
 
-describe('a dead letter that is stored in the DLQ but not in the ledger', () => {
+describe('a dead letter stored only in the DLQ', () => {
   const NOTHING = { ...ANN, select: { handler: 'c/other' } }
   const letters = ({ rows }: WiredShop): number => rows.items().filter(({ data }) => data !== undefined).length
 
-  it('is copied to the ledger when a redrive reads the DLQ, but not by a dry run or by listDeadLetters', async () => {
+  it('is copied to the ledger by a real redrive, but not by read-only commands', async () => {
     const shop = await twoDead({ withoutLetters: true })
     await redrive(shop.system, { ...NOTHING, dryRun: true })
     await listDeadLetters(shop.system)
@@ -322,7 +322,7 @@ describe('a dead letter that is stored in the DLQ but not in the ledger', () => 
     expect(letters(shop)).toBe(2)
   })
 
-  it('is not copied to the ledger by a redrive if the event is erased or discarded at the same time', async () => {
+  it('is not copied to the ledger if the event is concurrently erased or finished', async () => {
     for (const end of [
       (shop: WiredShop, id: string) => forget(shop.direct, { id }, ANN),
       (shop: WiredShop, id: string) => shop.rows.put({ ...shop.rows.get(id, 'c/pay'), status: { S: 'done' } }),
@@ -337,7 +337,7 @@ describe('a dead letter that is stored in the DLQ but not in the ledger', () => 
     }
   })
 
-  it('is not copied to the ledger by a redrive unless the ledger still shows the event as dead', async () => {
+  it('is not copied to the ledger if its ledger row is missing or no longer dead', async () => {
     const shop = await twoDead({ withoutLetters: true })
     shop.rows.delete(shop.ids[0], 'c/pay')
     shop.rows.put({ ...shop.rows.get(shop.ids[1], 'c/pay'), status: { S: 'running' } })
@@ -357,7 +357,7 @@ describe('a dead letter that is stored in the DLQ but not in the ledger', () => 
 })
 
 describe('discarding a dead letter', () => {
-  it('prevents the handler from committing if the event was redriven and is already running', async () => {
+  it('prevents the handler from committing if the redriven event is already running', async () => {
     const shop = await twoDead()
     const [id] = shop.ids
     shop.handle = async ({ event, ctx }) => {
@@ -379,7 +379,7 @@ describe('discarding a dead letter', () => {
     expect(shop.rows.get(shop.ids[0], 'c/pay')?.['closed']?.S).toBeUndefined()
   })
 
-  it('removes its payload from the ledger immediately, and lets its ledger row expire after 30 days', async () => {
+  it('deletes the payload from the ledger and sets a 30-day TTL on the row', async () => {
     const shop = await twoDead()
     shop.skip(40 * DAY)
     await discard(shop.system, { ...ALL, ...WHY })

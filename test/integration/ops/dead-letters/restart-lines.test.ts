@@ -23,7 +23,7 @@ async function openMixed() {
   return { ...world, id, startedAt, expectShortWait }
 }
 
-test('after a rate-limited fan-out is discarded, a new event does not wait for the time that was reserved for the discarded events', async () => {
+test('discarding a fan-out frees its reserved rate-limit capacity for new events', async () => {
   const { shop, id, stop, started, startedAt, expectShortWait } = await openMixed()
   await stop(id, { dryRun: true })
   expect(shop.operator.requests.filter(restart)).toEqual([])
@@ -41,7 +41,7 @@ test('after a rate-limited fan-out is discarded, a new event does not wait for t
   expect(shop.operator.requests.filter(restart)).toHaveLength(1)
 })
 
-test('rerunning a failed `discardRelated` releases the rate-limit capacity that was reserved for the discarded events', async () => {
+test('rerunning a failed `discardRelated` frees the reserved rate-limit capacity', async () => {
   const { shop, id, stop, expectShortWait } = await openMixed()
   shop.operator.once(restart, refused())
   await expect(stop(id)).rejects.toThrow()
@@ -49,7 +49,7 @@ test('rerunning a failed `discardRelated` releases the rate-limit capacity that 
   await expectShortWait()
 })
 
-test('`discardRelated` creates no unused rate-limit counter in the ledger for a handler whose rate limit is per key', async () => {
+test('`discardRelated` creates no extra rate-limit counter for a per-key rate limit', async () => {
   const { shop, stop } = openFanOut({ pages: 1, send: { rateLimit: { runs: 1, perSeconds: 60, key: () => 'tenant' } } })
   const [id] = await shop.order(['a'])
   expect(await stop(id)).toMatchObject({ stopped: true })

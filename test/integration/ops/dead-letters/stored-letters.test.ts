@@ -24,7 +24,7 @@ const NONE = { items: [], groups: [], hidden: 0 }
 const paid = (keys: readonly number[]) => keys.map((key) => `pay ${key}`)
 
 describe('redrive', () => {
-  it('can resend a dead letter a second time after it failed again in a consumer that runs an older release', async () => {
+  it('can resend an event that failed again in a consumer on an older release', async () => {
     const shop = openWiredShop()
     await shop.order([1])
     shop.deploy({ withoutLetters: true })
@@ -56,7 +56,7 @@ describe('redrive', () => {
     expect(shop.done).toEqual(['pay 1'])
   })
 
-  it('keeps a dead letter that it was moving to a renamed handler if the response from SQS is lost', async () => {
+  it('keeps a dead letter meant for a renamed handler if the SQS response is lost', async () => {
     const shop = openWiredShop()
     const [id] = await shop.order([1])
     shop.deploy({ names: ['charge'] })
@@ -75,7 +75,7 @@ describe('redrive', () => {
     })
   })
 
-  it('skips a dead letter whose ledger row is missing, unless the operator selects it by id', async () => {
+  it('sends a dead letter without a ledger row only when it is selected by id', async () => {
     const shop = openWiredShop()
     const [id] = await shop.order([1])
     shop.rows.delete(id, 'c/pay')
@@ -91,39 +91,36 @@ describe('redrive', () => {
   it.each([
     ['the body', true],
     ['the SQS message id', false],
-  ])(
-    'sends a 1 MiB dead letter only once, although it is stored in both the ledger and the DLQ (event id taken from %s)',
-    async (_, fifo) => {
-      const shop = openWiredShop({
-        fifo,
-        decode: (body, { messageId }) => ({
-          id: fifo ? body.slice(0, 9) : messageId,
-          source: 's3',
-          type: 'order.placed',
-          key: 'big',
-          data: 1,
-        }),
-      })
-      shop.send(randomBytes(786_432).toString('base64'))
-      await shop.run()
-      expect((await listDeadLetters(shop.system)).items).toMatchObject([{ handler: 'c/pay' }])
-      shop.fix()
-      expect(await redrive(shop.system, ALL)).toEqual({
-        done: 1,
-        kept: 0,
-        planned: 0,
-        left: 0,
-        hidden: 0,
-        counts: { 'c/pay': { dead: 1 } },
-      })
-      await redrive(shop.system, ALL)
-      await shop.run()
-      expect(shop.done).toEqual(['pay big'])
-      expect(await listDeadLetters(shop.system)).toEqual(NONE)
-    },
-  )
+  ])('does not send a 1 MiB dead letter twice (event id taken from %s)', async (_, fifo) => {
+    const shop = openWiredShop({
+      fifo,
+      decode: (body, { messageId }) => ({
+        id: fifo ? body.slice(0, 9) : messageId,
+        source: 's3',
+        type: 'order.placed',
+        key: 'big',
+        data: 1,
+      }),
+    })
+    shop.send(randomBytes(786_432).toString('base64'))
+    await shop.run()
+    expect((await listDeadLetters(shop.system)).items).toMatchObject([{ handler: 'c/pay' }])
+    shop.fix()
+    expect(await redrive(shop.system, ALL)).toEqual({
+      done: 1,
+      kept: 0,
+      planned: 0,
+      left: 0,
+      hidden: 0,
+      counts: { 'c/pay': { dead: 1 } },
+    })
+    await redrive(shop.system, ALL)
+    await shop.run()
+    expect(shop.done).toEqual(['pay big'])
+    expect(await listDeadLetters(shop.system)).toEqual(NONE)
+  })
 
-  it('skips the group of a dead letter whose stored data is corrupt, and sends the other groups', async () => {
+  it('skips only the affected group when a stored dead letter is corrupt', async () => {
     const shop = openWiredShop()
     const [id] = await shop.order([1, 2], 'g')
     await shop.order([3])
@@ -145,7 +142,7 @@ describe('redrive', () => {
     expect(shop.deadLetters.depth().visible).toBe(3)
   })
 
-  it('warns that a dead letter will run out of order only if a later event of its group may already have been handled', async () => {
+  it('warns about reordering if a later event of the group may have been handled', async () => {
     const shop = openWiredShop()
     shop.failOnly('pay 1', 'pay 3')
     await shop.order([1, 2, 3], 'g')
@@ -186,7 +183,7 @@ describe('discard', () => {
     expect(shop.done).toEqual(['pay 2'])
   })
 
-  it('keeps an event from running even if its undeleted DLQ message is later redriven in the AWS console', async () => {
+  it('stops an event from running even after a DLQ redrive in the AWS console', async () => {
     const shop = openWiredShop()
     const ids = await shop.order(upTo(11), 'g')
     expect(await discard(shop.system, only(ids[10] ?? ''))).toMatchObject({ done: 1, leftover: 1 })
@@ -198,8 +195,8 @@ describe('discard', () => {
   })
 })
 
-describe('dead letters that are stored in the DLQ but not in the ledger', () => {
-  it('are copied to the ledger when `discard` reads the DLQ, so that they survive a DLQ purge', async () => {
+describe('dead letters stored only in the DLQ', () => {
+  it('are copied to the ledger by `discard`, and so survive a DLQ purge', async () => {
     const shop = openWiredShop({ withoutLetters: true })
     const [first, second] = await shop.order([1, 2])
     await discard(shop.system, only(first))
@@ -212,7 +209,7 @@ describe('dead letters that are stored in the DLQ but not in the ledger', () => 
     expect(shop.done).toEqual(['pay 2'])
   })
 
-  it("are redriven in the right order with their group's other dead letters, which are in the ledger", async () => {
+  it('are redriven in group order together with dead letters from the ledger', async () => {
     const shop = openWiredShop()
     await shop.order([1], 'g')
     shop.deadLetters.purge()
@@ -235,7 +232,7 @@ describe('dead letters that are stored in the DLQ but not in the ledger', () => 
     expect(shop.done).toEqual(paid(upTo(14)))
   })
 
-  it('are reported as unreadable (`hidden`) while another SQS client has them in flight', async () => {
+  it('are counted as `hidden` while another SQS client has them in flight', async () => {
     const shop = openWiredShop({ withoutLetters: true, fifo: false })
     await shop.order([1])
     shop.deadLetters.receive(1)
@@ -252,7 +249,7 @@ describe('a group that is blocked by a dead letter', () => {
   }
 
   it.each(['discard', 'forget'])(
-    'is unblocked by `%s` of the dead letter, even if an operator first tried to redrive an event that waits behind it',
+    'is still unblocked by `%s` after an attempt to redrive a waiting event',
     async (command) => {
       const { shop, ids } = await openHeld()
       await redrive(shop.system, only(ids[1]))
@@ -265,7 +262,7 @@ describe('a group that is blocked by a dead letter', () => {
     },
   )
 
-  it('is unblocked by the command that `status` suggests after a discard has failed halfway', async () => {
+  it('is unblocked after a half-finished discard by the command that `status` suggests', async () => {
     const { shop, ids } = await openHeld()
     shop.operator.once(asks('SendMessageBatch'), refused('TimeoutError'))
     await expect(discard(shop.system, ALL)).rejects.toThrow()
@@ -277,7 +274,7 @@ describe('a group that is blocked by a dead letter', () => {
     expect(shop.done).toEqual(paid([2, 3]))
   })
 
-  it('skips a waiting event that an operator has discarded, and runs the others after a redrive', async () => {
+  it('skips a discarded waiting event when a redrive unblocks the group', async () => {
     const { shop, ids } = await openHeld()
     await expect(forget(shop.system, { id: ids[1] }, { by: 'ann' })).rejects.toMatchObject({ code: 'INVALID_USE' })
     await discard(shop.system, only(ids[1]))
@@ -287,7 +284,7 @@ describe('a group that is blocked by a dead letter', () => {
   })
 })
 
-it('paging through listDeadLetters returns each dead letter once, whether it is stored in the outbox, the ledger or the DLQ', async () => {
+it('paging through listDeadLetters returns each dead letter once, wherever it is stored', async () => {
   const shop = openWiredShop()
   await shop.order(upTo(5))
   shop.deploy({ withoutLetters: true })

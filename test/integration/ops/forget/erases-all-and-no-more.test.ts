@@ -65,12 +65,12 @@ describe.each([
     }, K))
 })
 
-describe('`forget` of an event that is not handled yet', () => {
+describe('`forget` of an unfinished event', () => {
   const STATES: Record<string, () => Promise<WiredShop>> = {
     pending: async (shop = openWiredShop()) => shop.write({ key: 'k' }).then(() => shop),
     'scheduled for later': async (shop = openWiredShop()) =>
       shop.write({ key: 'k', deliverAt: new Date(shop.clock.now() + HOUR) }).then(() => shop),
-    retried: async (shop = openWiredShop({ handler: { maxAttempts: 8 } })) => shop.order(['k']).then(() => shop),
+    retrying: async (shop = openWiredShop({ handler: { maxAttempts: 8 } })) => shop.order(['k']).then(() => shop),
     'postponed by retryLater': async (shop = openWiredShop()) => {
       shop.handle = () => Promise.reject(retryLater({ reason: 'secret-k', all: true, seconds: 600 }))
       return shop.order(['k']).then(() => shop)
@@ -79,11 +79,11 @@ describe('`forget` of an event that is not handled yet', () => {
       shop.handle = shop.crash
       return shop.order(['k']).then(() => shop)
     },
-    parked: async (shop = openWiredShop({ handler: { onDeadLetter: 'hold' } })) =>
+    'blocked by a dead letter': async (shop = openWiredShop({ handler: { onDeadLetter: 'hold' } })) =>
       shop.order(['head', 'k'], 'g').then(() => shop),
   }
 
-  it.each(Object.entries(STATES))('throws and changes nothing by default if the event is %s', async (_, open) => {
+  it.each(Object.entries(STATES))('throws and changes nothing by default (event state: %s)', async (_, open) => {
     const shop = await open()
     const before = stored(shop)
     await expect(forget(shop.system, K, ANN)).rejects.toMatchObject({ code: 'INVALID_USE' })
@@ -95,7 +95,7 @@ describe('`forget` of an event that is not handled yet', () => {
   })
 
   it.each(Object.entries(STATES))(
-    'with `undelivered` erases the data and keeps the handler from running if the event is %s',
+    'with `undelivered` erases the event and cancels its handling (event state: %s)',
     async (_, open) => {
       const shop = await open()
       await forget(shop.system, K, UNDELIVERED)
@@ -125,7 +125,7 @@ describe('`forget` of an event that is not handled yet', () => {
     expect(shop.done).toHaveLength(1)
   })
 
-  it('reports that data remains in the ledger if the handler starts the event while `forget` is running', async () => {
+  it('reports remaining ledger data if the handler starts concurrently', async () => {
     const shop = openWiredShop({ handler: { maxAttempts: 8 } })
     await shop.write({ key: 'k' })
     await shop.relayPending()
@@ -152,14 +152,14 @@ describe('`forget` of an event that is not handled yet', () => {
   })
 })
 
-describe('an event that `forget` erases while a message for it is still in SQS', () => {
+describe('an erased event that is still in SQS', () => {
   it.each([
     [[ANN], ['c', 'd']],
     [[UNDELIVERED], []],
     [[ANN, UNDELIVERED], []],
     [[UNDELIVERED, ANN], []],
   ])(
-    'is still handled unless a `forget` call sets `undelivered` (calls: %j, handled by: %j)',
+    'is skipped only if `forget` was called with `undelivered` (calls: %j, handled by: %j)',
     async (calls, consumers) => {
       const shop = openWiredShop({ consumers: ['c', 'd'] })
       shop.fix()
@@ -182,7 +182,7 @@ describe('an event that `forget` erases while a message for it is still in SQS',
 })
 
 describe('forget', () => {
-  it('erases the payload, payload hash, error message and operator comments of an event that the relay could not send', async () => {
+  it('erases all data of an event that the relay could not send', async () => {
     const shop = openWiredShop()
     const extra = { hash: { S: 'secret hash' } }
     const row = unorderedRow('k', { body: cloudEvent('shop', '7', 'secret'), extra })
@@ -218,7 +218,7 @@ describe('forget', () => {
   })
 
   it.each([true, false])(
-    'erases a 1 MiB dead letter from the DLQ and from all the ledger items that it is split across (FIFO: %s)',
+    'erases every part of a 1 MiB dead letter from the ledger and the DLQ (FIFO: %s)',
     async (fifo) => {
       const shop = openWiredShop({ fifo, decode: (data) => ({ id: '7', source: 'crm', type: 'order.placed', data }) })
       // At 1 MiB, the DLQ message has no room for the message attribute that identifies its event.
@@ -237,7 +237,7 @@ describe('forget', () => {
   it.each([
     ['an error message in the ledger', { handler: { maxAttempts: 8 } }],
     ['its DLQ message', { withoutLetters: true }],
-  ])("erases a group's event after its outbox row has expired, when all that remains is %s", async (_, options) => {
+  ])("erases a group's leftover data after the outbox row has expired: %s", async (_, options) => {
     const shop = openWiredShop(options)
     await shop.order([1], 'g')
     shop.fix()
@@ -248,7 +248,7 @@ describe('forget', () => {
     expect(shop.search('secret')).toEqual([])
   })
 
-  it("erases an event from every handler's ledger row, even if another source's event has the same id", async () => {
+  it("erases all ledger rows of an event that shares its id with another source's event", async () => {
     const shop = openWiredShop({ names: ['pay'] })
     const id = await shop.write({ key: 'k', group: 'g' })
     shop.send(cloudEvent('crm', id, 'of-crm'))
@@ -270,8 +270,8 @@ describe('forget', () => {
   })
 })
 
-describe('`forget` erases no more than it should:', () => {
-  it('it keeps the dead letters of other groups, including a group of the same name from another source', async () => {
+describe('the scope of `forget`:', () => {
+  it('the dead letters of other groups and sources are kept', async () => {
     const shop = openWiredShop()
     await shop.write({ source: 'crm', key: 'crm', group: 'g' })
     await shop.order(['other'], 'g2')
@@ -294,7 +294,7 @@ describe('`forget` erases no more than it should:', () => {
     expect([stored(shop), shop.deadLetters.depth().visible]).toEqual([before, 2])
   })
 
-  it('it keeps the data of a new event that reuses the idempotency key while the command is running', async () => {
+  it('a new event that concurrently reuses the idempotency key keeps its data', async () => {
     const shop = openWiredShop()
     await shop.order(['k'])
     const takeKey = () => {
@@ -306,7 +306,7 @@ describe('`forget` erases no more than it should:', () => {
     expect(shop.inTables('of-new')).toEqual(['outbox'])
   })
 
-  it("it keeps the payload hash of a newer event that has reused the erased event's idempotency key", async () => {
+  it('a newer event with the same idempotency key keeps its payload hash', async () => {
     const shop = openWiredShop()
     const [id] = await shop.order(['k'], 'g')
     expireOutbox(shop)
@@ -319,7 +319,7 @@ describe('`forget` erases no more than it should:', () => {
     ['head', ['pay 2', 'pay 3'], []],
     ['2', [], ['3 parked', 'head dead']],
   ])(
-    'a blocked group continues only if the erased event was the blocking dead letter (erased: %s, handled: %j)',
+    'a group is unblocked only by erasing the dead letter that blocks it (erased: %s, handled: %j)',
     async (key, done, listed) => {
       const shop = openWiredShop({ handler: { onDeadLetter: 'hold' } })
       await shop.order(['head', 2, 3], 'g')
@@ -345,7 +345,7 @@ describe('`forget` of an event that has follow-up events', () => {
     expect(shop.search('secret')).toEqual([])
   })
 
-  it('with `related` throws and changes nothing if a follow-up event has not been delivered yet', async () => {
+  it('with `related` throws if a follow-up event has not been delivered yet', async () => {
     const shop = openWiredShop()
     shop.handle = ({ ctx }) => ctx.commit([], { events: [{ source: 'shop', type: 'order.placed', data: {} }] })
     await shop.write({ key: 'k' })
@@ -356,7 +356,7 @@ describe('`forget` of an event that has follow-up events', () => {
     expect(stored(shop)).toBe(before)
   })
 
-  it('reports that data remains if a handler writes another follow-up event while `forget` is running', async () => {
+  it('reports remaining data if a handler concurrently writes another follow-up event', async () => {
     const shop = openWiredShop()
     shop.handle = ({ event, ctx }) =>
       ctx.commit([], { events: [{ source: 'shop', type: 'order.placed', data: event.data }] })

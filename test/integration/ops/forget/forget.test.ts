@@ -14,7 +14,7 @@ const K = { source: 'shop', key: 'k' }
 const cloudEvent = (source: string, id: string, more = {}) =>
   JSON.stringify({ specversion: '1.0', id, source, type: 'order.placed', data: `of-${source}`, ...more })
 
-it('an event that `forget` erased while it was queued is not stored as a dead letter when its handler then fails', async () => {
+it('an event erased while queued leaves no dead letter if its handler then fails', async () => {
   const shop = openWiredShop()
   await shop.write({ key: 'k', data: 'secret' })
   await shop.relayPending()
@@ -27,7 +27,7 @@ it('an event that `forget` erased while it was queued is not stored as a dead le
   expect(shop.search('secret')).toEqual([])
 })
 
-it("`forget` reports that data remains in the queue until the consumer has received the erased event's message", async () => {
+it('`forget` reports data in the queue until the consumer has received the message', async () => {
   const shop = openWiredShop()
   shop.fix()
   await shop.write({ key: 'k' })
@@ -37,7 +37,7 @@ it("`forget` reports that data remains in the queue until the consumer has recei
   expect(await forget(shop.system, K, UNDELIVERED)).not.toHaveProperty('remains')
 })
 
-it('`forget` warns that the relay may still send an unsent event that it read just before the erasure', async () => {
+it('`forget` warns that the relay may still send an event it has already read', async () => {
   const shop = openWiredShop()
   await shop.write({ key: 'k', data: 'secret' })
   let report: ForgetReport | undefined
@@ -53,7 +53,7 @@ it('`forget` warns that the relay may still send an unsent event that it read ju
   expect(await forget(shop.system, K, UNDELIVERED)).not.toHaveProperty('remains')
 })
 
-it("for three minutes after erasing an unsent event, `forget` keeps warning that the relay may still hold the event's data", async () => {
+it('`forget` warns for three minutes that the relay may still hold an unsent event', async () => {
   const shop = openWiredShop()
   await shop.write({ key: 'k' })
   const placesAfter = async (ms: number) => {
@@ -67,7 +67,7 @@ it("for three minutes after erasing an unsent event, `forget` keeps warning that
   expect(await placesAfter(0)).toEqual(['queue'])
 })
 
-it('`forget` does not report data in the queue of a consumer that has handled the event, even if two consumers share a ledger table', async () => {
+it('`forget` reports no queued data for a handled event when two consumers share a ledger', async () => {
   const shop = openWiredShop()
   shop.fix()
   await shop.order(['k'])
@@ -93,7 +93,7 @@ it('`forget` does not report data in the queue of a consumer that has handled th
 })
 
 it.each([false, true])(
-  '`forget` reports that data remains in a FIFO DLQ while the message is stuck behind ten others (stored only in the DLQ: %s)',
+  '`forget` reports a FIFO DLQ message that is unreachable behind ten others (stored only in the DLQ: %s)',
   async (withoutLetters) => {
     const shop = openWiredShop({ withoutLetters })
     const ids = await shop.order(upTo(11), 'g')
@@ -159,7 +159,7 @@ it('forget finds a dead letter by key or group after its outbox row has expired'
   expect((await listDeadLetters(shop.system)).items).toMatchObject([{ key: '4' }])
 })
 
-it('`forget` by event id warns that data may remain in the outbox unless the operator approves a table scan', async () => {
+it('`forget` by id warns that outbox data may remain if no table scan is approved', async () => {
   const shop = openWiredShop()
   const id = await shop.write({ key: 'k' })
   await shop.relayPending()
@@ -185,7 +185,7 @@ it('forget refuses to erase a group that has an unfinished event', async () => {
   expect(shop.search('secret')).toEqual(['outbox', 'ledger-c', 'c-dead.fifo'])
 })
 
-it("`forget` finds an outbox row in another program's format by the event id that the consumer's `decode` function gave it", async () => {
+it('`forget` finds a custom-format outbox row by the event id that `decode` returns', async () => {
   const shop = openWiredShop({
     decode: (data) => ({ id: data.slice(0, 1), source: 'csv', type: 'order.placed', data }),
   })
@@ -202,7 +202,7 @@ it("`forget` finds an outbox row in another program's format by the event id tha
   expect([shop.search('secret'), shop.search('other')]).toEqual([[], ['outbox', 'ledger-c']])
 })
 
-it('`forget --related` reports that data may remain if it cannot find a follow-up event in the outbox table', async () => {
+it('`forget --related` warns if a follow-up event is missing from the outbox table', async () => {
   const next = on('order.placed', 'next', ({ key = '' }, ctx) =>
     ctx.commit([], {
       events: key.length < 3 ? [{ source: 'shop', type: 'order.placed', key: `${key}k`, data: {} }] : [],

@@ -21,7 +21,7 @@ describe.each([
   ['become a dead letter and block its group', { handler: { onDeadLetter: 'hold' } }],
   ['become a dead letter in two consumers', { consumers: ['c', 'd'] }],
 ] as const)('`forget` of a queued event that is about to %s', (_, options) => {
-  it('erases the data or reports what remains, even if the handler fails in the middle of the command', () =>
+  it('erases the data or reports what remains if the handler fails concurrently', () =>
     atEachRequest(
       queued(options),
       (shop) => shop.operator,
@@ -36,7 +36,7 @@ describe.each([
       readsIndex,
     ))
 
-  it('leaves no data if it is run again after one of its AWS requests failed', () =>
+  it('leaves no data when rerun after a failed AWS request', () =>
     atEachRequest(
       queued(options),
       (shop) => shop.operator,
@@ -50,7 +50,7 @@ describe.each([
       readsIndex,
     ))
 
-  it("leaves no data in the tables, even if it runs in the middle of the consumer's invocation", () =>
+  it("leaves no data in the tables when run during the consumer's invocation", () =>
     atEachRequest(
       queued(options),
       (shop) => shop.consumer,
@@ -68,7 +68,7 @@ describe.each([
     ))
 })
 
-describe('a consumer that receives an event that `forget` has erased', () => {
+describe('a consumer that receives an erased event', () => {
   const wait = ({ event }: Run) => Promise.reject(retryLater({ reason: `for ${event.data}`, all: true }))
   const watch = (shop: WiredShop): unknown[] => {
     const written: unknown[] = []
@@ -80,27 +80,24 @@ describe('a consumer that receives an event that `forget` has erased', () => {
     ['fails', fail, 8],
     ['fails for the last time', fail, 1],
     ['throws retryLater', wait, 8],
-  ])(
-    'stores no error message when the handler %s and the consumer cannot check whether the event was erased',
-    async (_, act, maxAttempts) => {
-      const shop = await queued({ handler: { maxAttempts } })()
-      await forget(shop.system, K, ANN)
-      const written = watch(shop)
-      const end = shop.consumer.always(
-        (request) => shop.runs.length > 0 && asks('BatchGetItem', '! forgotten')(request),
-        refused(),
-      )
-      shop.handle = act
-      await shop.deliver()
-      end()
-      await shop.run(HOUR)
-      expect(shop.runs.length).toBeGreaterThan(1)
-      expect(written).toEqual([])
-      expect(shop.deadLetters.depth().visible).toBe(0)
-    },
-  )
+  ])('stores no error message if checking for an erasure fails (the handler %s)', async (_, act, maxAttempts) => {
+    const shop = await queued({ handler: { maxAttempts } })()
+    await forget(shop.system, K, ANN)
+    const written = watch(shop)
+    const end = shop.consumer.always(
+      (request) => shop.runs.length > 0 && asks('BatchGetItem', '! forgotten')(request),
+      refused(),
+    )
+    shop.handle = act
+    await shop.deliver()
+    end()
+    await shop.run(HOUR)
+    expect(shop.runs.length).toBeGreaterThan(1)
+    expect(written).toEqual([])
+    expect(shop.deadLetters.depth().visible).toBe(0)
+  })
 
-  it('stores no error message even if `forget` ran just after the consumer checked for an erasure', async () => {
+  it('stores no error message if `forget` runs just after the check for an erasure', async () => {
     const shop = await queued({ handler: { maxAttempts: 8 } })()
     const written = watch(shop)
     shop.consumer.once(
@@ -114,7 +111,7 @@ describe('a consumer that receives an event that `forget` has erased', () => {
   it.each([
     ['fails', refused()],
     ['loses its response', unanswered],
-  ])('writes no event data to the ledger or the DLQ, even if one of its AWS requests %s', (_, trouble) =>
+  ])('writes no event data to the ledger or the DLQ when an AWS request %s', (_, trouble) =>
     atEachRequest(
       async () => {
         const shop = await queued({ handler: { maxAttempts: 2 } })()

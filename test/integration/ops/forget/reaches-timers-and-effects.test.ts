@@ -51,7 +51,7 @@ const reminding = () =>
     ],
   }))
 
-describe('a timer that a handler has scheduled as a follow-up event, 90 days ahead,', () => {
+describe('a follow-up timer due in 90 days', () => {
   const forgetsReminder = async (shop: WiredShop) => {
     await pass(shop, 40 * DAY)
     await expect(forget(shop.system, GROUP, RELATED)).rejects.toMatchObject({ code: 'INVALID_USE' })
@@ -63,7 +63,7 @@ describe('a timer that a handler has scheduled as a follow-up event, 90 days ahe
     expect([shop.runs.includes('pay reminder'), shop.search('secret')]).toEqual([false, []])
   }
 
-  it("is still found and erased 40 days later by `forget --related` of the parent event's group", async () => {
+  it('is still erased by `forget --related` after 40 days', async () => {
     const shop = reminding()
     await shop.order([1], 'zoë')
     await forgetsReminder(shop)
@@ -81,7 +81,7 @@ describe('a timer that a handler has scheduled as a follow-up event, 90 days ahe
     await forgetsReminder(shop)
   })
 
-  it("does not cause the parent event's ledger row to expire while that row still holds a dead letter", async () => {
+  it("does not let the parent event's ledger row expire while the row stores a dead letter", async () => {
     const shop = reminding()
     const { handle } = shop
     shop.handle = fail
@@ -102,14 +102,14 @@ describe('a timer that a handler has scheduled as a follow-up event, 90 days ahe
     await forgetsReminder(shop)
   })
 
-  it('is erased by `forget --related` even if an earlier `forget` erased only the parent event', async () => {
+  it('is erased by `forget --related` even if the parent event was already erased', async () => {
     const shop = reminding()
     await shop.order([1], 'zoë')
     await forget(shop.system, GROUP, ANN)
     await forgetsReminder(shop)
   })
 
-  it("keeps the parent event's ledger row for 120 days, so that `forget --related` can still find the timer", async () => {
+  it("extends the TTL of the parent event's ledger row to 120 days", async () => {
     const shop = reminding()
     const [id] = await shop.order([1], 'zoë')
     const expires = Math.floor((shop.clock.now() + 120 * DAY) / 1000)
@@ -118,7 +118,7 @@ describe('a timer that a handler has scheduled as a follow-up event, 90 days ahe
   })
 })
 
-describe('when expired ledger rows keep `forget --related` from tracing follow-up events, it', () => {
+describe('`forget --related` after ledger rows have expired', () => {
   const uncheckedOn = async (shop: WiredShop, ref: Parameters<typeof forget>[1] = GROUP) =>
     (await forget(shop.system, ref, ALL)).unchecked?.join()
   const idOf = (shop: WiredShop, key: string) => shop.outboxRows.get(`K#shop/${key}`, '-')?.['id']?.S ?? 'no row'
@@ -134,14 +134,14 @@ describe('when expired ledger rows keep `forget --related` from tracing follow-u
     expect(await uncheckedOn(shop)).toBeUndefined()
   })
 
-  it('warns about a timer that may be a second-level follow-up event of the erased event', async () => {
+  it('warns about a timer that may be an indirect follow-up event', async () => {
     const shop = shopWith((now) => ({ 1: [{ key: '2' }], 2: [{ key: 'reminder', deliverAt: now + 90 * DAY }] }))
     await shop.order([1], 'zoë')
     await pass(shop, 40 * DAY)
     expect(await uncheckedOn(shop)).toContain(idOf(shop, 'reminder'))
   })
 
-  it('warns about a dead letter that may be a follow-up event of the erased event', async () => {
+  it('warns about a dead letter that may be a follow-up event', async () => {
     const shop = shopWith(() => ({ 1: [{ key: 'dies' }] }))
     await shop.order([1], 'zoë')
     const id = idOf(shop, 'dies')
@@ -158,7 +158,7 @@ describe('when expired ledger rows keep `forget --related` from tracing follow-u
     expect(await uncheckedOn(shop)).toContain(idOf(shop, 'refused'))
   })
 
-  it('does not warn about a dead letter that is too old to be a follow-up event of the erased event', async () => {
+  it('does not warn about a dead letter that is older than the erased event', async () => {
     const shop = shopWith(() => ({ 1: [{ key: 'dies' }] }))
     await shop.order([1], 'zoë')
     await pass(shop, 40 * DAY)
@@ -178,7 +178,7 @@ describe('when expired ledger rows keep `forget --related` from tracing follow-u
     expect(await uncheckedOn(shop)).toBeUndefined()
   })
 
-  it('does not warn about follow-up events that belong to another group or another service', async () => {
+  it('does not warn about follow-up events of another group or service', async () => {
     const shop = reminding()
     await shop.order([1], 'other')
     await pass(shop, 40 * DAY)
@@ -224,7 +224,7 @@ describe('a named timer that was rescheduled 20 times', () => {
     expect(shop.inTables('secret')).toEqual([])
   })
 
-  it('needs `forget --scan` if an older release left the payloads of the 20 replaced events in the outbox', async () => {
+  it('needs `forget --scan` to erase the old payloads that an older release left behind', async () => {
     const { shop, ref } = await moved({ older: true })
     const other = await shop.write({ timer: 'other', data: 'kept', deliverAt: shop.clock.now() + DAY })
     shop.outboxRows.put({ ...shop.outboxRows.get(`K#shop/${other}`, '-'), canceled: { S: 'a call' } })
@@ -234,7 +234,7 @@ describe('a named timer that was rescheduled 20 times', () => {
     expect([shop.inTables('secret'), shop.inTables('kept')]).toEqual([[], [shop.direct.outboxTable]])
   })
 
-  it("makes `forget` warn for 30 days that an older release may have left the replaced events' payloads in the outbox", async () => {
+  it('makes `forget` warn for 30 days about payloads left by an older release', async () => {
     const { shop, move } = await moved({ older: true })
     await move()
     const ref = { source: 'shop', key: await move() }
@@ -245,7 +245,7 @@ describe('a named timer that was rescheduled 20 times', () => {
   })
 })
 
-it('writing a canceled scheduled event again is detected as a duplicate, although its payload was deleted', async () => {
+it('a canceled scheduled event is still deduplicated after its payload is deleted', async () => {
   const shop = openWiredShop()
   const later = (key: string, data = 'secret') => order({ key, data, deliverAt: shop.clock.now() + DAY })
   await shop.outbox.transact({ events: [later('written first')] })
@@ -260,7 +260,7 @@ it('writing a canceled scheduled event again is detected as a duplicate, althoug
   }
 })
 
-describe('a recurring timer whose latest event has become a dead letter', () => {
+describe('a recurring timer with a dead-lettered event', () => {
   const timer = { source: 'shop', timer: 'check' }
   async function died() {
     const shop = openWiredShop()
@@ -286,20 +286,20 @@ describe('a recurring timer whose latest event has become a dead letter', () => 
     expect(await redriveAfter(31 * DAY)).toEqual(['waiting', 'waiting'])
   })
 
-  it('does not restart if it is canceled and the dead letter is redriven 300 days later', async () => {
+  it('stays canceled when the dead letter is redriven 300 days later', async () => {
     const { shop, redriveAfter } = await died()
     await shop.outbox.transact({ cancels: [timer] })
     expect(await redriveAfter(300 * DAY)).toEqual(['superseded'])
   })
 
-  it('can still be canceled after 31 days, so that a later redrive does not restart it', async () => {
+  it('is not restarted by a redrive if it was canceled 31 days after failing', async () => {
     const { shop, redriveAfter } = await died()
     await pass(shop, 31 * DAY)
     expect(await shop.outbox.transact({ cancels: [timer] })).toMatchObject({ cancels: [{ status: 'unknown' }] })
     expect(await redriveAfter(269 * DAY)).toEqual(['superseded'])
   })
 
-  it('does not restart on a redrive if the app has meanwhile rescheduled and then canceled it', async () => {
+  it('is not restarted by a redrive after being rescheduled and then canceled', async () => {
     const { shop, redriveAfter } = await died()
     await shop.write({ ...timer, deliverAt: shop.clock.now() + HOUR })
     await shop.outbox.transact({ cancels: [timer] })

@@ -21,7 +21,7 @@ async function withLetter(options?: Parameters<typeof openWiredShop>[0]) {
   return shop
 }
 
-describe("`forget` warns that it could not look everywhere for the event's data", () => {
+describe('`forget` warns that its search was incomplete', () => {
   it('if no ledger table is configured', async () => {
     const { system } = await withLetter()
     expect((await forget({ ...system, consumers: [] }, K, ANN)).unchecked).toEqual([expect.stringContaining('ledger')])
@@ -38,7 +38,7 @@ describe("`forget` warns that it could not look everywhere for the event's data"
     expect((await forget(shop.system, G, ANN)).unchecked).toEqual([expect.stringContaining('--scan')])
   })
 
-  it("if finding a group's older events needs a full ledger scan, which the caller has not allowed with `scanLedgers`", async () => {
+  it('if a full ledger scan is needed but `scanLedgers` is not set', async () => {
     const shop = await withLetter()
     shop.operator.always(asks('Scan', 'ledger-c'), (_, { input }) => shop.fake.execute('Scan', { ...input, Limit: 1 }))
     expect((await forget(shop.system, G, ANN)).unchecked).toEqual([expect.stringContaining('--scan')])
@@ -59,14 +59,14 @@ describe("`forget` warns that it could not look everywhere for the event's data"
     expect(shop.inTables('secret')).toEqual(['outbox', 'ledger-c'])
   })
 
-  it("if an outbox row is in a custom format that only the consumer's `decode` function can read", async () => {
+  it('if an outbox row has a custom format that needs the `decode` function', async () => {
     const shop = openWiredShop({ decode: (data) => ({ id: '1', source: 'csv', type: 'order.placed', data }) })
     shop.outboxRows.put(unorderedRow('k', { body: '1;secret' }) as never)
     await shop.run()
     expect((await forget(shop.system, K, ANN)).unchecked).toEqual([expect.stringContaining('`decode`')])
   })
 
-  it("if a polling worker handled the event and that worker's ledger table is not configured", async () => {
+  it("if the ledger table of the event's polling worker is not configured", async () => {
     const kit = openWiredWorkers()
     await kit.write({ key: 'k', data: 'k' })
     const worker = kit.start([kit.handler('h', () => Promise.reject(permanentError('secret')))])
@@ -125,7 +125,7 @@ describe('`forget` reports that data remains in the DLQ', () => {
   })
 })
 
-describe("`forget` reports that data remains in the consumer's queue", () => {
+describe('`forget` reports data remaining in the queue', () => {
   const isDropped = async (shop: WiredShop, ms: number): Promise<void> => {
     expect(await places(shop)).toEqual(['queue'])
     expect(await places(shop)).toEqual(['queue'])
@@ -144,7 +144,7 @@ describe("`forget` reports that data remains in the consumer's queue", () => {
     await isDropped(shop, MINUTE)
   })
 
-  it('until SQS has redelivered the message whose handler crashed', async () => {
+  it('until SQS has redelivered the message after a handler crash', async () => {
     const shop = openWiredShop()
     shop.handle = shop.crash
     await shop.order(['k'])
@@ -160,14 +160,14 @@ describe("`forget` reports that data remains in the consumer's queue", () => {
     await isDropped(shop, 2 * HOUR)
   })
 
-  it("if the message's retry is a day overdue", async () => {
+  it("even if the message's retry is a day overdue", async () => {
     const shop = await withLetter({ handler: { maxAttempts: 8 } })
     expect(await places(shop)).toEqual(['queue'])
     shop.skip(DAY)
     await isDropped(shop, MINUTE)
   })
 
-  it('for up to 14 days if IAM denies checking whether the queue is empty', async () => {
+  it('for up to 14 days if GetQueueAttributes is denied', async () => {
     const shop = openWiredShop()
     await shop.write({ key: 'k' })
     await shop.relayPending()
@@ -176,7 +176,7 @@ describe("`forget` reports that data remains in the consumer's queue", () => {
     expect([remains, daysUntil(shop, remains[0]?.until)]).toMatchObject([[{ where: 'queue' }], 14])
   })
 
-  it('only for the consumer that has not received the event', async () => {
+  it('only for the consumer that has not received the event yet', async () => {
     const shop = openWiredShop({ consumers: ['c', 'd'] })
     shop.fix()
     shop.queue.setOutage(true)
@@ -184,7 +184,7 @@ describe("`forget` reports that data remains in the consumer's queue", () => {
     expect((await forget(shop.system, K, ANN)).remains).toMatchObject([{ where: 'queue', name: 'c.fifo' }])
   })
 
-  it('if the relay sent the event to that queue before it failed on another destination', async () => {
+  it('if the relay reached this queue but failed on another destination', async () => {
     const shop = openWiredShop()
     shop.outboxRows.put(deadAs(unorderedRow('k', { accepted: ['c'] }), 'refused') as never)
     shop.send('the message')
@@ -192,7 +192,7 @@ describe("`forget` reports that data remains in the consumer's queue", () => {
   })
 })
 
-describe('`forget` does not report that data remains in a queue that holds other messages', () => {
+describe('`forget` reports no data in a non-empty queue', () => {
   it('if the erased event was already handled or dead-lettered', async () => {
     for (const isHandled of [true, false]) {
       const shop = openWiredShop()
@@ -206,7 +206,7 @@ describe('`forget` does not report that data remains in a queue that holds other
     }
   })
 
-  it("if the erased event was never sent, or is older than the queue's retention period", async () => {
+  it("if the erased event was never sent or has outlived the queue's retention", async () => {
     const shop = openWiredShop({ retentionSeconds: 3600 })
     await shop.write({ key: 'k' })
     await shop.relayPending()

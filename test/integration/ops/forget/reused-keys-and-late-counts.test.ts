@@ -13,7 +13,7 @@ import { ANN, DAY, fail, HOUR, MINUTE, openWiredShop } from '../../../support/wi
 const K = { source: 'shop', key: 'k' }
 
 describe.each([false, true])(
-  'when a new event reuses the idempotency key of an old dead letter (stored only in the DLQ: %s),',
+  "when a dead letter's idempotency key is reused (stored only in the DLQ: %s),",
   (withoutLetters) => {
     async function usedTwice() {
       const shop = openWiredShop({ withoutLetters })
@@ -27,7 +27,7 @@ describe.each([false, true])(
       return { shop, first, second }
     }
 
-    it('`forget` by key lists and erases both events', async () => {
+    it('`forget` by key erases both the old and the new event', async () => {
       const { shop, first, second } = await usedTwice()
       const events = [
         { id: first, deadLetter: true, handlers: [{ name: 'c/pay', state: 'dead' }] },
@@ -51,9 +51,9 @@ describe.each([false, true])(
 it.each([
   [false, 'group'],
   [true, 'group'],
-  [false, 'short form'],
+  [false, 'key'],
 ])(
-  '`forget` erases both an old dead letter and a newer event that reuses its sequence number (stored only in the DLQ: %s, selected by %s)',
+  '`forget` erases both events that share a sequence number (stored only in the DLQ: %s, selected by %s)',
   async (withoutLetters, form) => {
     const shop = openWiredShop({ withoutLetters })
     const [first] = await shop.order(['old'], 'g')
@@ -91,7 +91,7 @@ it('a dry run of forget shows which follow-up events are dead letters', async ()
   expect((await marks())?.[1]?.[1]).toBe(true)
 })
 
-describe('when the possibly stale SQS message count is 0, `forget`', () => {
+describe('`forget` with a possibly stale SQS count of 0', () => {
   const places = async (shop: ReturnType<typeof openWiredShop>) =>
     (await forget(shop.system, K, ANN)).remains?.map(({ where }) => where)
 
@@ -113,28 +113,25 @@ describe('when the possibly stale SQS message count is 0, `forget`', () => {
   it.each([
     ['relay', 0],
     ['sweeper', HOUR],
-  ])(
-    'still warns about an event that the %s has just sent, even with a custom outbox retention of 30 days',
-    async (_, late) => {
-      const shop = openWiredShop()
-      const { clock, direct, queue } = shop
-      queue.setCountLag(MINUTE)
-      await shop.write({ key: 'k' })
-      shop.skip(late)
-      const routes = [{ to: createSqsPublisher({ client: direct.sqs, queueUrl: queue.url }) }]
-      const options = {
-        client: direct.dynamo,
-        tableName: direct.outboxTable,
-        routes,
-        clock,
-        keepRelayedSeconds: 30 * 86_400,
-      }
-      const context = { getRemainingTimeInMillis: () => 20_000 }
-      const Records = shop.outboxRows.items().map((image) => streamRecord({ newImage: image as never, region: REGION }))
-      await (late === 0 ? createRelay(options)({ Records }, context) : createSweeper(options)(undefined, context))
-      expect(await places(shop)).toEqual(['queue'])
-    },
-  )
+  ])('still warns about a just-sent event under a custom outbox retention (sent by: %s)', async (_, late) => {
+    const shop = openWiredShop()
+    const { clock, direct, queue } = shop
+    queue.setCountLag(MINUTE)
+    await shop.write({ key: 'k' })
+    shop.skip(late)
+    const routes = [{ to: createSqsPublisher({ client: direct.sqs, queueUrl: queue.url }) }]
+    const options = {
+      client: direct.dynamo,
+      tableName: direct.outboxTable,
+      routes,
+      clock,
+      keepRelayedSeconds: 30 * 86_400,
+    }
+    const context = { getRemainingTimeInMillis: () => 20_000 }
+    const Records = shop.outboxRows.items().map((image) => streamRecord({ newImage: image as never, region: REGION }))
+    await (late === 0 ? createRelay(options)({ Records }, context) : createSweeper(options)(undefined, context))
+    expect(await places(shop)).toEqual(['queue'])
+  })
 
   it('still warns that an older dead letter with the same key may be in the DLQ', async () => {
     const shop = openWiredShop({ withoutLetters: true })
@@ -169,7 +166,7 @@ describe('when the possibly stale SQS message count is 0, `forget`', () => {
     [MINUTE, ['queue']],
     [3 * MINUTE, undefined],
   ])(
-    'warns about a partly delivered event only if it was sent recently (sent %i ms ago, data remains in: %j)',
+    'warns about a partly delivered event only if it is recent (sent %i ms ago, data remains in: %j)',
     async (ago, expected) => {
       const shop = openWiredShop()
       shop.queue.setCountLag(MINUTE)

@@ -7,8 +7,8 @@ const K = { source: 'shop', key: 'k' }
 const UNDELIVERED = { ...ANN, undelivered: true }
 const TOMBSTONE = '! forgotten'
 
-describe('a handler does not start an event that was erased with `forget --undelivered`', () => {
-  it('even if SQS redelivers the message right after the erasure', async () => {
+describe('an event erased with `forget --undelivered`', () => {
+  it('does not run even if SQS redelivers it right after the erasure', async () => {
     const shop = openWiredShop()
     shop.fix()
     await shop.write({ key: 'k' })
@@ -19,7 +19,7 @@ describe('a handler does not start an event that was erased with `forget --undel
     expect([shop.runs, shop.search('secret')]).toEqual([[], []])
   })
 
-  it('even if a replay queued the event just before the erasure', async () => {
+  it('does not run even if a replay queued it just before the erasure', async () => {
     const shop = openWiredShop()
     shop.fix()
     await shop.order(['k'], 'g')
@@ -49,7 +49,7 @@ it('a redrive to a renamed handler does not restore an event that `forget` erase
   expect([shop.rows.get(id, TOMBSTONE)?.['forgotten'], await shop.listed()]).toEqual([expect.anything(), []])
 })
 
-describe('after `forget` of an older release has erased an event,', () => {
+describe('after an older release has erased an event,', () => {
   /**
    * Erases an event and removes its tombstone. Then puts its message into the DLQ, as the queue's redrive policy would.
    */
@@ -63,14 +63,14 @@ describe('after `forget` of an older release has erased an event,', () => {
     return [shop, id]
   }
 
-  it('a DLQ message of the erased event is neither listed nor redriven', async () => {
+  it("the event's DLQ message is neither listed nor redriven", async () => {
     const [shop] = await openWithMovedMessage()
     expect((await listDeadLetters(shop.system)).items).toEqual([])
     await redrive(shop.system, { ...ANN, select: { all: true } })
     expect(shop.queue.receive(1)).toEqual([])
   })
 
-  it('a later event with the same id is still listed as a dead letter, not treated as erased', async () => {
+  it('a later dead letter with the same id is still listed', async () => {
     const [shop, id] = await openWithMovedMessage()
     // Imitate a newer event with the same legacy hashed id. Its round number in the ledger starts at its creation time.
     shop.rows.put({ ...shop.rows.get(id, 'c/pay'), round: { N: String(shop.clock.now() + 1) } })

@@ -7,14 +7,14 @@ const upTo = (last: number): number[] => Array.from({ length: last }, (_, n) => 
 const moved = (shop: WiredShop, MessageGroupId: string) =>
   shop.deadLetters.accept({ MessageBody: 'moved', MessageGroupId, MessageDeduplicationId: shop.clock.id() })
 
-describe('while SQS still reports 0 messages for a FIFO DLQ that is not empty,', () => {
+describe("while a FIFO DLQ's message count is stale at 0,", () => {
   const open = (options = {}) => {
     const shop = openWiredShop(options)
     shop.deadLetters.setCountLag(10 * MINUTE)
     return shop
   }
 
-  it('listDeadLetters finds all messages, even those that SQS withheld while their group was in flight', async () => {
+  it('listDeadLetters also finds the messages that SQS withheld at first', async () => {
     const shop = open({ withoutLetters: true })
     for (const group of ['a', 'b', 'c'])
       await shop.order(
@@ -24,20 +24,20 @@ describe('while SQS still reports 0 messages for a FIFO DLQ that is not empty,',
     expect(await listDeadLetters(shop.system)).toMatchObject({ items: { length: 21 }, hidden: 0 })
   })
 
-  it('listDeadLetters warns of an incomplete list if a group has more than ten messages, because SQS withholds the rest', async () => {
+  it('listDeadLetters reports an incomplete list if a group has more than ten messages', async () => {
     const shop = open({ withoutLetters: true })
     await shop.order(upTo(12), 'g')
     expect(await listDeadLetters(shop.system)).toMatchObject({ items: { length: 10 }, hidden: 1 })
   })
 
-  it('listDeadLetters finds all messages of a group even if they are split over two ReceiveMessage calls', async () => {
+  it('listDeadLetters finds a whole group that spans two ReceiveMessage calls', async () => {
     const shop = open()
     for (const n of upTo(200)) moved(shop, `g${Math.ceil(n / 5)}`)
     moved(shop, 'g40')
     expect(await listDeadLetters(shop.system)).toMatchObject({ items: { length: 201 }, hidden: 0 })
   })
 
-  it("redrive reports that it could not delete a redriven event's DLQ message, which is stuck behind ten others of its group", async () => {
+  it('redrive reports a leftover DLQ message that is unreachable behind ten others', async () => {
     const shop = open()
     const ids = await shop.order(upTo(12), 'g')
     expect(await redrive(shop.system, { ...ANN, select: { ids: ids.slice(-1) } })).toMatchObject({
@@ -47,7 +47,7 @@ describe('while SQS still reports 0 messages for a FIFO DLQ that is not empty,',
   })
 })
 
-it('redrive reports a DLQ message that it could not reach and delete, even if the SQS message count is out of date', async () => {
+it('redrive reports an unreachable DLQ message that the stale SQS count omits', async () => {
   const shop = openWiredShop()
   await shop.order(upTo(10), 'g')
   shop.deadLetters.setCountLag(10 * MINUTE)
@@ -55,7 +55,7 @@ it('redrive reports a DLQ message that it could not reach and delete, even if th
   expect(await redrive(shop.system, { ...ANN, select: { ids } })).toMatchObject({ done: 1, leftover: 1 })
 })
 
-it('listDeadLetters needs at most twice the usual requests to find one missed message in a FIFO DLQ with 300 groups', async () => {
+it('listDeadLetters at most doubles its requests to find one missed message among 300 groups', async () => {
   const shop = openWiredShop()
   for (const n of upTo(300)) await shop.write({ key: String(n), group: `g${n}` })
   await shop.run()
@@ -85,7 +85,7 @@ it('listDeadLetters needs at most twice the usual requests to find one missed me
   for (const { cost } of cases) expect(cost).toBeLessThanOrEqual(2 * calm.cost)
 })
 
-it('listDeadLetters does not spend requests looking for the DLQ messages of events that were already redriven', async () => {
+it('listDeadLetters does not search the DLQ for events that were already redriven', async () => {
   const shop = openWiredShop()
   const ids = []
   for (const n of upTo(120)) ids.push(await shop.write({ key: String(n), group: `g${Math.ceil(n / 2)}` }))
@@ -100,7 +100,7 @@ it('listDeadLetters does not spend requests looking for the DLQ messages of even
   expect(shop.operator.requests.filter(asks('ReceiveMessage')).length).toBeLessThan(20)
 })
 
-it('rerunning a failed redrive still reports the DLQ message that the first run could not delete', async () => {
+it('rerunning a failed redrive still reports the leftover DLQ message', async () => {
   const shop = openWiredShop()
   shop.handle = ({ event }) => Promise.reject(new Error(event.key === '12' ? 'another cause' : 'refused'))
   await shop.order(upTo(12), 'g')

@@ -18,7 +18,7 @@ it('pausing a consumer stops all its handlers until the given time', async () =>
   expect([shop.done, (await readStatus(system)).pauses]).toEqual([['mail 1', 'pay 1'], []])
 })
 
-it('a handler that paused itself with `retryLater({ all: true })` appears in `status`, and an operator can resume it', async () => {
+it('an operator can resume a handler that paused itself with `retryLater({ all: true })`', async () => {
   const wait = () => Promise.reject(retryLater({ seconds: 3600, all: true, reason: 'maintenance' }))
   const shop = openWiredShop({ handlers: [on('order.placed', 'pay', wait)] })
   await shop.order([1])

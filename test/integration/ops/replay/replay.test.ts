@@ -108,7 +108,7 @@ describe('a replay', () => {
     }
   })
 
-  it('that has finished sends nothing when it is started again, unless `again` is set', async () => {
+  it('sends nothing when rerun after finishing, unless `again` is set', async () => {
     await put(keyed('a'))
     const { round = 0 } = await start()
     const { ended, ...second } = await start()
@@ -121,7 +121,7 @@ describe('a replay', () => {
     expect(arrived()).toHaveLength(3)
   })
 
-  it('into a custom `handle` function resumes in group order after that function throws', async () => {
+  it('resumes in group order after a custom `handle` function throws', async () => {
     const event = (n: number) => ({ body: bodyFor({ source, group: 'g', sequence: n }, { data: n }) })
     await put(...numbers(4).map((n) => step('g', n, event(n))))
     const seen: unknown[] = []
@@ -154,7 +154,7 @@ describe('a replay', () => {
     expect(sequencesOf('g')).toEqual(numbers(10))
   })
 
-  it('does not start if an option is invalid or the caller declines the table scan', async () => {
+  it('does not start if an option is invalid or the table scan is not approved', async () => {
     const estimates: unknown[] = []
     const declined = await start({ onEstimate: (estimate) => !estimates.push(estimate) })
     expect(declined).toEqual({ replayed: 0, left: 0, whole: false })

@@ -47,7 +47,7 @@ describe.each([
   )
 })
 
-it('a replay stops at an event that SQS keeps rejecting, and resumes from that event when run again', async () => {
+it('a replay stops at an event that SQS rejects, and resumes there when rerun', async () => {
   const shop = await relayed(3)
   const end = shop.operator.always(asks('SendMessage', 'secret-2'), entriesRefused)
   await expect(replay(shop.system, REPLAY)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
@@ -59,7 +59,7 @@ it('a replay stops at an event that SQS keeps rejecting, and resumes from that e
   expect(shop.runs).toEqual(['pay 1', 'pay 2', 'pay 3'])
 })
 
-it('a replay throws if it cannot recheck that `forget` has not erased an event in the meantime', async () => {
+it('a replay throws if it cannot recheck whether an event has been erased', async () => {
   const shop = await relayed(3)
   let isForgotten = false
   shop.operator.once(asks('SendMessage', 'secret-1'), async (send) => {
@@ -77,7 +77,7 @@ it('a replay throws if it cannot recheck that `forget` has not erased an event i
   expect(shop.runs).not.toContain('pay 2')
 })
 
-it("a replay throws if it cannot read the outbox's retention period, which tells it whether a redriven event has expired", async () => {
+it("a replay of a redriven event throws if reading the outbox's retention period fails", async () => {
   const shop = openWiredShop()
   shop.fix()
   await shop.order([1], 'g')

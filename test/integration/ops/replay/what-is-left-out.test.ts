@@ -91,7 +91,7 @@ async function withDiscardedSecond() {
   return shop
 }
 
-it('a dry run of `replay` counts an event as already handled if its ledger row is unreadable or may have expired', async () => {
+it('a `replay` dry run assumes an event was handled if the ledger cannot tell', async () => {
   const { start, relayPending, queue, refusing, skip } = await openShop('1')
   await relayPending()
   queue.purge()
@@ -101,8 +101,8 @@ it('a dry run of `replay` counts an event as already handled if its ledger row i
   expect(await start({ dryRun: true })).toMatchObject({ repeated: 1 })
 })
 
-describe('a replay that includes an event whose dead letter was discarded', () => {
-  it('does not send the event to the handler for which it was discarded', async () => {
+describe('replaying a discarded event', () => {
+  it('skips the handler for which the event was discarded', async () => {
     const { start, run } = await withDiscardedSecond()
     const counts = {
       replayed: 2,
@@ -133,7 +133,7 @@ describe('a replay that includes an event whose dead letter was discarded', () =
     await expect(start({ withDiscarded: true, missing: true })).rejects.toMatchObject({ code: 'INVALID_SETTING' })
   })
 
-  it('sends the event if it was handled originally and failed only in an earlier replay', async () => {
+  it('sends the event if only an earlier replay of it was discarded', async () => {
     const { start, run, failing, giveUp } = await openShop('1', '2')
     await run()
     failing.add('2')
@@ -144,7 +144,7 @@ describe('a replay that includes an event whose dead letter was discarded', () =
     expect((await run()).view).toEqual(['1', '2'])
   })
 
-  it("does not run the event even if the replay's message was queued before the discard", async () => {
+  it('does not run the event even if the replay was queued before the discard', async () => {
     const { start, run, failing, giveUp } = await openShop('1', '2', '3')
     failing.add('2')
     await run()
@@ -167,7 +167,7 @@ describe('a replay that includes an event whose dead letter was discarded', () =
     expect((await run()).view).toEqual(['1'])
   })
 
-  it('can resend an event that the relay had given up on, with `withDiscarded`, until its outbox row expires', async () => {
+  it('with `withDiscarded` resends a failed outbox row until the row expires', async () => {
     const { start, run, changeRow, giveUp, skip } = await openShop('1')
     await run()
     await changeRow('1', 'SET #shard = :dead REMOVE expires', { ':dead': { S: 'd#0' } })
@@ -193,7 +193,7 @@ describe('a replay that includes an event whose dead letter was discarded', () =
     expect(summary).toMatchObject({ replayed: 3, unchecked: [expect.stringMatching(/discarded.*BatchGetItem/)] })
   })
 
-  it('mentions the skipped event in the CLI output, with counts for each handler', async () => {
+  it('reports the skipped event in the CLI output, with counts for each handler', async () => {
     const { where } = await withDiscardedSecond()
     const line = 'replay --source shop --group g --handler shop/view shop/mail shop/new'.split(' ')
     const { out } = await runCommand([...line, ...where])
@@ -204,63 +204,58 @@ describe('a replay that includes an event whose dead letter was discarded', () =
   })
 })
 
-describe.each([{}, { group: 'g' }])(
-  'replaying a group whose oldest outbox rows are past their TTL (filter: %j)',
-  (selection) => {
-    const EXPIRED = { replayed: 0, left: 1, leftBecause: { expired: 1 }, whole: true }
+describe.each([{}, { group: 'g' }])('replaying a group with expired outbox rows (filter: %j)', (selection) => {
+  const EXPIRED = { replayed: 0, left: 1, leftBecause: { expired: 1 }, whole: true }
 
-    it('skips an expired event that DynamoDB has not deleted yet, because later events of the group may be gone', async () => {
-      const { start, run, skip, deleteRow } = await openShop('1', '2')
-      await run()
-      skip(8 * DAY)
-      await deleteRow('2')
-      expect(await start({ ...selection, dryRun: true })).toEqual(EXPIRED)
-      expect(await start(selection)).toMatchObject(EXPIRED)
-      expect((await run()).view).toEqual([])
-    })
+  it('skips an expired event even if DynamoDB has not deleted its row yet', async () => {
+    // The event is skipped because the rows of the group's later events may already be gone.
+    const { start, run, skip, deleteRow } = await openShop('1', '2')
+    await run()
+    skip(8 * DAY)
+    await deleteRow('2')
+    expect(await start({ ...selection, dryRun: true })).toEqual(EXPIRED)
+    expect(await start(selection)).toMatchObject(EXPIRED)
+    expect((await run()).view).toEqual([])
+  })
 
-    it('starts at the first event that has not expired', async () => {
-      const { start, run, skip, write } = await openShop('1', '2')
-      await run()
-      skip(8 * DAY)
-      await write({ key: '3', group: 'g' })
-      await run()
-      expect(await start(selection)).toMatchObject({ replayed: 1, leftBecause: { expired: 2 } })
-      expect((await run()).view).toEqual(['3'])
-    })
+  it('starts at the first event that has not expired', async () => {
+    const { start, run, skip, write } = await openShop('1', '2')
+    await run()
+    skip(8 * DAY)
+    await write({ key: '3', group: 'g' })
+    await run()
+    expect(await start(selection)).toMatchObject({ replayed: 1, leftBecause: { expired: 2 } })
+    expect((await run()).view).toEqual(['3'])
+  })
 
-    it.each([
-      ['redriven', 'SET redrives = :one, expires = :late', { ':one': { N: '1' }, ':late': { N: '4000000000' } }],
-      ['dead', 'SET #shard = :dead, accepted = :one REMOVE expires', { ':dead': { S: 'd#0' }, ':one': { SS: ['q'] } }],
-    ])(
-      "skips a %s event whose outbox row was kept longer than the rows of the group's later events",
-      async (_, change, values) => {
-        const { start, run, skip, deleteRow, changeRow } = await openShop('1', '2')
-        await run()
-        await changeRow('1', change, values)
-        skip(6 * DAY)
-        expect(await start({ ...selection, dryRun: true })).toMatchObject({ replayed: 2 })
-        skip(2 * DAY)
-        await deleteRow('2')
-        expect(await start(selection)).toMatchObject(EXPIRED)
-      },
-    )
+  it.each([
+    ['redriven', 'SET redrives = :one, expires = :late', { ':one': { N: '1' }, ':late': { N: '4000000000' } }],
+    ['dead', 'SET #shard = :dead, accepted = :one REMOVE expires', { ':dead': { S: 'd#0' }, ':one': { SS: ['q'] } }],
+  ])("skips an old event whose row outlived the group's later rows (state: %s)", async (_, change, values) => {
+    const { start, run, skip, deleteRow, changeRow } = await openShop('1', '2')
+    await run()
+    await changeRow('1', change, values)
+    skip(6 * DAY)
+    expect(await start({ ...selection, dryRun: true })).toMatchObject({ replayed: 2 })
+    skip(2 * DAY)
+    await deleteRow('2')
+    expect(await start(selection)).toMatchObject(EXPIRED)
+  })
 
-    it('still sends the rest of the group if the rows expired while the replay was interrupted', async () => {
-      const { start, run, skip } = await openShop('1', '2', '3')
-      await run()
-      const stop = new AbortController()
-      const first = await start({ ...selection, signal: stop.signal, onSent: () => stop.abort() })
-      expect(first).toMatchObject({ replayed: 1, whole: false })
-      expect((await run()).view).toEqual(['1'])
-      skip(8 * DAY)
-      expect(await start(selection)).toMatchObject({ replayed: 2, left: 0, whole: true })
-      expect((await run()).view).toEqual(['2', '3'])
-    })
-  },
-)
+  it('still finishes the group if its rows expired while the replay was interrupted', async () => {
+    const { start, run, skip } = await openShop('1', '2', '3')
+    await run()
+    const stop = new AbortController()
+    const first = await start({ ...selection, signal: stop.signal, onSent: () => stop.abort() })
+    expect(first).toMatchObject({ replayed: 1, whole: false })
+    expect((await run()).view).toEqual(['1'])
+    skip(8 * DAY)
+    expect(await start(selection)).toMatchObject({ replayed: 2, left: 0, whole: true })
+    expect((await run()).view).toEqual(['2', '3'])
+  })
+})
 
-it('a resumed replay still skips the events of a group that had expired before the replay began', async () => {
+it('a resumed replay still skips events that had expired before it first started', async () => {
   const { start, run, skip, deleteRow } = await openShop('1', '2', '3')
   await run()
   await deleteRow('3')
@@ -271,7 +266,7 @@ it('a resumed replay still skips the events of a group that had expired before t
   expect(await start({ group: 'g' })).toMatchObject({ replayed: 0, left: 1, whole: true })
 })
 
-it("a replay treats a redriven event as expired once it is older than the outbox's configured retention period", async () => {
+it("a replay skips a redriven event that is older than the outbox's retention period", async () => {
   const { start, run, skip, changeRow, system } = await openShop('1')
   await run()
   await changeRow('1', 'SET redrives = :one, expires = :late', { ':one': { N: '1' }, ':late': { N: '4000000000' } })

@@ -122,7 +122,7 @@ it('showGroup lists an erased event without its data', async () => {
   expect(JSON.stringify(view)).not.toContain('zoe')
 })
 
-it("showGroup does not show an earlier event's handler results for a newer event that has the same id", async () => {
+it('showGroup ignores the ledger rows of an earlier event with the same id', async () => {
   const shop = await openShop()
   await shop.deliver({})
   const [names, id, life] = [{ ...GROUP, sequence: 1 }, hashedId('shop', 'customer-9 1'), shop.clock.now()]
@@ -160,7 +160,7 @@ it('showGroup returns partial results with a warning if access to one ledger is 
   }
 })
 
-it('showGroup lists a handler once if two consumers, such as a canary, share a queue and ledger', async () => {
+it('showGroup lists a handler only once if two consumers share a queue and ledger', async () => {
   const shop = await openShop()
   await shop.deliver({})
   await shop.order(1)

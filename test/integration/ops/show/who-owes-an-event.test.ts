@@ -44,7 +44,7 @@ it('`show` and `verify` agree on which handlers have not finished a lost event',
   expect((await shop.check()).events).toEqual([{ id, consumer: 'shop', handlers: ['shop/mail', 'shop/pay'] }])
 })
 
-it('`show` lists retrying and paused handlers among those that have not finished an event', async () => {
+it('`show` lists retrying and paused handlers as unfinished', async () => {
   const shop = await openShop()
   shop.retrying.add('mail slow')
   shop.refusing.add('mail bad')
@@ -60,7 +60,7 @@ it('`show` lists retrying and paused handlers among those that have not finished
   expect((await shop.show('slow'))?.owedBy[1]).not.toHaveProperty('reason')
 })
 
-it('`show` does not list a handler as unfinished for an event that arrived while the handler was not deployed', async () => {
+it('`show` does not list a handler as unfinished if it was not deployed when the event arrived', async () => {
   const shop = await openShop()
   const newer = { handlers: [shop.mail, shop.handler('charge')] }
   shop.release(newer)
@@ -95,7 +95,7 @@ it('show lists unfinished handlers only for the consumers that the event was sen
   ])
 })
 
-it('for an event that is not sent yet, `show` lists the handlers that will receive it under the current routes', async () => {
+it('`show` uses the current routes to list the handlers of an unsent event', async () => {
   const shop = await openShop()
   await shop.write({ key: 'pending' })
   await shop.write({ key: 'later', deliverAt: shop.clock.now() + DAY })
@@ -113,7 +113,7 @@ it('for an event that is not sent yet, `show` lists the handlers that will recei
   expect(await shop.owed('pending')).toEqual([])
 })
 
-it('`show` lists the handlers of a polling worker that have not finished an event', async () => {
+it('`show` lists the unfinished handlers of a polling worker', async () => {
   const shop = await openShop()
   const { dynamo: client, outboxTable: tableName } = shop.system
   const outbox = createOutbox({ client, tableName, delivery: 'worker' })
@@ -134,7 +134,7 @@ it('`show` lists the handlers of a polling worker that have not finished an even
   expect(await shop.owed('job')).toEqual(['jobs/pay not started'])
 })
 
-it("`show` lists the handlers that have not finished an event's follow-up events", async () => {
+it('`show` lists the unfinished handlers of follow-up events', async () => {
   const paid = { source: 'shop', type: 'order.paid', data: {} }
   const world = await openVerified({
     shop: { handlers: [on('order.placed', 'pay', (_, ctx) => ctx.commit([], { events: [paid] }))] },
@@ -167,7 +167,7 @@ it('show reports what it could not check instead of guessing which handlers are 
   expect(await shop.owed('lost', fresh.system)).toEqual(only('it has never stored its handlers'))
 })
 
-it("`show` says that it cannot tell which handlers will run if a custom decoder may change the event's type (`decodeFirst`)", async () => {
+it("`show` reports the handlers as unknown if a custom decoder may change the event's type", async () => {
   const shop = await openShop()
   const running = describeRunning({ name: 'shop', handlers: [shop.mail, shop.pay] })
   const outline = { ...running.outline, decodeFirst: true as const }
@@ -178,7 +178,7 @@ it("`show` says that it cannot tell which handlers will run if a custom decoder 
   expect(await shop.owed('lost')).toEqual([expect.stringContaining('only its `decode` knows')])
 })
 
-it('`show` lists no unfinished handlers for an event that the relay could not send and that an operator has discarded', async () => {
+it('`show` lists no unfinished handlers after a failed outbox row is discarded', async () => {
   const shop = await openShop()
   await storeRoutes(shop.system, [{ to: [{ name: 'shop', queueUrl: shop.queue.url }] }])
   const id = await shop.write({ key: 'dead' })
@@ -209,7 +209,7 @@ it('`show` lists no unfinished handlers for an event that `forget --undelivered`
   expect(await showEvent(shop.system, { id })).toMatchObject({ forgotten: true, owedBy: [] })
 })
 
-it('`show` still lists the handlers that have not finished an event after its outbox row has expired', async () => {
+it("`show` still lists unfinished handlers after the event's outbox row has expired", async () => {
   const shop = await openShop()
   await pause(shop.system, { name: 'shop/pay', by: ANN.by })
   shop.skip(60_000)

@@ -30,7 +30,7 @@ async function statusOf(shop: WiredShop) {
 const limited = (rateLimit: NonNullable<Options['handler']>['rateLimit'] & object, options: Options = {}) =>
   openWiredShop({ handler: { rateLimit, maxAttempts: 10 }, ...options })
 
-describe('when a rate-limited handler fails while it works through a backlog, `status`', () => {
+describe('`status` for a failing, rate-limited handler', () => {
   test('reports a problem once five calls have failed', async () => {
     const shop = limited(PER_MINUTE)
     const [id] = await shop.order(upTo(30))
@@ -118,7 +118,7 @@ describe('when a rate-limited handler fails while it works through a backlog, `s
     expect((await statusOf(shop)).concerns.map(({ text }) => text).join()).toMatch(/most calls.*its process ended/)
   })
 
-  test('counts `retryLater` as a failure once the handler has thrown it twice for the same event', async () => {
+  test('reports a problem once `retryLater` is thrown twice for the same event', async () => {
     const shop = limited(PER_MINUTE)
     shop.handle = () => Promise.reject(retryLater())
     await shop.order(upTo(20))
@@ -129,7 +129,7 @@ describe('when a rate-limited handler fails while it works through a backlog, `s
   })
 })
 
-describe('the `status` warning that rate-limited events will expire from SQS before they can run', () => {
+describe('the `status` warning that a backlog will outlast SQS retention', () => {
   const TOO_LATE = [{ kind: 'queue', text: expect.stringMatching(/at least 2 events become dead letters/) }]
 
   test("is not shown if the handler's `when` filter might skip the queued events", async () => {
@@ -158,7 +158,7 @@ describe('the `status` warning that rate-limited events will expire from SQS bef
   })
 
   test.each([undefined, 'g'])(
-    'is shown once more than 13 events wait under a limit of one run per day (group: %s)',
+    'is shown for 15 events at one run per day, but not for 13 (group: %s)',
     async (group) => {
       const shop = limited(PER_DAY)
       shop.fix()
@@ -190,7 +190,7 @@ describe('the `status` warning that rate-limited events will expire from SQS bef
     expect(await statusOf(shop)).toMatchObject({ concerns: [], limits: [{ backlog: 4 }] })
   })
 
-  test('counts only those events of a group that the rate-limited handler subscribes to', async () => {
+  test('ignores event types that the rate-limited handler does not subscribe to', async () => {
     const handlers = [on('order.placed', 'pay', () => {}, { rateLimit: PER_DAY }), on('order.seen', 'log', () => {})]
     const shop = openWiredShop({ handlers })
     await shop.order(upTo(3), 'g')
@@ -201,7 +201,7 @@ describe('the `status` warning that rate-limited events will expire from SQS bef
     expect((await statusOf(shop)).concerns).toMatchObject(TOO_LATE)
   })
 
-  test('is only informational if the events may fall under different rate-limit keys, and so may run sooner', async () => {
+  test('is only a note if a per-key rate limit may let the events run sooner', async () => {
     const shop = limited({ ...PER_DAY, key: ({ key }) => Math.floor(Number(key) / 2) })
     shop.fix()
     await shop.order(upTo(30), 'g')
@@ -253,7 +253,7 @@ describe('the table of rate limits that `status` prints', () => {
   })
 })
 
-test('`status` reports unsent events that are not routed to any queue', async () => {
+test('`status` reports unsent events that match no route', async () => {
   const shop = openWiredShop()
   const { dynamo, outboxTable } = shop.direct
   const routes = [{ source: ['shop'], type: ['order.placed'], to: [] }]
@@ -290,7 +290,7 @@ test.each([
   ['q.fifo', 0, 60_000, 0],
   ['q', 200_000, 1000, 0],
 ])(
-  '`status` warns when a FIFO backlog may reach the 120,000 messages that SQS looks through (queue %s, %i visible, %i in flight, warnings: %i)',
+  '`status` warns when a FIFO backlog could hit the 120,000-message SQS limit (queue %s, %i visible, %i in flight, warnings: %i)',
   (queueUrl, visible, inFlight, notes) => {
     expect([...aboutLongQueues({ consumers: [{ name: 'c', queue: { queueUrl, visible, inFlight } }] })]).toHaveLength(
       notes,

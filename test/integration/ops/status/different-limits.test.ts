@@ -59,7 +59,7 @@ test.each([
   },
 )
 
-test('`status` mentions that two handlers set different rates for one shared limit, but reports no problem while both make progress', async () => {
+test('`status` shows conflicting rates for a shared limit as a note while both handlers make progress', async () => {
   const { keepBusy, status } = await openShop(40)
   for (const _ of upTo(12)) {
     await keepBusy(3, 3 * MINUTE)
@@ -67,7 +67,7 @@ test('`status` mentions that two handlers set different rates for one shared lim
   }
 })
 
-test('`status` does not warn about different rates for two same-named rate limits that are in separate ledger tables', async () => {
+test('`status` does not compare same-named rate limits from separate ledger tables', async () => {
   const { keepBusy, status } = await openShop(3, { isShared: false })
   await keepBusy(1)
   expect((await status()).notes).not.toMatch(DIFFERENCE)

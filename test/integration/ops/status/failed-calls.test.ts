@@ -17,7 +17,7 @@ const down = () => Promise.reject(retryLater({ reason: 'HTTP 503' }))
 const concernsOf = async ({ system }: { system: OutboxSystem }): Promise<string[]> =>
   (await readNotedStatus(system)).concerns.flatMap(({ kind, text }) => (kind === 'no-sweeper' ? [] : text))
 
-describe('when a rate-limited handler postpones events, for example with `retryLater`,', () => {
+describe('when a rate-limited handler postpones events,', () => {
   test('`status` reports a problem once the same event is postponed twice', async () => {
     const shop = limited(1, 5)
     shop.handle = down
@@ -69,7 +69,7 @@ describe('when a rate-limited handler postpones events, for example with `retryL
   test.each([
     [2, 3],
     [40, 2],
-  ])('`status` reports a problem once an event gets a %i s delay %i times in a row', async (seconds, calls) => {
+  ])('`status` reports a problem after repeated delays of one event (%i s, %i times)', async (seconds, calls) => {
     const shop = limited(1, 60)
     shop.handle = () => Promise.reject(retryLater({ seconds }))
     await shop.order(upTo(11))
@@ -79,14 +79,14 @@ describe('when a rate-limited handler postpones events, for example with `retryL
     expect(await concernsOf(shop)).toContainEqual(expect.stringMatching(/^most calls/))
   })
 
-  test('the reason for the delay is not stored if `forget` erases the event while the handler runs', async () => {
+  test('the reason for the delay is not stored if `forget` runs concurrently', async () => {
     const shop = limited(1, 60)
     shop.handle = ({ event: { id } }) => forget(shop.system, { id }, { ...WHY, undelivered: true }).then(down)
     await shop.order([1])
     expect([shop.runs.length, shop.inTables('HTTP 503')]).toEqual([1, []])
   })
 
-  test('`status`, `list` and `show` print the cause if it was an AccessDenied error from `ctx.commit`', async () => {
+  test('`status`, `list` and `show` name an AccessDenied error from `ctx.commit` as the cause', async () => {
     const shop = limited(1, 5)
     shop.consumer.always(asks('TransactWriteItems', 'payments'), refused('AccessDeniedException'))
     shop.handle = ({ ctx }) => ctx.commit([{ Put: { TableName: 'payments', Item: { id: { S: 'a' } } } }])
@@ -140,7 +140,7 @@ test.each([
   ['all calls fail', 1, [expect.stringMatching(/^most calls of c\/pay fail/)]],
   ['one call in two fails', 2, []],
 ])(
-  'when two handlers share a rate limit, `status` reports one as failing only if its calls fail consistently (%s)',
+  '`status` reports a handler on a shared rate limit only if it fails consistently (%s)',
   async (_, every, expected) => {
     const options = { rateLimit: { name: 'provider', runs: 1, perSeconds: 10 } }
     let calls = 0

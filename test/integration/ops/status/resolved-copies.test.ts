@@ -26,7 +26,7 @@ async function handledByReplay(events: number): Promise<WiredShop> {
   return shop
 }
 
-it('`status` suggests deleting a leftover DLQ message whose event has since been handled by a replay', async () => {
+it('`status` suggests deleting a leftover DLQ message after a replay has handled its event', async () => {
   const shop = await handledByReplay(1)
   expect(await listDeadLetters(shop.system)).toMatchObject({ items: [], leftover: 1 })
   expect(await verdict(shop)).toEqual({
@@ -37,13 +37,13 @@ it('`status` suggests deleting a leftover DLQ message whose event has since been
   expect(await verdict(shop)).toEqual({ concerns: [], notes: [] })
 })
 
-it('`status` reports a new DLQ message even if the DLQ also holds a leftover message of an event that was handled', async () => {
+it('`status` still reports a new dead letter when the DLQ also holds a leftover message', async () => {
   const shop = await handledByReplay(1)
   shop.deadLetters.accept({ MessageBody: 'moved', MessageGroupId: 'other', MessageDeduplicationId: 'moved' })
   expect(await verdict(shop)).toEqual({ concerns: [expect.stringMatching(/^dead: /)], notes: [] })
 })
 
-it('`status` reports a problem for DLQ messages that it could not read, because they may be unresolved dead letters', async () => {
+it('`status` reports a problem for DLQ messages that it could not read', async () => {
   const shop = await handledByReplay(12)
   expect((await verdict(shop)).concerns).toEqual([expect.stringMatching(/^unread: 2 messages/)])
   shop.operator.once(asks('ReceiveMessage'), refused('AccessDenied'))

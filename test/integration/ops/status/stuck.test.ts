@@ -38,7 +38,7 @@ async function open(fifo = false) {
   return { ...world, dropVersions, readLater }
 }
 
-it('`status` does not mistake a consumer for stuck when a newly added handler has no ledger rows for earlier events', async () => {
+it('`status` does not report a consumer as stuck after a new handler is added', async () => {
   const { deliver, dropVersions, release, readLater } = await open()
   await deliver({})
   await dropVersions()
@@ -47,7 +47,7 @@ it('`status` does not mistake a consumer for stuck when a newly added handler ha
   expect((await readLater()).stuck).toEqual([])
 })
 
-it('`status` does not mistake a consumer on an older release for stuck when ignored events have no ledger rows', async () => {
+it('`status` does not report a consumer on an older release as stuck for ignoring events', async () => {
   const { deliver, expire, dropVersions, deployRoutes, readLater } = await open()
   deployRoutes({ handlers: [handler('pay'), handler('all', 'order.viewed')], ignore: [] })
   await expire(await deliver({}))
@@ -56,7 +56,7 @@ it('`status` does not mistake a consumer on an older release for stuck when igno
   expect((await readLater()).stuck).toEqual([])
 })
 
-it('`status` reports a consumer as stuck if it has messages in flight but has never written to its ledger', async () => {
+it('`status` reports a consumer as stuck if it receives messages but never writes to its ledger', async () => {
   const { lose, readLater, system } = await open()
   const id = await lose({})
   expect((await readLater()).stuck).toMatchObject([{ text: expect.stringContaining(id) }])
@@ -77,7 +77,7 @@ it('`status` looks for stuck consumers only on standard queues, not on FIFO queu
   expect((await readLater()).stuck).toEqual([])
 })
 
-it('`status` warns that it could not check whether a consumer is stuck when dynamodb:Scan is denied', async () => {
+it('`status` warns that it cannot check for stuck consumers when dynamodb:Scan is denied', async () => {
   const { lose, readLater, system, dynamoWith } = await open()
   await lose({})
   const dynamo = dynamoWith((name) => name === 'Scan' && Promise.reject(awsError('AccessDeniedException')))

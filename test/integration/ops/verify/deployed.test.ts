@@ -19,7 +19,7 @@ async function loseAndDeploy(after: Record<string, string>) {
 const REPAIR = { afterSeconds: 0, repair: ANN }
 
 it.for([{ pay: 'order.placed' }, { pay: 'order.placed', track: 'parcel.found' }])(
-  '`verify --repair` does not resend a lost event that no deployed handler subscribes to anymore (handlers: %j)',
+  '`verify --repair` skips a lost event if no deployed handler subscribes to it (handlers: %j)',
   async (after) => {
     const world = await loseAndDeploy(after)
     await world.deliver({})
@@ -36,7 +36,7 @@ it.for([{ pay: 'order.placed' }, { pay: 'order.placed', track: 'parcel.found' }]
   },
 )
 
-it('`verify --repair` delivers a lost event to a handler that was renamed and has not run under its new name yet', async () => {
+it('`verify --repair` delivers a lost event to a renamed handler that has not run yet', async () => {
   const world = await loseAndDeploy({ pay: 'order.placed', trace: 'parcel.lost' })
   expect(await world.check(REPAIR, world.declared)).toMatchObject({ repaired: 1 })
   await world.run()
@@ -48,7 +48,7 @@ it.for([
   [['a', 'b'], true],
   [undefined, true],
 ] as const)(
-  'if a consumer has never run, `verify --repair` resends an event only if its type is routed to that consumer (routed types: %j)',
+  'for a consumer that has never run, `verify --repair` resends only the types routed to it (routed types: %j)',
   ([type, isSent]) => {
     const queueUrl = 'http://127.0.0.1/1/shop.fifo'
     const check = { recipients: { routes: [{ type, to: [{ name: 'shop', queueUrl }] }] } }
@@ -62,7 +62,7 @@ it.for([
   },
 )
 
-it('`verify --repair` resends a lost event if a newly deployed handler, whose event types are not known yet, might want it', () => {
+it("`verify --repair` resends a lost event if a new handler's event types are still unknown", () => {
   const current = { name: 'shop', handlers: [{ name: 'old', types: ['a'] }], ignore: [] }
   const recipient = { queueUrl: 'http://127.0.0.1/1/shop.fifo', handlers: ['shop/pay'], current }
   const loss = { found: { handlers: [] }, recipient, names: { type: 'b' }, traces: [] }

@@ -28,7 +28,7 @@ async function send(world: World, row: { source: string; key: string }, attribut
 describe('when two events from different sources have the same id,', () => {
   const id = '11111111-2222-4333-8444-555555555555'
 
-  it('`verify` finds and resends the lost event even though the other event was handled', async () => {
+  it('`verify --repair` resends the lost event although the other event was handled', async () => {
     const world = await openWatched()
     await send(world, { source: 'shop', key: 'a' }, { id }, false)
     await send(world, { source: 'bank', key: 'b' }, { id }, true)
@@ -61,7 +61,7 @@ describe("an event that reuses an earlier event's id", () => {
   }
 
   it.for(['handled', 'accepted', 'forgotten'] as const)(
-    'is reported by `verify` when it is lost, even if the earlier event was marked as %s',
+    'is still reported as lost by `verify`, however the earlier event ended: %s',
     async (ended) => {
       const world = await openWatched()
       const first = await live(world, ended === 'accepted')
@@ -81,7 +81,7 @@ describe("an event that reuses an earlier event's id", () => {
     },
   )
 
-  it('is not reported as lost for a removed handler that only the earlier event went to', async () => {
+  it('is not reported as lost for a handler that was removed between the two events', async () => {
     const world = await openWatched()
     const [pay, mail] = [world.handler('pay'), world.handler('mail')]
     world.deploy({ handlers: [pay, mail] })

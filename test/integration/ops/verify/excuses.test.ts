@@ -24,7 +24,7 @@ describe('when a handler is paused, `verify`', () => {
   }
 
   it.for([4 * HOUR, 30 * MINUTE])(
-    'does not let brief pauses delay the report of a lost event (a one-second pause every %i ms)',
+    'reports a lost event on time despite brief pauses (one second every %i ms)',
     async (gap) => {
       const world = await openPausing(1)
       const id = await world.lose({})
@@ -80,7 +80,7 @@ describe('when a handler is paused, `verify`', () => {
     },
   )
 
-  it('does not report an event as lost that was waiting behind a retry in its group when the pause began', async () => {
+  it('does not report an event as lost if it was queued behind a retry before the pause', async () => {
     const { handler, retrying } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay'), handler('track', 'parcel.lost')] } })
     retrying.add('pay 1')
@@ -94,13 +94,13 @@ describe('when a handler is paused, `verify`', () => {
   })
 })
 
-describe('when a later event of a group was handled but an earlier one was not, `verify`', () => {
+describe('`verify` of an event overtaken within its group', () => {
   it.for([
     ['FIFO, both events in one Scan page', {}, true],
     ['FIFO, events in different Scan pages', { Limit: 1 }, true],
     ['standard queue', {}, false],
   ] as const)(
-    'reports the earlier event as lost on a FIFO queue, but not on a standard queue, which may reorder (%s)',
+    'reports the event as lost on a FIFO queue, but not on a standard queue (%s)',
     async ([, paging, fifo]) => {
       const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } }, { fifo })
       const id = await world.lose({ group: 'g' })
@@ -116,7 +116,7 @@ describe('when a later event of a group was handled but an earlier one was not, 
     },
   )
 
-  it('reports the earlier event as lost even if the ledger still shows it as retrying', async () => {
+  it('reports the event as lost even if the ledger still shows it as retrying', async () => {
     const world = await openWatched()
     world.retrying.add('pay 1')
     const ids = [await world.deliver({ key: '1', group: 'g' })]
@@ -130,7 +130,7 @@ describe('when a later event of a group was handled but an earlier one was not, 
     expect(await world.check({ afterSeconds: 0 })).toMatchObject({ ok: true, waiting: 2 })
   })
 
-  it('does not report an event that is earlier only by sequence number, and was actually written last', async () => {
+  it('does not report the event if it was written last, despite its lower sequence number', async () => {
     const world = await openWatched()
     await world.deliver({ group: 'g', sequence: 9 })
     await pause(world.system, { ...PAY, ...ANN })
@@ -140,7 +140,7 @@ describe('when a later event of a group was handled but an earlier one was not, 
     expect(await world.check()).toMatchObject({ ok: true, waiting: 1 })
   })
 
-  it('does not report the earlier event if a discard has only just released it from behind a dead letter', async () => {
+  it('does not report the event if a discard has only just unblocked it', async () => {
     const { handler, refusing } = createRecorder()
     const handlers = [handler('pay', undefined, { onDeadLetter: 'hold' }), handler('mail')]
     const world = await openVerified({ shop: { handlers } })
@@ -157,14 +157,14 @@ describe('when a later event of a group was handled but an earlier one was not, 
     ['it was attempted again afterwards', {}, { changed: 6 }, false],
     ['it is being replayed', {}, { round: 3 }, false],
   ] as const)(
-    'reports a retrying earlier event as lost only if it has had no activity since (%s)',
+    'reports a retrying event as lost only if it has been idle since it was overtaken (%s)',
     ([, event, change, expected]) => {
       const traces = [{ name: 'shop/pay', row: { status: 'failed', due: 9, round: 0, changed: 4, ...change } as never }]
       expect(isOvertaken({ sequence: 1, ...event }, { traces }, { sequence: 2, first: 1, at: 5 })).toBe(expected)
     },
   )
 
-  it('does not report the earlier event if it is a dead letter that was redriven', async () => {
+  it('does not report the event if it is a redriven dead letter', async () => {
     const world = await openWatched()
     world.refusing.add('pay 1')
     for (const key of ['1', '2']) await world.deliver({ key, group: 'g' })
@@ -176,41 +176,36 @@ describe('when a later event of a group was handled but an earlier one was not, 
   })
 })
 
-describe.for(['a redriven letter', 'the parked head of a hold'])(
-  'when a queue purge has lost the message of %s,',
+describe.for(['a redriven letter', 'the first event of a just-unblocked group'])(
+  'after a queue purge has lost %s,',
   (kind) => {
-    it.for(['repair', 'redrive'])(
-      '`verify` still reports the event as lost after a %s was denied by SQS',
-      async (action) => {
-        const { handler, refusing, runs } = createRecorder()
-        const world = await openVerified(
-          { shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } },
-          { onEngine: true },
-        )
-        refusing.add('pay 1')
-        for (const key of ['1', '2']) await world.deliver({ key, group: 'g' })
-        refusing.clear()
-        await (kind === 'a redriven letter' ? redrive : discard)(world.system, ALL)
-        world.queue.purge()
-        world.skip(LATER)
-        const send = (command: { readonly input: object }) =>
-          JSON.stringify(command.input).includes('MessageBody')
-            ? Promise.reject(awsError('AccessDenied', { $metadata: { httpStatusCode: 403 } }))
-            : world.system.sqs.send(command as never)
-        const denied = { ...world.system, sqs: { send } as unknown as SQSClient }
-        await expect(
-          action === 'repair' ? world.check({ repair: ANN }, denied) : redrive(denied, ALL),
-        ).rejects.toThrow()
-        expect(await world.check({ repair: ANN })).toMatchObject({ ok: false, unaccounted: 1, repaired: 1 })
-        await world.run(MINUTE)
-        expect(runs.at(-1)).toBe('pay 2')
-      },
-    )
+    it.for(['repair', 'redrive'])('`verify` still reports the event as lost if SQS denies the %s', async (action) => {
+      const { handler, refusing, runs } = createRecorder()
+      const world = await openVerified(
+        { shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } },
+        { onEngine: true },
+      )
+      refusing.add('pay 1')
+      for (const key of ['1', '2']) await world.deliver({ key, group: 'g' })
+      refusing.clear()
+      await (kind === 'a redriven letter' ? redrive : discard)(world.system, ALL)
+      world.queue.purge()
+      world.skip(LATER)
+      const send = (command: { readonly input: object }) =>
+        JSON.stringify(command.input).includes('MessageBody')
+          ? Promise.reject(awsError('AccessDenied', { $metadata: { httpStatusCode: 403 } }))
+          : world.system.sqs.send(command as never)
+      const denied = { ...world.system, sqs: { send } as unknown as SQSClient }
+      await expect(action === 'repair' ? world.check({ repair: ANN }, denied) : redrive(denied, ALL)).rejects.toThrow()
+      expect(await world.check({ repair: ANN })).toMatchObject({ ok: false, unaccounted: 1, repaired: 1 })
+      await world.run(MINUTE)
+      expect(runs.at(-1)).toBe('pay 2')
+    })
   },
 )
 
-describe('`verify --repair`, run while the handler is paused,', () => {
-  it('does not resend dead letters, the events waiting behind them, or events that an operator acknowledged as lost', async () => {
+describe('`verify --repair` for a paused handler', () => {
+  it('does not resend dead letters, events blocked by them, or events acknowledged as lost', async () => {
     const { handler, refusing } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } })
     refusing.add('pay 1')
@@ -222,7 +217,7 @@ describe('`verify --repair`, run while the handler is paused,', () => {
     expect([result.repaired, result.resent, world.queue.depth().visible]).toEqual([0, undefined, 0])
   })
 
-  it('resends a redriven dead letter that was lost in a queue purge, even if its outbox row has expired', async () => {
+  it('resends a redriven event lost in a queue purge, even after its outbox row has expired', async () => {
     const world = await openWatched()
     world.refusing.add('pay 1')
     await world.expire(await world.deliver({ key: '1' }))
@@ -250,26 +245,23 @@ describe('`verify --repair`, run while the handler is paused,', () => {
     expect(world.queue.depth().visible).toBe(0)
   })
 
-  it.for(['succeeds', 'dies again'])(
-    'does not make a redriven event run twice by resending it (the event later %s)',
-    async (end) => {
-      const world = await openWatched()
-      world.refusing.add('pay 1')
-      await world.deliver({ key: '1', group: 'g' })
-      world.refusing.clear()
-      world.retrying.add('pay 1')
-      await redrive(world.system, ALL)
-      await world.run()
-      await pause(world.system, { ...PAY, ...ANN })
-      expect(await world.check({ afterSeconds: 0, repair: ANN })).toMatchObject({ resent: 1 })
-      await resume(world.system, PAY)
-      world.retrying.clear()
-      if (end === 'dies again') world.refusing.add('pay 1')
-      await world.run(LATER)
-      expect(world.runs).toEqual(end === 'succeeds' ? ['pay first', 'pay 1'] : ['pay first'])
-      expect(world.deadLetters.depth().visible).toBe(end === 'succeeds' ? 0 : 1)
-    },
-  )
+  it.for(['succeeds', 'dies again'])('does not make a redriven event run twice (the event later %s)', async (end) => {
+    const world = await openWatched()
+    world.refusing.add('pay 1')
+    await world.deliver({ key: '1', group: 'g' })
+    world.refusing.clear()
+    world.retrying.add('pay 1')
+    await redrive(world.system, ALL)
+    await world.run()
+    await pause(world.system, { ...PAY, ...ANN })
+    expect(await world.check({ afterSeconds: 0, repair: ANN })).toMatchObject({ resent: 1 })
+    await resume(world.system, PAY)
+    world.retrying.clear()
+    if (end === 'dies again') world.refusing.add('pay 1')
+    await world.run(LATER)
+    expect(world.runs).toEqual(end === 'succeeds' ? ['pay first', 'pay 1'] : ['pay first'])
+    expect(world.deadLetters.depth().visible).toBe(end === 'succeeds' ? 0 : 1)
+  })
 
   it('works without permission to read queue attributes or update the ledger', async () => {
     const world = await openWatched()
@@ -282,7 +274,7 @@ describe('`verify --repair`, run while the handler is paused,', () => {
     expect(await world.check(repair, { ...world.system, dynamo })).toMatchObject({ resent: 1 })
   })
 
-  it('warns in a dry run if resending would make the queue too long (60,000 messages)', async () => {
+  it('warns in a dry run if resending would grow the queue to 60,000 messages', async () => {
     const world = await openWatched()
     await pause(world.system, { ...PAY, ...ANN })
     await world.lose({})
