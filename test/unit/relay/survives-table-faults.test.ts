@@ -192,7 +192,7 @@ describe('when one of two destination queues rejects an event,', () => {
   )
 })
 
-describe('the sweeper', () => {
+describe('during a partial table outage, the sweeper', () => {
   const shard = (start: string) => (call: () => Promise<unknown>, range: { shard: string }) =>
     range.shard.startsWith(start) ? Promise.reject(DOWN) : call()
 

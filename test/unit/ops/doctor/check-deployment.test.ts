@@ -302,7 +302,7 @@ describe('the `doctor` command', () => {
   })
 })
 
-describe('the `doctor` command', () => {
+describe('for customized deployments, `doctor`', () => {
   const OUTBOX_CONSUMER = JSON.stringify({ LEDGER_TABLE: 'ledger' })
   const [NET, TRUSTS] = [{ OUTBOX_CONSUMER }, { OUTBOX_CONSUMER, OUTBOX_BATCH_ITEM_FAILURES: 'true' }]
   const mapped = (more: Partial<MappingFacts>) => ({ ...mapping(), ...shop.mappings[0], ...more })

@@ -130,7 +130,7 @@ describe('for an ordered group, the sweeper', () => {
   })
 })
 
-describe('the sweeper', () => {
+describe('with a backlog, the sweeper', () => {
   it('sends a backlog of 5,000 events in one run, without duplicates', async () => {
     const world = createRelayWorld()
     for (const n of range(1, 5000)) world.store.put(unorderedRow(`k${n}`, { created: dayAgo, shard: `p#0${n % 3}` }))
