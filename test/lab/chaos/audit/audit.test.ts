@@ -102,6 +102,7 @@ const death: JournalLine = { kind: 'death', ids: [ping.id], invocation: 'i1' }
 const deathBehind: JournalLine = { ...death, ids: [pair.id] }
 const head = (invocation: string): JournalLine => ({ kind: 'head', id: ping.id, invocation })
 const givingUp = (act: 'discard' | 'forget'): JournalLine => ({ kind: 'giving up', act, id: ping.id, body: '' })
+const unstored = (handler: string): JournalLine => ({ kind: 'unstored', id: ping.id, handler, token: 't1' })
 const late = { effects: changed(effects, step, { late: true }) }
 const passed = { journal: [...without(journal, pair), outside(pair, 'main/notify')] }
 const forgotten = withLines({ kind: 'forgotten', id: step.id })
@@ -137,6 +138,10 @@ describe('The audit of a correct chaos run', () => {
       { ...spent, ...withLines(failure(ping, 'main/notify')) },
     ],
     ['if the ledger counts an attempt for a handler that crashed', { ...spent, ...withLines(death) }],
+    [
+      'if an event loses an attempt because the ledger did not accept the result of its retry in isolation',
+      { ...spent, ...withLines(unstored('main/notify')) },
+    ],
     [
       'if an event behind a dead letter loses an attempt when its invocation crashes',
       { ...spent, ...withLines(head('i1'), deathBehind) },
@@ -252,6 +257,14 @@ describe('The audit of a faulty chaos run', () => {
     ['deadUnrun: main/notify has spent 1 attempts on 0 failures', spent],
     ['deadUnrun: main/notify has spent 1 attempts on 0 failures', { ...spent, ...withLines(head('i2'), deathBehind) }],
     ['deadUnrun: main/notify has spent 1 attempts on 0 failures', { ...spent, ...withLines(givingUp('discard')) }],
+    ['deadUnrun: main/notify has spent 1 attempts on 0 failures', { ...spent, ...withLines(unstored('main/apply')) }],
+    [
+      'deadUnrun: main/notify has spent 2 attempts on 1 failures',
+      {
+        entries: changed(entries, ping, { attempts: 2 }),
+        ...withLines(unstored('main/notify'), unstored('main/notify')),
+      },
+    ],
     [
       'deadUnrun: main/notify has spent 2 attempts on 1 failures',
       { entries: changed(entries, ping, { attempts: 2 }), ...withLines(givingUp('forget')) },

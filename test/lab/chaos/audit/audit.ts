@@ -67,6 +67,7 @@ function indexBooks(books: Books) {
     outsideOf: byName(linesOf('effect')),
     failures: Map.groupBy(linesOf('failure'), nameOf),
     wornOut: byName(linesOf('worn out')),
+    unstored: Map.groupBy(linesOf('unstored'), nameOf),
     deaths: Map.groupBy(interrupted, (id) => id),
   }
 }
@@ -217,14 +218,17 @@ function auditOrder({ rowOf, entryOf, effects, outside }: Index, report: Report)
 /**
  * No event is dead before its last attempt, and only failures and crashes have used up attempts. A consumer that stops a
  * forgotten event, or one whose receives have run out, books that as one last attempt, without running the handler.
+ * A retry in isolation counts as a crash if the ledger did not accept its result.
  */
 function auditDeadLetters(index: Index, report: Report): void {
-  const { rows, entries, letters, failures, deaths, forgetting, wornOut } = index
+  const { rows, entries, letters, failures, deaths, unstored, forgetting, wornOut } = index
   const isStopped = (handled: Handled): boolean => forgetting.has(handled.id) || wornOut.has(nameOf(handled))
   const auditAttempts = ({ id, handler, attempts }: Pick<StoredEntry, 'id' | 'handler' | 'attempts'>): void => {
     const failed = failures.get(nameOf({ handler, id })) ?? []
+    const unstoredClaims = new Set(unstored.get(nameOf({ handler, id }))?.map(({ token }) => token))
     // The journal does not know which of the handlers of a process had caused its crash.
-    const possible = failed.length + (deaths.get(id)?.length ?? 0) + (isStopped({ handler, id }) ? 1 : 0)
+    const crashes = (deaths.get(id)?.length ?? 0) + unstoredClaims.size
+    const possible = failed.length + crashes + (isStopped({ handler, id }) ? 1 : 0)
     if (attempts > possible && !failed.some(({ isPermanent }) => isPermanent))
       report('deadUnrun', `${handler} has spent ${attempts} attempts on ${possible} failures`, { id })
   }

@@ -12,6 +12,8 @@ export type JournalLine =
   | { readonly kind: 'failure'; readonly id: string; readonly handler: string; readonly isPermanent: boolean }
   /** A run has reached its time limit while another handler blocked the event loop. */
   | { readonly kind: 'blocked'; readonly id: string; readonly handler: string }
+  /** The ledger did not accept the result of a retry in isolation. `token` identifies the claim. */
+  | { readonly kind: 'unstored'; readonly id: string; readonly handler: string; readonly token: string }
   /** A consumer is about to give an event up, because the receives of a message have run out. */
   | { readonly kind: 'worn out'; readonly id: string; readonly handler: string }
   /** A handler did something outside of AWS. An event of a group also has its place. */

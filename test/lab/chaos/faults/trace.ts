@@ -42,7 +42,7 @@ function namesIn(body: Buffer): string {
     /"pk":\{"S":"([^"]+)"\},"sk":\{"S":"([^"]+)"\}/g,
     /\{"S":"([KG]#[^"]+|[0-9a-f]{64})"\},\{"S":"([^"]+)"\}/g,
     /":pk":\{"S":"([^"]+)"\}/g,
-    /\b([0-9a-f]{64})\b/g,
+    /\b([0-9a-f]{64}|[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12})\b/g,
   ].flatMap((form) => [...text.matchAll(form)].map(([, ...parts]) => parts.join(' ')))
   return [...new Set(names)].slice(0, 60).join(', ')
 }

@@ -30,6 +30,7 @@ import {
   WORKER_SOURCE,
 } from '../plan.ts'
 import type { Station } from './station.ts'
+import { notingUnstored } from './unstored.ts'
 import { wearingOut } from './worn.ts'
 
 const logger = { info: () => {}, warn: () => {}, error: () => {} }
@@ -70,7 +71,7 @@ export function functionOf(station: Station): AnyFunction | undefined {
   let invocation = ''
   const { queue, ledger, wear } = wearingOut(station, name, {
     queue: createSqsQueue({ client: sqs, ...queues[name] }),
-    ledger: notingHolds(station, shared.ledger, () => invocation),
+    ledger: notingHolds(station, notingUnstored(station, shared.ledger), () => invocation),
   })
   // A wrapped ledger gets no early claims, so the test would not cover them.
   allowEarlyClaims(ledger, earlyClaimWritesOf(shared.ledger) ?? assert.fail('the ledger allows no early claims'))
