@@ -3,13 +3,13 @@ import { isObject } from '../base/members.ts'
 import { isText } from '../base/options.ts'
 import { parseTime } from '../base/time.ts'
 import { readBase64Data } from './base64-data.ts'
-import { type Event, formatSequence, uniqueId } from './event.ts'
+import { type Event, type EventAttributes, formatSequence, uniqueId } from './event.ts'
 import { withLife } from './life.ts'
 import { type NumberReading, type ReadJson, readJson } from './read-json.ts'
 import { OWN_EXTENSIONS, STANDARD_ATTRIBUTES, TIMER_EXTENSION } from './validate.ts'
 
 /** The input of `encodeBody`. It has already been validated, so encoding cannot fail. */
-type BodyParts = Omit<Event, 'data'> & {
+type BodyParts = EventAttributes & {
   /** JSON text of the data. */
   readonly dataText: string
 }
@@ -20,18 +20,17 @@ type BodyParts = Omit<Event, 'data'> & {
  */
 export function encodeBody(parts: BodyParts): string {
   const { id, source, type, key, group, sequence, timer, time, headers, dataText } = parts
+  // `JSON.stringify` leaves out the attributes that are undefined.
   const attributes = {
     specversion: '1.0',
     id,
     source: isUriWithSlash(source) ? source : encodeSource(source),
     type,
-    ...(key === undefined ? {} : { subject: key }),
+    subject: key,
     time,
     datacontenttype: 'application/json',
-    ...(group === undefined || sequence === undefined
-      ? {}
-      : { partitionkey: group, sequence: formatSequence(sequence) }),
-    ...(timer === undefined ? {} : { [TIMER_EXTENSION]: timer }),
+    ...(group !== undefined && sequence !== undefined && { partitionkey: group, sequence: formatSequence(sequence) }),
+    [TIMER_EXTENSION]: timer,
     ...headers,
   }
   return escapeNoncharacters(`${JSON.stringify(attributes).slice(0, -1)},"data":${dataText}}`)

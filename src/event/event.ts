@@ -91,6 +91,11 @@ export type Event<Data = unknown, Type extends string = string> = {
   readonly life?: number
 }
 
+/** An event without its data. Unlike in `Event`, an optional attribute may be set to undefined. */
+export type EventAttributes = Pick<Event, 'id' | 'source' | 'type' | 'time' | 'headers'> & {
+  readonly [Name in 'key' | 'group' | 'sequence' | 'timer' | 'life']?: Event[Name] | undefined
+}
+
 const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i
 
 /**

@@ -63,8 +63,9 @@ export type Call = Drafts & {
   readonly cancels: readonly Cancel[]
   readonly timers: readonly TimerUse[]
   /**
-   * A random id for this call. When the call changes a named timer or cancels an event, it stores this id on the
-   * affected outbox rows. If a retry finds the id there, an earlier attempt of this call was committed.
+   * A random id for this call, which is also the default `ClientRequestToken` of its first request. When the call
+   * changes a named timer or cancels an event, it stores this id on the affected outbox rows. If a retry finds the id
+   * there, an earlier attempt of this call was committed.
    */
   readonly id: string
   /** When the call began, in epoch milliseconds. It is stored on the call's rows as `created`. */
@@ -100,20 +101,22 @@ export async function openCall(
     logger: outbox?.logger,
   })
   if (drafted === undefined) return undefined
-  checkNumbering(drafted.drafts)
-  const timers = timersOf(drafted.drafts, cancels, request.guards !== undefined)
+  const { drafts, draftOf } = drafted
+  checkNumbering(drafts)
+  const timers = timersOf(drafts, cancels, request.guards !== undefined)
   const delivery = outbox?.delivery ?? 'relay'
-  direct?.checkDelivery(drafted.drafts, delivery)
+  direct?.checkDelivery(drafts, delivery)
   const region = hasEvents ? (outbox?.region ?? (await session.region().catch(() => ''))) : ''
   if (hasEvents && !isText(region))
     throw invalidSetting('region', 'is missing. Set AWS_REGION, or set it on the client or in createOutbox')
   return {
-    drafts: drafted.drafts,
-    draftOf: drafted.draftOf,
+    drafts,
+    draftOf,
     request,
     cancels,
     timers,
-    id: clock.id(),
+    // A secure random id is slow to generate, and the first event's id is just as unique.
+    id: drafts[0]?.id ?? clock.id(),
     created,
     region,
     delivery,
@@ -139,11 +142,11 @@ export type Draft = {
   readonly id: string
   readonly dataText: string
   /** The delivery time in epoch milliseconds. Only set if it is in the future. */
-  readonly deliverAt?: number
+  readonly deliverAt?: number | undefined
   /**
    * A hash of the event's content, set only if the event has a key. An event with the same key and hash is a duplicate.
    */
-  readonly hash?: string
+  readonly hash?: string | undefined
 }
 
 /** The validated events of one call. Events with the same key and content are merged into one entry of `drafts`. */
@@ -196,13 +199,24 @@ function draftEvent(given: NewEvent, path: string, around: Around): { draft: Dra
   const headers = headersOf(given, valid.headers, traceparent)
   const deliverAt = valid.deliverAt === undefined ? now : Date.parse(valid.deliverAt)
   if (deliverAt > now + MAX_AHEAD_MS) throw invalidEvent(`${path}.deliverAt`, 'must be at most a year ahead')
-  const later = deliverAt > now ? { deliverAt } : {}
-  const draft = { event: { ...valid, headers }, path, id: newId(), dataText, ...later }
-  if (valid.key === undefined) return { draft, check }
-  // The hash ignores headers, timestamps and property order, because they may differ when the producer repeats the
-  // call.
-  const content = canonicalJson([valid.type, valid.group ?? null, JSON.parse(dataText)])
-  return { draft: { ...draft, hash: hash('sha256', content, 'base64url') }, check }
+  const draft = {
+    event: { ...valid, headers },
+    path,
+    id: newId(),
+    dataText,
+    deliverAt: deliverAt > now ? deliverAt : undefined,
+    hash: contentHash(valid, dataText),
+  }
+  return { draft, check }
+}
+
+/**
+ * Hashes the content of an event that has a key. The hash ignores headers, timestamps and property order, because they
+ * may differ when the producer repeats the call.
+ */
+function contentHash({ key, type, group }: ValidEvent, dataText: string): string | undefined {
+  if (key === undefined) return undefined
+  return hash('sha256', canonicalJson([type, group ?? null, JSON.parse(dataText)]), 'base64url')
 }
 
 /**

@@ -131,7 +131,7 @@ function eventActions(call: Call, findings: Findings, event: number, place: Plac
   const put = (item: Omit<OutboxRow, 'body'> | KeyRow, holds: RowAction['holds']): RowAction => {
     const Put = {
       TableName: call.tableName,
-      Item: { ...item },
+      Item: item,
       ConditionExpression: replacesCancel && holds === 'key' ? 'attribute_not_exists(id)' : 'attribute_not_exists(pk)',
       ...RETURN_STORED,
     } as const
@@ -156,20 +156,22 @@ export function buildRow(
 ): OutboxRow {
   const { created, region } = call
   const { event, path, id, dataText, hash, deliverAt } = draft
-  const { type, timer, headers, time = new Date(created).toISOString() } = event
-  const parts = { ...namesOf(draft, place), time, headers, ...omitUndefined({ timer }) }
-  const text = encodeBody({ ...parts, dataText })
-  const { pk, sk } = eventRowKey(parts)
+  const { source, type, key, group, timer, headers, time = new Date(created).toISOString() } = event
+  const parts = { id, source, type, key, group, sequence: place?.sequence, timer, time, headers, dataText }
+  const text = encodeBody(parts)
+  const at = eventRowKey(parts)
+  const { shard, due } = indexKeys(at, call, deliverAt)
   const row = {
-    pk,
-    sk,
+    pk: at.pk,
+    sk: at.sk,
     id,
-    v: rowVersion({ pk, sk }),
+    v: rowVersion(at),
     region,
     type,
     created,
+    shard,
+    due,
     ...omitUndefined({ hash: place === undefined ? hash : undefined, prev: place?.prev }),
-    ...indexKeys({ pk, sk }, call, deliverAt),
   }
   const bytes = Buffer.byteLength(text)
   if (bytes > MAX_BODY_BYTES)

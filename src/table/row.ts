@@ -1,5 +1,5 @@
 import { gunzipSync, gzipSync } from 'node:zlib'
-import { type Event, formatSequence, SEQUENCE_DIGITS, sha256 } from '../event/event.ts'
+import { type EventAttributes, formatSequence, SEQUENCE_DIGITS, sha256 } from '../event/event.ts'
 
 const PENDING_SHARDS = 64
 const DEAD_SHARDS = 8
@@ -171,7 +171,7 @@ export function rowKey(names: RowNames): RowKey {
 }
 
 /** The key of the row that contains an event. */
-export function eventRowKey({ source, id, key = id, group, sequence }: Omit<Event, 'data'>): RowKey {
+export function eventRowKey({ source, id, key = id, group, sequence }: EventAttributes): RowKey {
   return rowKey(group === undefined || sequence === undefined ? { source, key } : { source, group, sequence })
 }
 

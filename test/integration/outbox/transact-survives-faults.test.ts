@@ -187,6 +187,14 @@ describe('a transaction that conflicts or is throttled', () => {
     expect(tokens()).toEqual(times(faults.length + 1, tokens()[0]))
   })
 
+  it("replaces the caller's token if the retry after a conflict has a new sequence number", async () => {
+    shop.faults.next(WRITE, CONFLICT)
+    shop.faults.next('QueryCommand', 'none', otherWriter(auto))
+    const { events } = await shop.outbox.transact({ writes: [shop.newOrder('a')], events: [auto], token: 'mine' })
+    expect(events).toMatchObject([{ inserted: true }])
+    expect(tokens()).toEqual(['mine', expect.not.stringMatching('mine')])
+  })
+
   it('keeps its ClientRequestToken if an SDK retry ends in a sequence number conflict', async () => {
     const CancellationReasons = [{ Code: 'ConditionalCheckFailed', Item: { call: { S: 'another call' } } }]
     shop.faults.next(WRITE, { before: Object.assign(transactionCanceled(), { CancellationReasons, $metadata }) })
