@@ -42,20 +42,17 @@ describe('a fan-out handler', () => {
     expect(written).toEqual(ALL)
   })
 
-  test.each(['dead', 'discarded'])(
-    'resumes from its checkpoint when an unfinished event is replayed (state: %s)',
-    async (state) => {
-      const { shop, written, id } = await openDeadCampaign()
-      if (state === 'discarded') await discard(shop.system, { ...WHY, select: { ids: [id] } })
-      shop.skip(MINUTE)
-      const options = { ...REPLAY, withDiscarded: true }
-      const dry = await replay(shop.system, { ...options, dryRun: true })
-      expect([dry.replayed, dry.resumed, dry.repeated]).toEqual([1, 1, undefined])
-      await replay(shop.system, options)
-      await shop.run(MINUTE)
-      expect(written).toEqual(ALL)
-    },
-  )
+  test.each(['dead', 'discarded'])('resumes from its checkpoint when its %s event is replayed', async (state) => {
+    const { shop, written, id } = await openDeadCampaign()
+    if (state === 'discarded') await discard(shop.system, { ...WHY, select: { ids: [id] } })
+    shop.skip(MINUTE)
+    const options = { ...REPLAY, withDiscarded: true }
+    const dry = await replay(shop.system, { ...options, dryRun: true })
+    expect([dry.replayed, dry.resumed, dry.repeated]).toEqual([1, 1, undefined])
+    await replay(shop.system, options)
+    await shop.run(MINUTE)
+    expect(written).toEqual(ALL)
+  })
 
   test('restarts from the first page when a handled event is replayed', async () => {
     const { shop, written } = openCampaign()
@@ -89,10 +86,10 @@ describe('redriving a half-finished fan-out to a renamed handler', () => {
   }
 
   test.each([
-    ['dead letter in the ledger', {}],
-    ['dead letter that blocks its group', { handler: { onDeadLetter: 'hold' } }],
-    ['dead letter only in the DLQ', { withoutLetters: true }],
-  ])('resumes from the checkpoint saved under the old handler name (%s)', async (_, options) => {
+    ['is stored in the ledger', {}],
+    ['blocks its group', { handler: { onDeadLetter: 'hold' } }],
+    ['is stored only in the DLQ', { withoutLetters: true }],
+  ])("resumes from the old handler's checkpoint if the dead letter %s", async (_, options) => {
     const { shop, written, id } = await openRenamed(options)
     shop.operator.once(asks('SendMessage'), followedBy(shop.run))
     expect(await redrive(shop.system, AS)).toMatchObject({ done: 1 })
@@ -108,7 +105,7 @@ describe('redriving a half-finished fan-out to a renamed handler', () => {
   test.each([
     ['fails', refused()],
     ['loses its response', unanswered],
-  ])('writes each page only once when rerun after an AWS request %s', async (_, trouble) => {
+  ])('writes each page only once, even if one AWS request %s and the redrive is repeated', async (_, trouble) => {
     await atEachRequest(
       openRenamed,
       ({ shop }) => shop.operator,
@@ -177,11 +174,11 @@ describe('redriving a half-finished fan-out to a renamed handler', () => {
   })
 })
 
-describe('a half-finished fan-out without its own event id', () => {
+describe('a half-finished fan-out whose message has no event id', () => {
   test.each([
-    ['dead letter in the ledger', false],
-    ['dead letter only in the DLQ', true],
-  ])('is not redriven, because it would restart from the first page (%s)', async (_, withoutLetters) => {
+    ['the ledger', false],
+    ['the DLQ', true],
+  ])('is not redriven from %s, because it would restart from the first page', async (_, withoutLetters) => {
     const decode = (_: unknown, { messageId }: { messageId: string }) => ({
       id: messageId,
       source: 'old',
@@ -268,35 +265,35 @@ describe.each([
 })
 
 describe("a fan-out's checkpoint", () => {
-  test.each([1, 5])(
-    'stays out of logs and command output unless data is requested (maxAttempts: %i)',
-    async (maxAttempts) => {
-      const { shop, id } = await openDeadCampaign({ handler: { maxAttempts } })
-      const system = checkSystem('test', shop.system)
-      const effect = { source: 'mail', key: 'a/1/0' }
-      const results = [
-        await showEvent(system, { id }),
-        await showEvent(system, effect, { data: true }),
-        await showGroup(system, { source: 'shop', group: 'g' }),
-        await listRetries(system),
-        await listDeadLetters(system),
-        await outcomesOf(shop, { ...ANN, select: { all: true }, dryRun: true }),
-        await forget(system, { id }, { ...ANN, dryRun: true, related: true }),
-        await verify(system, { onEstimate: () => true, afterSeconds: 0 }),
-        await readHealth(system, undefined),
-        await readEventDetails(system, { id }, undefined),
-        shop.logs,
-      ]
-      expect(JSON.stringify(results)).not.toContain('recipient-')
-      const cursor = '{"after":"recipient-2@"}'
-      expect((await showEvent(system, { id }, { data: true }))?.handlers).toMatchObject([{ cursor, pages: 2 }])
-      expect((await readEventDetails(system, { id, data: 'yes' }, undefined))?.timeline[0]?.handlers).toMatchObject([
-        { cursor },
-      ])
-    },
-  )
+  test.each([
+    ['a dead', 1],
+    ['a retrying', 5],
+  ])('is hidden in the logs and command output for %s event, unless data is requested', async (_, maxAttempts) => {
+    const { shop, id } = await openDeadCampaign({ handler: { maxAttempts } })
+    const system = checkSystem('test', shop.system)
+    const effect = { source: 'mail', key: 'a/1/0' }
+    const results = [
+      await showEvent(system, { id }),
+      await showEvent(system, effect, { data: true }),
+      await showGroup(system, { source: 'shop', group: 'g' }),
+      await listRetries(system),
+      await listDeadLetters(system),
+      await outcomesOf(shop, { ...ANN, select: { all: true }, dryRun: true }),
+      await forget(system, { id }, { ...ANN, dryRun: true, related: true }),
+      await verify(system, { onEstimate: () => true, afterSeconds: 0 }),
+      await readHealth(system, undefined),
+      await readEventDetails(system, { id }, undefined),
+      shop.logs,
+    ]
+    expect(JSON.stringify(results)).not.toContain('recipient-')
+    const cursor = '{"after":"recipient-2@"}'
+    expect((await showEvent(system, { id }, { data: true }))?.handlers).toMatchObject([{ cursor, pages: 2 }])
+    expect((await readEventDetails(system, { id, data: 'yes' }, undefined))?.timeline[0]?.handlers).toMatchObject([
+      { cursor },
+    ])
+  })
 
-  test.each(['dead', 'discarded'])('is erased by forget if the event is %s', async (state) => {
+  test.each(['dead', 'discarded'])('is erased by `forget` if the event is %s', async (state) => {
     const { shop, id } = await openDeadCampaign()
     if (state === 'discarded') await discard(shop.system, { ...WHY, select: { ids: [id] } })
     expect(shop.inTables('recipient-2@')).toEqual([shop.ledgerTable])
@@ -308,7 +305,7 @@ describe("a fan-out's checkpoint", () => {
 describe('the follow-up events of a fan-out', () => {
   const readsPages = asks('Query', '"pages ')
 
-  test('are all erased by forget --related', async () => {
+  test('are all erased by `forget --related`', async () => {
     const { shop } = openCampaign({ pages: 30 })
     const [id] = await shop.order(['a'])
     const report = await forget(shop.system, { id }, { ...ANN, related: true })
@@ -344,7 +341,7 @@ describe('the follow-up events of a fan-out', () => {
     expect(late?.chain?.events).toMatchObject([{ id }, { key: 'a/55/1', writtenBy: 'c/fan' }, { key: 'a/1/0' }, {}])
   })
 
-  test('are read from the ledger only as far as a command needs them', async () => {
+  test('are not read from the ledger by commands that do not need them', async () => {
     const { shop } = openCampaign({ pages: 60 })
     const [id] = await shop.order(['a'])
     await showGroup(shop.system, { source: 'shop', group: 'g' })

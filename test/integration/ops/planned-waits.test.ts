@@ -56,7 +56,7 @@ describe('the backlog of a rate-limited handler', () => {
     expect((await readStatus(system)).notes).toEqual([])
   })
 
-  test("has an estimated end time in `status` that covers a group's queued events", async () => {
+  test("includes a group's queued events when `status` estimates the end time", async () => {
     const { shop } = await openBacklog(30, {}, 'g')
     const { notes, concerns } = await readStatus(watched(shop))
     expect(concerns).toEqual([])
@@ -65,7 +65,7 @@ describe('the backlog of a rate-limited handler', () => {
     )
   })
 
-  test('is reported as a problem by `status` once an event misses its reserved time', async () => {
+  test('is reported as a problem by `status` once an event misses the time slot that the rate limit gave it', async () => {
     const { shop } = await openBacklog(10)
     shop.queue.purge()
     shop.skip(4 * MINUTE)
@@ -102,7 +102,7 @@ describe('the backlog of a rate-limited handler', () => {
     }
   })
 
-  test('does not include a `retryLater` delay whose reason imitates the rate-limit message', async () => {
+  test('does not include an event postponed by `retryLater`, even if the given reason mentions a rate limit', async () => {
     const shop = openWiredShop()
     shop.handle = () => {
       throw retryLater({ seconds: 600, reason: 'waits for its turn under the rate limit provider: 1 runs in 60 s' })
@@ -174,19 +174,19 @@ describe('the backlog of a rate-limited handler', () => {
     expect(await readStatus(watched(shop))).toMatchObject({ concerns: [], planned: [{ count: 1 }] })
   })
 
-  test.each([undefined, 'g'])(
-    'is not reported as a problem if the handler runs in a polling worker (group: %s)',
-    async (group) => {
-      const kit = openWiredWorkers()
-      await kit.write(...upTo(20).map((data) => ({ data, group })))
-      const worker = kit.start([kit.handler('pay', undefined, { rateLimit: LIMIT })])
-      await kit.pass(6 * MINUTE)
-      const { concerns, planned } = await kit.answered(readStatus(kit.system))
-      expect(concerns.filter(({ kind }) => kind !== 'no-sweeper')).toEqual([])
-      expect(planned).toMatchObject([{ name: 'shop/pay', limit: LIMIT }])
-      await worker.stop()
-    },
-  )
+  test.each([
+    ['ungrouped', undefined],
+    ['grouped', 'g'],
+  ])('is not reported as a problem for %s events in a polling worker', async (_, group) => {
+    const kit = openWiredWorkers()
+    await kit.write(...upTo(20).map((data) => ({ data, group })))
+    const worker = kit.start([kit.handler('pay', undefined, { rateLimit: LIMIT })])
+    await kit.pass(6 * MINUTE)
+    const { concerns, planned } = await kit.answered(readStatus(kit.system))
+    expect(concerns.filter(({ kind }) => kind !== 'no-sweeper')).toEqual([])
+    expect(planned).toMatchObject([{ name: 'shop/pay', limit: LIMIT }])
+    await worker.stop()
+  })
 })
 
 describe('`status` for a fan-out handler', () => {

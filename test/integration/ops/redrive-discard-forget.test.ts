@@ -167,7 +167,7 @@ describe('forget', () => {
     expect(await forget(world.system, event4, act)).toMatchObject({ row: 'forgotten', messages: 0 })
   })
 
-  it('requires `undelivered` for a pending outbox row, but not for a failed one', async () => {
+  it('requires the `undelivered` option to erase a pending outbox row, but not a failed one', async () => {
     await world.putRow(deadAs(orderedRow('g', 1), 'secret'))
     await world.putRow(orderedRow('g', 2))
     const forgetEvent = (key: string, more = {}) =>

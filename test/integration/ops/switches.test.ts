@@ -54,17 +54,20 @@ it.each([
   expect(await discard(system, { ...ALL, retrying: retrying as never })).toMatchObject({ done })
 })
 
-it.each(['--dry-run', '-n', { name: 'ann' }, ['--dry-run'], 2])(
-  'harmless boolean options, such as `dryRun`, are switched on by the value %j',
-  async (given) => {
-    const { system, rows } = await openRetrying()
-    const [value, before] = [given as never, JSON.stringify(rows.items())]
-    expect(await discard(system, { ...ALL, retrying: true, dryRun: value })).toMatchObject({ done: 0, planned: 1 })
-    await pause(system, { ...WHY, name: 'c', dryRun: value })
-    await forget(system, GROUP, { ...WHY, undelivered: true, dryRun: value, listEvents: value, scanLedgers: value })
-    const flags = { withEvents: '--with-events', again: 'again' } as object
-    await replay(system, { ...WHY, ...GROUP, handlers: ['c/pay'], ...flags, dryRun: value })
-    expect(JSON.stringify(rows.items())).toBe(before)
-    expect(await showGroup(system, GROUP, { data: value })).toEqual(await showGroup(system, GROUP, { data: true }))
-  },
-)
+it.each<[label: string, given: unknown]>([
+  ['the string "--dry-run"', '--dry-run'],
+  ['the string "-n"', '-n'],
+  ['an object', { name: 'ann' }],
+  ['an array', ['--dry-run']],
+  ['the number 2', 2],
+])('harmless boolean options, such as `dryRun`, treat %s as true', async (_, given) => {
+  const { system, rows } = await openRetrying()
+  const [value, before] = [given as never, JSON.stringify(rows.items())]
+  expect(await discard(system, { ...ALL, retrying: true, dryRun: value })).toMatchObject({ done: 0, planned: 1 })
+  await pause(system, { ...WHY, name: 'c', dryRun: value })
+  await forget(system, GROUP, { ...WHY, undelivered: true, dryRun: value, listEvents: value, scanLedgers: value })
+  const flags = { withEvents: '--with-events', again: 'again' } as object
+  await replay(system, { ...WHY, ...GROUP, handlers: ['c/pay'], ...flags, dryRun: value })
+  expect(JSON.stringify(rows.items())).toBe(before)
+  expect(await showGroup(system, GROUP, { data: value })).toEqual(await showGroup(system, GROUP, { data: true }))
+})

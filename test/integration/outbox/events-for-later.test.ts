@@ -71,7 +71,7 @@ describeOnBoth('events scheduled with `deliverAt`', 'outboxTable', (open) => {
     expect(await fire()).toEqual(['stale'])
   })
 
-  it('are reported in `tooLate` if they are canceled after they have fired', async () => {
+  it("are listed in the result's `tooLate` field if they have fired before they are canceled", async () => {
     await outbox.transact({ events: [timeout()] })
     expect(await fire()).toEqual(['written'])
     expect(await fire()).toEqual(['stale'])
@@ -94,7 +94,7 @@ describeOnBoth('events scheduled with `deliverAt`', 'outboxTable', (open) => {
     expect(await write('order', { events: [timeout()] })).toMatchObject({ duplicate: true })
   })
 
-  it('are the only events that `cancels` can stop', async () => {
+  it('are the only events that the `cancels` option can stop', async () => {
     await outbox.transact({ events: [{ ...order, group: 'g' }] })
     expect(await outbox.transact({ cancels: [order] })).toMatchObject({ tooLate: [{ source: 'shop', key: 'order/1' }] })
     await outbox.transact({ cancels: [ref] })

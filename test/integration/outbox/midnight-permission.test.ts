@@ -25,9 +25,12 @@ function start(time: string, message: string, denied = 'ConditionCheck') {
   return { clock, outbox, ledger: createLedger({ ...table, tableName: dynamo.ledgerTable }) }
 }
 
-it.each([NAMED, 'Access denied'])(
-  "the error names the missing permission if IAM denies a grouped event's ConditionCheck near midnight UTC: %s",
-  async (said) => {
+it.each([
+  ['a detailed', NAMED],
+  ['a bare', 'Access denied'],
+])(
+  "`transact` names the missing permission after %s IAM denial of a grouped event's ConditionCheck near midnight UTC",
+  async (_, said) => {
     await start('2027-01-15T12:00Z', said).outbox.transact({ events })
     await expect(start('2027-01-15T23:58Z', said).outbox.transact({ events })).rejects.toMatchObject({
       code: 'UNAVAILABLE',
@@ -36,7 +39,7 @@ it.each([NAMED, 'Access denied'])(
   },
 )
 
-it('if IAM denies PutItem, the error asks only for that permission, even around midnight UTC', async () => {
+it('`transact` does not ask for the ConditionCheck permission if IAM denies PutItem near midnight UTC', async () => {
   const { outbox } = start('2027-01-15T23:58Z', NAMED.replace('ConditionCheckItem', 'PutItem'), 'Put')
   await expect(outbox.transact({ events })).rejects.toThrow(/outbox\. Allow dynamodb:PutItem\.$/)
 })

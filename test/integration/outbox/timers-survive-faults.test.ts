@@ -57,10 +57,10 @@ it('rescheduling a named timer uses only transactional reads and writes', async 
 
 describe('a handler that reschedules its own timer', () => {
   it.each([
-    ['none', undefined, [5]],
-    ['canceled', { cancels: [TIMER] }, []],
-    ['rescheduled', 3, [3]],
-  ])("does not overwrite another caller's change made after the timer fired: %s", async (_, meanwhile, waiting) => {
+    ['sets the new time if no other caller has changed the timer since it fired', undefined, [5]],
+    ["does not undo another caller's cancellation made after the timer fired", { cancels: [TIMER] }, []],
+    ['does not overwrite a time that another caller set after the timer fired', 3, [3]],
+  ])('%s', async (_, meanwhile, waiting) => {
     const shop = await withTimer()
     const row = shop.outboxRows.items().find(({ shard }) => shard !== undefined)
     shop.skip(HOUR)

@@ -90,7 +90,7 @@ describeOnBoth('setting and canceling timers', 'outboxTable', (open) => {
   })
 
   it.each(['cancel', 'commit'] as const)(
-    "a timer is not rescheduled if the new event's key is a duplicate (onExisting: %s)",
+    "with `onExisting: '%s'`, an event with a duplicate key does not reschedule its timer",
     async (onExisting) => {
       const states = []
       for (const [n, key] of ['a', 'b', 'a', 'b'].entries())

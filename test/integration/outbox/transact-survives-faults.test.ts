@@ -63,8 +63,8 @@ describe('`transact`', () => {
 
   it.each<[title: string, faults: readonly Fault[], tokenCount?: number]>([
     ['if a response is lost', [ANSWER_LOST]],
-    ['if no attempt gets a response, but the first one was applied', [ANSWER_LOST, ...UNANSWERED]],
-    ['if a retry is rejected, but the first attempt was applied', [ANSWER_LOST, expired]],
+    ['if the first attempt is applied and no attempt gets a response', [ANSWER_LOST, ...UNANSWERED]],
+    ['if the first attempt is applied and its retry is rejected', [ANSWER_LOST, expired]],
     ["if a retry fails its condition because of the first attempt's write", [ANSWER_LOST, CONDITION_FAILED]],
     [
       'if an SDK retry was applied before DynamoDB began to throttle',
@@ -137,7 +137,7 @@ describe('`transact`', () => {
     expect(await shop.outbox.transact({ events: [event] })).toMatchObject({ duplicate: true })
   })
 
-  it('throws UNAVAILABLE, not OUTCOME_UNKNOWN, if another producer took the sequence number of its lost request', async () => {
+  it('throws UNAVAILABLE, not OUTCOME_UNKNOWN, if its request is lost and another producer then takes its sequence number', async () => {
     shop.faults.next(WRITE, NEVER_ARRIVED, otherWriter(auto), DENIED)
     await expect(shop.outbox.transact({ events: [auto] })).rejects.toMatchObject({ code: 'UNAVAILABLE' })
   })
@@ -178,16 +178,16 @@ describe('a transaction that conflicts or is throttled', () => {
     ['an earlier response was lost', [ANSWER_LOST, CONFLICT, CONFLICT], {}],
     ['an earlier request is still in progress', [refused('TransactionInProgressException'), CONFLICT], {}],
     ['the SDK has retried the request', [conflictAfterSdkRetry, CONFLICT], {}],
-    ['the request was throttled without a cancellation', [THROTTLED], {}],
+    ['DynamoDB throttles the whole request instead of canceling the transaction', [THROTTLED], {}],
     ['the caller has passed a token', [CONFLICT], { token: 'mine' }],
-    ['the caller has passed `send`', [CONFLICT], { send }],
+    ['the caller has passed a custom `send` function', [CONFLICT], { send }],
   ])('is retried with the same ClientRequestToken if %s', async (_, faults, options) => {
     shop.faults.next(WRITE, ...faults)
     await shop.outbox.transact({ writes: [shop.newOrder('a')], events: [event], ...options })
     expect(tokens()).toEqual(times(faults.length + 1, tokens()[0]))
   })
 
-  it("replaces the caller's token if the retry after a conflict has a new sequence number", async () => {
+  it("is retried with a new ClientRequestToken instead of the caller's if the event's sequence number changes", async () => {
     shop.faults.next(WRITE, CONFLICT)
     shop.faults.next('QueryCommand', 'none', otherWriter(auto))
     const { events } = await shop.outbox.transact({ writes: [shop.newOrder('a')], events: [auto], token: 'mine' })
@@ -211,7 +211,7 @@ describe('a transaction that conflicts or is throttled', () => {
     expect(tokens().length).toBeGreaterThan(100)
   })
 
-  it('stops retrying before the daily sequence number rollover at midnight UTC', async () => {
+  it('is not retried into the next UTC day, when sequence numbers roll over', async () => {
     const now = shop.clock.now()
     shop.clock.advance(86_400_000 - (now % 86_400_000) - 360_000)
     await shop.other.transact({ events: [auto] })

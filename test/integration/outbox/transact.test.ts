@@ -104,7 +104,7 @@ describe.each(['client', 'documentClient'] as const)('`transact` on an outbox cr
     },
   )
 
-  it('throws EVENT_CONFLICT if only some events are duplicates, unless `onExisting` is `commit`', async () => {
+  it('throws EVENT_CONFLICT for a mix of new and duplicate events, unless the `onExisting` option is `commit`', async () => {
     const [old, fresh] = [
       { ...placed, key: 'mix-1' },
       { ...placed, key: 'mix-2' },

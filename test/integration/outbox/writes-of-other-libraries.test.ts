@@ -72,24 +72,24 @@ const electroOrder = () =>
     { table: orders },
   )
 
-it.each([{}, { convertClassInstanceToMap: true }])(
-  '`transact` stores an ElectroDB set as a DynamoDB set with the marshall options %j',
-  async (marshallOptions) => {
-    const Order = electroOrder()
-    const documentClient = DynamoDBDocumentClient.from(dynamo.client, { marshallOptions })
-    const outbox = createOutbox({ documentClient, tableName: outboxTable })
-    const order = { orderId: 'o-1', total: 1, tags: ['a', 'b'], box: { sizes: [1, 2] } }
-    await outbox.transact({ writes: [{ Put: Order.create(order).params() }] })
-    await outbox.collect((tx) =>
-      tx.write({
-        Update: Order.patch({ orderId: 'o-1' })
-          .add({ tags: ['c'] })
-          .params(),
-      }),
-    )
-    expect(await scan(orders)).toMatchObject([{ tags: new Set(['a', 'b', 'c']), box: { sizes: new Set([1, 2]) } }])
-  },
-)
+it.each([
+  ['the default marshalling options', {}],
+  ['the `convertClassInstanceToMap` option', { convertClassInstanceToMap: true }],
+])('`transact` stores an ElectroDB set as a DynamoDB set if the client uses %s', async (_, marshallOptions) => {
+  const Order = electroOrder()
+  const documentClient = DynamoDBDocumentClient.from(dynamo.client, { marshallOptions })
+  const outbox = createOutbox({ documentClient, tableName: outboxTable })
+  const order = { orderId: 'o-1', total: 1, tags: ['a', 'b'], box: { sizes: [1, 2] } }
+  await outbox.transact({ writes: [{ Put: Order.create(order).params() }] })
+  await outbox.collect((tx) =>
+    tx.write({
+      Update: Order.patch({ orderId: 'o-1' })
+        .add({ tags: ['c'] })
+        .params(),
+    }),
+  )
+  expect(await scan(orders)).toMatchObject([{ tags: new Set(['a', 'b', 'c']), box: { sizes: new Set([1, 2]) } }])
+})
 
 it('`transact` does not mistake a class instance with a `values` property for an ElectroDB set', async () => {
   const documentClient = DynamoDBDocumentClient.from(dynamo.client, {

@@ -41,7 +41,7 @@ it('every @example in a doc comment compiles', () => {
   expect(errors.filter((error) => error.startsWith('doc-comments/'))).toEqual([])
 })
 
-it.each([...PAGES])("every sample file of a docs page is used by that page's test: %s", async (page, text) => {
+it.each([...PAGES])("every sample file in %s is used by that page's test", async (page, text) => {
   const test = await readFile(
     join(ROOT, `test/integration/pages/${basename(page, '.md').toLowerCase()}.test.ts`),
     'utf8',

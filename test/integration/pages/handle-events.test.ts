@@ -48,17 +48,14 @@ const failures = ({ outboxRows }: WiredShop) =>
   outboxRows.items().filter(({ type }) => type?.S === 'reservation.failed').length
 
 it.each([
-  [200, 1, 0],
-  [500, 2, 1],
-])(
-  'the saga sample emits `reservation.failed` only if the warehouse API keeps failing: HTTP %i, %i call(s), %i event(s)',
-  async (status, calls, failed) => {
-    const { open, warehouse } = await prepareWarehouse(status)
-    const shop = await open()
-    await shop.run(HOUR)
-    expect([warehouse.mock.calls.length, failures(shop), await shop.listed()]).toEqual([calls, failed, []])
-  },
-)
+  ['emits no failure event if the warehouse API succeeds', 200, 1, 0],
+  ['emits `reservation.failed` if the warehouse API keeps failing', 500, 2, 1],
+])('the saga sample %s', async (_, status, calls, failed) => {
+  const { open, warehouse } = await prepareWarehouse(status)
+  const shop = await open()
+  await shop.run(HOUR)
+  expect([warehouse.mock.calls.length, failures(shop), await shop.listed()]).toEqual([calls, failed, []])
+})
 
 it.each<[string, (shop: WiredShop) => Trouble]>([
   ['fails', () => refused()],
@@ -130,26 +127,23 @@ it('the fan-out sample emits one event per recipient', async () => {
 })
 
 it.each([
-  ['hold', [1, 3]],
-  ['continue', [3, 2]],
-])(
-  '`onDeadLetter` decides whether later price updates overtake a dead letter: %s gives the prices %j',
-  async (onDeadLetter, expected) => {
-    const { updatePrice } = await import(join(await writePage(PAGE), 'update-price.ts'))
-    const kit = createConsumerKit({
-      handlers: [onDeadLetter === 'hold' ? updatePrice : { ...updatePrice, onDeadLetter }],
-      consumer: {
-        around: ({ data }, { redriven }, next) => (data === 2 && !redriven ? Promise.reject(new Error('no')) : next()),
-      },
-    })
-    await kit.send(...[1, 2, 3].map((n) => ({ group: 'tea', n, type: 'price.changed', data: n })))
-    for (const price of expected) {
-      await kit.drain()
-      expect(kit.committer.requests.at(-1)?.writes).toMatchObject([{ Put: { Item: { pk: 'tea', price } } }])
-      await kit.redriveAll()
-    }
-  },
-)
+  ['hold', 'wait until a dead letter is redriven', [1, 3]],
+  ['continue', 'run before a dead letter is redriven', [3, 2]],
+])('with `onDeadLetter: %s`, later price updates %s', async (onDeadLetter, _, expected) => {
+  const { updatePrice } = await import(join(await writePage(PAGE), 'update-price.ts'))
+  const kit = createConsumerKit({
+    handlers: [onDeadLetter === 'hold' ? updatePrice : { ...updatePrice, onDeadLetter }],
+    consumer: {
+      around: ({ data }, { redriven }, next) => (data === 2 && !redriven ? Promise.reject(new Error('no')) : next()),
+    },
+  })
+  await kit.send(...[1, 2, 3].map((n) => ({ group: 'tea', n, type: 'price.changed', data: n })))
+  for (const price of expected) {
+    await kit.drain()
+    expect(kit.committer.requests.at(-1)?.writes).toMatchObject([{ Put: { Item: { pk: 'tea', price } } }])
+    await kit.redriveAll()
+  }
+})
 
 it('`onDeadLetter: hold` blocks a group across event types that share a handler name', async () => {
   const track = (status: string) =>

@@ -45,7 +45,10 @@ it("each handler attempt gets a span in the producer's trace", async () => {
   expect(within).toBe(spans[1]?.spanContext().spanId)
 })
 
-it.each([true, false])('one trace spans a chain of three services (`traceparent` option set: %s)', async (isTraced) => {
+it.each([
+  ['nested spans if the consumers set', true],
+  ['sibling spans if the consumers omit', false],
+])('a chain of three services forms one trace, with %s the `traceparent` option', async (_, isTraced) => {
   const exporter = startTracing()
   const { aws, open } = await openPage(PAGE)
   const { around, traceparent } = await open('tracing.ts')

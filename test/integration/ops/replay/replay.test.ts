@@ -108,7 +108,7 @@ describe('a replay', () => {
     }
   })
 
-  it('sends nothing when rerun after finishing, unless `again` is set', async () => {
+  it('is not repeated once it has finished, unless the `again` option is set', async () => {
     await put(keyed('a'))
     const { round = 0 } = await start()
     const { ended, ...second } = await start()

@@ -25,9 +25,9 @@ describe.each([
   ['loses its response', unanswered],
 ])('when one AWS request %s, running `replay` again', (_, trouble) => {
   it.each([
-    [{}, 3, ['pay 1', 'pay 2', 'pay 3']],
-    [{ missing: true }, 1, ['pay 2', 'pay 3']],
-  ])('delivers each event once and in order (options: %j)', (more, handled, runs) =>
+    ['delivers each event', {}, 3, ['pay 1', 'pay 2', 'pay 3']],
+    ['with `--missing` delivers each missing event', { missing: true }, 1, ['pay 2', 'pay 3']],
+  ])('%s once and in order', (_, more, handled, runs) =>
     atEachRequest(
       () => relayed(handled),
       (shop) => shop.operator,
@@ -59,7 +59,7 @@ it('a replay stops at an event that SQS rejects, and resumes there when rerun', 
   expect(shop.runs).toEqual(['pay 1', 'pay 2', 'pay 3'])
 })
 
-it('a replay throws if it cannot recheck whether an event has been erased', async () => {
+it('a replay throws rather than send an event that `forget` may have erased in the meantime', async () => {
   const shop = await relayed(3)
   let isForgotten = false
   shop.operator.once(asks('SendMessage', 'secret-1'), async (send) => {

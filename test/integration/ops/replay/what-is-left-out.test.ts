@@ -91,7 +91,7 @@ async function withDiscardedSecond() {
   return shop
 }
 
-it('a `replay` dry run assumes an event was handled if the ledger cannot tell', async () => {
+it('a `replay` dry run counts an event as already handled if its ledger rows are unreadable or may have expired', async () => {
   const { start, relayPending, queue, refusing, skip } = await openShop('1')
   await relayPending()
   queue.purge()
@@ -133,7 +133,7 @@ describe('replaying a discarded event', () => {
     await expect(start({ withDiscarded: true, missing: true })).rejects.toMatchObject({ code: 'INVALID_SETTING' })
   })
 
-  it('sends the event if only an earlier replay of it was discarded', async () => {
+  it('sends the event if it was handled originally and discarded only during an earlier replay', async () => {
     const { start, run, failing, giveUp } = await openShop('1', '2')
     await run()
     failing.add('2')
@@ -153,7 +153,7 @@ describe('replaying a discarded event', () => {
     expect((await run()).view).toEqual(['1', '3'])
   })
 
-  it('skips the event even if SQS had moved it to the DLQ before any handler ran', async () => {
+  it('skips an event that was discarded from the DLQ before any handler had run', async () => {
     const { start, run, write, relayPending, queue, deadLetters, giveUp } = await openShop('1')
     await run()
     await write({ key: '2', group: 'g' })
@@ -167,7 +167,7 @@ describe('replaying a discarded event', () => {
     expect((await run()).view).toEqual(['1'])
   })
 
-  it('with `withDiscarded` resends a failed outbox row until the row expires', async () => {
+  it('sends a discarded outbox row if `withDiscarded` is set, until that row expires', async () => {
     const { start, run, changeRow, giveUp, skip } = await openShop('1')
     await run()
     await changeRow('1', 'SET #shard = :dead REMOVE expires', { ':dead': { S: 'd#0' } })
@@ -204,10 +204,13 @@ describe('replaying a discarded event', () => {
   })
 })
 
-describe.each([{}, { group: 'g' }])('replaying a group with expired outbox rows (filter: %j)', (selection) => {
+describe.each([
+  ['all groups', {}],
+  ['one group', { group: 'g' }],
+])('a replay of %s', (_, selection) => {
   const EXPIRED = { replayed: 0, left: 1, leftBecause: { expired: 1 }, whole: true }
 
-  it('skips an expired event even if DynamoDB has not deleted its row yet', async () => {
+  it("skips a group's expired event even if DynamoDB has not deleted its outbox row yet", async () => {
     // The event is skipped because the rows of the group's later events may already be gone.
     const { start, run, skip, deleteRow } = await openShop('1', '2')
     await run()
@@ -218,7 +221,7 @@ describe.each([{}, { group: 'g' }])('replaying a group with expired outbox rows 
     expect((await run()).view).toEqual([])
   })
 
-  it('starts at the first event that has not expired', async () => {
+  it("starts at a group's first event that has not expired", async () => {
     const { start, run, skip, write } = await openShop('1', '2')
     await run()
     skip(8 * DAY)
@@ -231,7 +234,7 @@ describe.each([{}, { group: 'g' }])('replaying a group with expired outbox rows 
   it.each([
     ['redriven', 'SET redrives = :one, expires = :late', { ':one': { N: '1' }, ':late': { N: '4000000000' } }],
     ['dead', 'SET #shard = :dead, accepted = :one REMOVE expires', { ':dead': { S: 'd#0' }, ':one': { SS: ['q'] } }],
-  ])("skips an old event whose row outlived the group's later rows (state: %s)", async (_, change, values) => {
+  ])('skips an old %s event once the later events of its group have expired', async (_, change, values) => {
     const { start, run, skip, deleteRow, changeRow } = await openShop('1', '2')
     await run()
     await changeRow('1', change, values)
@@ -242,7 +245,7 @@ describe.each([{}, { group: 'g' }])('replaying a group with expired outbox rows 
     expect(await start(selection)).toMatchObject(EXPIRED)
   })
 
-  it('still finishes the group if its rows expired while the replay was interrupted', async () => {
+  it('finishes a half-replayed group even if its outbox rows expire during an interruption', async () => {
     const { start, run, skip } = await openShop('1', '2', '3')
     await run()
     const stop = new AbortController()
@@ -255,7 +258,7 @@ describe.each([{}, { group: 'g' }])('replaying a group with expired outbox rows 
   })
 })
 
-it('a resumed replay still skips events that had expired before it first started', async () => {
+it('a resumed replay skips events that had expired before the original run began', async () => {
   const { start, run, skip, deleteRow } = await openShop('1', '2', '3')
   await run()
   await deleteRow('3')

@@ -78,7 +78,7 @@ it('`show` does not list a handler as unfinished if it was not deployed when the
   expect(await shop.show('rolled back')).toMatchObject({ owedBy: [], skippedBy: [{ name: 'shop/charge' }] })
 })
 
-it('show lists unfinished handlers only for the consumers that the event was sent to', async () => {
+it('`show` lists unfinished handlers only for the consumers that the event was sent to', async () => {
   const shop = await openShop()
   await shop.lose({ key: 'lost' })
   await shop.write({ key: 'elsewhere', type: 'item.sold' })
@@ -148,7 +148,7 @@ it('`show` lists the unfinished handlers of follow-up events', async () => {
   ])
 })
 
-it('show reports what it could not check instead of guessing which handlers are unfinished', async () => {
+it('`show` reports what it could not check instead of guessing which handlers are unfinished', async () => {
   const shop = await openShop()
   const only = (text: string) => [expect.stringContaining(text)]
   await shop.lose({ key: 'lost' })

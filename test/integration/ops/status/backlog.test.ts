@@ -132,7 +132,7 @@ describe('`status` for a failing, rate-limited handler', () => {
 describe('the `status` warning that a backlog will outlast SQS retention', () => {
   const TOO_LATE = [{ kind: 'queue', text: expect.stringMatching(/at least 2 events become dead letters/) }]
 
-  test("is not shown if the handler's `when` filter might skip the queued events", async () => {
+  test('is not shown if the handler has a `when` filter that might skip the queued events', async () => {
     const when = ({ key }: { key?: string | undefined }): boolean => Number(key) < 3
     const handler = { rateLimit: { runs: 1, perSeconds: 3600 }, when }
     const shop = openWiredShop({ handler, retentionSeconds: 14 * 3600 })
@@ -157,17 +157,17 @@ describe('the `status` warning that a backlog will outlast SQS retention', () =>
     expect(await shop.listed()).toEqual(['14 dead', '15 dead'])
   })
 
-  test.each([undefined, 'g'])(
-    'is shown for 15 events at one run per day, but not for 13 (group: %s)',
-    async (group) => {
-      const shop = limited(PER_DAY)
-      shop.fix()
-      await shop.order(upTo(13), group)
-      expect((await statusOf(shop)).concerns).toEqual([])
-      await shop.order([14, 15], group)
-      expect((await statusOf(shop)).concerns).toMatchObject(TOO_LATE)
-    },
-  )
+  test.each([
+    ['ungrouped', undefined],
+    ['grouped', 'g'],
+  ])('is shown only once the %s events need more than 14 days at the allowed rate', async (_, group) => {
+    const shop = limited(PER_DAY)
+    shop.fix()
+    await shop.order(upTo(13), group)
+    expect((await statusOf(shop)).concerns).toEqual([])
+    await shop.order([14, 15], group)
+    expect((await statusOf(shop)).concerns).toMatchObject(TOO_LATE)
+  })
 
   test("measures a message's age from when it was sent, not from when it was first received", async () => {
     const shop = limited(PER_DAY)
@@ -201,7 +201,7 @@ describe('the `status` warning that a backlog will outlast SQS retention', () =>
     expect((await statusOf(shop)).concerns).toMatchObject(TOO_LATE)
   })
 
-  test('is only a note if a per-key rate limit may let the events run sooner', async () => {
+  test('is downgraded to a note if a per-key rate limit may let the events run sooner', async () => {
     const shop = limited({ ...PER_DAY, key: ({ key }) => Math.floor(Number(key) / 2) })
     shop.fix()
     await shop.order(upTo(30), 'g')
@@ -285,15 +285,12 @@ test('after a queue purge, the `verify` command that `status` suggests recovers 
 })
 
 test.each([
-  ['q.fifo', 59_000, 999, 0],
-  ['q.fifo', 59_000, 1000, 1],
-  ['q.fifo', 0, 60_000, 0],
-  ['q', 200_000, 1000, 0],
-])(
-  '`status` warns when a FIFO backlog could hit the 120,000-message SQS limit (queue %s, %i visible, %i in flight, warnings: %i)',
-  (queueUrl, visible, inFlight, notes) => {
-    expect([...aboutLongQueues({ consumers: [{ name: 'c', queue: { queueUrl, visible, inFlight } }] })]).toHaveLength(
-      notes,
-    )
-  },
-)
+  ['does not warn about a FIFO queue of fewer than 60,000 messages', 'q.fifo', 59_000, 999, 0],
+  ['warns about a FIFO queue of 60,000 messages, half the SQS limit', 'q.fifo', 59_000, 1000, 1],
+  ['does not warn about a FIFO queue whose 60,000 messages are all in flight', 'q.fifo', 0, 60_000, 0],
+  ['does not warn about a long standard queue', 'q', 200_000, 1000, 0],
+])('the queue-length check of `status` %s', (_, queueUrl, visible, inFlight, notes) => {
+  expect([...aboutLongQueues({ consumers: [{ name: 'c', queue: { queueUrl, visible, inFlight } }] })]).toHaveLength(
+    notes,
+  )
+})

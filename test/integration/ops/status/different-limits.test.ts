@@ -38,12 +38,12 @@ async function openShop(events: number, { isShared = true, group = undefined as 
 }
 
 test.each([
-  [3, undefined],
-  [5, 'g'],
-  [40, undefined],
+  ['a few ungrouped events', 3, undefined],
+  ['a few grouped events', 5, 'g'],
+  ['many ungrouped events', 40, undefined],
 ])(
-  '`status` reports a handler that is starved by a faster handler on the same rate limit (%i events, group: %s)',
-  async (events, group) => {
+  '`status` reports a problem if %s are starved by a faster handler on the same rate limit',
+  async (_, events, group) => {
     const { shop, sent, keepBusy, status } = await openShop(events, { group })
     await keepBusy(9)
     expect(await status()).toMatchObject({ concerns: [], notes: expect.stringMatching(DIFFERENCE) })
@@ -59,7 +59,7 @@ test.each([
   },
 )
 
-test('`status` shows conflicting rates for a shared limit as a note while both handlers make progress', async () => {
+test('`status` shows only a note if two handlers set different rates for a shared limit and both make progress', async () => {
   const { keepBusy, status } = await openShop(40)
   for (const _ of upTo(12)) {
     await keepBusy(3, 3 * MINUTE)

@@ -52,24 +52,24 @@ describe('when a rate-limited handler postpones events,', () => {
     expect(verdicts).toEqual([concerns, concerns])
   })
 
-  test.each([undefined, 20])(
-    '`status` reports no problem if each event is postponed only once (delay in seconds: %s)',
-    async (seconds) => {
-      const shop = limited(1, 60)
-      shop.handle = () => shop.runs.length <= 14 && Promise.reject(retryLater({ seconds }))
-      await shop.order(upTo(14))
-      for (const _ of upTo(10)) {
-        await shop.run(3 * MINUTE)
-        expect(await concernsOf(shop)).toEqual([])
-      }
-      expect(shop.done).toHaveLength(14)
-    },
-  )
+  test.each([
+    ['the default delay', undefined],
+    ['an explicit delay', 20],
+  ])('`status` reports no problem if each event is postponed only once, by %s', async (_, seconds) => {
+    const shop = limited(1, 60)
+    shop.handle = () => shop.runs.length <= 14 && Promise.reject(retryLater({ seconds }))
+    await shop.order(upTo(14))
+    for (const _ of upTo(10)) {
+      await shop.run(3 * MINUTE)
+      expect(await concernsOf(shop)).toEqual([])
+    }
+    expect(shop.done).toHaveLength(14)
+  })
 
   test.each([
     [2, 3],
     [40, 2],
-  ])('`status` reports a problem after repeated delays of one event (%i s, %i times)', async (seconds, calls) => {
+  ])('`status` reports a problem once one event has had a %i-second delay %i times', async (seconds, calls) => {
     const shop = limited(1, 60)
     shop.handle = () => Promise.reject(retryLater({ seconds }))
     await shop.order(upTo(11))
@@ -102,7 +102,10 @@ describe('when a rate-limited handler postpones events,', () => {
     expect(shop.rows.items().find(({ pk }) => pk?.S === id)?.['failure']?.S).toMatch(/^waits for its turn/)
   })
 
-  test.each([1, 10])('`forget` erases the stored reason for the delay (%i minutes later)', async (minutes) => {
+  test.each([
+    ['one minute', 1],
+    ['ten minutes', 10],
+  ])('`forget` erases the reason for a delay that was stored %s earlier', async (_, minutes) => {
     const shop = limited(1, 60)
     shop.handle = down
     const [id] = await shop.order(upTo(3))
@@ -137,20 +140,17 @@ describe('when a rate-limited handler postpones events,', () => {
 })
 
 test.each([
-  ['all calls fail', 1, [expect.stringMatching(/^most calls of c\/pay fail/)]],
-  ['one call in two fails', 2, []],
-])(
-  '`status` reports a handler on a shared rate limit only if it fails consistently (%s)',
-  async (_, every, expected) => {
-    const options = { rateLimit: { name: 'provider', runs: 1, perSeconds: 10 } }
-    let calls = 0
-    const pay = on('order.placed', 'pay', () => ++calls % every === 0 && Promise.reject(new Error('down')), options)
-    const shop = openWiredShop({ handlers: [pay, on('order.seen', 'mail', () => {}, options)] })
-    for (const n of upTo(75)) {
-      await shop.write({ type: n % 3 === 0 ? 'order.placed' : 'order.seen' })
-      await shop.run()
-    }
-    await shop.run(12 * MINUTE)
-    expect(await concernsOf(shop)).toEqual(expected)
-  },
-)
+  ['reports a problem if all calls of one handler fail', 1, [expect.stringMatching(/^most calls of c\/pay fail/)]],
+  ['reports no problem if only half the calls of one handler fail', 2, []],
+])('when two handlers share a rate limit, `status` %s', async (_, every, expected) => {
+  const options = { rateLimit: { name: 'provider', runs: 1, perSeconds: 10 } }
+  let calls = 0
+  const pay = on('order.placed', 'pay', () => ++calls % every === 0 && Promise.reject(new Error('down')), options)
+  const shop = openWiredShop({ handlers: [pay, on('order.seen', 'mail', () => {}, options)] })
+  for (const n of upTo(75)) {
+    await shop.write({ type: n % 3 === 0 ? 'order.placed' : 'order.seen' })
+    await shop.run()
+  }
+  await shop.run(12 * MINUTE)
+  expect(await concernsOf(shop)).toEqual(expected)
+})

@@ -37,7 +37,7 @@ it('`status` suggests deleting a leftover DLQ message after a replay has handled
   expect(await verdict(shop)).toEqual({ concerns: [], notes: [] })
 })
 
-it('`status` still reports a new dead letter when the DLQ also holds a leftover message', async () => {
+it('`status` still reports a new dead letter when the DLQ also holds the message of an already handled event', async () => {
   const shop = await handledByReplay(1)
   shop.deadLetters.accept({ MessageBody: 'moved', MessageGroupId: 'other', MessageDeduplicationId: 'moved' })
   expect(await verdict(shop)).toEqual({ concerns: [expect.stringMatching(/^dead: /)], notes: [] })

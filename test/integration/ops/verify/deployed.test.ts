@@ -18,23 +18,23 @@ async function loseAndDeploy(after: Record<string, string>) {
 
 const REPAIR = { afterSeconds: 0, repair: ANN }
 
-it.for([{ pay: 'order.placed' }, { pay: 'order.placed', track: 'parcel.found' }])(
-  '`verify --repair` skips a lost event if no deployed handler subscribes to it (handlers: %j)',
-  async (after) => {
-    const world = await loseAndDeploy(after)
-    await world.deliver({})
-    const counts = { repaired: 0, unrepaired: { removed: 1 } }
-    expect((await world.check({ ...REPAIR, dryRun: true }, world.declared)).planned).toEqual(counts)
-    expect(await world.check(REPAIR, world.declared)).toMatchObject(counts)
-    expect(world.queue.depth().visible).toBe(0)
-    // Without the list of deployed handlers, the repair sends the event, because a newer deployment might handle its
-    // type.
-    expect(await world.check(REPAIR)).toMatchObject({
-      repaired: 1,
-      notes: [expect.stringContaining('no handler for the type parcel.lost')],
-    })
-  },
-)
+it.for([
+  ['has been removed', { pay: 'order.placed' }],
+  ['now subscribes to another type', { pay: 'order.placed', track: 'parcel.found' }],
+] as const)('`verify --repair` skips a lost event whose handler %s', async ([, after]) => {
+  const world = await loseAndDeploy(after)
+  await world.deliver({})
+  const counts = { repaired: 0, unrepaired: { removed: 1 } }
+  expect((await world.check({ ...REPAIR, dryRun: true }, world.declared)).planned).toEqual(counts)
+  expect(await world.check(REPAIR, world.declared)).toMatchObject(counts)
+  expect(world.queue.depth().visible).toBe(0)
+  // Without the list of deployed handlers, the repair sends the event, because a newer deployment might handle its
+  // type.
+  expect(await world.check(REPAIR)).toMatchObject({
+    repaired: 1,
+    notes: [expect.stringContaining('no handler for the type parcel.lost')],
+  })
+})
 
 it('`verify --repair` delivers a lost event to a renamed handler that has not run yet', async () => {
   const world = await loseAndDeploy({ pay: 'order.placed', trace: 'parcel.lost' })
@@ -44,23 +44,20 @@ it('`verify --repair` delivers a lost event to a renamed handler that has not ru
 })
 
 it.for([
-  [['a'], false],
-  [['a', 'b'], true],
-  [undefined, true],
-] as const)(
-  'for a consumer that has never run, `verify --repair` resends only the types routed to it (routed types: %j)',
-  ([type, isSent]) => {
-    const queueUrl = 'http://127.0.0.1/1/shop.fifo'
-    const check = { recipients: { routes: [{ type, to: [{ name: 'shop', queueUrl }] }] } }
-    const loss = {
-      found: { handlers: [] },
-      recipient: { queueUrl, handlers: ['shop/pay'] },
-      names: { type: 'b' },
-      traces: [],
-    }
-    expect(deployedFor(check as never, loss as never).isSent).toBe(isSent)
-  },
-)
+  ['skips a lost event if the route lists only another type', ['a'], false],
+  ["resends a lost event if the route lists the event's type", ['a', 'b'], true],
+  ['resends a lost event if the route matches all types', undefined, true],
+] as const)('for a consumer that has never run, `verify --repair` %s', ([, type, isSent]) => {
+  const queueUrl = 'http://127.0.0.1/1/shop.fifo'
+  const check = { recipients: { routes: [{ type, to: [{ name: 'shop', queueUrl }] }] } }
+  const loss = {
+    found: { handlers: [] },
+    recipient: { queueUrl, handlers: ['shop/pay'] },
+    names: { type: 'b' },
+    traces: [],
+  }
+  expect(deployedFor(check as never, loss as never).isSent).toBe(isSent)
+})
 
 it("`verify --repair` resends a lost event if a new handler's event types are still unknown", () => {
   const current = { name: 'shop', handlers: [{ name: 'old', types: ['a'] }], ignore: [] }

@@ -60,26 +60,27 @@ describe("an event that reuses an earlier event's id", () => {
     world.skip(8 * DAY)
   }
 
-  it.for(['handled', 'accepted', 'forgotten'] as const)(
-    'is still reported as lost by `verify`, however the earlier event ended: %s',
-    async (ended) => {
-      const world = await openWatched()
-      const first = await live(world, ended === 'accepted')
-      world.skip(LATER)
-      if (ended === 'accepted') await world.check({ accept: ANN })
-      if (ended === 'forgotten') await tombstone(world)
-      await end(world, first)
-      await live(world, true)
-      world.skip(LATER)
-      expect(await world.invoke()).toMatchObject({ unaccounted: 1 })
-      expect(await world.check({ repair: ANN })).toMatchObject({ unaccounted: 1, events: [{ id }], repaired: 1 })
-      world.runs.length = 0
-      await world.run(MINUTE)
-      expect(world.runs).toEqual(['pay k'])
-      expect(await world.invoke()).toMatchObject({ unaccounted: 0 })
-      expect(await world.check()).toMatchObject({ ok: true })
-    },
-  )
+  it.for([
+    ['handled', 'handled'],
+    ['acknowledged as lost', 'accepted'],
+    ['erased', 'forgotten'],
+  ] as const)('is reported as lost by `verify` even if the earlier event was %s', async ([, ended]) => {
+    const world = await openWatched()
+    const first = await live(world, ended === 'accepted')
+    world.skip(LATER)
+    if (ended === 'accepted') await world.check({ accept: ANN })
+    if (ended === 'forgotten') await tombstone(world)
+    await end(world, first)
+    await live(world, true)
+    world.skip(LATER)
+    expect(await world.invoke()).toMatchObject({ unaccounted: 1 })
+    expect(await world.check({ repair: ANN })).toMatchObject({ unaccounted: 1, events: [{ id }], repaired: 1 })
+    world.runs.length = 0
+    await world.run(MINUTE)
+    expect(world.runs).toEqual(['pay k'])
+    expect(await world.invoke()).toMatchObject({ unaccounted: 0 })
+    expect(await world.check()).toMatchObject({ ok: true })
+  })
 
   it('is not reported as lost for a handler that was removed between the two events', async () => {
     const world = await openWatched()

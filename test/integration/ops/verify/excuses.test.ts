@@ -23,23 +23,23 @@ describe('when a handler is paused, `verify`', () => {
     return { ...world, pauses }
   }
 
-  it.for([4 * HOUR, 30 * MINUTE])(
-    'reports a lost event on time despite brief pauses (one second every %i ms)',
-    async (gap) => {
-      const world = await openPausing(1)
-      const id = await world.lose({})
-      const start = world.clock.now()
-      while (world.clock.now() + gap < start + LATER) {
-        world.skip(gap - MINUTE)
-        world.pauses.left = 1
-        await world.write({})
-        await world.run(MINUTE)
-      }
-      expect(await world.check()).toMatchObject({ ok: true })
-      world.skip(start + LATER - world.clock.now())
-      expect(await world.check()).toMatchObject({ events: [{ id }] })
-    },
-  )
+  it.for([
+    ['four hours', 4 * HOUR],
+    ['30 minutes', 30 * MINUTE],
+  ] as const)('reports a lost event on time despite a one-second pause every %s', async ([, gap]) => {
+    const world = await openPausing(1)
+    const id = await world.lose({})
+    const start = world.clock.now()
+    while (world.clock.now() + gap < start + LATER) {
+      world.skip(gap - MINUTE)
+      world.pauses.left = 1
+      await world.write({})
+      await world.run(MINUTE)
+    }
+    expect(await world.check()).toMatchObject({ ok: true })
+    world.skip(start + LATER - world.clock.now())
+    expect(await world.check()).toMatchObject({ events: [{ id }] })
+  })
 
   it('does not report queued events as lost while the handler keeps renewing its pause', async () => {
     const world = await openPausing(3600)
@@ -65,7 +65,7 @@ describe('when a handler is paused, `verify`', () => {
   })
 
   it.for(['is resumed', 'runs out'])(
-    'does not report a queued event as lost across two pauses in a row (the first pause %s)',
+    'does not report a queued event as lost if a second pause begins soon after the first %s',
     async (end) => {
       const world = await openWatched()
       await pause(world.system, { ...PAY, ...ANN, ...(end === 'runs out' && { until: world.clock.now() + DAY }) })
@@ -94,29 +94,26 @@ describe('when a handler is paused, `verify`', () => {
   })
 })
 
-describe('`verify` of an event overtaken within its group', () => {
+describe('when a later event of the same group has already run, `verify`', () => {
   it.for([
-    ['FIFO, both events in one Scan page', {}, true],
-    ['FIFO, events in different Scan pages', { Limit: 1 }, true],
-    ['standard queue', {}, false],
-  ] as const)(
-    'reports the event as lost on a FIFO queue, but not on a standard queue (%s)',
-    async ([, paging, fifo]) => {
-      const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } }, { fifo })
-      const id = await world.lose({ group: 'g' })
-      world.skip(HOUR)
-      await world.deliver({ group: 'g' })
-      await pause(world.system, { ...PAY, ...ANN })
-      world.skip(LATER - HOUR)
-      const dynamo = through(world.system.dynamo, ({ name }, send) => send(name === 'Scan' ? paging : {}))
-      expect(await world.check({}, { ...world.system, dynamo })).toMatchObject({
-        young: 1,
-        events: fifo ? [{ id }] : [],
-      })
-    },
-  )
+    ['reports the earlier event as lost on a FIFO queue', {}, true],
+    ['reports the earlier event as lost even if the two events are on different Scan pages', { Limit: 1 }, true],
+    ['does not report the earlier event on a standard queue', {}, false],
+  ] as const)('%s', async ([, paging, fifo]) => {
+    const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } }, { fifo })
+    const id = await world.lose({ group: 'g' })
+    world.skip(HOUR)
+    await world.deliver({ group: 'g' })
+    await pause(world.system, { ...PAY, ...ANN })
+    world.skip(LATER - HOUR)
+    const dynamo = through(world.system.dynamo, ({ name }, send) => send(name === 'Scan' ? paging : {}))
+    expect(await world.check({}, { ...world.system, dynamo })).toMatchObject({
+      young: 1,
+      events: fifo ? [{ id }] : [],
+    })
+  })
 
-  it('reports the event as lost even if the ledger still shows it as retrying', async () => {
+  it('reports the earlier event as lost even if the ledger still shows it as retrying', async () => {
     const world = await openWatched()
     world.retrying.add('pay 1')
     const ids = [await world.deliver({ key: '1', group: 'g' })]
@@ -130,7 +127,7 @@ describe('`verify` of an event overtaken within its group', () => {
     expect(await world.check({ afterSeconds: 0 })).toMatchObject({ ok: true, waiting: 2 })
   })
 
-  it('does not report the event if it was written last, despite its lower sequence number', async () => {
+  it('does not report an event that has a lower sequence number but was written last', async () => {
     const world = await openWatched()
     await world.deliver({ group: 'g', sequence: 9 })
     await pause(world.system, { ...PAY, ...ANN })
@@ -140,7 +137,7 @@ describe('`verify` of an event overtaken within its group', () => {
     expect(await world.check()).toMatchObject({ ok: true, waiting: 1 })
   })
 
-  it('does not report the event if a discard has only just unblocked it', async () => {
+  it('does not report an earlier event that `discard` has only just unblocked', async () => {
     const { handler, refusing } = createRecorder()
     const handlers = [handler('pay', undefined, { onDeadLetter: 'hold' }), handler('mail')]
     const world = await openVerified({ shop: { handlers } })
@@ -152,19 +149,16 @@ describe('`verify` of an event overtaken within its group', () => {
   })
 
   it.for([
-    ['nothing else has happened', {}, {}, true],
-    ['its outbox row was redriven', { wasRedriven: true }, {}, false],
-    ['it was attempted again afterwards', {}, { changed: 6 }, false],
-    ['it is being replayed', {}, { round: 3 }, false],
-  ] as const)(
-    'reports a retrying event as lost only if it has been idle since it was overtaken (%s)',
-    ([, event, change, expected]) => {
-      const traces = [{ name: 'shop/pay', row: { status: 'failed', due: 9, round: 0, changed: 4, ...change } as never }]
-      expect(isOvertaken({ sequence: 1, ...event }, { traces }, { sequence: 2, first: 1, at: 5 })).toBe(expected)
-    },
-  )
+    ['reports an earlier, retrying event as lost if it has been idle since then', {}, {}, true],
+    ['does not report an earlier, retrying event whose outbox row was redriven', { wasRedriven: true }, {}, false],
+    ['does not report an earlier, retrying event that has had another attempt since then', {}, { changed: 6 }, false],
+    ['does not report an earlier, retrying event that is being replayed', {}, { round: 3 }, false],
+  ] as const)('%s', ([, event, change, expected]) => {
+    const traces = [{ name: 'shop/pay', row: { status: 'failed', due: 9, round: 0, changed: 4, ...change } as never }]
+    expect(isOvertaken({ sequence: 1, ...event }, { traces }, { sequence: 2, first: 1, at: 5 })).toBe(expected)
+  })
 
-  it('does not report the event if it is a redriven dead letter', async () => {
+  it('does not report an earlier event that is a redriven dead letter', async () => {
     const world = await openWatched()
     world.refusing.add('pay 1')
     for (const key of ['1', '2']) await world.deliver({ key, group: 'g' })
@@ -176,33 +170,33 @@ describe('`verify` of an event overtaken within its group', () => {
   })
 })
 
-describe.for(['a redriven letter', 'the first event of a just-unblocked group'])(
-  'after a queue purge has lost %s,',
-  (kind) => {
-    it.for(['repair', 'redrive'])('`verify` still reports the event as lost if SQS denies the %s', async (action) => {
-      const { handler, refusing, runs } = createRecorder()
-      const world = await openVerified(
-        { shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } },
-        { onEngine: true },
-      )
-      refusing.add('pay 1')
-      for (const key of ['1', '2']) await world.deliver({ key, group: 'g' })
-      refusing.clear()
-      await (kind === 'a redriven letter' ? redrive : discard)(world.system, ALL)
-      world.queue.purge()
-      world.skip(LATER)
-      const send = (command: { readonly input: object }) =>
-        JSON.stringify(command.input).includes('MessageBody')
-          ? Promise.reject(awsError('AccessDenied', { $metadata: { httpStatusCode: 403 } }))
-          : world.system.sqs.send(command as never)
-      const denied = { ...world.system, sqs: { send } as unknown as SQSClient }
-      await expect(action === 'repair' ? world.check({ repair: ANN }, denied) : redrive(denied, ALL)).rejects.toThrow()
-      expect(await world.check({ repair: ANN })).toMatchObject({ ok: false, unaccounted: 1, repaired: 1 })
-      await world.run(MINUTE)
-      expect(runs.at(-1)).toBe('pay 2')
-    })
-  },
-)
+describe.for([
+  ['a redriven dead letter', 'a redriven letter'],
+  ['the first event of a just-unblocked group', 'the first event of a just-unblocked group'],
+])('after a queue purge has deleted %s,', ([, kind]) => {
+  it.for(['repair', 'redrive'])('a %s that SQS denies does not hide the loss from `verify`', async (action) => {
+    const { handler, refusing, runs } = createRecorder()
+    const world = await openVerified(
+      { shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } },
+      { onEngine: true },
+    )
+    refusing.add('pay 1')
+    for (const key of ['1', '2']) await world.deliver({ key, group: 'g' })
+    refusing.clear()
+    await (kind === 'a redriven letter' ? redrive : discard)(world.system, ALL)
+    world.queue.purge()
+    world.skip(LATER)
+    const send = (command: { readonly input: object }) =>
+      JSON.stringify(command.input).includes('MessageBody')
+        ? Promise.reject(awsError('AccessDenied', { $metadata: { httpStatusCode: 403 } }))
+        : world.system.sqs.send(command as never)
+    const denied = { ...world.system, sqs: { send } as unknown as SQSClient }
+    await expect(action === 'repair' ? world.check({ repair: ANN }, denied) : redrive(denied, ALL)).rejects.toThrow()
+    expect(await world.check({ repair: ANN })).toMatchObject({ ok: false, unaccounted: 1, repaired: 1 })
+    await world.run(MINUTE)
+    expect(runs.at(-1)).toBe('pay 2')
+  })
+})
 
 describe('`verify --repair` for a paused handler', () => {
   it('does not resend dead letters, events blocked by them, or events acknowledged as lost', async () => {
@@ -245,23 +239,26 @@ describe('`verify --repair` for a paused handler', () => {
     expect(world.queue.depth().visible).toBe(0)
   })
 
-  it.for(['succeeds', 'dies again'])('does not make a redriven event run twice (the event later %s)', async (end) => {
-    const world = await openWatched()
-    world.refusing.add('pay 1')
-    await world.deliver({ key: '1', group: 'g' })
-    world.refusing.clear()
-    world.retrying.add('pay 1')
-    await redrive(world.system, ALL)
-    await world.run()
-    await pause(world.system, { ...PAY, ...ANN })
-    expect(await world.check({ afterSeconds: 0, repair: ANN })).toMatchObject({ resent: 1 })
-    await resume(world.system, PAY)
-    world.retrying.clear()
-    if (end === 'dies again') world.refusing.add('pay 1')
-    await world.run(LATER)
-    expect(world.runs).toEqual(end === 'succeeds' ? ['pay first', 'pay 1'] : ['pay first'])
-    expect(world.deadLetters.depth().visible).toBe(end === 'succeeds' ? 0 : 1)
-  })
+  it.for(['succeeds', 'dies again'])(
+    'does not cause a duplicate run of a redriven event that later %s',
+    async (end) => {
+      const world = await openWatched()
+      world.refusing.add('pay 1')
+      await world.deliver({ key: '1', group: 'g' })
+      world.refusing.clear()
+      world.retrying.add('pay 1')
+      await redrive(world.system, ALL)
+      await world.run()
+      await pause(world.system, { ...PAY, ...ANN })
+      expect(await world.check({ afterSeconds: 0, repair: ANN })).toMatchObject({ resent: 1 })
+      await resume(world.system, PAY)
+      world.retrying.clear()
+      if (end === 'dies again') world.refusing.add('pay 1')
+      await world.run(LATER)
+      expect(world.runs).toEqual(end === 'succeeds' ? ['pay first', 'pay 1'] : ['pay first'])
+      expect(world.deadLetters.depth().visible).toBe(end === 'succeeds' ? 0 : 1)
+    },
+  )
 
   it('works without permission to read queue attributes or update the ledger', async () => {
     const world = await openWatched()

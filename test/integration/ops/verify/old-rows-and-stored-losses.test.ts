@@ -24,7 +24,7 @@ function update(world: World, TableName: string, [pk, sk]: [string, string], exp
 }
 
 describe("when an event's handler is not deployed, `verify`", () => {
-  it('reports the event as lost if a queue purge deletes it after a redrive', async () => {
+  it('reports the event as lost if it is redriven and the queue is then purged', async () => {
     const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
     const id = await world.deliver({})
     const request = { source: 'shop', handlers: ['shop/next'], by: 'ann', onEstimate: () => true }
@@ -36,7 +36,7 @@ describe("when an event's handler is not deployed, `verify`", () => {
     expect(await world.check()).toMatchObject({ checked: 1, unaccounted: 1, events: [lost(id, 'shop/next')] })
   })
 
-  it('reports a redriven, then purged event as lost even if the consumer now ignores its type', async () => {
+  it('reports a redriven event that was lost in a queue purge, even if the consumer now ignores its type', async () => {
     const { handler } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay'), handler('track', 'parcel.lost')] } })
     world.deploy({ handlers: [handler('pay')] })
@@ -155,7 +155,7 @@ describe('an event that the scheduled `verify` Lambda reported as lost', () => {
     expect(await world.invoke()).toMatchObject({ unaccounted: 1 })
   })
 
-  it('appears in the notes of a manual `verify` run that cannot repair it', async () => {
+  it('is mentioned in a note if a manual `verify` run excludes it or cannot repair it', async () => {
     const world = await openWatched()
     const id = await world.lose({})
     world.skip(LATER)

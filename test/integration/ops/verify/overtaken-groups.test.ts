@@ -71,7 +71,7 @@ it("`verify --repair` warns about ordering even if the group's outbox rows have 
   expect((await world.check(PLAN)).overtaken).toMatchObject([{ group: 'g', late: ['shop/pay'] }])
 })
 
-it('`verify --repair` still prints a blocked group when it truncates a long list of groups', async () => {
+it('`verify --repair` keeps a blocked group in its output when it truncates a long list of groups', async () => {
   const world = await openWatched()
   const group = { consumer: 'shop', source: 'shop', group: 'g', handlers: ['shop/pay'] }
   const blockedBy = { id: 'blocker', handler: 'shop/ship', state: 'waiting' } as const
@@ -79,7 +79,7 @@ it('`verify --repair` still prints a blocked group when it truncates a long list
   expect(printed({ ...(await world.check(PLAN)), overtaken })).toContain('It queues behind blocker')
 })
 
-it('`verify --repair` returns all 150 out-of-order groups, but prints only the first ten', async () => {
+it('`verify --repair` returns all out-of-order groups, but prints only the first ten', async () => {
   const world = await openWatched()
   const ids = [await world.lose({ group: 'GROUP' }), await world.lose({ group: 'GROUP' })]
   const { dynamo, outboxTable: TableName } = world.system

@@ -12,7 +12,7 @@ import { ANN, createRecorder, HOUR, LATER, openVerified } from '../../../support
 const lost = (id: string, ...handlers: string[]) => ({ id, consumer: 'shop', handlers })
 const ALL = { select: { all: true }, by: 'ann' } as const
 
-it('`replay` lists an event as sent only for the handlers that subscribe to its type', async () => {
+it("`replay` lists only the handlers that subscribe to an event's type as its recipients", async () => {
   const { handler } = createRecorder()
   const world = await openVerified({ shop: { handlers: [handler('lend', 'lent'), handler('take-back', 'returned')] } })
   for (const type of ['lent', 'returned']) await world.deliver({ type, group: 'g' })
@@ -26,9 +26,9 @@ it('`replay` lists an event as sent only for the handlers that subscribe to its 
 })
 
 it.each([
-  ['the operator selected that type explicitly', {}, { type: 'lent' }],
+  ["the operator selected the event's type explicitly", {}, { type: 'lent' }],
   ['a custom decoder may change the type', { decodeFirst: true, decode: () => undefined }, {}],
-])('`replay` lists an event as sent to a handler of another event type if %s', async (_, reading, selected) => {
+])("`replay` lists a handler of another type as an event's recipient if %s", async (_, reading, selected) => {
   const { handler } = createRecorder()
   const handlers = [handler('lend', 'lent'), handler('take-back', 'returned')]
   const world = await openVerified({ shop: { handlers, ...reading } })
@@ -205,7 +205,7 @@ describe.for(['is kept', 'has expired'])("when a dead letter's outbox row %s,", 
     return { ...world, ...recorder, ids, paid }
   }
 
-  it('`verify --repair` resends the dead letter after a queue purge deletes its redrive message', async () => {
+  it('`verify --repair` resends the event if it was redriven and then lost in a queue purge', async () => {
     const world = await openHeld('continue')
     expect(await world.check()).toMatchObject({ ok: true })
     await redrive(world.system, ALL)
@@ -227,7 +227,7 @@ describe.for(['is kept', 'has expired'])("when a dead letter's outbox row %s,", 
     expect((await listDeadLetters(world.system)).items).toEqual([])
   })
 
-  it('`verify` reports a second lost redrive after an operator has acknowledged the first', async () => {
+  it('`verify` reports a redriven event that is lost again after an operator acknowledged the first loss', async () => {
     const world = await openHeld('hold')
     for (const round of [1, 2]) {
       await redrive(world.system, { ...ALL, select: { ids: world.ids.slice(0, 1) } })
@@ -286,7 +286,7 @@ it('`verify` stops reporting a resent event as lost once it waits behind a dead 
   expect(await world.check()).toMatchObject({ ok: true, waiting: 0 })
 })
 
-it('`verify --repair` repeats a lost redrive of a dead letter written by an older release', async () => {
+it("`verify --repair` resends an older release's dead letter that was redriven and then lost", async () => {
   const { handler, runs, refusing } = createRecorder()
   const world = await openVerified({ shop: { handlers: [handler('pay')], withoutLetters: true } })
   refusing.add('pay 1')

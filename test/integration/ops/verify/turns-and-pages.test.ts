@@ -34,7 +34,7 @@ it('`verify` does not report a rate-limited event as lost until two days before 
   expect(await reported()).toEqual(expect.arrayContaining(world.ids))
 })
 
-it('`verify` reports a purged, rate-limited event as lost only after the event was due to run', async () => {
+it('after a queue purge, `verify` reports a rate-limited event as lost only once the event is overdue', async () => {
   const world = await openLimited({ key: '1' }, { key: '2' })
   world.queue.purge()
   world.skip(25.2 * HOUR)
@@ -44,7 +44,7 @@ it('`verify` reports a purged, rate-limited event as lost only after the event w
 })
 
 it.for(['is kept', 'has expired'])(
-  '`verify` does not report a rate-limited retry after a crash as lost: the outbox row %s',
+  'after a handler crash, `verify` does not report a loss for a rate-limited event whose outbox row %s',
   async (row) => {
     const world = await openLimited({ key: '1', group: 'g' }, { key: '2', group: 'g' })
     const [id = ''] = world.ids

@@ -159,7 +159,7 @@ describe('the scheduled `verify` Lambda', () => {
   })
 })
 
-describe('a lost-event record of the scheduled `verify` Lambda', () => {
+describe('the record that the scheduled `verify` Lambda keeps of a lost event', () => {
   it('is never written by a manual `verify` run, even with --accept', async () => {
     const world = await openWatched()
     await loseSome(world, 1)
@@ -233,7 +233,7 @@ describe('a lost-event record of the scheduled `verify` Lambda', () => {
 
   it.for([
     ['a pause has just ended', {}],
-    ['it is younger than `afterSeconds`', { afterSeconds: 86_400 }],
+    ['the event is younger than the `afterSeconds` option', { afterSeconds: 86_400 }],
   ] as const)('makes `verify --repair` resend the event right away, even if %s', async ([, options]) => {
     const world = await openWatched()
     await loseSome(world, 1)
@@ -348,7 +348,7 @@ describe('with over 1,000 lost events, the scheduled `verify` Lambda', () => {
     expect(expiries).toEqual([expect.closeTo(world.clock.now() + 60 * MINUTE, -5)])
   })
 
-  it('keeps counting events that were stored without ids, until an operator acknowledges them', async () => {
+  it('keeps counting lost events whose ids it has not stored, until an operator acknowledges them', async () => {
     const world = await openWatched()
     const { table, system } = await loseMany(world)
     await deletePages(world)
@@ -378,7 +378,7 @@ describe('with over 1,000 lost events, the scheduled `verify` Lambda', () => {
     expect(await world.invoke({ dynamo })).toMatchObject({ unaccounted: 1002, unchecked: [expect.any(String)] })
   })
 
-  it('stops counting resolved events, even those that were stored without ids', async () => {
+  it('stops counting resolved events, even if it has not stored their ids', async () => {
     const world = await openWatched()
     const { ids, table, system } = await loseMany(world)
     await deletePages(world)

@@ -75,7 +75,7 @@ describe('`verify`', () => {
     expect(await world.check()).toMatchObject({ checked: 4, events: [lost(id, 'shop/track')] })
   })
 
-  it('reports only the unfinished events of a handler that a rollback removed', async () => {
+  it("reports a removed handler's unfinished events as lost, but not its finished ones", async () => {
     const { handler, retrying } = createRecorder()
     const world = await openVerified({ shop: { handlers: [handler('pay'), handler('mail')] } })
     await world.deliver({ key: 'done' })
@@ -142,24 +142,21 @@ describe('`verify`', () => {
 
 describe('when an event is delayed, `verify`', () => {
   it.for([
-    [true, 0],
-    [false, 1],
-  ] as const)(
-    'reports an event behind a retry in its group as waiting only on a FIFO queue (FIFO: %s)',
-    async ([fifo, unaccounted]) => {
-      const { handler, retrying } = createRecorder()
-      const world = await openVerified({ shop: { handlers: [handler('pay')] } }, { fifo })
-      retrying.add('pay 1')
-      await world.deliver({ key: '1', group: 'g' })
-      await world.write({ key: '2', group: 'g' })
-      await world.relayPending()
-      world.skip(LATER)
-      expect(await world.check()).toMatchObject({ unaccounted, waiting: 2 - unaccounted })
-      // The retry is overdue.
-      world.skip(4 * HOUR)
-      expect(await world.check()).toMatchObject({ unaccounted: 2, waiting: 0 })
-    },
-  )
+    ['waiting on a FIFO queue', true, 0],
+    ['lost on a standard queue', false, 1],
+  ] as const)('reports an event behind a retry in its group as %s', async ([, fifo, unaccounted]) => {
+    const { handler, retrying } = createRecorder()
+    const world = await openVerified({ shop: { handlers: [handler('pay')] } }, { fifo })
+    retrying.add('pay 1')
+    await world.deliver({ key: '1', group: 'g' })
+    await world.write({ key: '2', group: 'g' })
+    await world.relayPending()
+    world.skip(LATER)
+    expect(await world.check()).toMatchObject({ unaccounted, waiting: 2 - unaccounted })
+    // The retry is overdue.
+    world.skip(4 * HOUR)
+    expect(await world.check()).toMatchObject({ unaccounted: 2, waiting: 0 })
+  })
 
   it("reports an event behind a retry as waiting, even if the retrying event's outbox row has expired", async () => {
     const { handler, retrying } = createRecorder()
@@ -327,16 +324,20 @@ describe('when an event is hard to trace, `verify`', () => {
 })
 
 it.for([
-  [{}, /onEstimate/],
-  [{ afterSeconds: -1 }, /afterSeconds must be a whole number/],
-  [{ except: ['shp'] }, /except must be a list of the system's consumers: shop/],
-  [{ except: 'shop' }, /except must be a list/],
-  [{ repair: true }, /repair needs an object/],
-  [{ repair: { by: '' } }, /by must be your name/],
-  [{ accept: { by: 'ann' } }, /accept.reason must be set/],
-  [{ repair: ANN, accept: ANN }, /cannot be combined/],
-  [{ after: 1 }, /"after" is not an option/],
-] as const)('`verify` rejects invalid options: %j', async ([options, message]) => {
+  ['a call without the `onEstimate` callback', {}, /onEstimate/],
+  ['a negative `afterSeconds` option', { afterSeconds: -1 }, /afterSeconds must be a whole number/],
+  [
+    'an unknown consumer in the `except` option',
+    { except: ['shp'] },
+    /except must be a list of the system's consumers: shop/,
+  ],
+  ['an `except` option that is not a list', { except: 'shop' }, /except must be a list/],
+  ['a `repair` option that is not an object', { repair: true }, /repair needs an object/],
+  ['a `repair` option with an empty operator name', { repair: { by: '' } }, /by must be your name/],
+  ['an `accept` option without a reason', { accept: { by: 'ann' } }, /accept.reason must be set/],
+  ['the `repair` and `accept` options together', { repair: ANN, accept: ANN }, /cannot be combined/],
+  ['an unknown option', { after: 1 }, /"after" is not an option/],
+] as const)('`verify` rejects %s', async ([, options, message]) => {
   const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
   await expect(verify(world.system, options as never)).rejects.toThrow(message)
 })

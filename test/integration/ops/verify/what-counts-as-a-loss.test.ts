@@ -204,7 +204,10 @@ describe('`verify`', () => {
     expect(await world.check()).toMatchObject({ unknownBecause: { 'not-recorded': 1 } })
   })
 
-  it.for(['event', 'letter'])('reports an incomplete check if IAM denies a single ledger lookup: %s', async (kind) => {
+  it.for([
+    ['one event', 'event'],
+    ['one redriven dead letter', 'letter'],
+  ])('reports an incomplete check if IAM denies the ledger lookup for %s', async ([, kind]) => {
     const world = await openWatched()
     world.refusing.add('pay 1')
     const id = await (kind === 'event' ? world.lose({}) : world.deliver({ key: '1' }))
@@ -224,7 +227,7 @@ describe('`verify`', () => {
     await expect(world.check({}, { ...world.system, dynamo: failing('TimeoutError') })).rejects.toThrow()
   })
 
-  it('reports a lost redrive as unrepaired if SQS rejects the resent message', async () => {
+  it('reports a lost, redriven event as unrepaired if SQS rejects the resent message', async () => {
     const world = await openWatched()
     world.refusing.add('pay 1')
     await world.deliver({ key: '1' })
@@ -238,7 +241,7 @@ describe('`verify`', () => {
     expect(result).toMatchObject({ repaired: 0, unrepaired: { refused: 1 } })
   })
 
-  it('acknowledges with --accept only its own findings, not those of a concurrent scheduled run', async () => {
+  it('with `--accept` does not acknowledge lost events that a concurrent scheduled run finds', async () => {
     const world = await openWatched()
     await world.lose({})
     world.skip(LATER)

@@ -76,7 +76,7 @@ async function openCampaign(
 describe.each(CHANGES)('right after a deployment adds %s,', (change) => {
   it.each([
     ['scheduled events', { isScheduled: true }],
-    ['scheduled events before the sweeper has saved the new routes', { isScheduled: true, hasOldRoutes: true }],
+    ['scheduled events even before the sweeper has saved the new routes', { isScheduled: true, hasOldRoutes: true }],
     ['queued events', {}],
   ])("`discard --related` stops a fan-out's %s", async (_, options) => {
     for (const declares of ['types', 'hash', 'names'] as const) {
@@ -90,9 +90,12 @@ describe.each(CHANGES)('right after a deployment adds %s,', (change) => {
     }
   })
 
-  it.each(['types', 'hash'] as const)(
-    "`discard --related` stops the new handler's events despite outdated stored routes (SSM parameter has: %s)",
-    async (declares) => {
+  it.each([
+    ['the event types', 'types'],
+    ['a hash of the event types', 'hash'],
+  ] as const)(
+    "`discard --related` uses %s in SSM to stop the new handler's events if the stored routes are outdated",
+    async (_, declares) => {
       const { system, id, finish } = await openCampaign(change, {
         declares,
         isScheduled: true,
@@ -113,9 +116,12 @@ describe.each(CHANGES)('right after a deployment adds %s,', (change) => {
     expect(await finish()).toEqual([])
   })
 
-  it.each([true, false])(
-    '`discard --related` reports the events it cannot stop if the deployment lists no handlers (scheduled: %s)',
-    async (isScheduled) => {
+  it.each([
+    ['scheduled', true],
+    ['queued', false],
+  ])(
+    '`discard --related` reports the %s events that it cannot stop because SSM lists no handlers',
+    async (_, isScheduled) => {
       const { system, id, finish } = await openCampaign(change, { declares: 'nothing', isScheduled })
       const stopped = change !== 'a new consumer'
       expect(await discardRelated(system, { id }, ANN)).toMatchObject({ stopped, rows: 0, withoutHandler: 3 })
@@ -160,25 +166,25 @@ describe.each(CHANGES)('right after a deployment adds %s,', (change) => {
   })
 })
 
-describe("without event types in the consumer's SSM parameter, `discard --related`", () => {
-  it.each(['hash', 'names'] as const)(
-    "also stops a handler that has just subscribed to the fan-out's event type (parameter has: %s)",
-    async (declares) => {
-      const world = openFanOut()
-      const withLog = (...types: string[]) => [
-        ...world.handlers,
-        on(types, 'log', ({ key }) => void world.audited.push(`${key}`)),
-      ]
-      world.shop.deploy({ handlers: withLog('user.added') })
-      const id = await world.start()
-      const handlers = withLog('user.added', 'mail.due')
-      world.shop.deploy({ handlers })
-      const system = declared(world.shop.system, [{ name: 'c', handlers }], declares)
-      expect(await discardRelated(system, { id }, ANN)).toMatchObject({ stopped: true })
-      await world.shop.run()
-      expect([world.started, world.audited]).toEqual([[], []])
-    },
-  )
+describe("when a consumer's SSM parameter does not list its event types, `discard --related`", () => {
+  it.each([
+    ['a hash of the types', 'hash'],
+    ['the handler names', 'names'],
+  ] as const)('needs only %s to stop a newly subscribed handler', async (_, declares) => {
+    const world = openFanOut()
+    const withLog = (...types: string[]) => [
+      ...world.handlers,
+      on(types, 'log', ({ key }) => void world.audited.push(`${key}`)),
+    ]
+    world.shop.deploy({ handlers: withLog('user.added') })
+    const id = await world.start()
+    const handlers = withLog('user.added', 'mail.due')
+    world.shop.deploy({ handlers })
+    const system = declared(world.shop.system, [{ name: 'c', handlers }], declares)
+    expect(await discardRelated(system, { id }, ANN)).toMatchObject({ stopped: true })
+    await world.shop.run()
+    expect([world.started, world.audited]).toEqual([[], []])
+  })
 
   it('writes no ledger rows for handlers of unrelated event types', async () => {
     const world = openFanOut()

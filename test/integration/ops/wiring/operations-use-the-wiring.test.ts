@@ -53,13 +53,13 @@ async function open(more: Partial<Service> = {}, others: Record<string, Service>
 }
 
 it.each([
-  ['shop/pya', 'shop/pay'],
-  ['Shop/PAY', 'shop/pay'],
-  ['shop/send-confirmaton', 'shop/send-confirmation'],
-  ['shpo', 'shop'],
-  ['pay', 'shop/pay'],
-  ['shop/audit', undefined],
-])('didYouMean suggests a similar handler name, if there is one: %s → %s', (name, meant) => {
+  ['corrects swapped letters in a handler name', 'shop/pya', 'shop/pay'],
+  ['corrects the letter case of a handler name', 'Shop/PAY', 'shop/pay'],
+  ['corrects a missing letter in a handler name', 'shop/send-confirmaton', 'shop/send-confirmation'],
+  ['corrects a misspelled consumer name', 'shpo', 'shop'],
+  ['adds the missing consumer prefix to a handler name', 'pay', 'shop/pay'],
+  ['suggests nothing if no handler name is similar', 'shop/audit', undefined],
+])('`didYouMean` %s', (_, name, meant) => {
   expect(didYouMean(name, ['shop/pay', 'shop/send-confirmation'])).toBe(meant ? ` Did you mean ${meant}?` : '')
 })
 
@@ -208,24 +208,24 @@ describe('`replay --missing`', () => {
     expect(await replay(system, MISSING)).toMatchObject({ replayed: 0, mayBeLost: true })
   })
 
-  it.each([0, 6])(
-    'warns that expired events may be lost only if the consumer was far behind (%i days behind)',
-    async (days) => {
-      // Use a DynamoDB emulator, because the in-memory fake does not report a table's creation time.
-      const dynamo = await openDynamo({ onEngine: true })
-      onTestFinished(dynamo.stop)
-      const { order, write, relayPending, run, skip, system, clock } = await open({}, {}, dynamo)
-      skip(10 * DAY)
-      await (days === 0 ? order('1') : write({ key: '1' }).then(relayPending))
-      skip(days * DAY)
-      await run()
-      const { unchecked, mayBeLost } = await replay(system, MISSING)
-      expect(unchecked).toEqual([expect.stringContaining('their rows have expired')])
-      expect(mayBeLost).toBe(days > 0 || undefined)
-      const recent = await replay(system, { ...MISSING, from: clock.now() - 6.5 * DAY })
-      expect([recent.unchecked, recent.mayBeLost]).toEqual([undefined, undefined])
-    },
-  )
+  it.each([
+    ['does not suspect a loss among expired events if the consumer kept up', 0],
+    ['warns that expired events may be lost if the consumer was days behind', 6],
+  ])('%s', async (_, days) => {
+    // Use a DynamoDB emulator, because the in-memory fake does not report a table's creation time.
+    const dynamo = await openDynamo({ onEngine: true })
+    onTestFinished(dynamo.stop)
+    const { order, write, relayPending, run, skip, system, clock } = await open({}, {}, dynamo)
+    skip(10 * DAY)
+    await (days === 0 ? order('1') : write({ key: '1' }).then(relayPending))
+    skip(days * DAY)
+    await run()
+    const { unchecked, mayBeLost } = await replay(system, MISSING)
+    expect(unchecked).toEqual([expect.stringContaining('their rows have expired')])
+    expect(mayBeLost).toBe(days > 0 || undefined)
+    const recent = await replay(system, { ...MISSING, from: clock.now() - 6.5 * DAY })
+    expect([recent.unchecked, recent.mayBeLost]).toEqual([undefined, undefined])
+  })
 })
 
 it('`redrive` warns about ordering only if the group has later events for the same handler', async () => {
@@ -298,23 +298,25 @@ it('`forget` does not warn about an empty queue that the event was not routed to
 })
 
 it.each([
-  ['in the same second as the erasure', 0, [], true],
-  ['after the erasure', -1, [], false],
-  ['in the same second, from a partly sent event', 0, ['shop'], false],
-])(
-  "`forget` ignores an event's recorded destinations if they may be incomplete: recorded %s",
-  async (_, offset, accepted, isTrusted) => {
-    const { order, scan, system } = await open()
-    await order('1')
-    const item = (await scan(system.outboxTable ?? '')).find((one) => one.sent) ?? expect.fail()
-    const Item = { ...item, ...(accepted.length > 0 && { accepted: { SS: accepted } }) }
-    await engine.client.send(new PutItemCommand({ TableName: system.outboxTable, Item }))
-    const forgotten = (readSent(item)?.at ?? 0) + offset
-    const summary = { pk: item.pk?.S, sk: item.sk?.S, state: 'relayed', forgotten }
-    const { sent } = await readDeliveries(checkSystem('forget', system), [{ id: '1', row: { summary } } as never])
-    expect(sent.has('1')).toBe(isTrusted)
-  },
-)
+  ["trusts an event's destinations that were recorded in the same second as the erasure", 0, [], true],
+  ["ignores an event's destinations that were recorded after the erasure", -1, [], false],
+  [
+    "ignores a partly sent event's destinations that were recorded in the same second as the erasure",
+    0,
+    ['shop'],
+    false,
+  ],
+])('to find the queues that may hold erased data, `forget` %s', async (_, offset, accepted, isTrusted) => {
+  const { order, scan, system } = await open()
+  await order('1')
+  const item = (await scan(system.outboxTable ?? '')).find((one) => one.sent) ?? expect.fail()
+  const Item = { ...item, ...(accepted.length > 0 && { accepted: { SS: accepted } }) }
+  await engine.client.send(new PutItemCommand({ TableName: system.outboxTable, Item }))
+  const forgotten = (readSent(item)?.at ?? 0) + offset
+  const summary = { pk: item.pk?.S, sk: item.sk?.S, state: 'relayed', forgotten }
+  const { sent } = await readDeliveries(checkSystem('forget', system), [{ id: '1', row: { summary } } as never])
+  expect(sent.has('1')).toBe(isTrusted)
+})
 
 describe("when a consumer's queue looks empty, `forget`", () => {
   const queueUrl = 'http://127.0.0.1/1/mail.fifo'
@@ -331,7 +333,7 @@ describe("when a consumer's queue looks empty, `forget`", () => {
       [],
       true,
     ],
-    ['warns about the queue if the event went to a bus that may feed it', ['bus'], [], [], true],
+    ['warns about the queue if the event went to a bus that may forward to that queue', ['bus'], [], [], true],
     [
       'warns about the queue if the event went to a bus and the ledger cannot be read',
       ['bus'],
@@ -346,7 +348,13 @@ describe("when a consumer's queue looks empty, `forget`", () => {
       [],
       false,
     ],
-    ['does not warn if the event went only to a bus and the relay feeds the queue', ['bus'], [], direct, false],
+    [
+      'does not warn if the event went only to a bus and the queue gets its events directly from the relay',
+      ['bus'],
+      [],
+      direct,
+      false,
+    ],
   ])('%s', (_, to, manifests, routes, isNamed) => {
     const deliveries = { routes, sent: new Map(to && [['1', { at: 0, to }]]) }
     const consumer = { queueUrl, queueUrls: [queueUrl], manifests }
@@ -355,7 +363,7 @@ describe("when a consumer's queue looks empty, `forget`", () => {
   })
 })
 
-describe('with an unrelated message in flight, `forget`', () => {
+describe('when a queue has an unrelated message in flight, `forget`', () => {
   const slow = on('parcel.lost', 'track', () => Promise.reject(retryLater({ seconds: 3600 })))
   const queuesOf = async (system: OutboxSystem, key = '1') =>
     (await forget(system, { source: 'shop', key }, ANN)).remains?.map(({ name }) => name)

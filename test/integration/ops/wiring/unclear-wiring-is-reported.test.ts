@@ -88,7 +88,7 @@ describe('when IAM denies a read,', () => {
 })
 
 describe('handler names in commands', () => {
-  it('`pause` accepts a handler of an unknown consumer, but `redrive --as` rejects one', async () => {
+  it('a handler of an unknown consumer is accepted by `pause`, but rejected by `redrive --as`', async () => {
     const refuse = on('order.placed', 'pay', () => Promise.reject(permanentError('refused')))
     const { order, system, declaring } = await open({ handlers: [refuse] })
     await order('1')
