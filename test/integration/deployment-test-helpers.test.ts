@@ -21,19 +21,16 @@ function setUp(keepGoing = false) {
 
 describe("the deployment test's step runner", () => {
   it.each([
-    [false, 'skipped'],
-    [true, 'passed'],
-  ])(
-    'skips the remaining steps of a failed suite unless --keep-going is set (--keep-going: %s)',
-    async (keepGoing, later) => {
-      const { step, statuses } = setUp(keepGoing)
-      await step(['a', 'b'], 'first', fail, ['a'])
-      await step(['a', 'c'], 'later', pass)
-      await step(['a', 'b'], 'shared', pass)
-      await step(['c'], 'unwanted', fail)
-      expect(statuses()).toEqual(['first failed', `later ${later}`, 'shared passed'])
-    },
-  )
+    ['skips the remaining steps of a failed suite by default', false, 'skipped'],
+    ['runs the remaining steps of a failed suite with `--keep-going`', true, 'passed'],
+  ])('%s', async (_, keepGoing, later) => {
+    const { step, statuses } = setUp(keepGoing)
+    await step(['a', 'b'], 'first', fail, ['a'])
+    await step(['a', 'c'], 'later', pass)
+    await step(['a', 'b'], 'shared', pass)
+    await step(['c'], 'unwanted', fail)
+    expect(statuses()).toEqual(['first failed', `later ${later}`, 'shared passed'])
+  })
 
   it('stops polling and kills all child processes when it is interrupted', async () => {
     const { step, stop, statuses } = setUp()

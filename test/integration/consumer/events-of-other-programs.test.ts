@@ -44,7 +44,7 @@ describe("a JSON number that exceeds JavaScript's precision", () => {
       'the `data_base64` field of a CloudEvent',
       cloudEvent({ data_base64: btoa(DATA), datacontenttype: 'application/json' }, 'null'),
     ],
-  ])('reaches the handler as a string, with a single warning (sent in %s)', async (_, body) => {
+  ])('in %s reaches the handler as a string, with a single warning', async (_, body) => {
     const { events, lines } = await handle([body, cloudEvent({ id: 'e-2' }, '9007199254740993')])
     expect(events.map(({ data }) => data)).toEqual([{ kg: DIGITS }, '9007199254740993'])
     expect(lines).toMatchObject([WARNING])
@@ -84,7 +84,7 @@ describe('with a custom `decode` function', () => {
   const parse: Decode = (text) => ({ source: 's', type: 'weighed', data: {}, ...JSON.parse(text) })
 
   it.each([false, true])(
-    'a plain-text SNS notification is still handled if `decode` expects JSON (decodeFirst: %s)',
+    'a plain-text SNS notification is handled with `decodeFirst: %s`, although `decode` expects JSON',
     async (decodeFirst) => {
       const { events } = await handle([fromSns('two kilos')], { decode: parse, decodeFirst })
       expect(events).toMatchObject([{ id: 'n-1', type: 'weighed', data: 'two kilos' }])
@@ -94,11 +94,11 @@ describe('with a custom `decode` function', () => {
   it.each<[string, string, Decode]>([
     ['an error other than SyntaxError', fromSns('two kilos'), () => BigInt(0.5) as never],
     [
-      'a SyntaxError although the SNS message is valid JSON',
+      'a SyntaxError on an SNS message that is valid JSON',
       fromSns('{"inner":"{"}'),
       (text) => JSON.parse(JSON.parse(text).inner),
     ],
-    ['a SyntaxError for a text that is not from SNS', 'two kilos', parse],
+    ['a SyntaxError on plain text that did not come from SNS', 'two kilos', parse],
   ])('a message is dead-lettered if `decode` throws %s', async (_, body, decode) => {
     expect(await handle([body], { decode })).toMatchObject({
       events: [],
@@ -112,13 +112,17 @@ describe('with a custom `decode` function', () => {
   })
 
   it.each([
-    ['{"id":9007199254740993}', /an id that is a fraction, or a number that JavaScript has rounded; return its digits/],
-    ['{"id":1.5}', /an id that is a fraction/],
-    ['{"id":{}}', /an object as id; return text/],
-    ['{"id":"1","source":7}', /a number as source; return text/],
-    ['{"id":"1","type":true}', /a boolean as type/],
-    ['{}', /^decode returned no id, source or type$/],
-  ])('a message is dead-lettered if `decode` returns invalid fields: %s', async (body, reason) => {
+    [
+      'a numeric id that JavaScript has rounded',
+      '{"id":9007199254740993}',
+      /an id that is a fraction, or a number that JavaScript has rounded; return its digits/,
+    ],
+    ['a fraction as the id', '{"id":1.5}', /an id that is a fraction/],
+    ['an object as the id', '{"id":{}}', /an object as id; return text/],
+    ['a number as the source', '{"id":"1","source":7}', /a number as source; return text/],
+    ['a boolean as the type', '{"id":"1","type":true}', /a boolean as type/],
+    ['no id', '{}', /^decode returned no id, source or type$/],
+  ])('a message is dead-lettered if `decode` returns %s', async (_, body, reason) => {
     expect((await handle([body], { decode: parse })).reasons).toEqual([expect.stringMatching(reason)])
   })
 
@@ -134,15 +138,27 @@ describe('the time of an event', () => {
   const decode: Decode = (text) => ({ id: '1', source: 's', type: 't', data: {}, time: JSON.parse(text).at })
 
   it.each([
-    ['missing', cloudEvent(), SENT],
-    ['null', cloudEvent({ time: null }), SENT],
-    ['empty', cloudEvent({ time: '' }), SENT],
-    ['missing from an event inside an SNS notification', fromSns(cloudEvent()), '2026-01-02T03:04:05.000Z'],
-    ['missing from an event inside an EventBridge envelope', onBus, '2026-03-04T05:06:07.000Z'],
-    ['missing from the result of `decode`', '{}', SENT],
-    ['returned by `decode` in epoch milliseconds', '{"at":1700000000000}', '2023-11-14T22:13:20.000Z'],
-    ['already such a string', cloudEvent({ time: '2026-05-06T07:08:09+02:00' }), '2026-05-06T07:08:09+02:00'],
-  ])('is an RFC 3339 string when the time in the message is %s', (_, body, time) => {
+    ["is the SQS message's send time if the event has no `time` field", cloudEvent(), SENT],
+    ["is the SQS message's send time if the `time` field is null", cloudEvent({ time: null }), SENT],
+    ["is the SQS message's send time if the `time` field is empty", cloudEvent({ time: '' }), SENT],
+    [
+      'is taken from the SNS envelope if the event has no `time` field',
+      fromSns(cloudEvent()),
+      '2026-01-02T03:04:05.000Z',
+    ],
+    ['is taken from the EventBridge envelope if the event has no `time` field', onBus, '2026-03-04T05:06:07.000Z'],
+    ["is the SQS message's send time if a custom `decode` returns no time", '{}', SENT],
+    [
+      'is converted to an RFC 3339 string if a custom `decode` returns epoch milliseconds',
+      '{"at":1700000000000}',
+      '2023-11-14T22:13:20.000Z',
+    ],
+    [
+      'is kept unchanged if the `time` field is an RFC 3339 string',
+      cloudEvent({ time: '2026-05-06T07:08:09+02:00' }),
+      '2026-05-06T07:08:09+02:00',
+    ],
+  ])('%s', (_, body, time) => {
     expect(readMessage(sqsRecord({ body, sentAt: START }), decode).content).toMatchObject({ event: { time } })
   })
 })
@@ -178,7 +194,7 @@ describe('the headers of a follow-up event', () => {
     expect((await follow(sent, () => ({}))).headers).toEqual({})
   })
 
-  it('the dropped-header warning redacts names that contain a phone number or email address', async () => {
+  it('the warning about dropped headers redacts names that contain a phone number or email address', async () => {
     const { lines } = await follow({ 'seen-15555550123': 'a', 'ann@example.com': 'a' }, copy)
     expect(lines).toMatchObject([{ fields: { headers: ['…', '…'] } }])
   })
@@ -193,7 +209,7 @@ describe('the headers of a follow-up event', () => {
     expect(JSON.stringify(lines)).not.toContain('secret')
   })
 
-  it('the dropped-header warning redacts a name that is an email address', async () => {
+  it('the warning about dropped headers redacts a name that is an email address', async () => {
     const { lines } = await follow({ 'ann@example.com': 'a' }, copy)
     expect(lines).toMatchObject([{ fields: { headers: ['…'] } }])
   })
@@ -208,12 +224,12 @@ describe('the headers of a follow-up event', () => {
   it.each([
     ['that of the incoming event by default', {}, undefined, sent],
     [
-      "the handler's span, with the incoming `tracestate`, if both are in the same trace",
+      "the handler's span plus the incoming `tracestate` if the span continues the incoming trace",
       {},
       SAME,
       { ...sent, traceparent: SAME },
     ],
-    ["the handler's span, without the incoming `tracestate`, if the traces differ", {}, OTHER, { traceparent: OTHER }],
+    ["only the handler's span if the span is not part of the incoming trace", {}, OTHER, { traceparent: OTHER }],
     [
       'the `traceparent` header that the handler sets, if there is one',
       { headers: { traceparent: OTHER } },
@@ -224,10 +240,10 @@ describe('the headers of a follow-up event', () => {
     expect((await follow(sent, () => more, current)).headers).toEqual(headers)
   })
 
-  it.each(['nonsense', `${TRACE}\n`])(
-    'a malformed incoming `traceparent` is not propagated: %j',
-    async (traceparent) => {
-      expect(await follow({ ...sent, traceparent }, () => ({}))).toEqual({ headers: {}, lines: [], reasons: [] })
-    },
-  )
+  it.each([
+    ['is malformed', 'nonsense'],
+    ['ends in a newline', `${TRACE}\n`],
+  ])('an incoming `traceparent` that %s is not propagated', async (_, traceparent) => {
+    expect(await follow({ ...sent, traceparent }, () => ({}))).toEqual({ headers: {}, lines: [], reasons: [] })
+  })
 })

@@ -22,7 +22,7 @@ const receipts = ({ outboxRows }: WiredShop): string[] =>
     .map(([, key = '']) => key)
 const letters = ({ rows }: WiredShop): number => rows.items().filter(({ data }) => data !== undefined).length
 
-describe('a frozen consumer that resumes after a takeover', () => {
+describe('a frozen consumer that resumes after another process has taken over its event', () => {
   const freeze = (
     open: () => Promise<WiredShop>,
     meanwhile: (shop: WiredShop) => Promise<unknown>,
@@ -105,9 +105,12 @@ describe('a frozen consumer that resumes after a takeover', () => {
     ))
 })
 
-it.each([false, true])(
-  "an event is not dead-lettered until its crashed attempt's lock is revoked (custom ledger: %s)",
-  async (withoutLetters) => {
+it.each([
+  ['the built-in ledger', false],
+  ['a custom ledger', true],
+])(
+  'with %s, an event is dead-lettered only after the claim of its crashed attempt is revoked',
+  async (_, withoutLetters) => {
     // Otherwise, an attempt that was only frozen could still commit after the event has gone to the DLQ.
     const shop = openWiredShop({ withoutLetters })
     shop.handle = shop.crash

@@ -32,14 +32,14 @@ it.each([
   ['a handler', { handlers: [on('order.placed', 'ship', hang)] }],
   ['the `around` middleware', { around: hang }],
   ['schema validation', { handlers: [on(placed, 'ship', () => {})] }],
-])('a consumer keeps Node.js alive until the Lambda timeout if user code hangs: %s', async (_, options) => {
+])('a consumer keeps Node.js alive until the Lambda timeout if %s hangs', async (_, options) => {
   const kit = createConsumerKit({ handlers: [ship], consumer: { ...options, clock: systemClock } })
   await kit.send({ n: 1 })
   void kit.invoke()
   expect(await msUntilNoTimerIsLeft()).toBeGreaterThan(FUNCTION_MS + 1000)
 })
 
-it('a consumer leaves no timer running after it returns or throws', async () => {
+it('a consumer leaves no `setTimeout` pending after it returns or throws', async () => {
   const kit = createConsumerKit({ handlers: [ship], consumer: { clock: systemClock } })
   await kit.send({ n: 1 })
   expect(await kit.invoke()).toMatchObject({ received: 1, kept: 0 })
@@ -55,7 +55,7 @@ it('a consumer leaves no timer running after it returns or throws', async () => 
   expect(vi.getTimerCount()).toBe(0)
 })
 
-it('`keepAlive` starts a timer that keeps the Node.js event loop alive', async () => {
+it('`keepAlive` keeps the Node.js event loop alive with a `setTimeout`', async () => {
   vi.useRealTimers()
   const activeTimers = () => process.getActiveResourcesInfo().filter((kind) => kind === 'Timeout').length
   const before = activeTimers()
@@ -92,14 +92,14 @@ describe.each<[string, () => Promise<unknown>]>([
     () => outbox().transact({ events: [placed.create({ source: 'test', data: {} })] }),
   ],
   ['the callback of `collect`', () => outbox().collect(hang)],
-])('when user code hangs (%s)', (_, start) => {
-  it('on Lambda, a timer keeps Node.js from exiting before the function times out', async () => {
+])('a hang in %s', (_, start) => {
+  it('keeps Node.js alive on Lambda until the function times out', async () => {
     vi.stubEnv('AWS_LAMBDA_RUNTIME_API', '127.0.0.1:9')
     void start()
     expect(await msUntilNoTimerIsLeft()).toBeGreaterThan(5_400_000)
   })
 
-  it('outside Lambda, no timer keeps Node.js from exiting', async () => {
+  it('does not keep Node.js alive outside Lambda', async () => {
     void start()
     expect(await msUntilNoTimerIsLeft()).toBe(0)
   })

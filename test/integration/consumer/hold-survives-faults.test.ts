@@ -16,22 +16,22 @@ import {
 
 const HOLDING = { handler: { onDeadLetter: 'hold' } } as const
 
-describe('a duplicate delivery of a dead letter', () => {
-  it.each([false, true])(
-    'does not block the group if the failure predates `onDeadLetter: hold` (custom ledger: %s)',
-    async (withoutLetters) => {
-      const shop = openWiredShop({ withoutLetters })
-      const [old] = await shop.order([1], 'g')
-      shop.deploy({ ...HOLDING, withoutLetters: false })
-      const [head] = await shop.order([2], 'g')
-      shop.duplicate(old)
-      await shop.order([3], 'g')
-      shop.fix()
-      await redrive(shop.system, { ...ANN, select: { ids: [head] } })
-      await shop.run(HOUR)
-      expect(shop.done).toEqual(['pay 2', 'pay 3'])
-    },
-  )
+describe('a duplicate of a dead letter from before `onDeadLetter: hold` was enabled', () => {
+  it.each([
+    ['the built-in ledger', false],
+    ['a custom ledger', true],
+  ])('does not block its group if %s recorded the failure', async (_, withoutLetters) => {
+    const shop = openWiredShop({ withoutLetters })
+    const [old] = await shop.order([1], 'g')
+    shop.deploy({ ...HOLDING, withoutLetters: false })
+    const [head] = await shop.order([2], 'g')
+    shop.duplicate(old)
+    await shop.order([3], 'g')
+    shop.fix()
+    await redrive(shop.system, { ...ANN, select: { ids: [head] } })
+    await shop.run(HOUR)
+    expect(shop.done).toEqual(['pay 2', 'pay 3'])
+  })
 })
 
 const ALL = { ...ANN, select: { all: true } } as const
@@ -52,8 +52,8 @@ const TROUBLES: [string, (shop: WiredShop) => Trouble][] = [
   ['is followed by a crash', (shop) => followedBy(shop.crash)],
 ]
 
-describe.each(TROUBLES)('despite a fault in any one AWS request (the request %s)', (_, trouble) => {
-  it('a later event does not overtake the dead letter that blocks its group', () =>
+describe.each(TROUBLES)('even if any one AWS request %s,', (_, trouble) => {
+  it('a dead letter blocks the later events of its group', () =>
     atEachRequest(
       async () => {
         const shop = openWiredShop({ handler: { onDeadLetter: 'hold', maxAttempts: 2 } })
@@ -124,7 +124,7 @@ it('a duplicate of a blocked event is dropped, even with a different MessageGrou
   expect(shop.runs).toEqual(['pay 1', 'pay 2', 'pay 3'])
 })
 
-it('a blocked event is not stored if `forget` erases it just before the write', async () => {
+it("an event that `forget` erases at the last moment is not saved in a blocked group's backlog", async () => {
   const shop = await held([1])
   const erase = () => forget(shop.direct, { source: 'shop', key: '2' }, { ...ANN, undelivered: true })
   shop.consumer.once(asks('TransactWriteItems', '! letter'), precededBy(erase))
@@ -185,7 +185,7 @@ describe('discarding a dead letter that blocks its group', () => {
   it.each([
     ['the batch entry', entriesRefused],
     ['the request', refused()],
-  ])('throws if SQS rejects the message that resumes the group (rejected: %s)', async (_, trouble) => {
+  ])('throws if SQS rejects %s that would resume the group', async (_, trouble) => {
     const shop = await held()
     shop.operator.once(asks('SendMessage'), trouble)
     await expect(discard(shop.system, shop.head)).rejects.toThrow()
@@ -213,7 +213,7 @@ it('`replay --missing` skips dead letters and the events that they block', async
   expect(await replay(shop.system, options)).toMatchObject({ replayed: 0, left: 3 })
 })
 
-it('an event delivered in two message groups is never both blocked and handled', () =>
+it('an event that arrives under two MessageGroupIds is either blocked or handled, never both', () =>
   atEachRequest(
     async () => {
       const shop = openWiredShop({ handler: { onDeadLetter: 'hold', maxAttempts: 2 } })

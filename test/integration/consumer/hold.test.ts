@@ -69,8 +69,8 @@ describeOnBoth('a group blocked by `onDeadLetter: hold`', 'ledgerTable', (open) 
   })
 })
 
-describe('replaying a dead letter that blocks its group', () => {
-  it('the handler runs only once after the redrive if no other event is waiting', async () => {
+describe('a pending replay of a dead letter that blocks its group', () => {
+  it('causes no second run after the redrive if no other event is waiting', async () => {
     const { prices, deliver, fix, replay } = setup()
     await deliver(2)
     await replay(2)
@@ -78,7 +78,7 @@ describe('replaying a dead letter that blocks its group', () => {
     expect(prices).toEqual([2])
   })
 
-  it('discarding the dead letter also drops the pending replay', async () => {
+  it('is dropped when the dead letter is discarded', async () => {
     const { kit, prices, deliver, replay, states, key } = setup()
     await deliver(1, 2)
     await replay(1, 2)
@@ -87,7 +87,7 @@ describe('replaying a dead letter that blocks its group', () => {
     expect([prices, await states()]).toEqual([[1, 1, 3], []])
   })
 
-  it("the ledger's cleanup of stale messages keeps the pending replay", async () => {
+  it('survives the cleanup of stale messages in the ledger', async () => {
     const { kit, prices, broken, deliver, replay, states, key } = setup()
     await deliver(1, 2)
     await replay(1, 2)
@@ -254,7 +254,7 @@ describe('when a dead letter blocks its group', () => {
     },
   )
 
-  it('requests per event stay constant while draining a backlog of up to 5,000 events', {
+  it('the number of requests per event does not grow with the size of the backlog', {
     timeout: 300_000,
   }, async () => {
     const requestsEach = async (parked: number) => {
@@ -279,7 +279,7 @@ describe('when a dead letter blocks its group', () => {
 })
 
 describe("the option `onDeadLetter: 'hold'`", () => {
-  it('throws if it is misspelled or the ledger or handler setup cannot support it', () => {
+  it('is rejected if misspelled, or if the ledger or the handler configuration cannot support it', () => {
     const { kit, handle, handler } = setup()
     const { letters: _, ...ledger } = kit.newLedger()
     expect(() => on('a', 'b', handle, { onDeadLetter: 'park' as never })).toThrow('"continue" or "hold"')

@@ -41,21 +41,26 @@ describe("the consumer's metrics and logs", () => {
   const throwing = (thrown: unknown) => () => Promise.reject(thrown)
   it.each<[string, (context: HandlerContext) => unknown, counts: object, lines: readonly object[]]>([
     [
-      'an error, giving its class but not its message',
+      "the class of a handler's error, but not its message",
       throwing(new TypeError('secret')),
       { failed: 1 },
       [failed('TypeError')],
     ],
-    ['an OutboxError', throwing(new OutboxError('INVALID_USE', 'secret')), { failed: 1 }, [failed('INVALID_USE')]],
-    ['a string', throwing('secret'), { failed: 1 }, [failed('Error')]],
     [
-      'nothing, but failed because it ignored a rejected commit',
+      'the code of an OutboxError that a handler throws',
+      throwing(new OutboxError('INVALID_USE', 'secret')),
+      { failed: 1 },
+      [failed('INVALID_USE')],
+    ],
+    ['a failure when a handler throws a string', throwing('secret'), { failed: 1 }, [failed('Error')]],
+    [
+      'a failure when a handler ignores a rejected `ctx.commit`',
       ({ commit }) => void commit([], { event: 1 } as never).catch(() => {}),
       { failed: 1 },
       [failed('commit refused')],
     ],
     [
-      'a transient error, giving its cause and table',
+      "the cause and the table name of a handler's transient error",
       throwing(
         new OutboxError('UNAVAILABLE', 'later', { details: { reason: 'AccessDeniedException', table: 'orders' } }),
       ),
@@ -63,24 +68,24 @@ describe("the consumer's metrics and logs", () => {
       [waits('AccessDeniedException', 'orders')],
     ],
     [
-      'a transient error of unknown cause',
+      "the code of a handler's transient error if the cause is unknown",
       throwing(new OutboxError('CLAIM_LOST', 'x')),
       { deferred: 1 },
       [waits('CLAIM_LOST')],
     ],
     [
-      'a permanent error',
+      'a dead letter when a handler throws a permanent error',
       throwing(permanentError('no')),
       { failed: 1, deadLettered: 1 },
       [failed('PERMANENT'), { level: 'error', message: 'event became a dead letter', fields: { ...at, attempts: 1 } }],
     ],
     [
-      'an error after a successful commit',
+      'an error that a handler throws after a successful `ctx.commit`',
       ({ commit }) => commit([]).then(throwing(new RangeError('x'))),
       { handled: 1, thrownAfterCommit: 1 },
       [{ ...failed('RangeError'), level: 'error', message: expect.stringMatching(/after ctx.commit.* not retried/) }],
     ],
-  ])("report a handler's failure (it threw %s)", async (_, act, counts, lines) => {
+  ])('report %s', async (_, act, counts, lines) => {
     expect(await told(handling(act))).toMatchObject({ counts, lines })
   })
 

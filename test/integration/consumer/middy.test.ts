@@ -40,7 +40,7 @@ describe('the middy middleware `instrumentConsumer`', () => {
     )
   })
 
-  it('still uses a custom logger and telemetry that were passed to the consumer', async () => {
+  it('keeps a custom logger and telemetry that were passed to the consumer', async () => {
     const lines = listenToOutput()
     const kit = createConsumerKit({ handlers })
     await kit.send({ n: 1 })
@@ -79,7 +79,7 @@ describe("a consumer behind middy's event normalizer", () => {
     ['an event', event, { text: '{"ü":1}' }],
     ['an event from EventBridge', `{"id":"e","source":"s","detail-type":"t","detail":${event}}`, { text: '{"ü":1}' }],
     ['an event from SNS', sns(event), { text: '{"ü":1}' }],
-    ['other JSON from SNS', sns('{"a":1}'), { a: 1 }],
+    ['arbitrary JSON from SNS', sns('{"a":1}'), { a: 1 }],
     ['plain text from SNS', sns('hello'), 'hello'],
     ['a JSON array that a custom `decode` reads', '[1,2]', '[1,2]'],
   ])('keeps the original message body when dead-lettering %s', async (_, MessageBody, data) => {

@@ -19,18 +19,23 @@ function setUp(change: (record: SqsRecord) => object = () => ({}), handle = (): 
 const without = (name: string) => (record: SqsRecord) => ({ attributes: { ...record.attributes, [name]: undefined } })
 
 describe('a consumer called by a custom SQS poller', () => {
-  it.each<[string, (record: SqsRecord) => object]>([
-    ['MessageGroupId', () => ({ attributes: undefined })],
-    ['MessageGroupId', without('MessageGroupId')],
-    ['ApproximateReceiveCount', without('ApproximateReceiveCount')],
-    ['SentTimestamp', without('SentTimestamp')],
+  it.each<[label: string, name: string, change: (record: SqsRecord) => object]>([
+    ['no `attributes`', 'MessageGroupId', () => ({ attributes: undefined })],
+    ['no MessageGroupId', 'MessageGroupId', without('MessageGroupId')],
+    ['no ApproximateReceiveCount', 'ApproximateReceiveCount', without('ApproximateReceiveCount')],
+    ['no SentTimestamp', 'SentTimestamp', without('SentTimestamp')],
     [
+      'an empty `eventSourceARN`',
       'eventSourceARN',
       ({ attributes }) => ({ eventSourceARN: '', attributes: { ...attributes, SequenceNumber: '1' } }),
     ],
-    ['messageAttributes', () => ({ messageAttributes: undefined })],
-    ['messageAttributes', () => ({ messageAttributes: { tenant: { DataType: 'String', StringValue: 'a' } } })],
-  ])('warns once if a record field is missing or malformed: %s (case %#)', async (name, change) => {
+    ['no `messageAttributes`', 'messageAttributes', () => ({ messageAttributes: undefined })],
+    [
+      "`messageAttributes` in the SDK's format instead of Lambda's",
+      'messageAttributes',
+      () => ({ messageAttributes: { tenant: { DataType: 'String', StringValue: 'a' } } }),
+    ],
+  ])('warns once if the records have %s', async (_, name, change) => {
     const kit = setUp(change)
     await kit.send({ group: 'g', n: 1 }, { group: 'g', n: 2 })
     await kit.poll()

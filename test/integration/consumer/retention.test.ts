@@ -16,7 +16,7 @@ function hang(shop: WiredShop, ms = MINUTE - 1000): void {
 const deadCount = ({ rows }: WiredShop) => rows.items().filter((row) => row['status']?.S === 'dead').length
 
 describe('when a downstream outage outlasts the SQS retention period,', () => {
-  it('all events are dead-lettered in time, even if every batch runs in a new process', async () => {
+  it('all events are dead-lettered before they expire, even if every batch runs in a new process', async () => {
     const shop = openWiredShop({ names: ['pay', 'mail'] })
     hang(shop)
     const handle = shop.handle
@@ -31,7 +31,7 @@ describe('when a downstream outage outlasts the SQS retention period,', () => {
     expect(await shop.listed()).toHaveLength(20)
   })
 
-  it('all events are dead-lettered in time, even if there are too many to try each one', async () => {
+  it('all events are dead-lettered before they expire, even if there are too many to try each one', async () => {
     const shop = openWiredShop({ names: ['pay', 'mail'], retentionSeconds: (4 * HOUR) / 1000 })
     hang(shop)
     await shop.order(upTo(40), 'g')
@@ -68,7 +68,7 @@ describe('an event near the end of the SQS retention period', () => {
     ])
   })
 
-  it('gets a normal attempt once two minutes have passed since the handler last hung', async () => {
+  it('is attempted normally two minutes after the handler hung on another event', async () => {
     const shop = await expiring([1, 2])
     hang(shop, 5000)
     await shop.deliver(1)
@@ -100,9 +100,9 @@ describe('an event near the end of the SQS retention period', () => {
   })
 
   it.each([
-    ['is retried in a new invocation', 600, ['pay 1', 'pay 2'], []],
-    ['is dead-lettered if there is no time for a retry', 60, ['pay 1'], ['2 dead']],
-  ])('that is cut off by the Lambda timeout %s', async (_, secondsLeft, done, listed) => {
+    ['is retried after a Lambda timeout if enough time remains', 600, ['pay 1', 'pay 2'], []],
+    ['is dead-lettered after a Lambda timeout if no time remains for a retry', 60, ['pay 1'], ['2 dead']],
+  ])('%s', async (_, secondsLeft, done, listed) => {
     const shop = await expiring([1, 2])
     shop.skip(0.1 * DAY - secondsLeft * 1000)
     shop.handle = async ({ ctx }) => {
@@ -114,7 +114,7 @@ describe('an event near the end of the SQS retention period', () => {
     expect([shop.done, await shop.listed()]).toEqual([done, listed])
   })
 
-  it('is handled before it expires, even if a crashed event must first be retried alone', async () => {
+  it('is handled in time, even if it must wait for the retry of an event that crashed the process', async () => {
     const shop = openWiredShop({ retentionSeconds: 600 })
     shop.handle = shop.crash
     await shop.order(['suspect'])

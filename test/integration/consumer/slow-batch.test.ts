@@ -39,7 +39,7 @@ function setUp(options: Omit<KitOptions, 'handlers'> = {}) {
 }
 
 describe('while one slow group holds up an SQS batch,', () => {
-  it('a finished group already receives its next event', async () => {
+  it('a group that has finished gets its next event without waiting for the batch', async () => {
     const kit = setUp()
     const batch = await kit.begin([SLOW, event('b', 1), event('c', 1)])
     await kit.send(event('a', 2), event('b', 2))
@@ -52,27 +52,34 @@ describe('while one slow group holds up an SQS batch,', () => {
   })
 
   it.each([
-    ['a custom poller', {}, true, 0],
-    ['a custom poller on Lambda', { AWS_LAMBDA_RUNTIME_API: '127.0.0.1:9' }, false, 0],
-    ['the event source mapping', { AWS_LAMBDA_RUNTIME_API: '127.0.0.1:9' }, true, 1],
-  ])(
-    "only a consumer invoked by Lambda's event source mapping deletes finished messages early (caller: %s)",
-    async (_, env, isWhole, deletes) => {
-      for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value)
-      onTestFinished(() => void vi.unstubAllEnvs())
-      const kit = setUp()
-      const batch = await kit.begin([SLOW, event('b', 1)], ({ Records }, { getRemainingTimeInMillis }) =>
-        kit.consumer(
-          { Records: Records.map((record) => (isWhole ? record : ({ ...record, awsRegion: undefined } as never))) },
-          { getRemainingTimeInMillis },
-        ),
-      )
-      expect(await batch.end()).toMatchObject({ received: 2, kept: 0 })
-      expect([kit.left(), kit.asked('DeleteMessageBatch')]).toEqual([0, deletes])
-    },
-  )
+    ['a custom poller does not delete finished messages early', {}, true, 0],
+    [
+      'a custom poller on Lambda does not delete finished messages early',
+      { AWS_LAMBDA_RUNTIME_API: '127.0.0.1:9' },
+      false,
+      0,
+    ],
+    [
+      "Lambda's event source mapping deletes finished messages early",
+      { AWS_LAMBDA_RUNTIME_API: '127.0.0.1:9' },
+      true,
+      1,
+    ],
+  ])('a consumer called by %s', async (_, env, isWhole, deletes) => {
+    for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value)
+    onTestFinished(() => void vi.unstubAllEnvs())
+    const kit = setUp()
+    const batch = await kit.begin([SLOW, event('b', 1)], ({ Records }, { getRemainingTimeInMillis }) =>
+      kit.consumer(
+        { Records: Records.map((record) => (isWhole ? record : ({ ...record, awsRegion: undefined } as never))) },
+        { getRemainingTimeInMillis },
+      ),
+    )
+    expect(await batch.end()).toMatchObject({ received: 2, kept: 0 })
+    expect([kit.left(), kit.asked('DeleteMessageBatch')]).toEqual([0, deletes])
+  })
 
-  it("a consumer in the test kit's emulated Lambda also deletes finished messages early", async () => {
+  it("a consumer in the test kit's emulated Lambda deletes finished messages early", async () => {
     const kit = setUp()
     const invoke = await inProcess(kit.consumer, kit.clock).prepare()
     const batch = await kit.begin([SLOW, event('b', 1)], (event, { getRemainingTimeInMillis }) => {
@@ -110,7 +117,7 @@ describe('while one slow group holds up an SQS batch,', () => {
   it.each([
     ['finished', {}, 'c2'],
     ['failed', { fails: true }, 'c1'],
-  ])('another group can continue early once its own slow event has %s', async (_, script, next) => {
+  ])('another slow group stops waiting for the batch once its own event has %s', async (_, script, next) => {
     const kit = setUp()
     const batch = await kit.begin([SLOW, event('b', 1), event('c', 1, { ms: 3000, ...script })])
     await kit.send(event('c', 2))
@@ -174,11 +181,11 @@ describe('while one slow group holds up an SQS batch,', () => {
 
 it.each<[string, TestEvent[], string?]>([
   ['a fast batch', [event('a', 1, { ms: 800 }), event('b', 1)]],
-  ['slow groups that end together', [event('a', 1, { ms: 2000 }), event('b', 1, { ms: 2000 })]],
-  ['events without a group', [event(undefined, 1, { ms: 20_000 }), event(undefined, 2)]],
-  ['a standard queue', [SLOW, event('b', 1)], 'queue'],
+  ['a batch whose slow groups finish together', [event('a', 1, { ms: 2000 }), event('b', 1, { ms: 2000 })]],
+  ['a batch of ungrouped events', [event(undefined, 1, { ms: 20_000 }), event(undefined, 2)]],
+  ['a batch from a standard queue', [SLOW, event('b', 1)], 'queue'],
 ])(
-  'the consumer does not delete finished messages early when that would not help: %s',
+  'the consumer does not delete finished messages before the end of %s',
   async (_, events, queueName = 'queue.fifo') => {
     const kit = setUp({ sqs: { queueName } })
     const batch = await kit.begin(events)

@@ -15,18 +15,18 @@ const KEYS = Array.from({ length: 20 }, (_, n) => n)
 const attempts = ({ rows }: WiredShop) => rows.items().flatMap((row) => row['attempts']?.N ?? [])
 
 describe('when the check for paused handlers fails,', () => {
-  it.each(['once', 'always'] as const)(
-    'a newly started process does not run a paused handler (the read fails %s)',
-    async (howOften) => {
-      const shop = openWiredShop()
-      shop.fix()
-      await pause(shop.direct, { ...ANN, name: 'c/pay' })
-      shop.consumer[howOften](PAUSES, refused())
-      await shop.order(KEYS)
-      await shop.run(HOUR)
-      expect([shop.runs, await shop.listed()]).toEqual([[], []])
-    },
-  )
+  it.each([
+    ['one failed check', 'once'],
+    ['repeated failed checks', 'always'],
+  ] as const)('a newly started process does not run a paused handler after %s', async (_, howOften) => {
+    const shop = openWiredShop()
+    shop.fix()
+    await pause(shop.direct, { ...ANN, name: 'c/pay' })
+    shop.consumer[howOften](PAUSES, refused())
+    await shop.order(KEYS)
+    await shop.run(HOUR)
+    expect([shop.runs, await shop.listed()]).toEqual([[], []])
+  })
 
   it('events stay in the queue until the ledger recovers', async () => {
     const shop = openWiredShop()
@@ -90,7 +90,7 @@ describe('when the check for paused handlers fails,', () => {
   })
 })
 
-it('a handler does not run if it is paused during a slow request to lock the event', async () => {
+it('a handler does not run if it is paused during a slow request to claim the event in the ledger', async () => {
   const shop = openWiredShop()
   shop.consumer.once(
     asks('BatchExecuteStatement', 'INSERT'),

@@ -9,61 +9,61 @@ const SETTINGS = { LEDGER_TABLE: 'ledger', DEAD_LETTER_QUEUE_URL: 'https://sqs.i
 const OUTBOX_CONSUMER = JSON.stringify(SETTINGS)
 afterEach(() => vi.unstubAllEnvs())
 
-describe.each(['queue.fifo', 'queue'])(
-  'a consumer configured through the OUTBOX_CONSUMER variable (queue name: %s)',
-  (queueName) => {
-    /** The second event fails once. In a FIFO queue, the third one waits behind it. */
-    async function openKit() {
-      vi.stubEnv('OUTBOX_CONSUMER', OUTBOX_CONSUMER)
-      const runs: number[] = []
-      const handler = on('order.placed', 'ship', ({ data }) => {
-        const { n } = Object(data)
-        runs.push(n)
-        if (n === 2 && runs.indexOf(2) === runs.length - 1) throw new Error('not yet')
-      })
-      const kit = createConsumerKit({ handlers: [handler], sqs: { queueName } })
-      await kit.send({ group: 'a', n: 1 }, { group: 'a', n: 2 }, { group: 'a', n: 3 }, { group: 'b', n: 4 })
-      return { kit, runs }
-    }
-
-    it('loses no event if the event source mapping ignores partial batch responses', async () => {
-      const { kit, runs } = await openKit()
-      const consumer = createConsumer(kit.options)
-      const ignoring: Consumer = (...given) => consumer(...given).then(() => ({ batchItemFailures: [] }))
-      const staying = queueName === 'queue' ? 1 : 2
-      await expect(kit.invoke(10, ignoring)).rejects.toThrow(new RegExp(`^${staying} of 4 messages must stay.*=true`))
-      await kit.clock.advance(120_000)
-      expect(await kit.invoke(10, ignoring)).toMatchObject({ received: staying })
-      expect(runs.toSorted()).toEqual([1, 2, 2, 3, 4])
-      expect(kit.lines.filter(({ message }) => message.includes('ReportBatchItemFailures'))).toHaveLength(1)
+describe.each([
+  ['FIFO', 'queue.fifo'],
+  ['standard', 'queue'],
+])('a %s queue consumer configured through the OUTBOX_CONSUMER variable', (_, queueName) => {
+  /** The second event fails once. In a FIFO queue, the third one waits behind it. */
+  async function openKit() {
+    vi.stubEnv('OUTBOX_CONSUMER', OUTBOX_CONSUMER)
+    const runs: number[] = []
+    const handler = on('order.placed', 'ship', ({ data }) => {
+      const { n } = Object(data)
+      runs.push(n)
+      if (n === 2 && runs.indexOf(2) === runs.length - 1) throw new Error('not yet')
     })
+    const kit = createConsumerKit({ handlers: [handler], sqs: { queueName } })
+    await kit.send({ group: 'a', n: 1 }, { group: 'a', n: 2 }, { group: 'a', n: 3 }, { group: 'b', n: 4 })
+    return { kit, runs }
+  }
 
-    it('does not handle an event twice if deleting its SQS message fails', async () => {
-      const { kit, runs } = await openKit()
-      const queue = { ...kit.options.queue, deleteMessages: () => Promise.reject(new Error('down')) }
-      await expect(kit.invoke(10, kit.consumerWith({ queue }))).rejects.toMatchObject({ code: 'INVALID_SETTING' })
-      expect(kit.left()).toBe(4)
-      await kit.drain()
-      expect([runs.toSorted(), kit.left()]).toEqual([[1, 2, 2, 3, 4], 0])
-    })
+  it('loses no event if the event source mapping ignores partial batch responses', async () => {
+    const { kit, runs } = await openKit()
+    const consumer = createConsumer(kit.options)
+    const ignoring: Consumer = (...given) => consumer(...given).then(() => ({ batchItemFailures: [] }))
+    const staying = queueName === 'queue' ? 1 : 2
+    await expect(kit.invoke(10, ignoring)).rejects.toThrow(new RegExp(`^${staying} of 4 messages must stay.*=true`))
+    await kit.clock.advance(120_000)
+    expect(await kit.invoke(10, ignoring)).toMatchObject({ received: staying })
+    expect(runs.toSorted()).toEqual([1, 2, 2, 3, 4])
+    expect(kit.lines.filter(({ message }) => message.includes('ReportBatchItemFailures'))).toHaveLength(1)
+  })
 
-    it.each(['false', '0', ''])(
-      'throws instead of returning batch item failures if OUTBOX_BATCH_ITEM_FAILURES is "%s"',
-      async (value) => {
-        const { kit } = await openKit()
-        vi.stubEnv('OUTBOX_BATCH_ITEM_FAILURES', value)
-        await expect(kit.invoke()).rejects.toThrow('messages must stay')
-      },
-    )
+  it('does not handle an event twice if deleting its SQS message fails', async () => {
+    const { kit, runs } = await openKit()
+    const queue = { ...kit.options.queue, deleteMessages: () => Promise.reject(new Error('down')) }
+    await expect(kit.invoke(10, kit.consumerWith({ queue }))).rejects.toMatchObject({ code: 'INVALID_SETTING' })
+    expect(kit.left()).toBe(4)
+    await kit.drain()
+    expect([runs.toSorted(), kit.left()]).toEqual([[1, 2, 2, 3, 4], 0])
+  })
 
-    it.each(['true', 'True'])('returns batch item failures if OUTBOX_BATCH_ITEM_FAILURES is %s', async (value) => {
+  it.each(['false', '0', ''])(
+    'throws instead of returning batch item failures if OUTBOX_BATCH_ITEM_FAILURES is "%s"',
+    async (value) => {
       const { kit } = await openKit()
       vi.stubEnv('OUTBOX_BATCH_ITEM_FAILURES', value)
-      expect((await kit.invoke()).kept).toBe(queueName === 'queue' ? 1 : 2)
-      expect(JSON.stringify(kit.lines)).not.toContain('ReportBatchItemFailures')
-    })
-  },
-)
+      await expect(kit.invoke()).rejects.toThrow('messages must stay')
+    },
+  )
+
+  it.each(['true', 'True'])('returns batch item failures if OUTBOX_BATCH_ITEM_FAILURES is %s', async (value) => {
+    const { kit } = await openKit()
+    vi.stubEnv('OUTBOX_BATCH_ITEM_FAILURES', value)
+    expect((await kit.invoke()).kept).toBe(queueName === 'queue' ? 1 : 2)
+    expect(JSON.stringify(kit.lines)).not.toContain('ReportBatchItemFailures')
+  })
+})
 
 it('a consumer finds its ledger, DLQ and outbox table from the OUTBOX_CONSUMER variable alone', async () => {
   const aws = await startLocalAws()
@@ -96,7 +96,7 @@ it.each([
 })
 
 it.each(['shipping', 'true', 'null', '[]', '{}'])(
-  'an invalid OUTBOX_CONSUMER value causes an error only if the consumer needs a setting from it: %s',
+  'the invalid value `%s` in OUTBOX_CONSUMER causes an error only if the consumer needs that variable',
   async (value) => {
     vi.stubEnv('OUTBOX_CONSUMER', value)
     const handlers = [on('order.placed', 'ship', () => Promise.reject(new Error('no')))]

@@ -22,7 +22,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
     table = await open()
   })
 
-  describe.each(['client', 'documentClient'])('created with a %s', (kind) => {
+  describe.each(['client', 'documentClient'])('created with the `%s` option', (kind) => {
     const setup = async () => {
       const clock = testClock()
       const { client, tableName, get, remove } = table
@@ -52,22 +52,18 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       return { ...tested, key, round, request, claimed: async () => claimOf(await tested.ledger.claim(request())) }
     }
 
-    it(
-      'grants the lock on an event to only one of several concurrent callers',
-      proves('duplicate-while-running'),
-      async () => {
-        const { ledger, request, clock, key, read } = await setup()
-        const outcomes = await Promise.all(Array.from({ length: 8 }, () => ledger.claim(request())))
-        expect(outcomes.filter(({ status }) => status === 'claimed')).toHaveLength(1)
-        const until = clock.now() + LEASE_MS
-        expect(outcomes.filter(({ status }) => status !== 'claimed')).toEqual(
-          Array(7).fill({ status: 'deferred', until }),
-        )
-        expect(await read(key)).toMatchObject({ status: 'running', attempts: 0, lease: until })
-      },
-    )
+    it('lets only one of several concurrent callers claim an event', proves('duplicate-while-running'), async () => {
+      const { ledger, request, clock, key, read } = await setup()
+      const outcomes = await Promise.all(Array.from({ length: 8 }, () => ledger.claim(request())))
+      expect(outcomes.filter(({ status }) => status === 'claimed')).toHaveLength(1)
+      const until = clock.now() + LEASE_MS
+      expect(outcomes.filter(({ status }) => status !== 'claimed')).toEqual(
+        Array(7).fill({ status: 'deferred', until }),
+      )
+      expect(await read(key)).toMatchObject({ status: 'running', attempts: 0, lease: until })
+    })
 
-    it('grants the lock to only one concurrent caller after an unused lock was released', async () => {
+    it('lets only one concurrent caller claim an event whose unused claim was withdrawn', async () => {
       const { ledger, request, claimed } = await setup()
       const early = await claimed()
       const withdraw = () => earlyClaimWritesOf(ledger)?.withdraw(early)
@@ -80,7 +76,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       expect(await withdraw()).toMatchObject({ status: 'stale' })
     })
 
-    it('treats an event as never received after its unused lock is released', async () => {
+    it('treats an event as never received after its unused claim is withdrawn', async () => {
       const { ledger, claimed, clock, key } = await setup()
       const discardMissing = () => transact({ ...table, clock }, toClosed(key, { as: 'discarded', now: clock.now() }))
       const early = await claimed()
@@ -89,7 +85,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       expect([await discardMissing(), await discardMissing()]).toEqual([true, false])
     })
 
-    it("keeps a handled event marked as done when another source's event with the same id is unlocked", async () => {
+    it('keeps an event marked as handled when a claim on the same id from another source is withdrawn', async () => {
       const { ledger, request, key, read } = await setup()
       const claimFrom = (source: string) => ledger.claim(request({ about: { event: { source, type: 't' } } }))
       const early = claimOf(await claimFrom('shop'))
@@ -98,14 +94,14 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       expect([await claimFrom('other'), await read(key)]).toMatchObject([{ status: 'done' }, { waits: true }])
     })
 
-    it("sets a row's TTL in epoch seconds, counted from when the event was locked", proves('ttl-unit'), async () => {
+    it("sets a row's TTL in epoch seconds, counted from when the event was claimed", proves('ttl-unit'), async () => {
       const { claimed, clock, key, read } = await setup()
       const expires = Math.floor(clock.now() / 1000) + KEEP_SECONDS
       await claimed()
       expect((await read(key))?.expires).toBe(expires)
     })
 
-    it("grants the lock to only one concurrent caller when the event's row is past its TTL", async () => {
+    it('lets only one concurrent caller claim an event whose row is past its TTL', async () => {
       const { ledger, request, claimed, clock } = await setup()
       await ledger.complete(await claimed())
       clock.advance(KEEP_SECONDS * 1000)
@@ -114,7 +110,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       expect(claims).toMatchObject([{ claim: { status: 'running', attempts: 0 } }])
     })
 
-    it('refuses to lock a failed event until its retry is due', async () => {
+    it('refuses a claim on a failed event until the retry is due', async () => {
       const { ledger, request, claimed, clock, key, read } = await setup()
       const due = clock.now() + 5000
       expect(await ledger.fail(await claimed(), { attempts: 1, due, reason: 'no stock' })).toEqual({
@@ -126,7 +122,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       expect(await read(key)).toMatchObject({ failure: 'no stock', attempts: 1 })
     })
 
-    it('counts no attempt when a process releases its lock on an event', async () => {
+    it('counts no attempt when a process releases its claim on an event', async () => {
       const { ledger, request, claimed, clock } = await setup()
       const due = clock.now() + 2000
       expect(await ledger.release(await claimed(), { due, reason: 'busy' })).toEqual({ status: 'written' })
@@ -135,7 +131,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       expect(claimOf(await ledger.claim(request()))).toMatchObject({ attempts: 0 })
     })
 
-    it('rejects every write from a process that has lost its lock', proves('late-worker'), async () => {
+    it('rejects every write from a process that has lost its claim', proves('late-worker'), async () => {
       const { ledger, request, claimed, clock, key, read } = await setup()
       const stale = await claimed()
       clock.advance(LEASE_MS)
@@ -161,7 +157,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       expect(outcomes.filter(({ status }) => status === 'claimed')).toHaveLength(1)
     })
 
-    it('returns the current row when it rejects a write with an outdated lock', async () => {
+    it('returns the current row when it rejects a write with an outdated claim', async () => {
       const { ledger, claimed, key, remove } = await setup()
       const claim = await claimed()
       await ledger.complete(claim)
@@ -173,7 +169,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       expect(await ledger.complete(claim)).toEqual({ status: 'stale', entry: undefined })
     })
 
-    it('accepts a repeated `complete` call with the same lock', async () => {
+    it('accepts a repeated `complete` call with the same claim', async () => {
       const { ledger, request, claimed } = await setup()
       const claim = await claimed()
       for (let sent = 0; sent < 2; sent++) expect(await ledger.complete(claim)).toEqual({ status: 'written' })

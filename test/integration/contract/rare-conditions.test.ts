@@ -46,32 +46,32 @@ describeOnBoth('the write condition on an outbox row', 'outboxTable', (open) => 
     [{ redrives: 1 }, { redrives: { N: '1' } }, { redrives: { N: '2' } }],
   ]
 
-  it.for(['an update', 'a statement'])(
-    'allows a write only if the row is unchanged since it was read (sent as %s)',
-    async (form) => {
-      const { client, tableName, put } = await open()
-      const codeOf = async (row: ExpectedRow): Promise<string | undefined> => {
-        if (form === 'a statement')
-          return (await executeStatements(client, [guardedStatement(tableName, row, CHANGE)]))[0]?.Error?.Code
-        const sent = client.send(new UpdateItemCommand(guardedUpdate(tableName, row, CHANGE)))
-        return sent.then(
-          () => undefined,
-          ({ name }) => name.replace('Exception', ''),
-        )
-      }
-      // PartiQL statements only update rows that are in the GSI, and never store an error message, so only the first
-      // state applies to them.
-      const states = form === 'an update' ? STATES : STATES.slice(0, 1)
-      for (const parts of states.flatMap((state) => IDS.flatMap((id) => ROUNDS.map((round) => [state, id, round])))) {
-        const row: ExpectedRow = Object.assign({ ...KEY }, ...parts.map(([read]) => read))
-        const item = Object.assign({ pk: { S: KEY.pk }, sk: { S: KEY.sk } }, ...parts.map(([, fits]) => fits))
-        await put({ ...item, ...parts.map(([, , differs]) => differs).findLast((one) => Object.keys(one).length > 0) })
-        expect(await codeOf(row), JSON.stringify(row)).toBe('ConditionalCheckFailed')
-        await put(item)
-        expect(await codeOf(row), JSON.stringify(row)).toBeUndefined()
-      }
-    },
-  )
+  it.for([
+    ['an UpdateItem request', 'an update'],
+    ['a PartiQL statement', 'a statement'],
+  ])('lets %s succeed only if the row is unchanged since it was read', async ([, form]) => {
+    const { client, tableName, put } = await open()
+    const codeOf = async (row: ExpectedRow): Promise<string | undefined> => {
+      if (form === 'a statement')
+        return (await executeStatements(client, [guardedStatement(tableName, row, CHANGE)]))[0]?.Error?.Code
+      const sent = client.send(new UpdateItemCommand(guardedUpdate(tableName, row, CHANGE)))
+      return sent.then(
+        () => undefined,
+        ({ name }) => name.replace('Exception', ''),
+      )
+    }
+    // PartiQL statements only update rows that are in the GSI, and never store an error message, so only the first
+    // state applies to them.
+    const states = form === 'an update' ? STATES : STATES.slice(0, 1)
+    for (const parts of states.flatMap((state) => IDS.flatMap((id) => ROUNDS.map((round) => [state, id, round])))) {
+      const row: ExpectedRow = Object.assign({ ...KEY }, ...parts.map(([read]) => read))
+      const item = Object.assign({ pk: { S: KEY.pk }, sk: { S: KEY.sk } }, ...parts.map(([, fits]) => fits))
+      await put({ ...item, ...parts.map(([, , differs]) => differs).findLast((one) => Object.keys(one).length > 0) })
+      expect(await codeOf(row), JSON.stringify(row)).toBe('ConditionalCheckFailed')
+      await put(item)
+      expect(await codeOf(row), JSON.stringify(row)).toBeUndefined()
+    }
+  })
 })
 
 describe('on a DynamoDB emulator', () => {
@@ -103,7 +103,7 @@ describe('on a DynamoDB emulator', () => {
     expect(written).toEqual([false, true, false, true, true, false])
   })
 
-  it('a discard based on a stale read succeeds only if the paginated handler has not finished', async () => {
+  it("a paginated handler's event can be discarded from a stale read, unless the handler has finished since", async () => {
     let isBroken = true
     const { write, run, read, ledger, clock } = await open(async ({ key }, { cursor, commit }) => {
       if (cursor === undefined) await commit([], { next: 2 })
@@ -120,7 +120,7 @@ describe('on a DynamoDB emulator', () => {
     expect(await Promise.all(discards)).toEqual([true, false])
   })
 
-  it('two processes that race for an idle rate limit get start times one interval apart', async () => {
+  it('a rate limit that was idle spaces out two processes that ask for a turn at the same time', async () => {
     const [clock, tableName] = [testClock(), engine.tableName('ledger')]
     await createTables({ client: engine.client, ledgerTable: tableName })
     const rate = { name: 'mail', key: '', runs: 1, perSeconds: 10 }

@@ -39,8 +39,8 @@ describeOnBoth("the relay's access layer for the outbox table", 'outboxTable', (
 
   describe('conditional updates', () => {
     const changes = {
-      mark: async (image: RowImage) => (await store.markRelayed([markOf(image)], signal))[0],
-      accept: (image: RowImage) => store.addProgress(guardOf(image, 0), { accepted: ['one'] }, signal),
+      markRelayed: async (image: RowImage) => (await store.markRelayed([markOf(image)], signal))[0],
+      addProgress: (image: RowImage) => store.addProgress(guardOf(image, 0), { accepted: ['one'] }, signal),
       fire: async (image: RowImage) => (await store.fire([guardOf(image)], 7, signal))[0],
       schedule: (image: RowImage) => store.schedule(guardOf(image, 0), 7, signal),
       deadLetter: (image: RowImage) =>
@@ -48,7 +48,7 @@ describeOnBoth("the relay's access layer for the outbox table", 'outboxTable', (
     }
 
     it.each(Object.entries(changes))(
-      'return `stale` and write nothing if another event has replaced the row: %s',
+      '`%s` returns `stale` and writes nothing if another event has replaced the row',
       async (_, change) => {
         const other = orderedRow('g', 1, { extra: { id: { S: 'other' } } })
         await put(other)
@@ -58,13 +58,16 @@ describeOnBoth("the relay's access layer for the outbox table", 'outboxTable', (
       },
     )
 
-    it.each(Object.entries(changes))('succeed on a row with a missing or malformed event id: %s', async (_, change) => {
-      for (const id of [undefined, { S: '' }, { S: 'größe 7' }, { N: '7' }, { NULL: true }]) {
-        const image = unorderedRow('a', { extra: { id, v: undefined } })
-        await put(image)
-        expect(await change(image)).toBe('written')
-      }
-    })
+    it.each(Object.entries(changes))(
+      '`%s` succeeds on a row with a missing or malformed event id',
+      async (_, change) => {
+        for (const id of [undefined, { S: '' }, { S: 'größe 7' }, { N: '7' }, { NULL: true }]) {
+          const image = unorderedRow('a', { extra: { id, v: undefined } })
+          await put(image)
+          expect(await change(image)).toBe('written')
+        }
+      },
+    )
   })
 
   describe('markRelayed', () => {
@@ -150,7 +153,7 @@ describeOnBoth("the relay's access layer for the outbox table", 'outboxTable', (
       expect(await get(keyOfRow(image))).toEqual({ ...rest, shard: { S: 'd#3' }, failure: { S: 'refused' } })
     })
 
-    it("merges newly successful destinations into the row's `accepted` set", async () => {
+    it('adds the destinations that have accepted the event to those already stored in the row', async () => {
       const [fresh, known] = [unorderedRow('a'), unorderedRow('b', { accepted: ['q'] })]
       for (const image of [fresh, known]) {
         await put(image)
@@ -191,7 +194,7 @@ describeOnBoth("the relay's access layer for the outbox table", 'outboxTable', (
     })
   })
 
-  it('restores a row only once after global table replication overwrites it', async () => {
+  it('restores a row that global table replication has overwritten, and ignores a second restore', async () => {
     const replaced = { id: 'a', key: { pk: 'K#shop/a', sk: '-' }, image: orderedRow('g', 1, { accepted: ['q'] }) }
     expect(await store.restore(replaced, 5, signal)).toBe('written')
     expect(await store.restore(replaced, 6, signal)).toBe('stale')
@@ -240,7 +243,7 @@ describeOnBoth("the relay's access layer for the outbox table", 'outboxTable', (
       expect(await numbers({ from: sk(2), to: sk(3) })).toEqual([[2, 3], false])
     })
 
-    it('`readGroup` with the `bare` option still shows which rows are pending', async () => {
+    it('`readGroup` with the `bare` option shows which rows are pending', async () => {
       await put(orderedRow('g', 1))
       await put(relayedRow(orderedRow('g', 2)))
       const { images } = await store.readGroup({ pk: G, limit: 5, bare: true }, signal)

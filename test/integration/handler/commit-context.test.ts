@@ -25,54 +25,63 @@ async function given(act: (context: HandlerContext) => unknown, ...script: FakeC
 }
 
 describe('ctx.commit', () => {
-  it.each<[outcome: CommitOutcome, code: string, message: string, details: object]>([
+  it.each<[label: string, outcome: CommitOutcome, code: string, message: string, details: object]>([
     [
+      'CONDITION_FAILED with the existing item if DynamoDB returns one for a failed condition',
       { status: 'condition-failed', index: 2, item: { left: 0 }, cause },
       'CONDITION_FAILED',
       'The condition of items[2] failed. Nothing was written.',
       { index: 2, item: { left: 0 } },
     ],
     [
+      'CONDITION_FAILED with the index of the write whose condition failed',
       { status: 'condition-failed', index: 0, cause },
       'CONDITION_FAILED',
       'The condition of items[0] failed. Nothing was written.',
       { index: 0 },
     ],
-    [{ status: 'conflict', reason: 'Use another key' }, 'EVENT_CONFLICT', 'Nothing was written. Use another key.', {}],
     [
+      'EVENT_CONFLICT if a follow-up event conflicts with a stored event',
+      { status: 'conflict', reason: 'Use another key' },
+      'EVENT_CONFLICT',
+      'Nothing was written. Use another key.',
+      {},
+    ],
+    [
+      'CLAIM_LOST if another process has taken over the event',
       { status: 'guard-failed', index: 0, item: { token: 'another', status: 'running' } },
       'CLAIM_LOST',
       'Another process has taken over this event. Nothing was written.',
       {},
     ],
     [
+      'TRANSACTION_BUSY if DynamoDB reports a transaction conflict',
       { status: 'busy', reason: 'TransactionConflict', cause },
       'TRANSACTION_BUSY',
       'DynamoDB refused the commit (TransactionConflict). Nothing was written. The event is retried later.',
       { reason: 'TransactionConflict' },
     ],
     [
+      'UNAVAILABLE if DynamoDB denies access',
       { status: 'unavailable', reason: 'AccessDeniedException', advice: '', cause },
       'UNAVAILABLE',
       'DynamoDB refused the commit (AccessDeniedException). Nothing was written. The event is retried later.',
       { reason: 'AccessDeniedException' },
     ],
     [
+      'OUTCOME_UNKNOWN if DynamoDB does not respond',
       { status: 'unknown', advice: '', cause },
       'OUTCOME_UNKNOWN',
       'DynamoDB did not answer the commit. If it was not written, the event is retried later.',
       { reason: 'Error' },
     ],
-  ])(
-    'throws the matching OutboxError for each kind of transaction failure: %o',
-    async (outcome, code, message, details) => {
-      const errors: unknown[] = []
-      const { invoke } = await given(({ commit }) => commit([]).catch((error) => errors.push(error)), outcome)
-      await invoke()
-      expect(errors).toMatchObject([{ code, message, ...('cause' in outcome ? { cause } : {}) }])
-      expect((errors[0] as { details: object }).details).toEqual(details)
-    },
-  )
+  ])('throws %s', async (_, outcome, code, message, details) => {
+    const errors: unknown[] = []
+    const { invoke } = await given(({ commit }) => commit([]).catch((error) => errors.push(error)), outcome)
+    await invoke()
+    expect(errors).toMatchObject([{ code, message, ...('cause' in outcome ? { cause } : {}) }])
+    expect((errors[0] as { details: object }).details).toEqual(details)
+  })
 
   it(
     'causes a retry after a transient failure, even if the handler swallows the error',
@@ -119,19 +128,20 @@ describe('ctx.commit', () => {
   })
 
   it.each<[string, item: (token: unknown) => object, kept: number]>([
-    ['marked as done by this attempt', (token) => ({ token, status: 'done' }), 0],
-    ['marked as done by another attempt', () => ({ token: 'another', status: 'done' }), 1],
-    ['owned by this attempt but not done', (token) => ({ token, status: 'failed' }), 1],
-  ])(
-    'recognizes its own earlier commit when the ledger condition fails (ledger row %s, case %#)',
-    async (_, item, kept) => {
-      const { invoke, committer, row } = await given(({ commit }) => {
-        committer.script.push({ status: 'guard-failed', index: 0, item: { ...item(row()?.token) } })
-        return commit([])
-      })
-      expect(await invoke()).toMatchObject({ kept })
-    },
-  )
+    ['succeeds if the ledger shows that this attempt has already committed', (token) => ({ token, status: 'done' }), 0],
+    [
+      'fails if the ledger shows that another attempt has already committed',
+      () => ({ token: 'another', status: 'done' }),
+      1,
+    ],
+    ['fails if the ledger shows this attempt as failed', (token) => ({ token, status: 'failed' }), 1],
+  ])('%s', async (_, item, kept) => {
+    const { invoke, committer, row } = await given(({ commit }) => {
+      committer.script.push({ status: 'guard-failed', index: 0, item: { ...item(row()?.token) } })
+      return commit([])
+    })
+    expect(await invoke()).toMatchObject({ kept })
+  })
 
   it(
     'marks the event as handled, even if the handler throws afterward',
@@ -181,7 +191,7 @@ describe('ctx.commit', () => {
   })
 
   it.each(['UNAVAILABLE', 'PERMANENT'] as const)(
-    'fails the attempt if the underlying committer throws, even if the handler swallows the error: %s',
+    'counts a failed attempt when the write throws %s, even if the handler swallows the error',
     async (code) => {
       const { invoke, row, committer } = await given(({ commit }) => {
         committer.script.push(Promise.reject(new OutboxError(code, 'refused')))

@@ -119,7 +119,7 @@ describe('ctx.commit', () => {
     ['with', () => ({ outbox })],
     ['without', () => ({})],
   ])(
-    "writes exactly once when DynamoDB's response is lost (consumer %s an outbox)",
+    "in a consumer %s an outbox writes exactly once when DynamoDB's response is lost",
     proves('commit-landed-handler-throws'),
     async (_, parts) => {
       const event = newEvent()
@@ -162,7 +162,7 @@ describe('ctx.commit', () => {
   })
 })
 
-it('a batch of ten events is locked in one ledger request and marked as handled in another', async () => {
+it('a batch of ten events is claimed in one ledger request and marked as handled in another', async () => {
   const batch = Array.from({ length: 10 }, newEvent)
   const ended = Promise.withResolvers<void>()
   let running = 0

@@ -25,20 +25,20 @@ const lost = (fields: Partial<LedgerRow>): Unwritten => ({
 type Unwritten = Exclude<LedgerWriteOutcome, { status: 'written' }>
 
 it.each<[string, Unwritten, seconds: number]>([
-  ['when its lease expires, if the ledger did not respond', { status: 'unavailable', reason: 'x' }, 30],
+  ['the ledger does not respond, the retry waits for the lease to expire', { status: 'unavailable', reason: 'x' }, 30],
   [
-    "when the new owner's lease expires, if another process has taken over",
+    "another process has taken over, the retry waits for that process's lease to expire",
     lost({ lease: NOW + 60_000, due: NOW + 90_000 }),
     60,
   ],
-  ["after 5 seconds, if another process's lease is about to expire", lost({ lease: NOW + 1 }), 5],
+  ['another process holds an almost expired lease, the retry waits 5 seconds', lost({ lease: NOW + 1 }), 5],
   [
-    'at the stored retry time, if it has since failed in another process',
+    'another process has recorded a failure, the retry waits until the stored retry time',
     lost({ status: 'failed', lease: NOW + 90_000, due: NOW + 20_000 }),
     20,
   ],
-  ['after 5 seconds, if its ledger row no longer exists', { status: 'stale', entry: undefined }, 5],
-])("if a handler's result cannot be saved in the ledger, the event is retried %s", (_, outcome, seconds) => {
+  ['the ledger row is gone, the retry waits 5 seconds', { status: 'stale', entry: undefined }, 5],
+])("when a handler's result cannot be saved because %s", (_, outcome, seconds) => {
   const due = NOW + seconds * 1000
   const dependencies = {
     telemetry: silentTelemetry,

@@ -16,19 +16,40 @@ looped.cause = looped
 
 it.each([
   [
+    'an error with nested causes',
     new TypeError('fetch failed', { cause: new AggregateError([refused]) }),
     'TypeError: fetch failed; caused by Error: connect to ada.example',
     'ECONNREFUSED',
   ],
-  [{ status: 402, body: { user: 'ada' } }, '{ status: 402, body: { user: ada } }', '402'],
-  [{ statusCode: 401, headers: { Authorization: 'ada' } }, '{ statusCode: 401, headers: { Authorization: … } }', '401'],
-  [new Response('ada', { status: 503 }), '{ status: 503 }', '503'],
-  [Object.assign(new Error('no'), { code: 'ada@example.com' }), 'Error: no', 'errors-keep-place-not-data.test.ts'],
-  [new Error('no\n    at ada:1:2'), 'Error: no     at ada:1:2', 'errors-keep-place-not-data.test.ts'],
-  [looped, 'Error: ada', 'errors-keep-place-not-data.test.ts'],
+  [
+    'a plain object with a response body',
+    { status: 402, body: { user: 'ada' } },
+    '{ status: 402, body: { user: ada } }',
+    '402',
+  ],
+  [
+    'a plain object with an Authorization header',
+    { statusCode: 401, headers: { Authorization: 'ada' } },
+    '{ statusCode: 401, headers: { Authorization: … } }',
+    '401',
+  ],
+  ['a fetch Response', new Response('ada', { status: 503 }), '{ status: 503 }', '503'],
+  [
+    'an error whose code is an email address',
+    Object.assign(new Error('no'), { code: 'ada@example.com' }),
+    'Error: no',
+    'errors-keep-place-not-data.test.ts',
+  ],
+  [
+    'an error whose message looks like a stack frame',
+    new Error('no\n    at ada:1:2'),
+    'Error: no     at ada:1:2',
+    'errors-keep-place-not-data.test.ts',
+  ],
+  ['an error that is its own cause', looped, 'Error: ada', 'errors-keep-place-not-data.test.ts'],
 ])(
-  "a handler's error message is stored in the ledger but kept out of the logs (case %#)",
-  async (thrown, failure, logged) => {
+  'when a handler throws %s, the ledger stores the failure and the logs contain no personal data',
+  async (_, thrown, failure, logged) => {
     const { row, log } = await fail(() => Promise.reject(thrown))
     expect(row?.failure).toBe(failure)
     expect(log).toContain(logged)

@@ -66,20 +66,17 @@ describe('follow-up events written by `ctx.commit`', () => {
   })
 
   it.each([
-    [{}, 1],
-    [{ events: true }, 2],
-  ])(
-    'are written again in a replay only with `events: true` (options: %o, total written: %i)',
-    async (asked, total) => {
-      const { kit, pay, written, deliver } = setup()
-      await deliver()
-      pay.mockRejectedValueOnce(new Error('once')).mockRejectedValueOnce(permanentError('no'))
-      await deliver(START, asked)
-      await kit.redriveAll()
-      await kit.drain()
-      expect([kit.counts.get('handled'), written.length]).toEqual([2, total])
-    },
-  )
+    ['are not written again in a replay by default', {}, 1],
+    ['are written again in a replay with `events: true`', { events: true }, 2],
+  ])('%s', async (_, asked, total) => {
+    const { kit, pay, written, deliver } = setup()
+    await deliver()
+    pay.mockRejectedValueOnce(new Error('once')).mockRejectedValueOnce(permanentError('no'))
+    await deliver(START, asked)
+    await kit.redriveAll()
+    await kit.drain()
+    expect([kit.counts.get('handled'), written.length]).toEqual([2, total])
+  })
 
   it('are written only once if the parent event is discarded and then replayed twice', async () => {
     const { kit, pay, written, deliver, key } = setup()

@@ -158,15 +158,19 @@ describe('the error summary from `describeThrown`', () => {
   class e extends Error {}
 
   it.each([
-    [new Late(), 'Late'],
-    [new Named(), 'Chosen'],
-    [new RangeError(), 'RangeError'],
-    [Object.assign(new Error(), { name: 'TypeError' }), 'TypeError'],
-    [new e(), 'Error'],
-    [new (class extends Error {})(), 'Error'],
-    [new DOMException('late', 'AbortError'), 'AbortError'],
-    [{ message: 'plain' }, 'Error'],
-  ])('includes the class name of an error or its `cause`: %o', (error, name) => {
+    ['an error of a subclass by its class name', new Late(), 'Late'],
+    ['an error of a subclass by its `name` property if the subclass sets one', new Named(), 'Chosen'],
+    ['a built-in error by its class name', new RangeError(), 'RangeError'],
+    [
+      'a plain Error by its overwritten `name` property',
+      Object.assign(new Error(), { name: 'TypeError' }),
+      'TypeError',
+    ],
+    ['an error of a minified class as "Error"', new e(), 'Error'],
+    ['an error of an anonymous class as "Error"', new (class extends Error {})(), 'Error'],
+    ['a DOMException by its `name` property', new DOMException('late', 'AbortError'), 'AbortError'],
+    ['a plain object as "Error"', { message: 'plain' }, 'Error'],
+  ])('identifies %s', (_, error, name) => {
     expect(describeThrown(error).name).toBe(name)
     expect(describeThrown(new Error('outer', { cause: error })).causes).toMatchObject([{ name }])
   })

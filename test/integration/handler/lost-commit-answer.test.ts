@@ -11,7 +11,7 @@ it.each([
   ['first', 0],
   ['second', 1],
 ])(
-  '`ctx.commit` returns the stored event ids after two calls got no response (stored by the %s call)',
+  'after two `ctx.commit` calls get no response, a third returns the event ids that the %s call stored',
   async (_, written) => {
     const { client, outboxTable, ledgerTable, table } = createFakeDynamo()
     const faults = addFaults(client)

@@ -60,7 +60,7 @@ describe("a consumer's handler list in the ledger", () => {
     expect([before('a')?.version, after('a')?.version]).toEqual([manifests[0]?.version, manifests[0]?.version])
   })
 
-  it("is referenced by an event's ledger row on first delivery, but not on a replay", async () => {
+  it("has its version recorded in an event's ledger row on first delivery, but not on a replay", async () => {
     const { deliver, deployed, operate, pass } = setUp()
     const old = await deliver()
     const { version } = old('a') ?? {}

@@ -52,7 +52,7 @@ describe('processOnce', () => {
     expect(await doomed()).toEqual({ status: 'dead' })
   })
 
-  it('does not retry a crashed event if the `alone` option is false', async () => {
+  it('returns `suspect` instead of retrying a crashed event when called with `alone: false`', async () => {
     const { run, clock, store } = setup()
     void run(() => new Promise(() => {}), { leaseSeconds: 1 })
     while (store.all().length === 0) await new Promise((resolve) => setImmediate(resolve))
@@ -87,19 +87,35 @@ describe('processOnce', () => {
   })
 
   it.each([
-    [{ lease: 3 }, 'processOnce: "lease" is not an option; allowed are consumer, handler, eventId, round,'],
-    [{ consumer: 'a/b' }, 'consumer must be 1–64'],
-    [{ handler: '' }, 'handler must be 1–64'],
-    [{ eventId: '' }, 'eventId must be text of 1–1024 bytes.'],
-    [{ eventId: 'x'.repeat(1025) }, 'eventId must be text of 1–1024 bytes.'],
-    [{ eventId: 'é'.repeat(513) }, 'eventId must be text of 1–1024 bytes.'],
-    [{ eventId: 7 }, 'eventId must be text of 1–1024 bytes.'],
-    [{ round: Number.NaN }, 'round must be whole milliseconds since 1970.'],
-    [{ round: -1 }, 'round must be whole milliseconds since 1970.'],
-    [{ backoff: { firstSeconds: Number.NaN } }, 'backoff.firstSeconds must be'],
-    [{ maxAttempts: 0 }, 'maxAttempts must be a whole number'],
-    [{ leaseSeconds: 3601 }, 'leaseSeconds must be a whole number of seconds from 1 to 3600.'],
-  ])('rejects the invalid option %j', async (changes, message) => {
+    [
+      'an unknown option',
+      { lease: 3 },
+      'processOnce: "lease" is not an option; allowed are consumer, handler, eventId, round,',
+    ],
+    ['a consumer name that contains a slash', { consumer: 'a/b' }, 'consumer must be 1–64'],
+    ['an empty handler name', { handler: '' }, 'handler must be 1–64'],
+    ['an empty `eventId`', { eventId: '' }, 'eventId must be text of 1–1024 bytes.'],
+    [
+      'an `eventId` of more than 1,024 characters',
+      { eventId: 'x'.repeat(1025) },
+      'eventId must be text of 1–1024 bytes.',
+    ],
+    [
+      'an `eventId` whose multibyte characters exceed 1,024 bytes',
+      { eventId: 'é'.repeat(513) },
+      'eventId must be text of 1–1024 bytes.',
+    ],
+    ['a number as `eventId`', { eventId: 7 }, 'eventId must be text of 1–1024 bytes.'],
+    ['NaN as the `round` option', { round: Number.NaN }, 'round must be whole milliseconds since 1970.'],
+    ['a negative `round` option', { round: -1 }, 'round must be whole milliseconds since 1970.'],
+    ['NaN as `backoff.firstSeconds`', { backoff: { firstSeconds: Number.NaN } }, 'backoff.firstSeconds must be'],
+    ['`maxAttempts: 0`', { maxAttempts: 0 }, 'maxAttempts must be a whole number'],
+    [
+      'a `leaseSeconds` of more than one hour',
+      { leaseSeconds: 3601 },
+      'leaseSeconds must be a whole number of seconds from 1 to 3600.',
+    ],
+  ])('rejects %s', async (_, changes, message) => {
     await expect(setup().run(() => 1, changes)).rejects.toMatchObject({
       code: 'INVALID_SETTING',
       message: expect.stringContaining(message),

@@ -67,13 +67,13 @@ describe("the test kit's `runHandler`", () => {
   })
 
   it.each<[string, (signal: AbortSignal) => unknown]>([
-    ['returns normally once it is aborted', (signal) => once(signal, 'abort')],
+    ['returns normally when aborted', (signal) => once(signal, 'abort')],
     [
-      'throws its own error once it is aborted',
+      'throws its own error when aborted',
       (signal) => once(signal, 'abort').then(() => Promise.reject(new Error('aborted'))),
     ],
-    ['ignores its signal', () => new Promise(() => {})],
-  ])('throws TimeoutError without waiting out `timeoutSeconds` if a hanging handler %s', async (_, hang) => {
+    ['ignores its AbortSignal', () => new Promise(() => {})],
+  ])('throws TimeoutError early for a hanging handler that %s', async (_, hang) => {
     const handler = on('t', 'call', (_, { signal }) => hang(signal), { timeoutSeconds: 3600 })
     await expect(aws.runHandler(handler, { data }, { hangsAfterMs: 0 })).rejects.toMatchObject({
       name: 'TimeoutError',
@@ -142,7 +142,7 @@ it.each([
     many(60, (n) => ({ source: 'mail', type: 'one', data, timer: `t${n}`, deliverAt: Date.now() + 86_400_000 })),
   ],
 ])(
-  'an oversized `ctx.commit` throws an error that suggests paginating with `next`: too many %s',
+  'a `ctx.commit` with too many %s throws an error that suggests paginating with the `next` option',
   async (_, items, events) => {
     const handler = on('t', 'fan', async function tooMuch(_, { commit }) {
       await commit(items, { events })

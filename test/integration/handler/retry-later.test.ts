@@ -57,7 +57,7 @@ describe('a handler that throws `retryLater` during a downstream outage', () => 
   })
 
   it.each([{ seconds: 60, all: true }, { seconds: 1800 }])(
-    'catches up within an hour after a 3-day outage (options: %o)',
+    'catches up within an hour after a 3-day outage when it uses `retryLater(%o)`',
     async (wait) => {
       expect((await rideOut(3 * DAY, wait, runs(100).numRuns)).lateMs).toBeLessThan(HOUR)
     },
@@ -66,23 +66,23 @@ describe('a handler that throws `retryLater` during a downstream outage', () => 
 
 describe('retryLater', () => {
   it.each([
-    [90, 90],
-    [0, 1],
-    [2.5, 2.5],
-    ['120', 120],
-    [new Date(START + 600_000).toUTCString(), 600],
-    [new Date(0).toUTCString(), 1],
-    [String(START / 1000 + 600), 600],
-    [START / 1000 + 600, 600],
-    [String(START + 600_000), 600],
-    [String(START / 1000 - 5), 1],
-    ['120, 120', 120],
-    [null, 5],
-    ['soon', 5],
-    [Number.NaN, 5],
-    [-1, 1],
-    [200_000, 200_000],
-  ])('delays the event without using up an attempt when `seconds` is %j', async (seconds, least) => {
+    ['a whole number', 90, 90],
+    ['zero', 0, 1],
+    ['a fraction', 2.5, 2.5],
+    ['a numeric string', '120', 120],
+    ['a future HTTP date', new Date(START + 600_000).toUTCString(), 600],
+    ['a past HTTP date', new Date(0).toUTCString(), 1],
+    ['a future time as a string of epoch seconds', String(START / 1000 + 600), 600],
+    ['a future time as a number of epoch seconds', START / 1000 + 600, 600],
+    ['a future time as a string of epoch milliseconds', String(START + 600_000), 600],
+    ['a past time as a string of epoch seconds', String(START / 1000 - 5), 1],
+    ['a repeated header value such as "120, 120"', '120, 120', 120],
+    ['null', null, 5],
+    ['unparsable text', 'soon', 5],
+    ['NaN', Number.NaN, 5],
+    ['negative', -1, 1],
+    ['longer than the 12-hour visibility limit of SQS', 200_000, 200_000],
+  ])('delays the event without using up an attempt when `seconds` is %s', async (_, seconds, least) => {
     const { kit, pay } = setup({ maxAttempts: 1 })
     pay.mockRejectedValueOnce(retryLater({ seconds, reason: 'answered 429' }))
     await kit.send({ n: 1 })
@@ -186,21 +186,18 @@ describe('a retry', () => {
   })
 
   it.each([
-    [20, 'done'],
-    [40, 'dead'],
-  ])(
-    'gets a full Lambda invocation after a timeout partway through a batch (handler takes %i s, result: %s)',
-    async (seconds, status) => {
-      const { kit, pay } = setup({ maxAttempts: 1 })
-      pay.mockImplementation(async ({ sequence }, { signal }) => {
-        for (let n = 0; n < (sequence === 1 ? 10 : seconds); n++) {
-          await kit.clock.advance(1000)
-          signal.throwIfAborted()
-        }
-      })
-      await kit.send({ group: 'a', n: 1 }, { group: 'a', n: 2 })
-      await kit.drain()
-      expect(await kit.rowOf(kit.key({ group: 'a', n: 2 }))).toMatchObject({ status, runs: 2 })
-    },
-  )
+    ['succeeds if the handler fits into a full invocation', 20, 'done'],
+    ['ends in a dead letter if the handler needs more than a full invocation', 40, 'dead'],
+  ])('after a Lambda timeout in the middle of a batch %s', async (_, seconds, status) => {
+    const { kit, pay } = setup({ maxAttempts: 1 })
+    pay.mockImplementation(async ({ sequence }, { signal }) => {
+      for (let n = 0; n < (sequence === 1 ? 10 : seconds); n++) {
+        await kit.clock.advance(1000)
+        signal.throwIfAborted()
+      }
+    })
+    await kit.send({ group: 'a', n: 1 }, { group: 'a', n: 2 })
+    await kit.drain()
+    expect(await kit.rowOf(kit.key({ group: 'a', n: 2 }))).toMatchObject({ status, runs: 2 })
+  })
 })
