@@ -29,7 +29,7 @@ const tick = (ms: number) => mock.timers.tick(ms)
 
 it.each([
   ['node:test', () => mock.timers.enable({ apis: ['setTimeout'] }), tick],
-  ['node:test with a fake Date', () => mock.timers.enable({ apis: ['setTimeout', 'Date'], now: START }), tick],
+  ['node:test when Date is also faked', () => mock.timers.enable({ apis: ['setTimeout', 'Date'], now: START }), tick],
   [
     'Vitest',
     () => vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'Date', 'hrtime', 'performance'], now: START }),
@@ -53,7 +53,7 @@ it('a handler timeout does not count as an attempt if the event loop was blocked
   expect(lines).toContainEqual(expect.objectContaining({ message: expect.stringMatching(/blocked.*memorySize/) }))
 })
 
-it('`watchEventLoop` detects a blocked event loop without waiting for a timer to fire', () => {
+it('`watchEventLoop` detects a blocked event loop synchronously', () => {
   const stop = new AbortController()
   const wasBlocked = watchEventLoop(systemClock, 100, stop.signal)
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 30)

@@ -10,10 +10,14 @@ const refused = put('x', { ConditionExpression: 'attribute_exists(pk)' })
 const ignore = () => {}
 
 const CASES: [string, (commit: Commit) => unknown, { status: string; written: string[]; errors: number }][] = [
-  ['that succeeds', (commit) => void commit(put('a')), { status: 'done', written: ['a'], errors: 0 }],
-  ['whose condition fails', (commit) => void commit(refused), { status: 'failed', written: [], errors: 1 }],
+  ['writes its items', (commit) => void commit(put('a')), { status: 'done', written: ['a'], errors: 0 }],
   [
-    'that fails while the handler is still running',
+    'whose condition fails makes the attempt fail',
+    (commit) => void commit(refused),
+    { status: 'failed', written: [], errors: 1 },
+  ],
+  [
+    'that fails while the handler is running makes the attempt fail',
     (commit) => {
       void commit(refused)
       return turn()
@@ -21,17 +25,17 @@ const CASES: [string, (commit: Commit) => unknown, { status: string; written: st
     { status: 'failed', written: [], errors: 1 },
   ],
   [
-    'but only attaches a `catch` to it',
+    'that fails makes the attempt fail, even with a `catch` attached',
     (commit) => void commit(refused).catch(ignore),
     { status: 'failed', written: [], errors: 1 },
   ],
   [
-    'that it calls once for each item of a list',
+    'for each item of a list makes the attempt fail',
     (commit) => void ['a', 'b'].map((pk) => commit(put(pk))),
     { status: 'failed', written: [], errors: 1 },
   ],
   [
-    'that fails before a second commit starts',
+    "that fails prevents the handler's next commit",
     (commit) => {
       void commit(refused)
       return turn().then(() => commit(put('a')))
@@ -39,35 +43,32 @@ const CASES: [string, (commit: Commit) => unknown, { status: string; written: st
     { status: 'failed', written: [], errors: 0 },
   ],
   [
-    'that follows a successful commit',
+    'after a successful commit writes nothing and logs an error',
     (commit) => commit(put('a')).then(() => void commit(put('b'))),
     { status: 'done', written: ['a'], errors: 1 },
   ],
   [
-    'that starts after the handler has returned',
+    'after the handler has returned writes nothing and logs an error',
     (commit) => void setImmediate(() => commit(put('a'))),
     { status: 'done', written: [], errors: 1 },
   ],
   [
-    "that it calls after catching a first commit's failed condition",
+    "writes its items after the handler has caught an earlier commit's error",
     (commit) => commit(refused).catch(() => void commit(put('a'))),
     { status: 'done', written: ['a'], errors: 0 },
   ],
 ]
 
-it.each(CASES)(
-  'no write is silently lost if a handler does not await a `ctx.commit` %s',
-  async (_, handle, expected) => {
-    const kit = createFailureKit({ handlers: [on('order.placed', 'pay', (_, { commit }) => handle(commit))] })
-    await kit.send({ n: 1 })
-    await kit.invoke()
-    expect({
-      status: (await kit.rowOf(kit.key({ n: 1 })))?.status,
-      written: kit.fake
-        .table('outbox')
-        .items()
-        .map(({ pk }) => pk?.S),
-      errors: kit.lines.filter(({ level }) => level === 'error').length,
-    }).toEqual(expected)
-  },
-)
+it.each(CASES)('an unawaited `ctx.commit` %s', async (_, handle, expected) => {
+  const kit = createFailureKit({ handlers: [on('order.placed', 'pay', (_, { commit }) => handle(commit))] })
+  await kit.send({ n: 1 })
+  await kit.invoke()
+  expect({
+    status: (await kit.rowOf(kit.key({ n: 1 })))?.status,
+    written: kit.fake
+      .table('outbox')
+      .items()
+      .map(({ pk }) => pk?.S),
+    errors: kit.lines.filter(({ level }) => level === 'error').length,
+  }).toEqual(expected)
+})

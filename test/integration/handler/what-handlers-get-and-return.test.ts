@@ -25,64 +25,65 @@ async function consume(options: KitOptions) {
 
 const WAYS: Record<string, (result: () => unknown) => KitOptions> = {
   'a handler': (result) => ({ handlers: [on('order.placed', 'h', async () => result())] }),
-  around: (result) => {
+  'an `around` hook': (result) => {
     const around: Around = (_event, _context, next) => next().then(result)
     return { handlers: [on('order.placed', 'h', () => {})], consumer: { around } }
   },
 }
 
-describe.each(Object.entries(WAYS))('return values of user code (%s)', (_, optionsOf) => {
-  it.each([later, () => [1, later()]])(
-    'a returned `retryLater()` postpones the event, even inside an array (case %#)',
-    async (result) => {
-      const kit = await consume(optionsOf(result))
-      expect(kit.row(EVENT, 'h')).toMatchObject({ status: 'failed', attempts: 0, due: START + 33_000 })
-      expect(kit.left()).toBe(1)
-    },
-  )
+describe.each(Object.entries(WAYS))('%s', (_, optionsOf) => {
+  it.each([
+    ['`retryLater()`', later],
+    ['an array that contains `retryLater()`', () => [1, later()]],
+  ])('postpones the event if it returns %s', async (_, result) => {
+    const kit = await consume(optionsOf(result))
+    expect(kit.row(EVENT, 'h')).toMatchObject({ status: 'failed', attempts: 0, due: START + 33_000 })
+    expect(kit.left()).toBe(1)
+  })
 
-  it('a returned `permanentError()` dead-letters the event', async () => {
+  it('dead-letters the event if it returns `permanentError()`', async () => {
     const kit = await consume(optionsOf(() => permanentError('no address')))
     expect(kit.row(EVENT, 'h')).toMatchObject({ status: 'dead', failure: expect.stringContaining('no address') })
   })
 
-  it.each(
+  it.each<[title: string, result: unknown]>([
+    ['an Error', new Error('SECRET')],
+    ['`{ ok: false }`', { ok: false }],
+    ['`{ success: false }`', { success: false }],
+    ['a `Failure` of the Effect library', { [Symbol.for('effect/Effect')]: {}, _tag: 'Failure' }],
+    ['`{ data: null, error }`', { data: null, error: { message: 'SECRET' } }],
+    ['a fetch Response with status 503', new Response('', { status: 503 })],
+    ['`{ statusCode: 500 }`', { statusCode: 500 }],
+    ['a response with `batchItemFailures`', { batchItemFailures: [{}] }],
+    ['an AWS response with `Failed` entries', { Failed: [{}] }],
+    ['an AWS response with `Errors`', { Errors: [{}] }],
+    ['an AWS response with `UnprocessedItems`', { UnprocessedItems: { orders: [{}] } }],
+    ['an object whose `error` is an Error', { error: new Error('SECRET') }],
     [
-      new Error('SECRET'),
-      { ok: false },
-      { success: false },
-      { [Symbol.for('effect/Effect')]: {}, _tag: 'Failure' },
-      { data: null, error: { message: 'SECRET' } },
-      new Response('', { status: 503 }),
-      { statusCode: 500 },
-      { batchItemFailures: [{}] },
-      { Failed: [{}] },
-      { Errors: [{}] },
-      { UnprocessedItems: { orders: [{}] } },
-      { error: new Error('SECRET') },
-      [[{ status: 'fulfilled' }, { status: 'rejected', reason: 'SECRET' }]],
-      [[Promise.resolve()]],
-      (function* () {})(),
-      retryLater,
-    ].map((one): unknown[] => (Array.isArray(one) ? one : [one])),
-  )('a failure-like value such as `{ ok: false }` succeeds with a warning (case %#)', async (result) => {
+      '`Promise.allSettled` results with a rejection',
+      [{ status: 'fulfilled' }, { status: 'rejected', reason: 'SECRET' }],
+    ],
+    ['an array of unawaited promises', [Promise.resolve()]],
+    ['a generator', (function* () {})()],
+    ['the `retryLater` function without calling it', retryLater],
+  ])('succeeds with a warning if it returns %s', async (_, result) => {
     const kit = await consume(optionsOf(() => result))
     expect([kit.row(EVENT, 'h')?.status, kit.lines]).toMatchObject(['done', [{ level: 'warn', message: WARNING }]])
     expect(JSON.stringify(kit.lines)).not.toContain('SECRET')
   })
 
-  it.each([
-    [{ subscribe() {}, pipe() {} }],
-    [[{ subscribe() {}, pipe() {} }]],
-    [{ [Symbol.for('effect/Effect')]: {} }],
-    [{ '~effect/Effect': {} }],
-  ])('an Observable or an Effect succeeds with a warning (case %#)', async (result) => {
+  it.each<[title: string, result: unknown]>([
+    ['an Observable', { subscribe() {}, pipe() {} }],
+    ['an array of Observables', [{ subscribe() {}, pipe() {} }]],
+    ['an Effect that is marked by a symbol', { [Symbol.for('effect/Effect')]: {} }],
+    ['an Effect that is marked by a string key', { '~effect/Effect': {} }],
+  ])('succeeds with a warning about work that never ran if it returns %s', async (_, result) => {
     const kit = await consume(optionsOf(() => result))
     expect(kit.row(EVENT, 'h')?.status).toBe('done')
     expect(kit.lines).toMatchObject([{ level: 'warn', message: expect.stringContaining('lastValueFrom') }])
   })
 
-  it('an ordinary value causes no warning', async () => {
+  it('causes no warning if it returns an ordinary value', async () => {
     const empty = { data: 1, error: null, errors: {}, Failed: [], FailedEntryCount: 0, UnprocessedItems: {} }
     const odd = [new Proxy({}, { getPrototypeOf: () => expect.fail() })]
     for (const result of [
@@ -104,10 +105,14 @@ describe.each(Object.entries(WAYS))('return values of user code (%s)', (_, optio
 })
 
 it.each([
-  ['retryLater', () => new Error('x', { cause: later() })],
-  ['retryLater', () => new Error('x', { cause: new AggregateError([later()]) })],
-  ['permanentError', () => new Error('x', { cause: permanentError('no') })],
-])('an error is retried as usual if it merely wraps a %s as its `cause` (case %#)', async (name, error) => {
+  ['`retryLater()`', 'retryLater', () => new Error('x', { cause: later() })],
+  [
+    'an AggregateError that contains `retryLater()`',
+    'retryLater',
+    () => new Error('x', { cause: new AggregateError([later()]) }),
+  ],
+  ['`permanentError()`', 'permanentError', () => new Error('x', { cause: permanentError('no') })],
+])('a handler is retried as usual if it throws an error whose `cause` is %s', async (_, name, error) => {
   const kit = await consume({
     handlers: [on('order.placed', 'h', () => Promise.reject(error()), { maxAttempts: 3 })],
   })
@@ -201,7 +206,7 @@ it.each<[string, StandardSchema, StandardSchema]>([
   ['Zod', z.object({ name: z.string() }), z.object({ first: z.string() })],
   ['Valibot', v.object({ name: v.string() }), v.object({ first: v.string() })],
   ['ArkType', type({ '+': 'delete', name: 'string' }), type({ '+': 'delete', first: 'string' })],
-])('a handler with two schemas for one event type uses the last matching schema: %s', async (_, ...schemas) => {
+])('a handler with two %s schemas for one event type uses the last schema that matches', async (_, ...schemas) => {
   const handled: unknown[] = []
   const versions = schemas.map((schema) => defineEvent({ type: 'order.placed', schema }))
   const kit = createConsumerKit({ handlers: [on(versions, 'h', ({ data }) => handled.push(data))] })
@@ -226,7 +231,10 @@ describe('with a custom `decode` function and two handlers,', () => {
     }
   }
 
-  it.each([Cart, Tally])('each handler gets its own copy of data that contains a class instance (%o)', async (Kind) => {
+  it.each<[title: string, Kind: typeof Cart | typeof Tally]>([
+    ['private fields', Cart],
+    ['prototype methods', Tally],
+  ])('each handler gets its own copy of a class instance with %s', async (_, Kind) => {
     const counts: number[] = []
     const decode = () => ({ id: '1', source: 'old', type: 't', data: { cart: new Kind() } })
     const handlers = ['a', 'b'].map((name) => on('t', name, ({ data }) => counts.push(Object(data).cart.add())))

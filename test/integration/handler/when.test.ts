@@ -69,7 +69,7 @@ describe("an event skipped by a handler's `when` filter", () => {
     expect(summary.warnings).toEqual([expect.stringContaining('`when` was false: 2 events')])
   })
 
-  it('is removed from the dead letters if it is skipped during a redrive', async () => {
+  it('during a redrive is no longer a dead letter', async () => {
     const shop = openWiredShop()
     await shop.order([1])
     shop.deploy({ handler: { when: () => false } })
@@ -115,7 +115,7 @@ describe("an event skipped by a handler's `when` filter", () => {
     ])
   })
 
-  it('still waits if a dead letter blocks its group', async () => {
+  it('first waits behind a dead letter that blocks its group', async () => {
     const asked: unknown[] = []
     const shop = open(({ key }) => asked.push(key) && key === '1', { onDeadLetter: 'hold' })
     shop.failOnly('pay 1')
@@ -146,9 +146,9 @@ describe("a handler's `when` filter", () => {
   })
 
   it.each([
-    [new Error('no'), 3],
-    [permanentError('no'), 1],
-  ])('fails the attempt if it throws (case %#)', async (error, attempts) => {
+    ['after the last attempt if it throws an ordinary error', new Error('no'), 3],
+    ['at once if it throws `permanentError()`', permanentError('no'), 1],
+  ])('dead-letters the event %s', async (_, error, attempts) => {
     const shop = open(
       () => {
         throw error

@@ -30,9 +30,11 @@ const throws = (make: () => unknown) => () => {
 const LISTS = ['Successful', 'Failed', 'Entries', 'Responses', 'Items', 'UnprocessedKeys', 'Messages', 'Item', 'Count']
 const listsOf = (list: unknown) => Object.fromEntries(LISTS.map((name) => [name, list]))
 const NONSENSE: ReadonlyArray<readonly [title: string, answer: () => unknown]> = [
-  ...[undefined, null, SECRET, {}, []].map((answer) => [JSON.stringify(answer) ?? 'nothing', () => answer] as const),
+  ...[undefined, null, SECRET, {}, []].map(
+    (answer) => [`returns ${answer === SECRET ? 'a string' : JSON.stringify(answer)}`, () => answer] as const,
+  ),
   ...[null, [], [null, null, null], ['0', '1', '2'], [{}, {}, {}], {}, 5].map(
-    (list) => [`${JSON.stringify(list)} in every list field`, () => listsOf(list)] as const,
+    (list) => [`returns ${JSON.stringify(list)} in place of each list in its response`, () => listsOf(list)] as const,
   ),
   ...THROWN.map(([title, make]) => [`throws ${title}`, throws(make)] as const),
 ]
@@ -53,7 +55,7 @@ const statusesOf = async (publisher: Publisher) => {
 }
 const FAILED = ['failed', 'failed', 'failed']
 
-describe.each(NONSENSE)('when an AWS client misbehaves (result: %s),', (_, answer) => {
+describe.each(NONSENSE)('when an AWS client %s,', (_, answer) => {
   it('the SQS and EventBridge publishers report every message as failed', proves('entry-refused-in-200'), async () => {
     expect(await statusesOf(createSqsPublisher({ client: clientOf(answer), queueUrl }))).toEqual(FAILED)
     const isThere: Answer = (command) => (command.constructor.name === 'DescribeEventBusCommand' ? {} : answer())
@@ -61,7 +63,7 @@ describe.each(NONSENSE)('when an AWS client misbehaves (result: %s),', (_, answe
       expect(await statusesOf(createEventBridgePublisher({ client, busName: 'bus' }))).toEqual(FAILED)
   })
 
-  it("the consumer's SQS adapter does not report its receipt handles as invalid", async () => {
+  it('the consumer does not conclude that its SQS receipt handles are invalid', async () => {
     const queue = createSqsQueue({ client: clientOf(answer), queueUrl, deadLetterQueueUrl })
     const outcomes = await queue.setVisibility(
       '',
@@ -73,7 +75,7 @@ describe.each(NONSENSE)('when an AWS client misbehaves (result: %s),', (_, answe
     expect(textOf([await queue.deadLetter(copy)])).not.toContain(SECRET)
   })
 
-  it('the ledger returns `unavailable` for every lock that DynamoDB did not confirm', async () => {
+  it('the ledger reports each unconfirmed claim on an event as `unavailable`', async () => {
     const ledger = createLedger({ client: clientOf(answer), tableName: 'ledger', clock: testClock() })
     const backoff = { firstSeconds: 5, capSeconds: 300 }
     const claim = { name: 'shop/rerun', round: 1, lease: 2e12, alone: false, maxAttempts: 8, backoff }
@@ -161,14 +163,31 @@ describe('a transaction', () => {
   )
 
   const withCode = (Code: unknown, Item?: unknown) => [{ Code, Item }]
-  it.each<[code: string, reasons: readonly unknown[], message?: unknown]>([
-    ['TRANSACTION_BUSY', [undefined, null, { length: 1 }, [], [null], ['ConditionalCheckFailed']]],
-    ['TRANSACTION_BUSY', [[{ Code: 'None' }, { Code: 'None' }], withCode(5), withCode('constructor')]],
-    ['TRANSACTION_BUSY', [withCode('ConditionalCheckFailed', SECRET)]],
-    ['TRANSACTION_BUSY', [undefined], { reasons: [] }],
-    ['EVENT_CONFLICT', [withCode('ConditionalCheckFailed', { body: { S: 5 } })]],
-    ['INVALID_TRANSACTION', [undefined], 'reasons [ValidationError]'],
-  ])('fails with %s for the malformed CancellationReasons %j', async (code, reasons, message = 'x') => {
+  it.each<[code: string, title: string, reasons: readonly unknown[], message?: unknown]>([
+    [
+      'TRANSACTION_BUSY',
+      'are missing, empty or not a list of objects',
+      [undefined, null, { length: 1 }, [], [null], ['ConditionalCheckFailed']],
+    ],
+    [
+      'TRANSACTION_BUSY',
+      'contain no known error code',
+      [[{ Code: 'None' }, { Code: 'None' }], withCode(5), withCode('constructor')],
+    ],
+    ['TRANSACTION_BUSY', 'contain an `Item` that is a string', [withCode('ConditionalCheckFailed', SECRET)]],
+    ['TRANSACTION_BUSY', 'are missing and the error message is not a string', [undefined], { reasons: [] }],
+    [
+      'EVENT_CONFLICT',
+      'contain an existing outbox row with a malformed `body`',
+      [withCode('ConditionalCheckFailed', { body: { S: 5 } })],
+    ],
+    [
+      'INVALID_TRANSACTION',
+      'are missing but the error message names a ValidationError',
+      [undefined],
+      'reasons [ValidationError]',
+    ],
+  ])('fails with %s if the CancellationReasons %s', async (code, _, reasons, message = 'x') => {
     for (const CancellationReasons of reasons) {
       const canceled = { name: 'TransactionCanceledException', CancellationReasons, message }
       expect(await failureOf(() => Object.assign(new Error('x'), canceled))).toMatchObject({ code })

@@ -47,7 +47,7 @@ it.each<[title: string, value: unknown]>([
     'every ASCII character as a property name',
     Object.fromEntries(Array.from({ length: 128 }, (_, n) => [String.fromCharCode(n), n])),
   ],
-])('event data with %s is serialized exactly as by JSON.stringify', proves('json-semantics'), (_, value) => {
+])('serialization matches JSON.stringify for event data with %s', proves('json-semantics'), (_, value) => {
   expect(jsonText(value, 'data')).toBe(JSON.stringify(value))
 })
 
@@ -72,9 +72,9 @@ it.each<[title: string, value: unknown]>([
 
 it.each<[title: string, value: unknown]>([
   ['a getter', Object.defineProperty({}, 'a', { get: fail, enumerable: true })],
-  ['a toJSON', { toJSON: fail }],
+  ['a toJSON method', { toJSON: fail }],
   ['a proxy', untouchable()],
-])('serialization rethrows an error thrown from inside the event data: %s', (_, value) => {
+])('serialization rethrows an error from %s in the event data', (_, value) => {
   expect(() => jsonText(value, 'data')).toThrow(SECRET)
 })
 

@@ -84,7 +84,7 @@ describe('a handler', () => {
 
   it.each<[title: string, make: () => unknown]>([
     ['a thenable that rejects', () => thenable((_, no) => no(SECRET))],
-    ['a thenable whose then cannot be read', () => Object.defineProperty({}, 'then', { get: fail })],
+    ['a thenable whose `then` getter throws', () => Object.defineProperty({}, 'then', { get: fail })],
     ['a promise that rejects with a thenable', () => Promise.reject(thenable(() => {}))],
     ['an object that throws on every property access', untouchable],
   ])('fails if it returns %s', async (_, make) => {

@@ -61,19 +61,19 @@ const ODD_PARTS: ReadonlyArray<[title: string, ...parts: object[]]> = [
   ['a binary `outbox` message attribute', attribute({ dataType: 'Binary', binaryValue: 'AAA=' })],
   ['invalid JSON in the `outbox` message attribute', text('{'), text('['.repeat(DEEP))],
   [
-    'a redrive attribute that names no handlers',
+    'redrive metadata that names no handlers',
     ...[null, {}, [1, ['shop/rerun']], { round: 1, handlers: [] }].map(rerun),
   ],
   [
-    'a malformed handler list in its redrive attribute',
+    'a malformed handler list in its redrive metadata',
     ...['shop/rerun', [{}]].map((handlers) => rerun({ round: 1, handlers })),
   ],
   [
-    'an invalid `round` number in its redrive attribute',
+    'an invalid `round` counter in its redrive metadata',
     ...['1', -1, 2 ** 53, 2 ** 53 - 1].map((round) => rerun({ round, handlers: ['shop/rerun'] })),
   ],
   [
-    'a malformed attempt count and reason in its redrive attribute',
+    'a malformed attempt count and reason in its redrive metadata',
     rerun({ round: 1, handlers: ['shop/rerun'], attempts: {}, reason: 5 }),
   ],
 ]
@@ -132,7 +132,7 @@ describe('an SQS message', () => {
     }
   })
 
-  it.each(ODD_NAMES)('goes to the DLQ if its redrive attribute lists %s', async (_, ...odd) => {
+  it.each(ODD_NAMES)('goes to the DLQ if its redrive metadata lists %s', async (_, ...odd) => {
     for (const handlers of odd) {
       const { hand, handled, deadLetters, store } = kit()
       expect(await hand(recordOf(rerun({ round: 1, handlers })))).toEqual([])
@@ -205,7 +205,7 @@ describe('readMessage', () => {
 
 describe('invoking the consumer', () => {
   it.each([undefined, null, 5, {}, { Records: null }, { Records: SECRET }])(
-    'with the payload %j throws an error saying that an SQS event is expected',
+    'with %j instead of an SQS event throws INVALID_USE',
     async (event) => {
       const { consumer } = kit()
       const context = { getRemainingTimeInMillis: () => FUNCTION_MS }

@@ -83,9 +83,7 @@ it.each(
     transact: outbox.transact,
     collect: outbox.collect,
   }),
-)('a public function throws an OutboxError for invalid arguments: %s', (name, call) =>
-  expectOnly(VALID[name] ?? [], call),
-)
+)('`%s` throws an OutboxError for invalid arguments', (name, call) => expectOnly(VALID[name] ?? [], call))
 
 it('`on` rejects invalid values for each of its arguments with an OutboxError', async () => {
   const run = () => {}

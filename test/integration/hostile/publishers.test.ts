@@ -54,8 +54,8 @@ describe('a faulty custom destination of the relay', () => {
     ['no reason', undefined],
     ['a reason that is not text', { toString: fail }],
     ['an empty reason', ''],
-    ['a reason of a megabyte and control characters', `\u0000\ud800${'x'.repeat(1_000_000)}`],
-  ])('produces dead letters with a short, printable reason when it rejects events with %s', async (_, reason) => {
+    ['a 1 MB reason containing control characters', `\u0000\ud800${'x'.repeat(1_000_000)}`],
+  ])('that refuses events with %s produces dead letters with a short, printable reason', async (_, reason) => {
     const { world, states } = await relayTo({ publish: each({ status: 'refused', reason }) })
     expect(states).toEqual(all('dead'))
     for (const { failure } of world.store.all()) {
@@ -76,7 +76,7 @@ describe('a faulty custom destination of the relay', () => {
     }
   })
 
-  it('still receives every event despite invalid batch limits or surplus results', async () => {
+  it('gets every event even if it declares invalid batch limits or returns too many results', async () => {
     for (const limit of [0, Number.NaN]) {
       const odd = { maxEntries: limit, maxBytes: limit, publish: each(ACCEPTED) }
       expect((await relayTo(odd)).states).toEqual(all('relayed'))

@@ -37,14 +37,11 @@ const IGNORED: ReadonlyArray<[title: string, ...records: unknown[]]> = [
     change({ Keys: { pk: { S: 5 }, sk: { S: {} } }, NewImage: { pk: { S: [] } } }),
   ],
   [
-    'of an item that is not an outbox row',
+    'for an item that is not an outbox row',
     recordOf({ id: { S: 'customer-1' }, pk: { S: 'a' }, sk: { S: 'b' }, shard: { N: '3' } }),
     recordOf({ pk: { S: 'a' }, email: { S: 'x' } }),
   ],
-  [
-    'of a row that TTL has deleted',
-    streamRecord({ eventName: 'REMOVE', oldImage: unorderedRow('odd') as never, ttl: true }),
-  ],
+  ['for a TTL deletion', streamRecord({ eventName: 'REMOVE', oldImage: unorderedRow('odd') as never, ttl: true })],
 ]
 
 /** Partly malformed stream records that still identify an outbox row. The relay must send that row exactly once. */
@@ -63,31 +60,23 @@ const TAKEN: ReadonlyArray<[title: string, ...records: StreamRecord[]]> = [
 ]
 
 describe('a DynamoDB stream record', () => {
-  it.each(IGNORED)(
-    'is ignored by the relay if it is malformed or irrelevant: a record %s',
-    proves('poison-record'),
-    async (_, ...odd) => {
-      const world = createRelayWorld()
-      world.store.put(GOOD)
-      expect(await world.relayRecords([...(odd as StreamRecord[]), recordOf(GOOD)])).toEqual([])
-      expect(world.queue.delivered).toHaveLength(1)
-      expect(stateOf(world.store.get(keyOfRow(GOOD)))).toBe('relayed')
-    },
-  )
+  it.each(IGNORED)('%s is ignored by the relay', proves('poison-record'), async (_, ...odd) => {
+    const world = createRelayWorld()
+    world.store.put(GOOD)
+    expect(await world.relayRecords([...(odd as StreamRecord[]), recordOf(GOOD)])).toEqual([])
+    expect(world.queue.delivered).toHaveLength(1)
+    expect(stateOf(world.store.get(keyOfRow(GOOD)))).toBe('relayed')
+  })
 
-  it.each(TAKEN)(
-    'is relayed exactly once if it still identifies an outbox row: a record %s',
-    proves('hint-before-row'),
-    async (_, ...odd) => {
-      for (const record of odd) {
-        const world = createRelayWorld()
-        world.store.put(unorderedRow('odd'))
-        expect(await world.relayRecords([record, record, record])).toEqual([])
-        expect(world.queue.accepted).toHaveLength(1)
-        expect(stateOf(world.store.get(keyOfRow(unorderedRow('odd'))))).toBe('relayed')
-      }
-    },
-  )
+  it.each(TAKEN)('%s is relayed exactly once', proves('hint-before-row'), async (_, ...odd) => {
+    for (const record of odd) {
+      const world = createRelayWorld()
+      world.store.put(unorderedRow('odd'))
+      expect(await world.relayRecords([record, record, record])).toEqual([])
+      expect(world.queue.accepted).toHaveLength(1)
+      expect(stateOf(world.store.get(keyOfRow(unorderedRow('odd'))))).toBe('relayed')
+    }
+  })
 
   it("from a different outbox table causes no write to the relay's table", async () => {
     const world = createRelayWorld()

@@ -32,21 +32,52 @@ const foreign = (pk: string, sk: string, extra: Record<string, Attribute | undef
   row({ pk, sk }, { extra: { id: undefined, v: undefined, created: undefined, due: undefined, ...extra } })
 
 /**
- * Malformed rows that can never be sent. Each entry starts with the attribute that the dead letter's reason must
- * mention.
+ * Malformed rows that can never be sent. Each entry has a title, and then the attribute that the dead letter's reason
+ * must mention.
  */
-const MALFORMED: ReadonlyArray<[names: string, ...images: RowImage[]]> = [
-  ['`body`', ...[undefined, text(''), { B: new Uint8Array(3) }].map((body) => odd({ body }))],
-  ['`body`', ...[{ M: { a: text('x') } }, number('5'), { NULL: true }].map((body) => odd({ body }))],
-  ['`region`', odd({ region: undefined }), odd({ region: number('1') })],
-  ['`v`', ...[text('1'), ...['0', '-1', '1.5'].map(number)].map((v) => odd({ v }))],
-  ['`type`', odd({ type: { B: new Uint8Array(3) } })],
-  ['`accepted`', odd({ accepted: { L: [text('queue')] } }), odd({ accepted: { NS: ['1'] } })],
-  ['`redrives`', ...[text('1'), number('-1'), number('1e300')].map((redrives) => odd({ redrives }))],
-  ['`shard`', unorderedRow('odd', { shard: 'p#64' }), unorderedRow('odd', { shard: 'p#00 ' })],
-  ['key', ...['X#shop/odd', 'K#/odd', 'K#shop/', 'K#größe/odd', 'K#shop/\n'].map((pk) => keyed(pk))],
-  ['key', keyed('K#shop/odd', '--'), keyed(`K#shop/${'x'.repeat(1000)}`)],
-  ['key', keyed('K#shop/order-1\t5')],
+const MALFORMED: ReadonlyArray<[title: string, names: string, ...images: RowImage[]]> = [
+  [
+    'a missing, empty or binary `body`',
+    '`body`',
+    ...[undefined, text(''), { B: new Uint8Array(3) }].map((body) => odd({ body })),
+  ],
+  [
+    'a map, a number or NULL as its `body`',
+    '`body`',
+    ...[{ M: { a: text('x') } }, number('5'), { NULL: true }].map((body) => odd({ body })),
+  ],
+  ['a missing or invalid `region`', '`region`', odd({ region: undefined }), odd({ region: number('1') })],
+  ['an invalid format version `v`', '`v`', ...[text('1'), ...['0', '-1', '1.5'].map(number)].map((v) => odd({ v }))],
+  ['an invalid event `type`', '`type`', odd({ type: { B: new Uint8Array(3) } })],
+  [
+    'an invalid set of destinations in `accepted`',
+    '`accepted`',
+    odd({ accepted: { L: [text('queue')] } }),
+    odd({ accepted: { NS: ['1'] } }),
+  ],
+  [
+    'an invalid `redrives` count',
+    '`redrives`',
+    ...[text('1'), number('-1'), number('1e300')].map((redrives) => odd({ redrives })),
+  ],
+  [
+    'an invalid GSI partition key `shard`',
+    '`shard`',
+    unorderedRow('odd', { shard: 'p#64' }),
+    unorderedRow('odd', { shard: 'p#00 ' }),
+  ],
+  [
+    'a malformed partition key',
+    'key',
+    ...['X#shop/odd', 'K#/odd', 'K#shop/', 'K#größe/odd', 'K#shop/\n'].map((pk) => keyed(pk)),
+  ],
+  [
+    'an invalid sort key or an overlong partition key',
+    'key',
+    keyed('K#shop/odd', '--'),
+    keyed(`K#shop/${'x'.repeat(1000)}`),
+  ],
+  ['a tab in its partition key', 'key', keyed('K#shop/order-1\t5')],
 ]
 
 /** Rows written by other programs (they have no format version `v`), each with its expected deduplication id. */
@@ -66,7 +97,7 @@ const FOREIGN: ReadonlyArray<readonly [title: string, image: RowImage, id: strin
     sha256('a|b'),
   ],
   [
-    'a `rerun` attribute that SQS would reject',
+    'redrive metadata that SQS would reject',
     foreign('a', 'b', { rerun: { S: '\u0000ü'.repeat(130_000) } }),
     sha256('a|b'),
   ],
@@ -98,9 +129,9 @@ describe.each(['stream', 'sweeper'] as const)('an outbox row found through the %
   }
 
   it.each(MALFORMED)(
-    'is not sent, and does not block other rows, if it has an invalid %s',
+    'is skipped without blocking other rows if it has %s',
     proves('undecodable-row'),
-    async (name, ...images) => {
+    async (_, name, ...images) => {
       for (const image of images) {
         const world = await relayed(image, GOOD)
         expect(world.queue.delivered).toMatchObject([{ deduplicationId: GOOD_ID }])
@@ -153,11 +184,11 @@ describe.each(['stream', 'sweeper'] as const)('an outbox row found through the %
 })
 
 it.each([
-  ['between two of its rows', (n: number) => `0000000000000001${n}`],
-  ['before its first row', (n: number) => `0000000000000000${n}`],
-  ['after its last row', (n: number) => `9${n}`],
+  ['between two events', (n: number) => `0000000000000001${n}`],
+  ['before the first event', (n: number) => `0000000000000000${n}`],
+  ['after the last event', (n: number) => `9${n}`],
   ['whose sort keys are as long as a sequence number', (n: number) => `00000000000000${n}x`.slice(-16)],
-])("the sweeper still sends a group's events if the partition holds 60 unrelated items %s", async (_, sk) => {
+])("the sweeper sends a group's events even if their partition has many unrelated items %s", async (_, sk) => {
   const world = createRelayWorld()
   for (let n = 10; n < 70; n++) world.store.put(foreign('G#shop/g', sk(n)))
   const rows = [relayedRow(orderedRow('g', 1)), orderedRow('g', 2)]
@@ -169,21 +200,21 @@ it.each([
 })
 
 describe('an outbox row without the GSI sort key `due`', () => {
-  it.each(['its mark failed', 'no queue accepted it'])(
-    'is given a `due` value so that the sweeper can retry it (reason: %s)',
-    async (reason) => {
-      const world = createRelayWorld()
-      const image = foreign('a', 'b')
-      if (reason === 'its mark failed') world.store.disturbMarks('failed')
-      else world.queue.fails = ({ deduplicationId }) => (deduplicationId === GOOD_ID ? undefined : 'busy')
-      expect(await world.relay([image, GOOD])).toEqual([])
-      expect(statesIn(world, [image, GOOD])).toEqual(['pending', 'relayed'])
-      world.queue.fails = () => undefined
-      await sweepLater(world)
-      expect(statesIn(world, [image])).toEqual(['relayed'])
-      expect(world.counts.get('leftToSweeper')).toBe(1)
-    },
-  )
+  it.each([
+    ['cannot mark it as sent', 'its mark failed'],
+    ['cannot send it', 'no queue accepted it'],
+  ])('is retried by the sweeper if the relay %s', async (_, reason) => {
+    const world = createRelayWorld()
+    const image = foreign('a', 'b')
+    if (reason === 'its mark failed') world.store.disturbMarks('failed')
+    else world.queue.fails = ({ deduplicationId }) => (deduplicationId === GOOD_ID ? undefined : 'busy')
+    expect(await world.relay([image, GOOD])).toEqual([])
+    expect(statesIn(world, [image, GOOD])).toEqual(['pending', 'relayed'])
+    world.queue.fails = () => undefined
+    await sweepLater(world)
+    expect(statesIn(world, [image])).toEqual(['relayed'])
+    expect(world.counts.get('leftToSweeper')).toBe(1)
+  })
 
   it('becomes a batch item failure if the relay cannot update the row', async () => {
     const world = createRelayWorld()
@@ -196,7 +227,7 @@ describe('an outbox row without the GSI sort key `due`', () => {
 describe('the outbox row parser `readRow`', () => {
   const regions = new Set([REGION])
 
-  it('neither throws nor returns a row that SQS would reject, given arbitrary items', () => {
+  it('accepts only rows that are valid for SQS, and never throws on arbitrary items', () => {
     const attribute = fc.oneof(
       json,
       fc.constant(undefined),

@@ -191,23 +191,42 @@ const WARNS = [
   'fromOutboxAttributes',
 ]
 
+/** For test titles: where a function's second entry in `ARGUMENTS` puts the unknown option. */
+const SECOND_PLACE: Record<string, string> = {
+  on: 'inside `backoff`',
+  createRelay: 'inside a route',
+  readStatus: 'inside `consumers`',
+  listDeadLetters: 'inside `select`',
+  redrive: 'inside `select`',
+  showEvent: 'in the event reference',
+  showGroup: 'in the group reference',
+  forget: 'in the event reference',
+  redriveMessage: 'in the second argument',
+  TransactionalOutbox: 'inside `alarms`',
+}
+
 const CALLS = [
   ...exported.flatMap(([name, value]) =>
     (ARGUMENTS[name] ?? [[odd]]).map((args, n) => ({
       name: n === 0 ? name : `${name} ${n}`,
+      title: n === 0 ? `\`${name}\`` : `\`${name}\` ${SECOND_PLACE[name]}`,
       call: async () => (/^[A-Z]/.test(name) ? Reflect.construct(value, args) : value(...args)),
     })),
   ),
-  ...METHODS.map(([name, method, ...args]) => ({ name, call: async () => method(...(args as never[])) })),
+  ...METHODS.map(([name, method, ...args]) => ({
+    name,
+    title: name.replace(/^\S+/, '`$&`'),
+    call: async () => method(...(args as never[])),
+  })),
 ]
 
 describe('an unknown option', () => {
-  it.each(CALLS.filter(({ name }) => !WARNS.includes(name)))('is rejected by $name', async ({ call }) => {
+  it.each(CALLS.filter(({ name }) => !WARNS.includes(name)))('is rejected by $title', async ({ call }) => {
     await expect(call()).rejects.toMatchObject(REFUSAL)
   })
 
   it.each(CALLS.filter(({ name }) => WARNS.includes(name)))(
-    'is ignored with one warning by $name',
+    'is ignored with one warning by $title',
     async ({ call }) => {
       const warn = vi.spyOn(console, 'warn').mockReturnValue()
       onTestFinished(() => warn.mockRestore())

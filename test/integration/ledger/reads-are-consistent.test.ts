@@ -37,7 +37,7 @@ it('a group stays blocked by its dead letter when a ledger read is throttled', a
   expect([shop.done, await shop.listed()]).toEqual([[], ['1 dead', '2 parked']])
 })
 
-it("a handler's error is not stored for an erased event, even if the erasure check is throttled", async () => {
+it('a consumer stores no error message for an event that `forget` erased, even if ledger reads are throttled', async () => {
   const shop = openWiredShop({ handler: { maxAttempts: 8 } })
   await shop.write({ key: 'k' })
   await shop.relayPending()

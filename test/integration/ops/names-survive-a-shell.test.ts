@@ -25,7 +25,7 @@ it('shellWord quotes any name so that it round-trips through bash', () => {
 })
 
 it.each(['shop', '-shop', "-it's -- $(here)", '-a\n\\ -- b'])(
-  '--region stays a flag when added to a suggested command with the argument %j',
+  'a suggested CLI command keeps `--region` as a flag next to the positional argument %j',
   (name) => {
     const line = inSystem(commandLine('show', [name], { group: `a -- ${name}`, key: name }), ' --region r')
     const words = execFileSync('bash', ['-c', `printf '%s\\0' ${line}`], { encoding: 'utf8' }).split('\0')

@@ -21,9 +21,9 @@ describe('the out-of-order warning of `redrive`', () => {
   }
 
   it.each([
-    ['group not blocked', {}, 'yes'],
-    ['group blocked', HOLD, undefined],
-  ])('is shown only if a later, unsent event can run first (%s)', async (_, options, warning) => {
+    ['is shown if a later event of the group is unsent and could run first', {}, 'yes'],
+    ["is omitted if the dead letter blocks its group's later events", HOLD, undefined],
+  ])('%s', async (_, options, warning) => {
     const shop = openWiredShop(options)
     await shop.order([1], 'g')
     await shop.write({ type: 'other', group: 'g' })
@@ -131,9 +131,9 @@ describe('a dead letter from a polling worker', () => {
   const statesIn = ({ rows }: WiredShop) => rows.items().flatMap(({ closed, status }) => closed?.S ?? status?.S ?? [])
 
   it.each([
-    ['before', refused('Error')],
-    ['after', unanswered],
-  ])('is fully discarded when `discard` is rerun after a failure (%s a request took effect)', async (_, trouble) => {
+    ['fails', refused('Error')],
+    ['loses its response', unanswered],
+  ])('is fully discarded by rerunning `discard` after an AWS request %s', async (_, trouble) => {
     await atEachRequest(
       () => openWithDeadRow('pay', 'mail'),
       ({ operator }) => operator,
@@ -208,7 +208,7 @@ describe('a dead letter from a polling worker', () => {
 })
 
 describe('`forget`', () => {
-  it('with `undelivered` prevents a queued event from being handled', async () => {
+  it('--undelivered prevents a queued event from being handled', async () => {
     const shop = openWiredShop()
     shop.fix()
     await shop.write({ key: '1', data: 'secret' })
@@ -220,7 +220,7 @@ describe('`forget`', () => {
     expect(shop.search('secret')).toEqual([])
   })
 
-  it('costs the consumer only one extra ledger read per delayed batch', async () => {
+  it('needs only one extra ledger read in the consumer to check a delayed batch for erased events', async () => {
     const shop = openWiredShop()
     shop.fix()
     for (const id of ['1', '2', '3']) shop.send(foreign('/a', id))
@@ -229,7 +229,7 @@ describe('`forget`', () => {
     expect(shop.consumer.requests.filter(asks('BatchGetItem'))).toHaveLength(2)
   })
 
-  it("still lets another source's event with the same id be handled", async () => {
+  it("does not cancel another source's event that has the same id", async () => {
     const shop = openWiredShop({ handler: { maxAttempts: 2 } })
     const id = shop.clock.id()
     for (const source of ['/a', '/b']) {

@@ -67,7 +67,7 @@ describe('stopping a fan-out with `discardRelated`', () => {
     })
   })
 
-  it('remembers the discard of a scheduled event until 30 days after the event is due', async () => {
+  it('keeps a scheduled event marked as discarded until 30 days after its due time', async () => {
     const world = openFanOut({ pages: 1, mail: () => ({ deliverAt: new Date(world.shop.clock.now() + 200 * DAY) }) })
     const id = await world.start()
     expect(await world.totals(id)).toMatchObject({ unfinished: 5, outbox: { scheduled: 5 } })
@@ -77,7 +77,7 @@ describe('stopping a fan-out with `discardRelated`', () => {
     expect(days).toEqual(Array(5).fill(230))
   })
 
-  it('also discards follow-up events that are committed in the meantime', async () => {
+  it('also discards follow-up events that are committed while the command runs', async () => {
     const world = openFanOut()
     const { shop } = world
     world.beforePage = (page) => page === 1 && later()
@@ -114,7 +114,7 @@ describe('stopping a fan-out with `discardRelated`', () => {
     expect(world.started).toEqual(['reset'])
   })
 
-  it("never lets the fan-out's blocked events run, even if the command is interrupted and rerun", async () => {
+  it('never lets events that wait behind a dead letter run, even if the command is interrupted', async () => {
     await atEachRequest(
       openHeld,
       ({ shop }) => shop.operator,
@@ -132,24 +132,24 @@ describe('stopping a fan-out with `discardRelated`', () => {
     )
   })
 
-  it.each(['dead', 'redriven'])(
-    'keeps a blocked group blocked if the discard fails partway (first event: %s)',
-    async (state) => {
-      const world = openFanOut({ pages: 1, perPage: 30, send: { onDeadLetter: 'hold' }, mail: () => ({ group: 'g' }) })
-      const { shop } = world
-      world.onSend = broken
-      const id = await world.start()
-      await shop.run()
-      const [head] = (await listDeadLetters(shop.direct)).items.filter(({ key }) => key === 'a/0')
-      if (state === 'redriven') await redrive(shop.direct, { select: { ids: [head?.id ?? ''] }, ...ANN })
-      const [last] = (await listDeadLetters(shop.direct)).items.filter(({ key }) => key === 'a/29')
-      shop.operator.once(asks('TransactWrite', last?.id ?? ''), refused('AccessDeniedException'))
-      await expect(world.stop(id)).rejects.toThrow()
-      await world.start('b')
-      await shop.run(HOUR)
-      expect(new Set(world.started)).toEqual(new Set(['a/0']))
-    },
-  )
+  it.each([
+    ['a dead letter', 'dead'],
+    ['a redriven dead letter', 'redriven'],
+  ])('keeps events waiting behind %s if the command fails partway', async (_, state) => {
+    const world = openFanOut({ pages: 1, perPage: 30, send: { onDeadLetter: 'hold' }, mail: () => ({ group: 'g' }) })
+    const { shop } = world
+    world.onSend = broken
+    const id = await world.start()
+    await shop.run()
+    const [head] = (await listDeadLetters(shop.direct)).items.filter(({ key }) => key === 'a/0')
+    if (state === 'redriven') await redrive(shop.direct, { select: { ids: [head?.id ?? ''] }, ...ANN })
+    const [last] = (await listDeadLetters(shop.direct)).items.filter(({ key }) => key === 'a/29')
+    shop.operator.once(asks('TransactWrite', last?.id ?? ''), refused('AccessDeniedException'))
+    await expect(world.stop(id)).rejects.toThrow()
+    await world.start('b')
+    await shop.run(HOUR)
+    expect(new Set(world.started)).toEqual(new Set(['a/0']))
+  })
 
   it('discards events only for the selected handler', async () => {
     const world = openFanOut({ audit: true })
@@ -200,7 +200,7 @@ describe('stopping a fan-out with `discardRelated`', () => {
     expect(await verify(world.shop.system, { onEstimate: () => true })).toMatchObject({ ok: true })
   })
 
-  it("does not stop `forget` from reporting a crashed handler's queued message", async () => {
+  it('lets `forget` report a discarded event that a handler crash left in the queue', async () => {
     const world = openFanOut({ pages: 1, perPage: 1 })
     const { shop } = world
     const id = await world.start()
@@ -214,7 +214,7 @@ describe('stopping a fan-out with `discardRelated`', () => {
     )
   })
 
-  it('also discards a follow-up event that is still queued after `forget` has erased it', async () => {
+  it('also discards a queued follow-up event that `forget` has already erased', async () => {
     const world = openFanOut({ pages: 1 })
     const id = await world.start()
     await world.shop.relayPending()
@@ -224,7 +224,7 @@ describe('stopping a fan-out with `discardRelated`', () => {
     expect(world.started).toEqual([])
   })
 
-  it('also discards a second-level follow-up event that is committed in the meantime', async () => {
+  it('also discards an indirect follow-up event that is committed while the command runs', async () => {
     const sent: unknown[] = []
     const writes = (from: string, type: string, isPaged: boolean) =>
       on(from, type, (_, ctx) =>
@@ -298,7 +298,7 @@ describe('stopping a fan-out with `discardRelated`', () => {
     expect(started).toEqual([1])
   })
 
-  it('returns `stopped: false` if an older relay did not record the destinations', async () => {
+  it('returns `stopped: false` if an older release of the relay did not record where it sent the events', async () => {
     const { shop, start, stop } = openFanOut({ pages: 1 })
     const id = await start()
     await shop.relayPending()
@@ -339,7 +339,7 @@ describe('stopping a fan-out with `discardRelated`', () => {
     expect([result.stopped, result.rows, texted]).toEqual([true, 5, []])
   })
 
-  it('returns `stopped: false` if events remain after five passes', async () => {
+  it('gives up with `stopped: false` if events remain after five tries to discard them', async () => {
     const world = openFanOut({ pages: 1 })
     const { rows, operator } = world.shop
     const id = await world.start()
@@ -450,7 +450,7 @@ it('`discard --retrying` reports how many queued messages it could not discard',
   expect(summary).toMatchObject({ done: 2, onlyQueued: [{ consumer: 'c', messages: 18 }] })
 })
 
-it('`walkAllEffects` reports an incomplete result if the follow-up events exceed the given maximum', async () => {
+it('the search for follow-up events reports an incomplete result if there are more than its limit', async () => {
   const world = openFanOut()
   const id = await world.start()
   const system = checkSystem('test', world.shop.system)
@@ -488,7 +488,7 @@ describe('`verify` after a fan-out was discarded', () => {
     expect([sent, events, (await totals(id))?.unfinished]).toEqual([['reset'], [], 0])
   })
 
-  it('still reports lost events for a handler that was excluded from the discard', async () => {
+  it('reports lost events for a handler that was excluded from the discard', async () => {
     const { shop, start, stop } = openFanOut({ audit: true, pages: 1 })
     await stop(await start(), { handler: 'c/send' })
     await shop.relayPending()

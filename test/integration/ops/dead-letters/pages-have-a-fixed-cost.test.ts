@@ -6,7 +6,7 @@ import { asks, createWire } from '../../../support/wire.ts'
 import { openWiredShop } from '../../../support/wired-shop.ts'
 
 it.each([20, 160])(
-  '`listDeadLetters` needs at most 16 DynamoDB requests per page, regardless of the total: %i dead letters',
+  '`listDeadLetters` needs at most 16 DynamoDB requests per page when there are %i dead letters',
   async (total) => {
     const shop = openWiredShop()
     for (const n of upTo(total)) shop.send(bodyFor({ source: 'shop', key: `k${n}` }))

@@ -33,28 +33,28 @@ const dropRow = (shop: WiredShop, id: string): Promise<unknown> =>
   shop.direct.dynamo.send(new DeleteItemCommand({ TableName: 'ledger-c', Key: { pk: { S: id }, sk: { S: 'c/pay' } } }))
 
 describe('`discard`', () => {
-  it.for([{}, { withoutLetters: true }])(
-    '--all skips redriven dead letters that have not run yet (setup: %j)',
-    async (options) => {
-      const shop = openWiredShop(options)
-      const ids = await shop.order(upTo(10))
-      shop.fix()
-      // If the ledger stores no messages, discard can find a redriven event only through its DLQ message. So make
-      // deleting that message fail.
-      const restore = options.withoutLetters && shop.operator.always(asks('DeleteMessage'), entriesRefused)
-      await redrive(shop.system, named(...ids.slice(1)))
-      if (restore) restore()
-      const { items } = await listDeadLetters(shop.system)
-      expect(items.filter(({ state = 'dead', redriven }) => state === 'dead' && redriven)).toHaveLength(9)
+  it.each<[title: string, options: { withoutLetters?: boolean }]>([
+    ['stored in the ledger and the DLQ', {}],
+    ['stored only in the DLQ', { withoutLetters: true }],
+  ])('--all skips dead letters %s that were just redriven', async (_, options) => {
+    const shop = openWiredShop(options)
+    const ids = await shop.order(upTo(10))
+    shop.fix()
+    // If the ledger stores no messages, discard can find a redriven event only through its DLQ message. So make
+    // deleting that message fail.
+    const restore = options.withoutLetters && shop.operator.always(asks('DeleteMessage'), entriesRefused)
+    await redrive(shop.system, named(...ids.slice(1)))
+    if (restore) restore()
+    const { items } = await listDeadLetters(shop.system)
+    expect(items.filter(({ state = 'dead', redriven }) => state === 'dead' && redriven)).toHaveLength(9)
 
-      const counts = { left: 9, kept: 0, counts: { 'c/pay': { dead: 1 } }, spared: { 'c/pay': { redriven: 9 } } }
-      expect(await discard(shop.system, { ...ALL, dryRun: true })).toMatchObject({ ...counts, planned: 1 })
-      expect(await discard(shop.system, ALL)).toMatchObject({ ...counts, done: 1 })
-      await shop.run()
-      expect(shop.done).toHaveLength(9)
-      expect(await shop.listed()).toEqual([])
-    },
-  )
+    const counts = { left: 9, kept: 0, counts: { 'c/pay': { dead: 1 } }, spared: { 'c/pay': { redriven: 9 } } }
+    expect(await discard(shop.system, { ...ALL, dryRun: true })).toMatchObject({ ...counts, planned: 1 })
+    expect(await discard(shop.system, ALL)).toMatchObject({ ...counts, done: 1 })
+    await shop.run()
+    expect(shop.done).toHaveLength(9)
+    expect(await shop.listed()).toEqual([])
+  })
 
   it('--all skips a redriven dead letter that is still retrying', async () => {
     const shop = openWiredShop({ handler: { maxAttempts: 2 } })
@@ -67,8 +67,8 @@ describe('`discard`', () => {
     expect(await discard(shop.system, ALL)).toMatchObject({ done: 1, left: 0 })
   })
 
-  it.for(['with the retrying option', 'by its id'])(
-    'drops a redriven dead letter that is selected explicitly: %s',
+  it.for(['with the `retrying` option', 'by its id'])(
+    'drops a redriven dead letter that is selected %s',
     async (how) => {
       const shop = openWiredShop()
       const [id] = await shop.order([1])
@@ -81,27 +81,28 @@ describe('`discard`', () => {
     },
   )
 
-  it.for(['a letter', 'only a copy', 'a letter without a row'])(
-    '--all skips a dead letter that is redriven concurrently (stored as: %s)',
-    async (kind) => {
-      const shop = openWiredShop({ withoutLetters: kind === 'only a copy' })
-      const [id] = await shop.order([1])
-      if (kind === 'a letter without a row') await dropRow(shop, id)
-      shop.fix()
-      const other = async () => {
-        // While the discard is suspended, let the DLQ message's visibility timeout expire so that the redrive can receive
-        // it.
-        shop.skip(3 * MINUTE)
-        expect(await redrive(shop.direct, named(id))).toMatchObject({ done: 1 })
-      }
-      shop.operator.once(asks('TransactWrite'), precededBy(other))
-      expect(await discard(shop.system, ALL)).toMatchObject({ done: 0, left: 1 })
-      await shop.run()
-      expect(shop.done).toEqual(['pay 1'])
-    },
-  )
+  it.for([
+    ['stored in the ledger and the DLQ', 'a letter'],
+    ['stored only in the DLQ', 'only a copy'],
+    ['whose ledger row is missing', 'a letter without a row'],
+  ] as const)('--all skips a concurrently redriven dead letter %s', async ([, kind]) => {
+    const shop = openWiredShop({ withoutLetters: kind === 'only a copy' })
+    const [id] = await shop.order([1])
+    if (kind === 'a letter without a row') await dropRow(shop, id)
+    shop.fix()
+    const other = async () => {
+      // While the discard is suspended, let the DLQ message's visibility timeout expire so that the redrive can receive
+      // it.
+      shop.skip(3 * MINUTE)
+      expect(await redrive(shop.direct, named(id))).toMatchObject({ done: 1 })
+    }
+    shop.operator.once(asks('TransactWrite'), precededBy(other))
+    expect(await discard(shop.system, ALL)).toMatchObject({ done: 0, left: 1 })
+    await shop.run()
+    expect(shop.done).toEqual(['pay 1'])
+  })
 
-  it('skips a dead letter whose error has changed since it matched the error filter', async () => {
+  it('by error message skips a dead letter that concurrently fails again with a different error', async () => {
     const shop = openWiredShop()
     const [id] = await shop.order([1])
     const other = async () => {
@@ -163,7 +164,7 @@ describe('`redrive`', () => {
     expect(shop.queue.receive(1)).toEqual([])
   })
 
-  it('removes the "redriven" mark again when SQS rejects the send', async () => {
+  it('does not leave a dead letter marked as redriven if SQS rejects the message', async () => {
     const shop = openWiredShop()
     const [, , sent] = await shop.order([1, 2, 3], 'g')
     await redrive(shop.system, named(sent))
@@ -233,9 +234,12 @@ describe('`discard` of an event with two handlers', () => {
     expect(stateOf(await rowOf(shop, id, 'c/mail'))).toBe('parked')
   })
 
-  it.for([{ handler: 'c/mail' }, { parked: true }])(
-    'also drops the event for the handler that has not run yet, given %j',
-    async ({ handler, parked }) => {
+  it.for<[title: string, options: { handler?: string; parked?: boolean }]>([
+    ['the `handler` filter names that handler', { handler: 'c/mail' }],
+    ['the `parked` option is set', { parked: true }],
+  ])(
+    'drops the event for the handler that is blocked by an earlier dead letter if %s',
+    async ([, { handler, parked }]) => {
       const { shop, id } = await open()
       await discard(shop.system, named(id))
       const options = { ...WHY, select: { ids: [id], ...(handler && { handler }) }, ...(parked && { parked }) }
@@ -243,7 +247,7 @@ describe('`discard` of an event with two handlers', () => {
     },
   )
 
-  it('needs only the id if the event just waits behind another dead letter', async () => {
+  it('drops the event by id alone if it has not failed but waits behind a dead letter', async () => {
     const shop = openWiredShop({ ...HOLD, names: ['pay', 'mail'] })
     const [, id] = await shop.order([1, 2], 'g')
     await discard(shop.system, { ...WHY, select: { ids: [id], handler: 'c/pay' } })
@@ -265,7 +269,7 @@ describe('discarding a dead letter', () => {
     expect(shop.done).toEqual([])
   })
 
-  it('left by a failed replay does not cancel a newer replay', async () => {
+  it('that a failed replay created does not cancel a newer replay', async () => {
     const shop = openWiredShop()
     shop.fix()
     const [id] = await shop.order([1])
@@ -282,7 +286,7 @@ describe('discarding a dead letter', () => {
     expect(shop.done).toEqual(['pay 1', 'pay 1'])
   })
 
-  it('does not block a later event that gets the same legacy hashed id', async () => {
+  it('does not block a later event with the same id, which older releases derived from the key', async () => {
     const shop = openWiredShop()
     const row = await rowOf(shop, (await shop.order([1]))[0])
     const hashed = row && { ...row, id: hashedId('shop', '1'), round: 500 }
@@ -290,28 +294,28 @@ describe('discarding a dead letter', () => {
     expect(change?.set['round']).toBe(501)
   })
 
-  it.for(['c', 'TheConstruct'])(
-    'stops `replay --missing` from resending an event that SQS moved to the DLQ (consumer name: %s)',
-    async (name) => {
-      const shop = openWiredShop()
-      shop.fix()
-      await shop.order([1])
-      await shop.write({ key: '2' })
-      await shop.relayPending()
-      for (const { body, groupId, handle = '' } of shop.queue.receive(1)) {
-        shop.deadLetters.accept({ MessageBody: body, MessageGroupId: groupId, MessageDeduplicationId: 'moved' })
-        shop.queue.delete(handle)
-      }
-      const system = { ...shop.system, consumers: shop.system.consumers.map((one) => ({ ...one, name })) }
-      shop.operator.once(asks('TransactWrite'), refused())
-      await expect(discard(system, ALL), 'the message stays until the row is written').rejects.toThrow()
-      expect(await discard(system, ALL)).toMatchObject({ done: 1, counts: { sqs: { dead: 1 } } })
-      shop.skip(HOUR)
-      expect(await replay(shop.system, { ...REPLAY, missing: true })).toMatchObject({ replayed: 0 })
-      await shop.run()
-      expect(shop.done).toEqual(['pay 1'])
-    },
-  )
+  it.for([
+    ['', 'c'],
+    [', even if the consumer is configured under another name', 'TheConstruct'],
+  ] as const)('that SQS moved to the DLQ stops `replay --missing` from resending it%s', async ([, name]) => {
+    const shop = openWiredShop()
+    shop.fix()
+    await shop.order([1])
+    await shop.write({ key: '2' })
+    await shop.relayPending()
+    for (const { body, groupId, handle = '' } of shop.queue.receive(1)) {
+      shop.deadLetters.accept({ MessageBody: body, MessageGroupId: groupId, MessageDeduplicationId: 'moved' })
+      shop.queue.delete(handle)
+    }
+    const system = { ...shop.system, consumers: shop.system.consumers.map((one) => ({ ...one, name })) }
+    shop.operator.once(asks('TransactWrite'), refused())
+    await expect(discard(system, ALL), 'the message stays until the row is written').rejects.toThrow()
+    expect(await discard(system, ALL)).toMatchObject({ done: 1, counts: { sqs: { dead: 1 } } })
+    shop.skip(HOUR)
+    expect(await replay(shop.system, { ...REPLAY, missing: true })).toMatchObject({ replayed: 0 })
+    await shop.run()
+    expect(shop.done).toEqual(['pay 1'])
+  })
 })
 
 describe('a group that is blocked by a dead letter', () => {
@@ -323,13 +327,13 @@ describe('a group that is blocked by a dead letter', () => {
   }
   type World = Awaited<ReturnType<typeof open>>
   const COMMANDS: Record<string, (world: World) => Promise<unknown>> = {
-    'discard by event id': ({ shop, id }) => discard(messagesOf(shop), named(id)),
-    'discard by error message': ({ shop }) => discard(messagesOf(shop), { ...WHY, select: { failure: 'refused' } }),
-    'discard by group': ({ shop }) => discard(messagesOf(shop), { ...WHY, select: { handler: 'c', group: 'g' } }),
-    forget: ({ shop, id }) => forget(shop.system, { id }, ANN),
+    '`discard` by event id': ({ shop, id }) => discard(messagesOf(shop), named(id)),
+    '`discard` by error message': ({ shop }) => discard(messagesOf(shop), { ...WHY, select: { failure: 'refused' } }),
+    '`discard` by group': ({ shop }) => discard(messagesOf(shop), { ...WHY, select: { handler: 'c', group: 'g' } }),
+    '`forget`': ({ shop, id }) => forget(shop.system, { id }, ANN),
   }
 
-  it.for(Object.entries(COMMANDS))('is unblocked by rerunning an interrupted command: %s', async ([, act]) => {
+  it.for(Object.entries(COMMANDS))('is unblocked by rerunning an interrupted %s', async ([, act]) => {
     for (const trouble of [refused(), unanswered])
       await atEachRequest(
         open,
@@ -346,7 +350,7 @@ describe('a group that is blocked by a dead letter', () => {
       )
   })
 
-  it('stays blocked after an interrupted discard if only unrelated commands run', async () => {
+  it('is not unblocked by unrelated commands after an interrupted `discard`', async () => {
     const { shop, id } = await open()
     shop.operator.once(asks('SendMessage'), entriesRefused)
     await expect(discard(shop.system, named(id))).rejects.toThrow('its next event was not sent to queue c.fifo')
@@ -410,9 +414,12 @@ describe('redrive to a renamed handler', () => {
     expect([shop.done, await shop.listed()]).toEqual([IN_ORDER, ['4 dead']])
   })
 
-  it.for(['id', 'failure'])(
-    'can be rerun after a failure without duplicating or reordering events (selected by %s)',
-    async (by) => {
+  it.for([
+    ['event id', 'id'],
+    ['error message', 'failure'],
+  ] as const)(
+    'that selects by %s can be interrupted and rerun without duplicating or reordering events',
+    async ([, by]) => {
       const act = ({ shop, id }: World) =>
         redrive(messagesOf(shop), move(by === 'id' ? { ids: [id] } : { failure: 'secret-1' }))
       for (const trouble of [refused(), unanswered])
@@ -448,19 +455,19 @@ describe('`redrive` into a group stalled by `retryLater`', () => {
     return { shop, placed, shipped }
   }
 
-  it.for([true, false])(
-    'warns that the redriven event will be stuck behind the postponed event (dry run: %s)',
-    async (dryRun) => {
-      const { shop, placed, shipped } = await open()
-      for (const select of [{ ids: [placed] }, { all: true } as const]) {
-        const warned: object[] = []
-        const onOutcome = ({ id, queuedBehind }: RedriveOutcome) =>
-          void (queuedBehind && warned.push({ id, queuedBehind }))
-        await redrive(shop.system, { ...ANN, select, dryRun, onOutcome })
-        expect(warned).toEqual([{ id: placed, queuedBehind: { id: shipped, handler: 'c/ship' } }])
-      }
-    },
-  )
+  it.for([
+    ['a dry run', true],
+    ['a real run', false],
+  ] as const)('warns in %s that the redriven event will be stuck behind the postponed event', async ([, dryRun]) => {
+    const { shop, placed, shipped } = await open()
+    for (const select of [{ ids: [placed] }, { all: true } as const]) {
+      const warned: object[] = []
+      const onOutcome = ({ id, queuedBehind }: RedriveOutcome) =>
+        void (queuedBehind && warned.push({ id, queuedBehind }))
+      await redrive(shop.system, { ...ANN, select, dryRun, onOutcome })
+      expect(warned).toEqual([{ id: placed, queuedBehind: { id: shipped, handler: 'c/ship' } }])
+    }
+  })
 
   it('delivers the redriven event first once the postponed event is discarded and replayed', async () => {
     const { shop, placed, shipped } = await open()

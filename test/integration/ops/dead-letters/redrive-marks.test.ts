@@ -20,7 +20,10 @@ const throttledLater: Trouble = async (send) => {
   throw awsError('ThrottlingException', { $metadata: { httpStatusCode: 400, attempts: 2 } })
 }
 
-describe.each([{}, { withoutLetters: true }])('a dead letter\'s "redriven" mark (setup: %j)', (options) => {
+describe.each<[title: string, options: { withoutLetters?: boolean }]>([
+  ['stored in the ledger and the DLQ', {}],
+  ['stored only in the DLQ', { withoutLetters: true }],
+])('a dead letter %s', (_, options) => {
   const open = async () => {
     const shop = openWiredShop(options)
     const ids = await shop.order([1, 2])
@@ -31,7 +34,7 @@ describe.each([{}, { withoutLetters: true }])('a dead letter\'s "redriven" mark 
   it.for([
     ['every message of the batch', entriesRefused],
     ['the whole request', refused('AccessDenied')],
-  ] as const)('is removed if SQS rejects %s', async ([, trouble]) => {
+  ] as const)('is not left marked as redriven if SQS rejects %s', async ([, trouble]) => {
     const { shop } = await open()
     shop.operator.once(asks('SendMessage'), trouble)
     await redrive(shop.system, ALL).catch((error) => expect(error.name).toBe('AccessDenied'))
@@ -40,9 +43,9 @@ describe.each([{}, { withoutLetters: true }])('a dead letter\'s "redriven" mark 
   })
 
   it.for([
-    ['does not respond', unanswered],
-    ['throttles only an SDK retry of the request', throttledLater],
-  ] as const)('is kept if the message may have been sent: SQS %s', async ([, trouble]) => {
+    ['accepts the message but the response is lost', unanswered],
+    ["accepts the message but throttles the SDK's retry", throttledLater],
+  ] as const)('stays marked as redriven if SQS %s', async ([, trouble]) => {
     const { shop } = await open()
     shop.operator.once(asks('SendMessage'), trouble)
     await expect(redrive(shop.system, ALL)).rejects.toThrow()
@@ -51,14 +54,14 @@ describe.each([{}, { withoutLetters: true }])('a dead letter\'s "redriven" mark 
     expect(shop.done.sort()).toEqual(['pay 1', 'pay 2'])
   })
 
-  it('is removed if marking another dead letter of the batch fails', async () => {
+  it('is not left marked as redriven if the ledger write for another dead letter of the batch fails', async () => {
     const { shop, ids } = await open()
     shop.operator.once(asks('TransactWrite', ids[1]), refused('AccessDeniedException'))
     await expect(redrive(shop.system, ALL)).rejects.toThrow('AccessDeniedException')
     expect([await marked(shop), shop.queue.receive(1)]).toEqual([[], []])
   })
 
-  it('is removed if SQS rejects a redrive to a renamed handler', async () => {
+  it('is not left marked as redriven if SQS rejects a redrive to a renamed handler', async () => {
     const shop = openWiredShop({ ...options, names: ['pay', 'charge'] })
     await shop.order([1])
     shop.operator.once(asks('SendMessage'), entriesRefused)

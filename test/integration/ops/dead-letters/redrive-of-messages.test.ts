@@ -99,7 +99,7 @@ describe('redrive', () => {
     expect(await redriveAll(queue, { ids: ['unknown'] })).toMatchObject({ done: 0, kept: 0, left: 1 })
   })
 
-  it("addresses the messages to a handler's new name when `as` is given", async () => {
+  it('addresses the messages to the new handler name in the `as` option', async () => {
     const { queue, sqs, die } = open()
     await die({ n: 1 }, rerunOf('shop/mail'))
     await die({ n: 2 }, rerunOf('shop/reserve'))

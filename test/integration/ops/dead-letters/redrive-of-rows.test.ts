@@ -104,7 +104,7 @@ describe('redriving an event that the relay could not send', () => {
     expect(await world.row(order)).toMatchObject({ redrives: 1 })
   })
 
-  it('finds a row written by another program by its SQS deduplication id', async () => {
+  it('accepts the SQS deduplication id as the id of an outbox row that another program wrote', async () => {
     const { table, queues, sweep } = world
     const { client, tableName: TableName } = table
     const region = { S: await client.config.region() }

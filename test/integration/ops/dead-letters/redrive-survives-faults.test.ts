@@ -16,28 +16,28 @@ import {
 const ALL = { ...ANN, select: { all: true } } as const
 const RENAME = { ...ANN, select: { handler: 'c/pay' }, as: 'c/charge' }
 
-describe('a redrive,', () => {
+describe('a failed redrive', () => {
   describe.each([
     ['the messages of a batch', entriesRefused],
     ['the whole request', refused()],
-  ])('when SQS rejects %s,', (_, trouble) => {
-    it.each([false, true])(
-      'does not lose dead letters meant for a renamed handler (stored only in the DLQ: %s)',
-      async (withoutLetters) => {
-        const shop = openWiredShop({ withoutLetters })
-        await shop.order([1, 2], 'g')
-        shop.fix()
-        shop.deploy({ names: ['charge'] })
-        shop.operator.once(asks('SendMessage'), trouble)
-        const first = await redrive(shop.system, RENAME).catch(() => ({ done: 0 }))
-        await shop.run(HOUR)
-        expect([first.done, shop.done]).toEqual([0, []])
-        expect(await shop.listed()).toHaveLength(2)
-        expect(await redrive(shop.system, RENAME)).toMatchObject({ done: 2, kept: 0 })
-        await shop.run()
-        expect([shop.done, await shop.listed()]).toEqual([['charge 1', 'charge 2'], []])
-      },
-    )
+  ])('in which SQS rejects %s', (_, trouble) => {
+    it.each([
+      ['stored in the ledger and the DLQ', false],
+      ['stored only in the DLQ', true],
+    ])("does not lose a renamed handler's dead letters %s", async (_, withoutLetters) => {
+      const shop = openWiredShop({ withoutLetters })
+      await shop.order([1, 2], 'g')
+      shop.fix()
+      shop.deploy({ names: ['charge'] })
+      shop.operator.once(asks('SendMessage'), trouble)
+      const first = await redrive(shop.system, RENAME).catch(() => ({ done: 0 }))
+      await shop.run(HOUR)
+      expect([first.done, shop.done]).toEqual([0, []])
+      expect(await shop.listed()).toHaveLength(2)
+      expect(await redrive(shop.system, RENAME)).toMatchObject({ done: 2, kept: 0 })
+      await shop.run()
+      expect([shop.done, await shop.listed()]).toEqual([['charge 1', 'charge 2'], []])
+    })
 
     it('does not lose a malformed dead letter that has no event id', async () => {
       const shop = openWiredShop()
@@ -118,7 +118,7 @@ describe.each([
     ['dead letters', {}, ALL],
     ['dead letters that are stored only in the DLQ', { withoutLetters: true }, ALL],
     ['dead letters to a renamed handler', {}, RENAME],
-  ])('rerunning `redrive` sends everything that is left: %s', (_, options, select) => {
+  ])('rerunning `redrive` sends the remaining %s', (_, options, select) => {
     const name = select === RENAME ? 'charge' : 'pay'
     return atEachRequest(
       async () => {
@@ -142,28 +142,29 @@ describe.each([
     )
   })
 
-  it.each([false, true])(
-    'rerunning `discard` removes the remaining dead letters (stored only in the DLQ: %s)',
-    (withoutLetters) =>
-      atEachRequest(
-        () => twoDead({ withoutLetters }),
-        (shop) => shop.operator,
-        (shop) => discard(shop.system, { ...ALL, ...WHY }),
-        async (shop, match, where) => {
-          shop.operator.once(match, trouble)
-          const first = await discard(shop.system, { ...ALL, ...WHY }).catch(() => undefined)
-          shop.skip(10 * MINUTE)
-          const left = await shop.listed()
-          expect(left.length, where).toBeLessThanOrEqual(Math.min(copies(shop), 2 - (first?.done ?? 0)))
-          await discard(shop.system, { ...ALL, ...WHY })
-          expect([await shop.listed(), copies(shop)], where).toEqual([[], 0])
-          expect(
-            shop.rows.items().filter(({ closed }) => closed?.S === 'discarded'),
-            where,
-          ).toHaveLength(2)
-        },
-        readsIndex,
-      ),
+  it.each([
+    ['stored in the ledger and the DLQ', false],
+    ['stored only in the DLQ', true],
+  ])('rerunning `discard` removes the remaining dead letters %s', (_, withoutLetters) =>
+    atEachRequest(
+      () => twoDead({ withoutLetters }),
+      (shop) => shop.operator,
+      (shop) => discard(shop.system, { ...ALL, ...WHY }),
+      async (shop, match, where) => {
+        shop.operator.once(match, trouble)
+        const first = await discard(shop.system, { ...ALL, ...WHY }).catch(() => undefined)
+        shop.skip(10 * MINUTE)
+        const left = await shop.listed()
+        expect(left.length, where).toBeLessThanOrEqual(Math.min(copies(shop), 2 - (first?.done ?? 0)))
+        await discard(shop.system, { ...ALL, ...WHY })
+        expect([await shop.listed(), copies(shop)], where).toEqual([[], 0])
+        expect(
+          shop.rows.items().filter(({ closed }) => closed?.S === 'discarded'),
+          where,
+        ).toHaveLength(2)
+      },
+      readsIndex,
+    ),
   )
 })
 
@@ -197,16 +198,16 @@ describe('while a redrive is in progress,', () => {
 })
 
 describe('a redrive', () => {
-  it.each([false, true])(
-    "does not send a group's later events after SQS rejects the first (DLQ purged: %s)",
-    async (gone) => {
-      const shop = await twoDead()
-      if (gone) shop.deadLetters.purge()
-      shop.operator.once(asks('SendMessage', 'secret-1'), entriesRefused)
-      expect(await redrive(shop.system, { ...ALL, perSecond: 1 })).toMatchObject({ done: 0, kept: 2 })
-      expect([shop.queue.depth().visible, copies(shop)]).toEqual([0, gone ? 0 : 2])
-    },
-  )
+  it.each([
+    ['from the DLQ', false],
+    ['after a DLQ purge', true],
+  ])("%s holds back the rest of a group if SQS rejects the group's first event", async (_, gone) => {
+    const shop = await twoDead()
+    if (gone) shop.deadLetters.purge()
+    shop.operator.once(asks('SendMessage', 'secret-1'), entriesRefused)
+    expect(await redrive(shop.system, { ...ALL, perSecond: 1 })).toMatchObject({ done: 0, kept: 2 })
+    expect([shop.queue.depth().visible, copies(shop)]).toEqual([0, gone ? 0 : 2])
+  })
 
   it('keeps a group in order when its first dead letter is missing from the DLQ', async () => {
     const shop = await twoDead()
@@ -249,7 +250,7 @@ describe('a redrive', () => {
     expect([shop.runs.length, await shop.listed(), copies(shop)]).toEqual([2, ['1 dead'], 1])
   })
 
-  it('does not count a 1 MiB dead letter as sent if a canceled transaction stopped it', () =>
+  it('reports correctly whether it sent a 1 MiB dead letter when DynamoDB cancels a transaction', () =>
     atEachRequest(
       async () => {
         const shop = openWiredShop({ decode: (data) => ({ id: '7', source: 'crm', type: 'order.placed', data }) })
@@ -337,7 +338,7 @@ describe('a dead letter stored only in the DLQ', () => {
     }
   })
 
-  it('is not copied to the ledger if its ledger row is missing or no longer dead', async () => {
+  it('is not copied to the ledger if the ledger has no record of its failure', async () => {
     const shop = await twoDead({ withoutLetters: true })
     shop.rows.delete(shop.ids[0], 'c/pay')
     shop.rows.put({ ...shop.rows.get(shop.ids[1], 'c/pay'), status: { S: 'running' } })
@@ -370,7 +371,7 @@ describe('discarding a dead letter', () => {
     expect([shop.runs, shop.inTables('after 1')]).toEqual([['pay 1'], []])
   })
 
-  it('changes nothing if the event was redriven and handled in the meantime', async () => {
+  it('changes nothing if the redriven event is handled while the command runs', async () => {
     const shop = await twoDead()
     const select = { ids: [shop.ids[0]] }
     await redrive(shop.system, { ...ANN, select })

@@ -23,7 +23,7 @@ async function openMixed() {
   return { ...world, id, startedAt, expectShortWait }
 }
 
-test('discarding a fan-out frees its reserved rate-limit capacity for new events', async () => {
+test('discarding a rate-limited fan-out lets new events run without waiting for its backlog', async () => {
   const { shop, id, stop, started, startedAt, expectShortWait } = await openMixed()
   await stop(id, { dryRun: true })
   expect(shop.operator.requests.filter(restart)).toEqual([])
@@ -41,7 +41,7 @@ test('discarding a fan-out frees its reserved rate-limit capacity for new events
   expect(shop.operator.requests.filter(restart)).toHaveLength(1)
 })
 
-test('rerunning a failed `discardRelated` frees the reserved rate-limit capacity', async () => {
+test('rerunning a failed `discardRelated` lets new events run without waiting for the rate-limited backlog', async () => {
   const { shop, id, stop, expectShortWait } = await openMixed()
   shop.operator.once(restart, refused())
   await expect(stop(id)).rejects.toThrow()

@@ -24,7 +24,7 @@ const NONE = { items: [], groups: [], hidden: 0 }
 const paid = (keys: readonly number[]) => keys.map((key) => `pay ${key}`)
 
 describe('redrive', () => {
-  it('can resend an event that failed again in a consumer on an older release', async () => {
+  it('can resend a dead letter whose first redrive failed in a consumer that runs an older release', async () => {
     const shop = openWiredShop()
     await shop.order([1])
     shop.deploy({ withoutLetters: true })
@@ -56,7 +56,7 @@ describe('redrive', () => {
     expect(shop.done).toEqual(['pay 1'])
   })
 
-  it('keeps a dead letter meant for a renamed handler if the SQS response is lost', async () => {
+  it('to a renamed handler keeps the dead letter if the SQS response is lost', async () => {
     const shop = openWiredShop()
     const [id] = await shop.order([1])
     shop.deploy({ names: ['charge'] })
@@ -91,7 +91,7 @@ describe('redrive', () => {
   it.each([
     ['the body', true],
     ['the SQS message id', false],
-  ])('does not send a 1 MiB dead letter twice (event id taken from %s)', async (_, fifo) => {
+  ])('sends a 1 MiB dead letter only once if its event id comes from %s', async (_, fifo) => {
     const shop = openWiredShop({
       fifo,
       decode: (body, { messageId }) => ({
@@ -249,7 +249,7 @@ describe('a group that is blocked by a dead letter', () => {
   }
 
   it.each(['discard', 'forget'])(
-    'is still unblocked by `%s` after an attempt to redrive a waiting event',
+    'is unblocked by `%s` even after an operator tried to redrive an event behind the dead letter',
     async (command) => {
       const { shop, ids } = await openHeld()
       await redrive(shop.system, only(ids[1]))
@@ -262,7 +262,7 @@ describe('a group that is blocked by a dead letter', () => {
     },
   )
 
-  it('is unblocked after a half-finished discard by the command that `status` suggests', async () => {
+  it('is unblocked by the command that `status` suggests after an interrupted `discard`', async () => {
     const { shop, ids } = await openHeld()
     shop.operator.once(asks('SendMessageBatch'), refused('TimeoutError'))
     await expect(discard(shop.system, ALL)).rejects.toThrow()
@@ -274,7 +274,7 @@ describe('a group that is blocked by a dead letter', () => {
     expect(shop.done).toEqual(paid([2, 3]))
   })
 
-  it('skips a discarded waiting event when a redrive unblocks the group', async () => {
+  it('resumes after a redrive without the events that were discarded while they waited', async () => {
     const { shop, ids } = await openHeld()
     await expect(forget(shop.system, { id: ids[1] }, { by: 'ann' })).rejects.toMatchObject({ code: 'INVALID_USE' })
     await discard(shop.system, only(ids[1]))

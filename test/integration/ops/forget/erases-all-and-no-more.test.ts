@@ -65,13 +65,14 @@ describe.each([
     }, K))
 })
 
-describe('`forget` of an unfinished event', () => {
+describe('`forget`', () => {
   const STATES: Record<string, () => Promise<WiredShop>> = {
-    pending: async (shop = openWiredShop()) => shop.write({ key: 'k' }).then(() => shop),
+    'not sent yet': async (shop = openWiredShop()) => shop.write({ key: 'k' }).then(() => shop),
     'scheduled for later': async (shop = openWiredShop()) =>
       shop.write({ key: 'k', deliverAt: new Date(shop.clock.now() + HOUR) }).then(() => shop),
-    retrying: async (shop = openWiredShop({ handler: { maxAttempts: 8 } })) => shop.order(['k']).then(() => shop),
-    'postponed by retryLater': async (shop = openWiredShop()) => {
+    'being retried': async (shop = openWiredShop({ handler: { maxAttempts: 8 } })) =>
+      shop.order(['k']).then(() => shop),
+    'postponed by `retryLater`': async (shop = openWiredShop()) => {
       shop.handle = () => Promise.reject(retryLater({ reason: 'secret-k', all: true, seconds: 600 }))
       return shop.order(['k']).then(() => shop)
     },
@@ -83,7 +84,7 @@ describe('`forget` of an unfinished event', () => {
       shop.order(['head', 'k'], 'g').then(() => shop),
   }
 
-  it.each(Object.entries(STATES))('throws and changes nothing by default (event state: %s)', async (_, open) => {
+  it.each(Object.entries(STATES))('by default throws and changes nothing if the event is %s', async (_, open) => {
     const shop = await open()
     const before = stored(shop)
     await expect(forget(shop.system, K, ANN)).rejects.toMatchObject({ code: 'INVALID_USE' })
@@ -94,25 +95,22 @@ describe('`forget` of an unfinished event', () => {
     expect(stored(shop)).toBe(before)
   })
 
-  it.each(Object.entries(STATES))(
-    'with `undelivered` erases the event and cancels its handling (event state: %s)',
-    async (_, open) => {
-      const shop = await open()
-      await forget(shop.system, K, UNDELIVERED)
-      expect(shop.inTables('secret-k')).toEqual([])
-      expect(JSON.stringify(await readStatus(shop.direct))).not.toContain('secret-k')
-      shop.fix()
-      shop.runs.length = 0
-      await redrive(shop.direct, { ...ANN, select: { all: true } })
-      await shop.run(2 * HOUR)
-      expect(shop.runs).not.toContain('pay k')
-      expect(shop.outboxRows.items().filter(({ shard }) => shard !== undefined)).toEqual([])
-      expect(isComplete(await forget(shop.system, K, ANN))).toBe(true)
-      expect(shop.search('secret-k')).toEqual([])
-    },
-  )
+  it.each(Object.entries(STATES))('--undelivered erases and cancels an event that is %s', async (_, open) => {
+    const shop = await open()
+    await forget(shop.system, K, UNDELIVERED)
+    expect(shop.inTables('secret-k')).toEqual([])
+    expect(JSON.stringify(await readStatus(shop.direct))).not.toContain('secret-k')
+    shop.fix()
+    shop.runs.length = 0
+    await redrive(shop.direct, { ...ANN, select: { all: true } })
+    await shop.run(2 * HOUR)
+    expect(shop.runs).not.toContain('pay k')
+    expect(shop.outboxRows.items().filter(({ shard }) => shard !== undefined)).toEqual([])
+    expect(isComplete(await forget(shop.system, K, ANN))).toBe(true)
+    expect(shop.search('secret-k')).toEqual([])
+  })
 
-  it('throws if an operator redrives the event while `forget` is running', async () => {
+  it('throws if an operator concurrently redrives the event', async () => {
     const shop = openWiredShop()
     shop.fix()
     shop.outboxRows.put(deadAs(unorderedRow('k', { body: cloudEvent('shop', '7', 'secret') }), 'refused') as never)
@@ -140,7 +138,7 @@ describe('`forget` of an unfinished event', () => {
     expect(shop.done).toEqual(['pay k'])
   })
 
-  it('with `undelivered` prevents a handler that is already running from committing', async () => {
+  it('--undelivered prevents a running handler from committing', async () => {
     const shop = openWiredShop()
     shop.handle = async ({ event: { data }, ctx }) => {
       await forget(shop.system, K, UNDELIVERED)
@@ -154,23 +152,20 @@ describe('`forget` of an unfinished event', () => {
 
 describe('an erased event that is still in SQS', () => {
   it.each([
-    [[ANN], ['c', 'd']],
-    [[UNDELIVERED], []],
-    [[ANN, UNDELIVERED], []],
-    [[UNDELIVERED, ANN], []],
-  ])(
-    'is skipped only if `forget` was called with `undelivered` (calls: %j, handled by: %j)',
-    async (calls, consumers) => {
-      const shop = openWiredShop({ consumers: ['c', 'd'] })
-      shop.fix()
-      await shop.write({ key: 'k' })
-      await shop.relayPending()
-      for (const options of calls) await forget(shop.system, K, options)
-      shop.skip(6000)
-      await shop.run(HOUR)
-      expect([shop.runs.length, shop.search('secret')]).toEqual([consumers.length, []])
-    },
-  )
+    ['is handled by every consumer after a plain `forget`', [ANN], ['c', 'd']],
+    ['is skipped after `forget --undelivered`', [UNDELIVERED], []],
+    ['is skipped after a plain `forget` and then `forget --undelivered`', [ANN, UNDELIVERED], []],
+    ['is skipped after `forget --undelivered` and then a plain `forget`', [UNDELIVERED, ANN], []],
+  ])('%s', async (_, calls, consumers) => {
+    const shop = openWiredShop({ consumers: ['c', 'd'] })
+    shop.fix()
+    await shop.write({ key: 'k' })
+    await shop.relayPending()
+    for (const options of calls) await forget(shop.system, K, options)
+    shop.skip(6000)
+    await shop.run(HOUR)
+    expect([shop.runs.length, shop.search('secret')]).toEqual([consumers.length, []])
+  })
 
   it('stays marked as erased in the ledger for 30 days', async () => {
     const shop = openWiredShop()
@@ -181,7 +176,7 @@ describe('an erased event that is still in SQS', () => {
   })
 })
 
-describe('forget', () => {
+describe('a `forget` call', () => {
   it('erases all data of an event that the relay could not send', async () => {
     const shop = openWiredShop()
     const extra = { hash: { S: 'secret hash' } }
@@ -217,27 +212,27 @@ describe('forget', () => {
     }
   })
 
-  it.each([true, false])(
-    'erases every part of a 1 MiB dead letter from the ledger and the DLQ (FIFO: %s)',
-    async (fifo) => {
-      const shop = openWiredShop({ fifo, decode: (data) => ({ id: '7', source: 'crm', type: 'order.placed', data }) })
-      // At 1 MiB, the DLQ message has no room for the message attribute that identifies its event.
-      shop.send(`secret ${randomBytes(800_000).toString('base64')}`.slice(0, 1_048_576))
-      await shop.run()
-      expect(await forget(shop.system, { id: 'crm/7' }, { ...ANN, onEstimate: () => true })).toEqual({
-        row: 'not-found',
-        entries: 1,
-        messages: 1,
-      })
-      expect(shop.rows.items().filter(({ data }) => data !== undefined)).toEqual([])
-      expect(shop.deadLetters.depth().visible).toBe(0)
-    },
-  )
+  it.each([
+    ['FIFO', true],
+    ['standard', false],
+  ])('erases all of a 1 MiB dead letter from the ledger and a %s DLQ', async (_, fifo) => {
+    const shop = openWiredShop({ fifo, decode: (data) => ({ id: '7', source: 'crm', type: 'order.placed', data }) })
+    // At 1 MiB, the DLQ message has no room for the message attribute that identifies its event.
+    shop.send(`secret ${randomBytes(800_000).toString('base64')}`.slice(0, 1_048_576))
+    await shop.run()
+    expect(await forget(shop.system, { id: 'crm/7' }, { ...ANN, onEstimate: () => true })).toEqual({
+      row: 'not-found',
+      entries: 1,
+      messages: 1,
+    })
+    expect(shop.rows.items().filter(({ data }) => data !== undefined)).toEqual([])
+    expect(shop.deadLetters.depth().visible).toBe(0)
+  })
 
   it.each([
-    ['an error message in the ledger', { handler: { maxAttempts: 8 } }],
-    ['its DLQ message', { withoutLetters: true }],
-  ])("erases a group's leftover data after the outbox row has expired: %s", async (_, options) => {
+    ['error message in the ledger', { handler: { maxAttempts: 8 } }],
+    ['DLQ message', { withoutLetters: true }],
+  ])("by group erases an event's %s even after its outbox row has expired", async (_, options) => {
     const shop = openWiredShop(options)
     await shop.order([1], 'g')
     shop.fix()
@@ -316,23 +311,20 @@ describe('the scope of `forget`:', () => {
   })
 
   it.each([
-    ['head', ['pay 2', 'pay 3'], []],
-    ['2', [], ['3 parked', 'head dead']],
-  ])(
-    'a group is unblocked only by erasing the dead letter that blocks it (erased: %s, handled: %j)',
-    async (key, done, listed) => {
-      const shop = openWiredShop({ handler: { onDeadLetter: 'hold' } })
-      await shop.order(['head', 2, 3], 'g')
-      shop.fix()
-      await forget(shop.system, { source: 'shop', key }, UNDELIVERED)
-      await shop.run(HOUR)
-      expect([shop.done, await shop.listed()]).toEqual([done, listed])
-    },
-  )
+    ['the dead letter that blocks a group unblocks the group', 'head', ['pay 2', 'pay 3'], []],
+    ['an event that waits behind a dead letter leaves the group blocked', '2', [], ['3 parked', 'head dead']],
+  ])('erasing %s', async (_, key, done, listed) => {
+    const shop = openWiredShop({ handler: { onDeadLetter: 'hold' } })
+    await shop.order(['head', 2, 3], 'g')
+    shop.fix()
+    await forget(shop.system, { source: 'shop', key }, UNDELIVERED)
+    await shop.run(HOUR)
+    expect([shop.done, await shop.listed()]).toEqual([done, listed])
+  })
 })
 
 describe('`forget` of an event that has follow-up events', () => {
-  it('lists the follow-up events without erasing them, unless `related` is set', async () => {
+  it('lists the follow-up events, but erases them only with `--related`', async () => {
     const shop = await withChain()
     const KK = { source: 'shop', key: 'kk' }
     expect((await forget(shop.system, KK, ANN)).related).toMatchObject([
@@ -345,7 +337,7 @@ describe('`forget` of an event that has follow-up events', () => {
     expect(shop.search('secret')).toEqual([])
   })
 
-  it('with `related` throws if a follow-up event has not been delivered yet', async () => {
+  it('with `--related` throws if a follow-up event has not been delivered yet', async () => {
     const shop = openWiredShop()
     shop.handle = ({ ctx }) => ctx.commit([], { events: [{ source: 'shop', type: 'order.placed', data: {} }] })
     await shop.write({ key: 'k' })
@@ -366,14 +358,14 @@ describe('`forget` of an event that has follow-up events', () => {
     expect((await forget(shop.system, K, RELATED)).remains).toMatchObject([{ where: 'outbox', name: 'outbox' }])
   })
 
-  it('with `related` erases the follow-up events of a whole group', async () => {
+  it('with `--related` erases the follow-up events of a whole group', async () => {
     const shop = await withChain()
     await shop.order(['ab', 'cd'], 'g')
     expect((await forget(shop.system, G, RELATED)).events).toHaveLength(4)
     expect(shop.inTables('secret-cd')).toEqual([])
   })
 
-  it('with `related` erases the follow-up events of every handler and consumer', async () => {
+  it('with `--related` erases the follow-up events of every handler and consumer', async () => {
     const shop = openWiredShop({ consumers: ['c', 'd'], names: ['mail', 'pay'] })
     shop.handle = (run) =>
       run.event.key === 'k'

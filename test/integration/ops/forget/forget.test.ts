@@ -53,7 +53,7 @@ it('`forget` warns that the relay may still send an event it has already read', 
   expect(await forget(shop.system, K, UNDELIVERED)).not.toHaveProperty('remains')
 })
 
-it('`forget` warns for three minutes that the relay may still hold an unsent event', async () => {
+it('for three minutes after erasing an unsent event, `forget` warns that the relay may have a copy', async () => {
   const shop = openWiredShop()
   await shop.write({ key: 'k' })
   const placesAfter = async (ms: number) => {
@@ -92,21 +92,21 @@ it('`forget` reports no queued data for a handled event when two consumers share
   expect(await remainsAs('c')).toBeUndefined()
 })
 
-it.each([false, true])(
-  '`forget` reports a FIFO DLQ message that is unreachable behind ten others (stored only in the DLQ: %s)',
-  async (withoutLetters) => {
-    const shop = openWiredShop({ withoutLetters })
-    const ids = await shop.order(upTo(11), 'g')
-    const ref = { source: 'shop', key: '11' }
-    for (const _ of [1, 2])
-      expect((await forget(shop.system, ref, ANN)).remains).toMatchObject([{ where: 'dead-letter queue' }])
-    expect(shop.deadLetters.depth().visible).toBe(11)
-    await discard(shop.system, { ...ANN, select: { ids: [ids[0]] }, reason: 'a test' })
-    expect(await forget(shop.system, ref, ANN)).not.toHaveProperty('remains')
-    expect((await listDeadLetters(shop.system)).items).toHaveLength(9)
-    expect(shop.search('secret-11!')).toEqual([])
-  },
-)
+it.each([
+  ['a dead letter stored in the ledger and the DLQ', false],
+  ['a dead letter stored only in the DLQ', true],
+])('`forget` of %s reports that its FIFO message is unreachable behind ten others', async (_, withoutLetters) => {
+  const shop = openWiredShop({ withoutLetters })
+  const ids = await shop.order(upTo(11), 'g')
+  const ref = { source: 'shop', key: '11' }
+  for (const _ of [1, 2])
+    expect((await forget(shop.system, ref, ANN)).remains).toMatchObject([{ where: 'dead-letter queue' }])
+  expect(shop.deadLetters.depth().visible).toBe(11)
+  await discard(shop.system, { ...ANN, select: { ids: [ids[0]] }, reason: 'a test' })
+  expect(await forget(shop.system, ref, ANN)).not.toHaveProperty('remains')
+  expect((await listDeadLetters(shop.system)).items).toHaveLength(9)
+  expect(shop.search('secret-11!')).toEqual([])
+})
 
 it("`forget` reports that data remains in the queue while one of the event's handlers is paused", async () => {
   const shop = openWiredShop({ names: ['mail', 'pay'] })
@@ -159,7 +159,7 @@ it('forget finds a dead letter by key or group after its outbox row has expired'
   expect((await listDeadLetters(shop.system)).items).toMatchObject([{ key: '4' }])
 })
 
-it('`forget` by id warns that outbox data may remain if no table scan is approved', async () => {
+it('`forget` by id warns that outbox data may remain unless the caller allows a table scan', async () => {
   const shop = openWiredShop()
   const id = await shop.write({ key: 'k' })
   await shop.relayPending()

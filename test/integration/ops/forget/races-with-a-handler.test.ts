@@ -17,11 +17,11 @@ const queued = (options?: Parameters<typeof openWiredShop>[0]) => async () => {
 }
 
 describe.each([
-  ['become a dead letter', {}],
-  ['become a dead letter and block its group', { handler: { onDeadLetter: 'hold' } }],
-  ['become a dead letter in two consumers', { consumers: ['c', 'd'] }],
-] as const)('`forget` of a queued event that is about to %s', (_, options) => {
-  it('erases the data or reports what remains if the handler fails concurrently', () =>
+  ['whose handler will fail', {}],
+  ['whose failure will block its group', { handler: { onDeadLetter: 'hold' } }],
+  ['that will fail in two consumers', { consumers: ['c', 'd'] }],
+] as const)('`forget` of a queued event %s', (_, options) => {
+  it('erases the data or reports what remains if the event is delivered concurrently', () =>
     atEachRequest(
       queued(options),
       (shop) => shop.operator,
@@ -79,8 +79,8 @@ describe('a consumer that receives an erased event', () => {
   it.each([
     ['fails', fail, 8],
     ['fails for the last time', fail, 1],
-    ['throws retryLater', wait, 8],
-  ])('stores no error message if checking for an erasure fails (the handler %s)', async (_, act, maxAttempts) => {
+    ['throws `retryLater()`', wait, 8],
+  ])('and cannot look up the erasure stores no error message when the handler %s', async (_, act, maxAttempts) => {
     const shop = await queued({ handler: { maxAttempts } })()
     await forget(shop.system, K, ANN)
     const written = watch(shop)
@@ -97,7 +97,7 @@ describe('a consumer that receives an erased event', () => {
     expect(shop.deadLetters.depth().visible).toBe(0)
   })
 
-  it('stores no error message if `forget` runs just after the check for an erasure', async () => {
+  it('stores no error message even if the erasure happens just after the consumer checked for one', async () => {
     const shop = await queued({ handler: { maxAttempts: 8 } })()
     const written = watch(shop)
     shop.consumer.once(
@@ -130,22 +130,22 @@ describe('a consumer that receives an erased event', () => {
     ),
   )
 
-  it.each([true, false])(
-    'does not send the failed event to the DLQ when ledger writes are denied (ledger reads work: %s)',
-    async (canRead) => {
-      const shop = await queued()()
-      await forget(shop.system, K, ANN)
-      let reads = -1
-      const allow = shop.consumer.always(asks('TransactWriteItems', 'ledger-c'), (send, request) => {
-        reads = 0
-        return refused('AccessDeniedException')(send, request)
-      })
-      if (!canRead) shop.consumer.once((request) => asks('BatchGetItem')(request) && reads === 0, refused())
-      await shop.run(HOUR)
-      expect(shop.deadLetters.depth().visible).toBe(0)
-      allow()
-      await shop.run(HOUR)
-      expect(shop.search('secret')).toEqual([])
-    },
-  )
+  it.each([
+    ['ledger writes are denied', true],
+    ['ledger writes are denied and a ledger read fails', false],
+  ])('keeps the event out of the DLQ even if %s', async (_, canRead) => {
+    const shop = await queued()()
+    await forget(shop.system, K, ANN)
+    let reads = -1
+    const allow = shop.consumer.always(asks('TransactWriteItems', 'ledger-c'), (send, request) => {
+      reads = 0
+      return refused('AccessDeniedException')(send, request)
+    })
+    if (!canRead) shop.consumer.once((request) => asks('BatchGetItem')(request) && reads === 0, refused())
+    await shop.run(HOUR)
+    expect(shop.deadLetters.depth().visible).toBe(0)
+    allow()
+    await shop.run(HOUR)
+    expect(shop.search('secret')).toEqual([])
+  })
 })

@@ -51,7 +51,7 @@ const reminding = () =>
     ],
   }))
 
-describe('a follow-up timer due in 90 days', () => {
+describe('a timer that a handler set for 90 days ahead', () => {
   const forgetsReminder = async (shop: WiredShop) => {
     await pass(shop, 40 * DAY)
     await expect(forget(shop.system, GROUP, RELATED)).rejects.toMatchObject({ code: 'INVALID_USE' })
@@ -63,7 +63,7 @@ describe('a follow-up timer due in 90 days', () => {
     expect([shop.runs.includes('pay reminder'), shop.search('secret')]).toEqual([false, []])
   }
 
-  it('is still erased by `forget --related` after 40 days', async () => {
+  it("is erased by `forget --related` even after the ledger's usual 30-day TTL", async () => {
     const shop = reminding()
     await shop.order([1], 'zoë')
     await forgetsReminder(shop)
@@ -81,7 +81,7 @@ describe('a follow-up timer due in 90 days', () => {
     await forgetsReminder(shop)
   })
 
-  it("does not let the parent event's ledger row expire while the row stores a dead letter", async () => {
+  it("keeps the parent event's ledger row from expiring while that row stores a dead letter", async () => {
     const shop = reminding()
     const { handle } = shop
     shop.handle = fail
@@ -109,7 +109,7 @@ describe('a follow-up timer due in 90 days', () => {
     await forgetsReminder(shop)
   })
 
-  it("extends the TTL of the parent event's ledger row to 120 days", async () => {
+  it("keeps the parent event's ledger row until 30 days after the timer is due", async () => {
     const shop = reminding()
     const [id] = await shop.order([1], 'zoë')
     const expires = Math.floor((shop.clock.now() + 120 * DAY) / 1000)
@@ -190,7 +190,7 @@ describe('`forget --related` after ledger rows have expired', () => {
   })
 })
 
-describe('a named timer that was rescheduled 20 times', () => {
+describe('a timer that was rescheduled many times', () => {
   const timer = { source: 'shop', timer: 'draft' }
   /**
    * Sets a timer and reschedules it 20 times. With `older`, the canceled rows keep their payload, as in older releases.
@@ -224,7 +224,7 @@ describe('a named timer that was rescheduled 20 times', () => {
     expect(shop.inTables('secret')).toEqual([])
   })
 
-  it('needs `forget --scan` to erase the old payloads that an older release left behind', async () => {
+  it('by an older release needs `forget --scan` to erase its earlier payloads', async () => {
     const { shop, ref } = await moved({ older: true })
     const other = await shop.write({ timer: 'other', data: 'kept', deliverAt: shop.clock.now() + DAY })
     shop.outboxRows.put({ ...shop.outboxRows.get(`K#shop/${other}`, '-'), canceled: { S: 'a call' } })
@@ -234,7 +234,7 @@ describe('a named timer that was rescheduled 20 times', () => {
     expect([shop.inTables('secret'), shop.inTables('kept')]).toEqual([[], [shop.direct.outboxTable]])
   })
 
-  it('makes `forget` warn for 30 days about payloads left by an older release', async () => {
+  it('by an older release makes `forget` warn about its earlier payloads for 30 days', async () => {
     const { shop, move } = await moved({ older: true })
     await move()
     const ref = { source: 'shop', key: await move() }
@@ -292,14 +292,14 @@ describe('a recurring timer with a dead-lettered event', () => {
     expect(await redriveAfter(300 * DAY)).toEqual(['superseded'])
   })
 
-  it('is not restarted by a redrive if it was canceled 31 days after failing', async () => {
+  it('stays canceled after a redrive, even if it was canceled 31 days after the failure', async () => {
     const { shop, redriveAfter } = await died()
     await pass(shop, 31 * DAY)
     expect(await shop.outbox.transact({ cancels: [timer] })).toMatchObject({ cancels: [{ status: 'unknown' }] })
     expect(await redriveAfter(269 * DAY)).toEqual(['superseded'])
   })
 
-  it('is not restarted by a redrive after being rescheduled and then canceled', async () => {
+  it('stays canceled after a redrive, even if the timer was rescheduled before it was canceled', async () => {
     const { shop, redriveAfter } = await died()
     await shop.write({ ...timer, deliverAt: shop.clock.now() + HOUR })
     await shop.outbox.transact({ cancels: [timer] })

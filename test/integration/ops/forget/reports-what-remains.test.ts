@@ -192,7 +192,7 @@ describe('`forget` reports data remaining in the queue', () => {
   })
 })
 
-describe('`forget` reports no data in a non-empty queue', () => {
+describe('`forget` ignores other messages in the queue and reports no remaining data', () => {
   it('if the erased event was already handled or dead-lettered', async () => {
     for (const isHandled of [true, false]) {
       const shop = openWiredShop()
@@ -206,7 +206,7 @@ describe('`forget` reports no data in a non-empty queue', () => {
     }
   })
 
-  it("if the erased event was never sent or has outlived the queue's retention", async () => {
+  it("if the erased event was never sent or is older than the queue's retention period", async () => {
     const shop = openWiredShop({ retentionSeconds: 3600 })
     await shop.write({ key: 'k' })
     await shop.relayPending()

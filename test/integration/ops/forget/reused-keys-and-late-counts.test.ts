@@ -12,49 +12,49 @@ import { ANN, DAY, fail, HOUR, MINUTE, openWiredShop } from '../../../support/wi
 
 const K = { source: 'shop', key: 'k' }
 
-describe.each([false, true])(
-  "when a dead letter's idempotency key is reused (stored only in the DLQ: %s),",
-  (withoutLetters) => {
-    async function usedTwice() {
-      const shop = openWiredShop({ withoutLetters })
-      const [first] = await shop.order(['k', 'other'])
-      shop.skip(8 * DAY)
-      shop.outboxRows.delete('K#shop/k', '-')
-      // Imitate the first release, whose ledger rows have no `event` attribute.
-      for (const { event: _, ...row } of withoutLetters ? shop.rows.items() : []) shop.rows.put(row)
-      shop.fix()
-      const [second] = await shop.order(['k'])
-      return { shop, first, second }
-    }
+describe.each([
+  ['stored in the ledger and the DLQ', false],
+  ['stored only in the DLQ', true],
+])('when a new event reuses the idempotency key of a dead letter %s,', (_, withoutLetters) => {
+  async function usedTwice() {
+    const shop = openWiredShop({ withoutLetters })
+    const [first] = await shop.order(['k', 'other'])
+    shop.skip(8 * DAY)
+    shop.outboxRows.delete('K#shop/k', '-')
+    // Imitate the first release, whose ledger rows have no `event` attribute.
+    for (const { event: _, ...row } of withoutLetters ? shop.rows.items() : []) shop.rows.put(row)
+    shop.fix()
+    const [second] = await shop.order(['k'])
+    return { shop, first, second }
+  }
 
-    it('`forget` by key erases both the old and the new event', async () => {
-      const { shop, first, second } = await usedTwice()
-      const events = [
-        { id: first, deadLetter: true, handlers: [{ name: 'c/pay', state: 'dead' }] },
-        { id: second, state: 'relayed', handlers: [{ name: 'c/pay', state: 'handled' }] },
-      ]
-      expect(await forget(shop.system, K, { ...ANN, dryRun: true })).toMatchObject({ events })
-      const report = await forget(shop.system, K, ANN)
-      expect([report.events, report.remains, report.unchecked]).toMatchObject([events, undefined, undefined])
-      expect(await shop.listed()).toEqual([`other ${withoutLetters ? 'copy' : 'dead'}`])
-      expect(shop.search('secret-k!')).toEqual([])
-    })
+  it('`forget` by key erases both the old and the new event', async () => {
+    const { shop, first, second } = await usedTwice()
+    const events = [
+      { id: first, deadLetter: true, handlers: [{ name: 'c/pay', state: 'dead' }] },
+      { id: second, state: 'relayed', handlers: [{ name: 'c/pay', state: 'handled' }] },
+    ]
+    expect(await forget(shop.system, K, { ...ANN, dryRun: true })).toMatchObject({ events })
+    const report = await forget(shop.system, K, ANN)
+    expect([report.events, report.remains, report.unchecked]).toMatchObject([events, undefined, undefined])
+    expect(await shop.listed()).toEqual([`other ${withoutLetters ? 'copy' : 'dead'}`])
+    expect(shop.search('secret-k!')).toEqual([])
+  })
 
-    it('`forget` by id erases only the event with that id', async () => {
-      const { shop, second } = await usedTwice()
-      await forget(shop.system, { id: second }, ANN)
-      expect(await shop.listed()).toHaveLength(2)
-    })
-  },
-)
+  it('`forget` by id erases only the event with that id', async () => {
+    const { shop, second } = await usedTwice()
+    await forget(shop.system, { id: second }, ANN)
+    expect(await shop.listed()).toHaveLength(2)
+  })
+})
 
 it.each([
-  [false, 'group'],
-  [true, 'group'],
-  [false, 'key'],
+  ['group', 'stored in the ledger and the DLQ', false],
+  ['group', 'stored only in the DLQ', true],
+  ['key', 'stored in the ledger and the DLQ', false],
 ])(
-  '`forget` erases both events that share a sequence number (stored only in the DLQ: %s, selected by %s)',
-  async (withoutLetters, form) => {
+  '`forget` by %s erases a dead letter %s, along with a newer event that has the same sequence number',
+  async (form, _, withoutLetters) => {
     const shop = openWiredShop({ withoutLetters })
     const [first] = await shop.order(['old'], 'g')
     const { sequence = 0 } = (await listDeadLetters(shop.system)).items[0] ?? {}
@@ -91,29 +91,29 @@ it('a dry run of forget shows which follow-up events are dead letters', async ()
   expect((await marks())?.[1]?.[1]).toBe(true)
 })
 
-describe('`forget` with a possibly stale SQS count of 0', () => {
+describe('while SQS reports a possibly stale message count of 0, `forget`', () => {
   const places = async (shop: ReturnType<typeof openWiredShop>) =>
     (await forget(shop.system, K, ANN)).remains?.map(({ where }) => where)
 
-  it.each([0, HOUR])(
-    'still warns that a just-sent event may be in the queue (sent %i ms after it was written)',
-    async (late) => {
-      const shop = openWiredShop()
-      shop.queue.setCountLag(MINUTE)
-      await shop.write({ key: 'k' })
-      shop.skip(late)
-      await shop.relayPending()
-      shop.skip(59_000)
-      expect([await places(shop), await places(shop)]).toEqual([['queue'], ['queue']])
-      await shop.run()
-      expect(await places(shop)).toBeUndefined()
-    },
-  )
+  it.each([
+    ['a minute ago', 0],
+    ['an hour ago', HOUR],
+  ])('warns that the queue may hold a just-sent event that was written %s', async (_, late) => {
+    const shop = openWiredShop()
+    shop.queue.setCountLag(MINUTE)
+    await shop.write({ key: 'k' })
+    shop.skip(late)
+    await shop.relayPending()
+    shop.skip(59_000)
+    expect([await places(shop), await places(shop)]).toEqual([['queue'], ['queue']])
+    await shop.run()
+    expect(await places(shop)).toBeUndefined()
+  })
 
   it.each([
     ['relay', 0],
     ['sweeper', HOUR],
-  ])('still warns about a just-sent event under a custom outbox retention (sent by: %s)', async (_, late) => {
+  ])('warns about an event just sent by a %s that has a custom `keepRelayedSeconds`', async (_, late) => {
     const shop = openWiredShop()
     const { clock, direct, queue } = shop
     queue.setCountLag(MINUTE)
@@ -133,7 +133,7 @@ describe('`forget` with a possibly stale SQS count of 0', () => {
     expect(await places(shop)).toEqual(['queue'])
   })
 
-  it('still warns that an older dead letter with the same key may be in the DLQ', async () => {
+  it('warns that the DLQ may hold an older dead letter with the same key', async () => {
     const shop = openWiredShop({ withoutLetters: true })
     shop.deadLetters.setCountLag(MINUTE)
     const [id] = await shop.order(['k'])
@@ -144,7 +144,7 @@ describe('`forget` with a possibly stale SQS count of 0', () => {
     expect((await forget(shop.system, K, ANN)).remains).toMatchObject([{ where: 'dead-letter queue', id }])
   })
 
-  it('still warns that a just-redriven dead letter may be in the queue', async () => {
+  it('warns that the queue may hold a dead letter that was just redriven', async () => {
     const shop = openWiredShop()
     await shop.order(['k'])
     shop.skip(HOUR)
@@ -163,21 +163,18 @@ describe('`forget` with a possibly stale SQS count of 0', () => {
   })
 
   it.each([
-    [MINUTE, ['queue']],
-    [3 * MINUTE, undefined],
-  ])(
-    'warns about a partly delivered event only if it is recent (sent %i ms ago, data remains in: %j)',
-    async (ago, expected) => {
-      const shop = openWiredShop()
-      shop.queue.setCountLag(MINUTE)
-      const row = deadAs(unorderedRow('k', { accepted: ['c'] }), 'refused')
-      shop.outboxRows.put({ ...row, due: { N: String(shop.clock.now() - ago + GRACE_MS) } } as never)
-      if (expected) shop.send('the message')
-      for (const call of ['first', 'second']) expect(await places(shop), call).toEqual(expected)
-    },
-  )
+    ['warns about an event that reached only some destinations a minute ago', MINUTE, ['queue']],
+    ['does not warn about an event that reached only some destinations three minutes ago', 3 * MINUTE, undefined],
+  ])('%s', async (_, ago, expected) => {
+    const shop = openWiredShop()
+    shop.queue.setCountLag(MINUTE)
+    const row = deadAs(unorderedRow('k', { accepted: ['c'] }), 'refused')
+    shop.outboxRows.put({ ...row, due: { N: String(shop.clock.now() - ago + GRACE_MS) } } as never)
+    if (expected) shop.send('the message')
+    for (const call of ['first', 'second']) expect(await places(shop), call).toEqual(expected)
+  })
 
-  it('repeats its warning about a just-sent event when it is run a second time', async () => {
+  it('warns about a just-sent event on a second run too', async () => {
     const shop = openWiredShop()
     shop.queue.setCountLag(MINUTE)
     await shop.write({ key: 'k' })

@@ -14,7 +14,7 @@ describe("while a FIFO DLQ's message count is stale at 0,", () => {
     return shop
   }
 
-  it('listDeadLetters also finds the messages that SQS withheld at first', async () => {
+  it('listDeadLetters finds the messages that SQS withholds while others of their group are in flight', async () => {
     const shop = open({ withoutLetters: true })
     for (const group of ['a', 'b', 'c'])
       await shop.order(
@@ -37,7 +37,7 @@ describe("while a FIFO DLQ's message count is stale at 0,", () => {
     expect(await listDeadLetters(shop.system)).toMatchObject({ items: { length: 201 }, hidden: 0 })
   })
 
-  it('redrive reports a leftover DLQ message that is unreachable behind ten others', async () => {
+  it('redrive reports a DLQ message that it cannot delete because ten others are ahead of it', async () => {
     const shop = open()
     const ids = await shop.order(upTo(12), 'g')
     expect(await redrive(shop.system, { ...ANN, select: { ids: ids.slice(-1) } })).toMatchObject({
@@ -47,7 +47,7 @@ describe("while a FIFO DLQ's message count is stale at 0,", () => {
   })
 })
 
-it('redrive reports an unreachable DLQ message that the stale SQS count omits', async () => {
+it('redrive reports a DLQ message that it cannot delete, even if the stale SQS message count omits it', async () => {
   const shop = openWiredShop()
   await shop.order(upTo(10), 'g')
   shop.deadLetters.setCountLag(10 * MINUTE)
@@ -55,7 +55,7 @@ it('redrive reports an unreachable DLQ message that the stale SQS count omits', 
   expect(await redrive(shop.system, { ...ANN, select: { ids } })).toMatchObject({ done: 1, leftover: 1 })
 })
 
-it('listDeadLetters at most doubles its requests to find one missed message among 300 groups', async () => {
+it('listDeadLetters needs at most twice its usual number of requests to search a large DLQ for one missed message', async () => {
   const shop = openWiredShop()
   for (const n of upTo(300)) await shop.write({ key: String(n), group: `g${n}` })
   await shop.run()
@@ -100,7 +100,7 @@ it('listDeadLetters does not search the DLQ for events that were already redrive
   expect(shop.operator.requests.filter(asks('ReceiveMessage')).length).toBeLessThan(20)
 })
 
-it('rerunning a failed redrive still reports the leftover DLQ message', async () => {
+it('the rerun of a failed redrive reports the DLQ message that it cannot delete', async () => {
   const shop = openWiredShop()
   shop.handle = ({ event }) => Promise.reject(new Error(event.key === '12' ? 'another cause' : 'refused'))
   await shop.order(upTo(12), 'g')
